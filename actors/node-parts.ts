@@ -1,9 +1,10 @@
 /**
- * The parts of a node. They are built in order, each with the parts that it needs: first what the
- * node knows, then its copies, then the requests that use them, then the work in the background.
+ * Constructs and wires the components of a node. They are built in dependency order: first the
+ * node's view of the cluster, then its storage, then request handling, and finally the background
+ * tasks.
  *
- * Only news goes the other way. If the ring has changed, or a peer is back, the last parts to be
- * built tell the others.
+ * Only notifications go in the opposite direction. When the ring changes or a peer comes back, the
+ * components that are built last notify the others through callbacks.
  */
 import type { ActorAddress } from '../lib/core/base/address.ts';
 import type { ClusterConfig } from '../lib/core/config/cluster-config.ts';
@@ -51,30 +52,32 @@ import { Transfers } from './ring/transfer.ts';
 interface NodePartsOptions {
   readonly address: ActorAddress;
   readonly config: ClusterConfig;
-  /** The ring as the host knows it. If the node's store has a later one, the node uses that. */
+  /**
+   * The membership as the host knows it. If the node's store has a newer one, the node uses that.
+   */
   readonly membership: MembershipRecord;
   readonly rings: RingCache;
   readonly store: PartitionStore;
-  /** The memory that the node shares with all threads. @default null: none */
+  /** The read cache and read gate that the node shares with all threads. @default null */
   readonly memory?: NodeMemory | null;
-  /** True for nodes on other threads. */
+  /** Returns true if a node runs on another thread. */
   readonly needsOtherThread: (node: ActorAddress) => boolean;
   /** The members that are down when the node starts. */
   readonly down: readonly ActorAddress[];
-  /** The cluster is new, so no member can know more of this node's store than the node itself. */
+  /** True if the cluster is new, so the node can skip the rejoin check for lost commits. */
   readonly isFounding: boolean;
   /**
-   * The losses of the store since its last session. A store that is new in a cluster that already
-   * exists lacks everything.
+   * What the store may have lost since it was last open. A new store in an existing cluster counts
+   * as having lost everything.
    */
   readonly loss: StoreLoss;
-  /** From the node's start until it reads all that it has stored. @default 0 */
+  /** The delay between the node's start and its first scrub. @default 0 */
   readonly scrubDelayMs?: number;
 }
 
 /**
- * The greatest difference between the nodes' clocks that is tolerated. A last-writer-wins timestamp
- * further ahead does not move this node's clock. An expired value is collected only after this
+ * The maximum tolerated clock skew between nodes. A last-writer-wins timestamp that is further
+ * ahead does not advance this node's clock. An expired value is garbage-collected only after this
  * time, when it has expired on every node.
  */
 const CLOCK_SKEW_MS_MAX = 60_000;
@@ -83,12 +86,12 @@ export class NodeParts {
   protected readonly options: NodePartsOptions;
   protected readonly ids = new RequestIds();
 
-  // The ring and the other members.
-  /** The ring by which this node sends its requests. */
+  // Membership and failure detection.
+  /** The ring that this node uses to route its requests. */
   readonly ring: RingView;
   readonly detector: FailureDetector;
 
-  // The node's own copies, the hints, and what it remembers of both.
+  // The node's records and hints, and their metadata.
   readonly metadata: PartitionMetadata;
   readonly hints: HintTable;
   readonly trees: RangeTrees;
@@ -96,13 +99,13 @@ export class NodeParts {
   protected readonly recordCount: RecordCount;
   private readonly readCache: ReadCachePublisher | null;
 
-  // Requests of clients, and of other nodes' coordinators.
+  // Request handling, for clients and for the coordinators on other nodes.
   protected readonly admission: Admission;
   protected readonly coordinator: Coordinator;
   protected readonly readRepair: ReadRepair;
   protected readonly server: ReplicaServer;
 
-  // Work in the background.
+  // Background tasks.
   protected readonly handoff: HintedHandoff;
   protected readonly antiEntropy: AntiEntropy;
   protected readonly scrub: Scrub;
@@ -110,7 +113,7 @@ export class NodeParts {
   protected readonly tasks: BackgroundTasks;
   protected readonly pollTimer: PollTimer;
 
-  // Changes of the ring, and a node's return.
+  // Ring changes, and rejoining after a restart.
   readonly transfers: Transfers;
   protected readonly fill: PartitionFill;
   readonly handover: PartitionHandover;
@@ -124,7 +127,7 @@ export class NodeParts {
     const { n: replicationFactor } = config.replication;
     this.options = options;
 
-    // The ring, and the other members.
+    // Build the view of the ring and the failure detector.
     const known = new KnownRing(self, options.membership, store.notes, options.rings);
     const { membership, view: ring } = known;
     this.ring = ring;
@@ -143,7 +146,7 @@ export class NodeParts {
     });
     const { detector: peers, admission, ids } = this;
 
-    // Records, and what is kept about them.
+    // Build the components that store records and their metadata.
     const parts = createReplicaParts(options, ring, admission);
     const { readCache, metadata, hints, trees, count, search, deletedRanges, removal, replica } =
       parts;
@@ -154,7 +157,7 @@ export class NodeParts {
     this.recordCount = count;
     this.replica = replica;
 
-    // Requests of clients.
+    // Build the components that coordinate client requests.
     const pages = new PageReader({ replica, hints, deletedRanges, search });
     this.readRepair = new ReadRepair(replica);
     this.coordinator = new Coordinator({
@@ -175,7 +178,7 @@ export class NodeParts {
       hedgeAfterMs: config.hedgeAfterMs,
     });
 
-    // Work in the background.
+    // Build the background tasks.
     const shared = {
       self,
       partitionCount,
@@ -212,7 +215,7 @@ export class NodeParts {
     });
     this.pollTimer = new PollTimer(background);
 
-    // Messages of other members.
+    // Build the components that handle messages from other members.
     const { coordinator, handoff, tasks, rejoinCheck } = this;
     const { ownLoad } = coordinator;
     this.gossip = new Gossip({
@@ -223,8 +226,8 @@ export class NodeParts {
       peers,
       isDrained: (view) => coordinator.isDrained(view),
       hasAll: () => this.fill.hasAll(),
-      // The trees know at once whether there are records. The store would read through all rows that
-      // were removed and are still in its table.
+      // The Merkle trees know immediately whether there are records. The store would have to scan
+      // all deleted rows that are still in its table.
       isEmpty: () => hints.count === 0 && trees.isEmpty(partitionCount) && coordinator.isIdle,
       onViewChanged: this.onRingChanged,
     });
@@ -262,8 +265,8 @@ export class NodeParts {
   }
 
   /**
-   * Looks at the ring, at the other members' health and at what sleeps. Runs again and again, also
-   * while the node waits to take part.
+   * Runs the node's periodic poll, which checks the ring, the health of peers and the sleeping
+   * background tasks. It also runs while the node waits for its rejoin check.
    */
   protected detect(context: Context): void {
     this.rejoinCheck.tick(context);
@@ -291,7 +294,10 @@ export class NodeParts {
   };
 }
 
-/** Builds the parts that keep a node's copies. Tests of these parts build them here too. */
+/**
+ * Builds the components that store a node's records and hints. Their unit tests also use this
+ * function.
+ */
 export function createReplicaParts(
   options: Pick<NodePartsOptions, 'address' | 'config' | 'store' | 'memory' | 'loss'>,
   ring: Pick<RingView, 'owners' | 'firstFactor'>,
@@ -357,7 +363,7 @@ export function createReplicaParts(
   };
 }
 
-/** The addresses of all members of a ring. */
+/** Returns the addresses of all members of a ring. */
 export function addressesOf(ring: RingView): readonly ActorAddress[] {
   return ring.members.map(({ address }) => address);
 }

@@ -1,14 +1,14 @@
 /**
- * A node: hands each message to the part that it is for (Dynamo §5: request coordination,
- * membership and failure detection, and a persistence engine). See the switch in
- * {@link Node.receive}. How the parts are put together is in `node-parts.ts`.
+ * The node actor, which dispatches each message to the responsible component in
+ * {@link Node.receive} (Dynamo §5: request coordination, membership and failure detection, and a
+ * persistence engine). `node-parts.ts` constructs the components.
  *
- * - `request/`: the coordinator carries out clients' requests; the replica server answers other
- *   nodes' coordinators.
- * - `replica/`: the node's own copies, its hints, and what it remembers of them and of its peers.
- * - `ring/`: gossip, and partitions that move to other nodes.
- * - `maintenance/`: hinted handoff, anti-entropy, the scrub and the collector. They run in the
- *   background, and get the time that requests leave over.
+ * - `request/`: the coordinator executes client requests, and the replica server responds to the
+ *   coordinators on other nodes.
+ * - `replica/`: the node's records and hints, their metadata, and the failure detector.
+ * - `ring/`: gossip, and the transfer of partitions between nodes.
+ * - `maintenance/`: hinted handoff, anti-entropy, the scrub and tombstone garbage collection. They
+ *   run in the background, throttled by admission control.
  */
 import { type ActorAddress, isClientAddress } from '../lib/core/base/address.ts';
 import { assert, unreachable } from '../lib/core/base/assert.ts';
@@ -108,11 +108,12 @@ export class Node extends NodeParts implements Actor {
     context.schedule(0, backgroundTimeout({ task: 'detect' }));
   }
 
-  // ------------------------------------------------------------------------------------------ messages
+  // ------------------------------------------------------------------------------------- messages
 
   receive(context: Context, source: ActorAddress, message: Message): void {
     const isPeer = source !== context.self && !isClientAddress(source);
-    // A MemberStatus comes from the host, although its source is the member.
+    // A MemberStatus message is no sign of life: the host sends it, although its source is the
+    // member.
     if (isPeer && message.kind !== MessageKind.MemberStatus) {
       const change = this.detector.onMessage(source, context.nowMs);
       if (change !== null) this.monitor.report(context, change);
@@ -121,7 +122,7 @@ export class Node extends NodeParts implements Actor {
       if (this.pollTimer.onActivity(context)) this.detector.resume(context.nowMs);
     }
     switch (message.kind) {
-      // Clients' requests, and the answers of the replicas that the coordinator asks.
+      // Client requests, and the replicas' replies to this node's coordinator.
       case MessageKind.ClientGet:
         if (!this.isCoordinatorOf(context, source, message)) return;
         return this.coordinator.onClientGet(context, source, message);
@@ -150,7 +151,7 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.CoordinatorTimeout:
         return this.coordinator.onCoordinatorTimeout(context);
 
-      // Requests of other nodes' coordinators to this node's replica.
+      // Requests from the coordinators on other nodes to this node's replica.
       case MessageKind.ReplicaGet:
         return this.server.onReplicaGet(context, source, message);
       case MessageKind.ReplicaPut:
@@ -158,7 +159,7 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.ReplicaScan:
         return this.server.onReplicaScan(context, source, message);
 
-      // Probes of other nodes, and the check of a node that starts again.
+      // Heartbeats and the rejoin check.
       case MessageKind.MemberStatus:
         return this.monitor.onMemberStatus(context, message.member, message.status);
       case MessageKind.Ping:
@@ -170,7 +171,7 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.RecallEpochsReply:
         return this.rejoinCheck.onRecallEpochsReply(context, source, message);
 
-      // The ring, and partitions that move to other nodes.
+      // Gossip, ring changes and partition transfers.
       case MessageKind.GossipDigest:
         return this.gossip.onGossipDigest(context, source, message);
       case MessageKind.GossipState:
@@ -187,7 +188,7 @@ export class Node extends NodeParts implements Actor {
         if (!this.transfers.onTransferReadReply(context, source, message)) return;
         return this.tasks.wake(context, 'transfer');
 
-      // Repair in the background, and the removal of deleted keys.
+      // Anti-entropy and tombstone garbage collection.
       case MessageKind.BackgroundTimeout:
         if (message.task === 'detect') return this.detect(context);
         return this.tasks.onTimeout(context, message.task);
@@ -233,13 +234,16 @@ export class Node extends NodeParts implements Actor {
     this.coordinator.endTurn(context);
   }
 
-  /** Notes what the next start should know. Call this when the node has stopped for good. */
+  /**
+   * Saves the record count for the next start. Call this after the node has handled its last
+   * message.
+   */
   close(): void {
     this.recordCount.close();
   }
 
   /**
-   * @returns `false` if this node coordinates no requests now. Then the client is told to ask
+   * Checks whether this node currently coordinates requests. If not, it tells the client to use
    * another node.
    */
   private isCoordinatorOf(
@@ -259,18 +263,16 @@ export class Node extends NodeParts implements Actor {
   private onClientPut(context: Context, client: ActorAddress, message: ClientPut): void {
     const { count } = this.hints;
     this.coordinator.onClientPut(context, client, message);
-    // The new hint is for an owner that could not be reached just now, so the handoff need not
-    // start at once.
+    // The new hint is for a replica node that was just unreachable, so handoff need not start
+    // immediately.
     if (this.hints.count > count) this.handoff.expectWork();
   }
 
-  /**
-   * Handles a request whose messages are traced. All messages that it causes carry its trace id.
-   */
+  /** Handles a traced request. All messages that the request causes carry its trace ID. */
   private onTracedRequest(context: Context, source: ActorAddress, message: TracedRequest): void {
     const { traceId, request } = message;
-    // A slightly different timeout, so that the read is not joined with others and the trace shows
-    // its own messages.
+    // A slightly different timeout keeps the read from being coalesced with others, so the trace
+    // shows its own messages.
     const timeoutMs = request.timeoutMs - traceId / TRACE_ID_COUNT;
     this.ids.withTrace(traceId, () => this.receive(context, source, { ...request, timeoutMs }));
     if (request.kind !== MessageKind.ClientPut) return;
@@ -279,8 +281,8 @@ export class Node extends NodeParts implements Actor {
   }
 
   /**
-   * Handles a request whose caller has named this node, or sends it on to an owner of the key: the
-   * first that is up. If there is none this node stands in for one.
+   * Handles a request that the caller addressed to this particular node, or forwards it to the
+   * key's first replica node that is up. If all are down, this node acts as a fallback.
    */
   private onRoutedRequest(
     context: Context,
@@ -293,7 +295,10 @@ export class Node extends NodeParts implements Actor {
     else context.send(owner, routedRequest({ client, request }));
   }
 
-  /** This node if it owns the key of a request, or if all owners are down. */
+  /**
+   * Returns this node if it is a replica node of the request's key or if all of those are down.
+   * Otherwise returns the first one that is up.
+   */
   private firstOwnerOf(message: RoutedRequest['request']): ActorAddress {
     const { address } = this.options;
     const request = message.kind === MessageKind.TracedRequest ? message.request : message;
@@ -307,15 +312,18 @@ export class Node extends NodeParts implements Actor {
     return owners.find((owner) => !this.detector.isDown(owner)) ?? address;
   }
 
-  // ------------------------------------------------------------------------------------------- the ring
+  // --------------------------------------------------------------------------------- ring changes
 
-  /** The node uses one ring only, and holds no records of partitions that other nodes own. */
+  /**
+   * True if no ring change is in progress and the node stores no records that belong to other
+   * nodes.
+   */
   get isRingAtRest(): boolean {
-    // Only a scrubbed store is known completely, so the scrub must be idle too.
+    // Misplaced records are known only after a scrub, so the scrub must be idle too.
     return this.gossip.isSettled && this.handover.isIdle && this.scrub.isIdle;
   }
 
-  /** How far this node has got with a change of the ring. */
+  /** This node's progress in the current ring change. */
   get ringReport(): NodeRingReport {
     const { planned, isReading } = this.ring.present;
     const { syncReceivedCount } = this.antiEntropy.counters;
@@ -333,25 +341,31 @@ export class Node extends NodeParts implements Actor {
     };
   }
 
-  /** While paused the node starts nothing that moves records to new owners. */
+  /**
+   * Pauses or resumes rebalancing. While paused, the node starts no work that moves records to new
+   * replica nodes.
+   */
   pauseTransfers(isPaused: boolean): void {
     this.fill.isPaused = isPaused;
     this.handover.isPaused = isPaused;
     this.transfers.isPaused = isPaused;
   }
 
-  // ------------------------------------------------------------------------------------ what others see
+  // ------------------------------------------------------------------------ status and statistics
 
   get queueDepth(): number {
     return this.coordinator.ownLoad.waitingCount;
   }
 
-  /** Nothing is under way, and no part has anything to do now. */
+  /** True if no request is in flight and no background task has work. */
   get isAtRest(): boolean {
     return this.coordinator.isIdle && this.tasks.isIdle;
   }
 
-  /** Requests are under way, including answered ones that still wait for copies or late replies. */
+  /**
+   * True if requests are in flight, including those that have responded to the client but still
+   * wait for replicas.
+   */
   get hasRequests(): boolean {
     return !this.coordinator.isIdle;
   }
@@ -376,12 +390,12 @@ export class Node extends NodeParts implements Actor {
     };
   }
 
-  /** The node's name in the cluster's options. */
+  /** The node's ID in the cluster's options. */
   get id(): string {
     return this.idOf(this.options.address);
   }
 
-  /** The health of all other nodes, as this one sees it. */
+  /** The health of all other nodes, as this node sees it. */
   get peers(): readonly NamedPeerStats[] {
     return this.detector.stats().map((stats) => ({
       id: this.idOf(stats.peer),
@@ -394,7 +408,7 @@ export class Node extends NodeParts implements Actor {
     return this.ring.members.find((member) => member.address === address)?.id ?? `#${address}`;
   }
 
-  /** The speed at which background work may run, and how often it was refused. */
+  /** The rate at which background work may run, and how often it was postponed. */
   get background(): AdmissionStats {
     return this.admission.stats();
   }

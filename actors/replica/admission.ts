@@ -1,34 +1,33 @@
 /**
- * Admission control: background work gets the speed that clients' requests leave over (Dynamo
- * §6.5).
+ * Admission control: throttles background work so that it does not slow down client requests
+ * (Dynamo §6.5).
  *
- * The node watches the 99th percentile of the latencies of client requests, over a trailing window.
- * This value controls a share, from {@link FRACTION_MIN} to 1, of the greatest rate of background
- * work. The share fills a token bucket for each kind of work, and work takes units out of its
- * bucket before it begins.
+ * The node tracks the p99 latency of client requests over a sliding window. That latency controls
+ * the fraction, from {@link FRACTION_MIN} to 1, of the maximum rate at which background work may
+ * run. Each type of work has a token bucket that fills at this rate, and takes units from it before
+ * it starts.
  *
- * The share is set once per control interval, by additive increase and multiplicative decrease:
+ * The fraction is adjusted once per control interval, by additive increase and multiplicative
+ * decrease (AIMD):
+ * - If the last interval exceeded the latency limit, the fraction is halved. Waiting for the whole
+ *   window to exceed it would take too long.
+ * - If only the window still exceeds the limit, the fraction stays. Retrying a fraction that was
+ *   too high a moment ago would slow down requests near the limit every few seconds.
+ * - Otherwise, or if no request has finished for {@link QUIET_MS}, the fraction grows.
+ * - If the window contains no request, the fraction is 1, or the fraction that a peer has reported.
+ *   A joining node coordinates no requests yet, but its writes use a disk and a CPU that it shares
+ *   with other nodes.
  *
- * - The last interval alone was over the limit: the share is halved. Waiting for the window to show
- *   it would take too long.
- * - Only the window is still over the limit: the share stays. A share that was too much a moment
- *   ago is not tried again while the window remembers it. Otherwise requests near the limit would
- *   suffer every few seconds.
- * - Otherwise, or if no request has ended for {@link QUIET_MS}: the share grows.
- * - The window has no request at all: the share is 1, or that of a neighbour that has told its own.
- *   A node that joins coordinates no requests yet, but what it takes in is written on a disk and a
- *   processor that it shares with others.
- *
- * The limit is the one of the options, or {@link BASELINE_FACTOR} times the latency with hardly any
- * background work, if that is more. On a slow machine requests take long even without background
- * work, and holding it back would not help them.
+ * The latency limit is the configured one, or {@link BASELINE_FACTOR} times the latency at minimal
+ * background work if that is higher. On a slow machine, requests are slow even without background
+ * work, so throttling would not help them.
  *
  * Invariants:
- * 1. All kinds of work together are granted at most share times rate over time, apart from one
- *    filling of each bucket and one grant per kind.
- * 2. The share never falls below {@link FRACTION_MIN}, so repair always goes on.
- * 3. No kind starves another: all buckets that are not full get equal parts of the flow. A kind
- *    that asks for nothing has a full bucket, and so takes nothing from the others.
+ * 1. All types of work together are granted at most the fraction times the maximum rate, plus one
+ *    full bucket and one grant per type.
+ * 2. The fraction never falls below {@link FRACTION_MIN}, so repair always makes progress.
+ * 3. No type of work starves another, because all buckets that are not full get equal parts of the
+ *    refill. A type that requests nothing has a full bucket, and takes nothing from the others.
  */
 import { assert } from '../../lib/core/base/assert.ts';
 
@@ -38,9 +37,9 @@ const backgroundWorks = ['handoff', 'anti-entropy', 'scrub', 'collection', 'tran
 export type BackgroundWork = (typeof backgroundWorks)[number];
 
 interface AdmissionOptions {
-  /** Limit of the 99th percentile of client requests' latencies, in milliseconds. */
+  /** The limit for the p99 latency of client requests, in milliseconds. */
   readonly latencyMsMax: number;
-  /** Length of the trailing window in milliseconds. */
+  /** The length of the sliding latency window, in milliseconds. */
   readonly windowMs: number;
 }
 
@@ -68,37 +67,44 @@ export interface AdmissionStats {
   readonly works: Readonly<Record<BackgroundWork, WorkCounts>>;
 }
 
-/** Units per second at a share of 1. A unit is the work on about one record. */
+/**
+ * The unthrottled rate of background work, in units per second. A unit is the work for about one
+ * record.
+ */
 export const UNITS_PER_SECOND_MAX = 20_000;
-/** Background work always has at least this share. */
+/** Background work always runs at this fraction of its maximum rate or more. */
 export const FRACTION_MIN = 0.02;
 /**
- * A bucket holds the flow of this time at the present share. With a larger one, work that pauses
- * could come in long bursts.
+ * A token bucket holds this many milliseconds of refill at the current rate. A larger bucket would
+ * allow long bursts after a pause.
  */
 export const BUCKET_MS = 50;
 const FRACTION_STEP = 0.02;
 const FRACTION_FACTOR = 0.5;
 const CONTROL_MS = 250;
-/** A node follows a neighbour's share for this long. */
+/** How long a node without client requests uses the rate fraction that a peer reported. */
 const FOLLOW_MS = 1000;
 /**
- * After this time without the end of a request the share grows again. Either there are no requests
- * to protect, or a smaller share does not help them.
+ * The rate fraction grows again if no request has finished for this long. Either there are no
+ * requests to protect, or throttling does not help them.
  */
 const QUIET_MS = 5000;
 const SLOT_COUNT = 12;
 /**
- * The limit for latencies, as a multiple of the baseline; and the weight of a new sample of the
+ * The latency limit as a multiple of the baseline latency, and the weight of a new sample in the
  * baseline.
  */
 const BASELINE_FACTOR = 1.5;
 const BASELINE_GAIN = 1 / 8;
 
-/** The token bucket of one kind of work, and how often it was granted and refused. */
+/**
+ * The token bucket of one type of background work, with the counts of granted and postponed
+ * requests.
+ */
 interface TokenBucket {
   /**
-   * Below 0 after a grant for more than there was. The next grant waits until that is paid back.
+   * The available units. A grant can make this negative, and the next grant then waits until the
+   * debt is repaid.
    */
   units: number;
   grantedCount: number;
@@ -108,28 +114,26 @@ interface TokenBucket {
 export class Admission {
   private readonly latencyMsMax: number;
   private readonly slotMs: number;
-  /**
-   * The window's histograms as a ring: the n-th slot since the start is `slots[n % SLOT_COUNT]`.
-   */
+  /** The window's histograms as a ring buffer: the nth time slot is `slots[n % SLOT_COUNT]`. */
   private readonly slots = Array.from({ length: SLOT_COUNT }, () => new LatencyHistogram());
-  /** The sum of the slots. */
+  /** The sum of the histograms in `slots`. */
   private readonly window = new LatencyHistogram();
   private readonly interval = new LatencyHistogram();
   private slotNumber = 0;
   private lastForegroundMs = 0;
   private nextControlMs = 0;
-  /** Until then {@link advance} has nothing to do, unless the window is empty. */
+  /** {@link advance} has nothing to do before this time, unless the window is empty. */
   private dueMs = 0;
   private filledMs = 0;
   private currentFraction = 1;
-  /** The last share that a neighbour told, and when. */
+  /** The last rate fraction that a peer reported, and the time of the report. */
   private peerFraction = 1;
   private peerFractionMs = Number.NEGATIVE_INFINITY;
-  /** The share at which the buckets were last filled. */
+  /** The rate fraction at which the token buckets were last refilled. */
   private filledFraction = 1;
   /**
-   * Running mean of the percentile while background work has only the least share, or of lower
-   * values at any share.
+   * The baseline latency: a moving average of the p99 while background work is fully throttled, and
+   * of any lower p99 at other times.
    */
   private baselineMs = 0;
   private readonly buckets = createBuckets();
@@ -140,7 +144,10 @@ export class Admission {
     this.slotMs = options.windowMs / SLOT_COUNT;
   }
 
-  /** A client request that this node coordinated has ended, successfully or not. */
+  /**
+   * Records the latency of a client request that this node coordinated, whether or not it
+   * succeeded.
+   */
   onForeground(latencyMs: number, nowMs: number): void {
     if (nowMs >= this.dueMs || this.window.count === 0) this.advance(nowMs);
     this.lastForegroundMs = nowMs;
@@ -151,11 +158,10 @@ export class Admission {
   }
 
   /**
-   * Takes units for work that is about to begin.
-   *
-   * @param cost Units, which is about the number of records that are read or written. A cost above
-   * the bucket's size is granted too; later work waits until it is paid back.
-   * @returns `false` if the work must wait: ask again later
+   * Takes units from a token bucket for background work that is about to start.
+   * @param cost The units, which is roughly the number of records to read or write. A cost above
+   * the bucket's size is granted too, and later work waits until the debt is repaid.
+   * @returns `false` if the work must wait and ask again later
    */
   admit(work: BackgroundWork, cost: number, nowMs: number): boolean {
     assert(cost > 0 && Number.isFinite(cost), 'cost of background work');
@@ -172,8 +178,8 @@ export class Admission {
   }
 
   /**
-   * Takes over a neighbour's share, for the time when this node has no requests of its own. Of
-   * several neighbours' shares within {@link CONTROL_MS} the least one counts.
+   * Adopts a peer's rate fraction, which applies while this node has no client requests. If several
+   * peers report within {@link CONTROL_MS}, the lowest fraction wins.
    */
   follow(fraction: number, nowMs: number): void {
     if (fraction > this.peerFraction && nowMs - this.peerFractionMs < CONTROL_MS) return;
@@ -181,13 +187,15 @@ export class Admission {
     this.peerFractionMs = nowMs;
   }
 
-  /** The present share, for work that chooses its own size, such as the store's background work. */
+  /**
+   * Returns the current rate fraction, for work that sizes itself, such as the store's compaction.
+   */
   fraction(nowMs: number): number {
     this.advance(nowMs);
     return this.currentFraction;
   }
 
-  /** As of the last call of any other method. */
+  /** Returns the statistics as of the last call of any other method. */
   stats(): AdmissionStats {
     const works = backgroundWorks.map((work): [BackgroundWork, WorkCounts] => {
       const { grantedCount, refusedCount } = this.buckets[work];
@@ -200,7 +208,7 @@ export class Admission {
     };
   }
 
-  // --------------------------------------------------------------------------------------------- the feedback
+  // -------------------------------------------------------------------------------- feedback loop
 
   private advance(nowMs: number): void {
     this.expireSlots(nowMs);
@@ -208,8 +216,8 @@ export class Admission {
       this.setFraction(nowMs - this.peerFractionMs < FOLLOW_MS ? this.peerFraction : 1, nowMs);
       this.nextControlMs = nowMs + CONTROL_MS;
     }
-    // The loop runs at most for the length of the window: after a longer gap the window is empty,
-    // and `nextControlMs` has just been set.
+    // The loop covers at most the length of the window. After a longer gap, the window is empty and
+    // `nextControlMs` has just been reset.
     while (nowMs >= this.nextControlMs) {
       this.control(this.nextControlMs);
       this.nextControlMs += CONTROL_MS;
@@ -241,16 +249,16 @@ export class Admission {
     this.baselineMs += (latencyMs - this.baselineMs) * BASELINE_GAIN;
   }
 
-  /** Fills the buckets at the old share before the new one takes effect. */
+  /** Sets the rate fraction, after refilling the token buckets at the old rate. */
   private setFraction(fraction: number, nowMs: number): void {
     if (fraction === this.currentFraction) return;
     this.fill(nowMs);
     this.currentFraction = fraction;
   }
 
-  // ----------------------------------------------------------------------------------------------- the window
+  // ------------------------------------------------------------------------------- latency window
 
-  /** Drops the slots that are older than the window. */
+  /** Clears the time slots that have left the latency window. */
   private expireSlots(nowMs: number): void {
     const slotNumber = Math.floor(nowMs / this.slotMs);
     const passedCount = Math.min(SLOT_COUNT, slotNumber - this.slotNumber);
@@ -262,9 +270,12 @@ export class Admission {
     this.slotNumber = slotNumber;
   }
 
-  // ---------------------------------------------------------------------------------------------- the buckets
+  // -------------------------------------------------------------------------------- token buckets
 
-  /** Distributes the flow since the last call: equal parts to all buckets that are not full. */
+  /**
+   * Refills the token buckets for the time since the last call. All buckets that are not full get
+   * equal parts.
+   */
   private fill(nowMs: number): void {
     if (nowMs === this.filledMs && this.currentFraction === this.filledFraction) return;
     this.filledFraction = this.currentFraction;
@@ -272,7 +283,7 @@ export class Admission {
     const unitsMax = unitsPerMs * BUCKET_MS;
     let flow = (nowMs - this.filledMs) * unitsPerMs;
     this.filledMs = nowMs;
-    // Fullest first: what a full bucket cannot take is divided among the buckets after it.
+    // The fullest bucket comes first, so that its overflow is divided among the remaining buckets.
     const buckets = backgroundWorks
       .map((work) => this.buckets[work])
       .sort((one, other) => other.units - one.units);
@@ -297,19 +308,22 @@ function createBuckets(): Record<BackgroundWork, TokenBucket> {
   >;
 }
 
-/** Each power of two of microseconds has this many bits of counters. */
+/** The histogram divides each power of two of microseconds into 2^COUNTER_BITS counters. */
 const COUNTER_BITS = 3;
 const COUNTERS_PER_OCTAVE = 2 ** COUNTER_BITS;
-/** Longer latencies, from 67 seconds on, are counted as this one. */
+/** Latencies above this limit of about 67 seconds are clamped to it. */
 const MICROSECONDS_MAX = 2 ** 26 - 1;
 const COUNTER_COUNT = counterOf(MICROSECONDS_MAX) + 1;
 
-/** A histogram of latencies in constant space, exact to an eighth. */
+/** A log-linear histogram of latencies that uses constant space and is accurate to 12.5%. */
 class LatencyHistogram {
   private readonly counters = new Uint32Array(COUNTER_COUNT);
   count = 0;
 
-  /** @param counter Of a latency: see {@link counterOf}. */
+  /**
+   * Counts one latency sample.
+   * @param counter The index that {@link counterOf} returns for the latency.
+   */
   add(counter: number): void {
     this.counters[counter]!++;
     this.count++;
@@ -328,8 +342,8 @@ class LatencyHistogram {
   }
 
   /**
-   * The latency in milliseconds that at most one sample in a hundred exceeds; with fewer than a
-   * hundred samples, the greatest one. 0 without samples.
+   * Returns the p99 latency in milliseconds. With fewer than 100 samples, this is the maximum, and
+   * with none it is 0.
    */
   percentile99(): number {
     if (this.count === 0) return 0;
@@ -341,15 +355,15 @@ class LatencyHistogram {
 }
 
 /**
- * Small values have a counter each. Larger ones share a counter with those that have the same
- * leading bits.
+ * Returns the index of the counter for a latency. Each small value has its own counter, and larger
+ * values with the same leading bits share one.
  */
 function counterOf(microseconds: number): number {
   const shift = Math.max(0, 31 - Math.clz32(microseconds) - COUNTER_BITS);
   return shift * COUNTERS_PER_OCTAVE + (microseconds >>> shift);
 }
 
-/** The upper bound of the values that a counter counts. */
+/** Returns the upper bound of the latencies that a counter covers. */
 function upperMicroseconds(counter: number): number {
   const shift = Math.max(0, Math.floor(counter / COUNTERS_PER_OCTAVE) - 1);
   return (counter - shift * COUNTERS_PER_OCTAVE + 1) * 2 ** shift;

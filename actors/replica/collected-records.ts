@@ -1,21 +1,21 @@
 /**
- * The records that this node has lately removed for good, after a collection. Repair may still send
- * the node a copy of one, from an owner that has not removed its own yet. If the node took that
- * copy, the collection would have to begin again; and if collecting takes longer than repair, it
- * would never end.
+ * A short-lived cache of the records that this node recently removed in tombstone garbage
+ * collection (GC). Repair may still send such a record from a replica node that has not removed it
+ * yet. Accepting it would require another GC round, and if GC is slower than repair, the tombstone
+ * would never disappear.
  *
  * Invariants:
- * 1. No node needs these records: see `actors/maintenance/collector.ts`. So this list may forget any of
- *    them at any time.
- * 2. It forgets a record after {@link KEEP_MS}. An owner that still has its copy by then can
- *    collect it only if other owners take the copy too and confirm it.
+ * 1. No node needs these records (see `actors/maintenance/collector.ts`), so any entry may be
+ *    evicted at any time.
+ * 2. An entry expires after {@link KEEP_MS}. A node that still has the record by then can collect
+ *    it only if the other replica nodes accept and confirm it again.
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { type Digest, isEqualDigest, recordDigest } from '../../lib/core/store/digest.ts';
 
-/** A collection takes no longer than this. */
+/** How long a collected record is remembered. A GC round takes no longer than this. */
 export const KEEP_MS = 5000;
-/** Above this number the oldest record is forgotten. */
+/** The maximum number of entries. Beyond it, the oldest entry is evicted. */
 const COUNT_MAX = 1024;
 
 interface Collected {
@@ -25,7 +25,7 @@ interface Collected {
 
 export class CollectedRecords {
   private readonly records = new Map<string, Collected>();
-  /** Nothing is in the list. */
+  /** True until the first record is added. */
   isEmpty = true;
 
   add(partition: PartitionId, key: RecordKey, record: Uint8Array, collectedMs: number): void {

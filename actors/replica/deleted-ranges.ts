@@ -1,17 +1,17 @@
 /**
- * Remembers intervals of keys in which this node has no value of its own, so that a scan does not
- * read through all that was deleted there. A queue is read from its beginning for each job, and
- * everything before the first job has been deleted.
+ * An in-memory index of key ranges in which this node has no live values, so that scans can skip
+ * long sequences of tombstones. For example, a queue is scanned from its start for each job, and
+ * every key before the first job has been deleted.
  *
- * A scan notes the run before the first value that it finds (`page-reader.ts`). From then on deletes make
- * the run longer, so that no later scan has to.
+ * A scan records the range before the first value that it finds (`page-reader.ts`). Later deletes
+ * extend the range, so that later scans do not have to.
  *
  * Invariants:
- * 1. No key of a run has a value in this node's store. A run that gets one is cut there. Deletes and
- *    collections change nothing.
- * 2. The runs of a partition do not overlap, and are in order.
- * 3. Another node may have a value of a key that lies in a run here. So a page that leaves out a run
- *    says so.
+ * 1. No key in a range has a value in this node's store. Writing a value splits the range at that
+ *    key. Deletes and garbage collection do not invalidate a range.
+ * 2. The ranges of a partition are sorted and do not overlap.
+ * 3. Another node may have a value for a key in one of these ranges, so a page that skips a range
+ *    reports that.
  */
 import {
   type KeyOrder,
@@ -24,35 +24,41 @@ import { hasNoValue } from '../../lib/core/clock/item-tag.ts';
 import type { PageRequest } from '../../lib/core/protocol/messages.ts';
 import type { PartitionStore, StoredRecord } from '../../lib/core/store/contract.ts';
 
-/** The keys from `from` to the last one before `to`. */
+/** A range of keys without values, from `from` (inclusive) to `to` (exclusive). */
 interface DeletedRange {
   readonly from: RecordKey;
   readonly to: RecordKey;
-  /** Deleted records that were read when the run was found. */
+  /** The number of tombstones that were read when the range was found. */
   readonly readCount: number;
-  /** Keys behind the run that were deleted since. */
+  /** The number of keys after the range that were deleted since it was recorded. */
   deletedCount: number;
 }
 
-/** With more runs all are forgotten. The next scans find again what they need. */
+/**
+ * The maximum number of ranges. Beyond it, all are discarded, and later scans rebuild those that
+ * they need.
+ */
 const RANGE_COUNT_MAX = 4096;
 
 /**
- * So many of the deleted keys before a value are in no run. The last copy of a write comes some
- * milliseconds later than the others, so these are the keys of which owners differ.
+ * This many tombstones before a value are never skipped. The last replica receives a write a few
+ * milliseconds after the others, so these are the keys on which replicas are likely to differ.
  */
 export const KEPT_COUNT = 16;
 
-/** After so many deletes behind a run it is made longer. With 16 that took a fifth of the time of a queue's nodes. */
+/**
+ * A range is extended after this many deletes beyond its end. With a limit of 16, extending took
+ * 20% of the nodes' time in a queue workload.
+ */
 const DELETED_COUNT_MAX = 96;
 
 /**
- * The keys behind a new value stay a run if that many deleted ones were read. If all did, each item
- * that is added to an empty list would leave a run.
+ * After a range is split, its upper part is kept only if it covers about this many tombstones.
+ * Otherwise, each item that is appended to an empty list would leave a range behind.
  */
 const REST_COUNT_MIN = 64;
 
-/** Deleted records that are passed at once, and those that are read together. */
+/** The maximum number of tombstones that one call skips, and the number that it reads at a time. */
 const SKIP_COUNT_MAX = 4096;
 const SLICE_COUNT = 32;
 
@@ -65,7 +71,10 @@ export class DeletedRanges {
     this.store = store;
   }
 
-  /** Where a scan can go on that has come to `place`: there, or at the end of the run that has it. */
+  /**
+   * Returns the position at which a scan can continue: the far end of the deleted range that
+   * contains `position`, or else `position` itself.
+   */
   skip(partition: PartitionId, position: RecordKey, order: KeyOrder): RecordKey {
     const ranges = this.partitions.get(partition);
     if (ranges === undefined) return position;
@@ -78,10 +87,11 @@ export class DeletedRanges {
   }
 
   /**
-   * Reads on from the beginning of `wanted` to the first value, or to a run.
-   *
-   * @param keptCount So many keys before a value are not passed.
-   * @returns where a scan can go on, and the number of deleted keys before that
+   * Reads past the tombstones at the start of `wanted`, up to the first value or a known deleted
+   * range.
+   * @param keptCount The number of tombstones before a value that are not skipped.
+   * @returns the position at which a scan can continue, and the number of tombstones that were
+   * skipped
    */
   readPastDeleted(
     wanted: Pick<PageRequest, 'partition' | 'from' | 'to' | 'order'>,
@@ -99,7 +109,7 @@ export class DeletedRanges {
       keys.push(key);
       return true;
     };
-    // The store excludes the key after which it begins.
+    // The store's iteration excludes its start key, so an ascending scan reads that key separately.
     let last = start;
     if (isAscending) {
       const first = this.store.get(partition, start);
@@ -118,7 +128,10 @@ export class DeletedRanges {
     return { position: count === 0 ? start : positionAfter(keys[count - 1]!, order), count };
   }
 
-  /** Notes that the node has no value from `from` to `to`, and joins this with the runs that it touches. */
+  /**
+   * Records that the node has no value from `from` to `to`, and merges this range with those that
+   * it touches.
+   */
   add(partition: PartitionId, from: RecordKey, to: RecordKey, readCount: number): void {
     if (from >= to) return;
     if (this.rangeCount >= RANGE_COUNT_MAX) this.clear();
@@ -136,7 +149,7 @@ export class DeletedRanges {
     this.replace(partition, ranges, index, joined.length, [range]);
   }
 
-  /** A record of this node has changed. */
+  /** Splits or extends a deleted range after a local record has changed. */
   onChange(partition: PartitionId, key: RecordKey, after: Uint8Array): void {
     const ranges = this.partitions.get(partition);
     if (ranges === undefined) return;
@@ -176,15 +189,18 @@ export class DeletedRanges {
   }
 }
 
-/** Behind all keys. */
+/** A key that sorts after all real keys. */
 const LAST_KEY = '\uffff' as RecordKey;
 
-/** Where a scan goes on that has come to `key`: a page excludes `to`. */
+/**
+ * Returns the position at which a scan continues after `key`. In descending order this is `key`
+ * itself, because a page excludes its upper bound.
+ */
 export function positionAfter(key: RecordKey, order: KeyOrder): RecordKey {
   return order === 'ascending' ? keyAfter(key) : key;
 }
 
-/** Cuts a run at a key that has got a value. */
+/** Splits a deleted range at a key that now has a value. */
 function splitAt(range: DeletedRange, key: RecordKey): DeletedRange[] {
   const readCount = Math.floor(range.readCount / 2);
   const before = { from: range.from, to: key, readCount, deletedCount: 0 };
@@ -194,12 +210,12 @@ function splitAt(range: DeletedRange, key: RecordKey): DeletedRange[] {
   return parts;
 }
 
-/** The index of the first run that begins after `key`. */
+/** Returns the index of the first range that starts after `key`. */
 function indexAfter(ranges: readonly DeletedRange[], key: RecordKey): number {
   return firstIndexOf(ranges, ({ from }) => from > key);
 }
 
-/** The index of the first run that ends at `key` or later. */
+/** Returns the index of the first range that ends at or after `key`. */
 function indexOfEnd(ranges: readonly DeletedRange[], key: RecordKey): number {
   return firstIndexOf(ranges, ({ to }) => to >= key);
 }

@@ -1,21 +1,20 @@
 /**
- * Keeps a node from making the same dot twice although it removes records (Dynamo §4.4). A record
- * in the store shows which counters of its key were used. Once a record is collected, or a hint is
- * handed over, only this floor remembers: it is the greatest counter in anything that was removed.
- * New dots start above it.
+ * The dot floor: a high-water mark that keeps a node from reusing a dot after it has removed
+ * records (Dynamo §4.4). A stored record shows which counters of its key were used. Once the record
+ * is garbage-collected or a hint is handed off, only the floor remains. It is the highest counter
+ * in any removed record, and new dots start above it.
  *
  * Invariants:
  * 1. A partition's floor is at least as high as every counter of this node's actor in the records
- *    that the node removed from it. Where the last writer wins, counters are times that order all
- *    writes of a key, so there the floor covers the counters of all actors. Both floors are kept
- *    for every record, because a bucket may change its kind.
- * 2. The floor is in the same commit as the removal.
- * 3. A dot covers all lesser dots of its actor in its key, so the values of those must have been
- *    replaced. Where this is not certain, because a value lives on at another node or the record
- *    cannot be read, the incarnation is retired: the node takes a new one before it makes another
- *    dot.
+ *    that were removed from it. In last-writer-wins mode, counters are timestamps that order all
+ *    writes of a key, so the floor covers the counters of all actors. Both floors are updated for
+ *    every record, because a bucket can change its mode.
+ * 2. The floor is written in the same commit as the removal.
+ * 3. A dot covers all lower dots of its actor for the same key, so their values must have been
+ *    replaced. If that is uncertain, because a value survives on another node or the record is
+ *    corrupt, the incarnation is retired: the node takes a new one before it issues another dot.
  *
- * There is one floor per partition and not one per node, so that a timestamp from far in the future
+ * There is one floor per partition instead of one per node, so that a timestamp far in the future
  * affects few keys.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
@@ -36,18 +35,18 @@ import {
 } from '../../lib/core/clock/version-vector.ts';
 import { CORRUPT, type PartitionStore } from '../../lib/core/store/contract.ts';
 
-/** The greatest counters that were removed from a partition. */
+/** The highest counters in the records that were removed from a partition. */
 interface Floor {
-  /** The greatest counter of this node's actor. */
+  /** The highest counter of this node's actor. */
   readonly count: number;
-  /** The greatest counter of any actor. */
+  /** The highest counter of any actor. */
   readonly time: number;
 }
 
 const FLOOR = 'floor' as RecordKey;
 /**
- * The note that the incarnation is retired. It has no content, and is kept with the node's first
- * partition.
+ * The metadata key that marks the incarnation as retired. It is stored under partition 0, and its
+ * value is ignored.
  */
 const RETIRED = 'spent' as RecordKey;
 const NODE = 0 as PartitionId;
@@ -61,13 +60,13 @@ export class DotFloor {
   private readonly store: DotStore;
   private readonly floors = new Map<PartitionId, Floor>();
   /**
-   * The name of the node's store in its present incarnation, as dots and version vectors have it. It is
-   * not the `Actor` that a thread runs.
+   * The ID of the store's current incarnation in dots and version vectors. It is unrelated to the
+   * `Actor` that a thread runs.
    */
   actor: ActorId;
   /**
-   * True if the present incarnation must make no more dots: the next one might exist already, or
-   * cover a value that was not replaced.
+   * True if the current incarnation must not issue more dots, because the next one might already
+   * exist or cover a value that was not replaced.
    */
   isIncarnationRetired: boolean;
 
@@ -79,8 +78,8 @@ export class DotFloor {
   }
 
   /**
-   * New dots in the partition must have greater counters than this. Reading it may retire the
-   * incarnation, if the note is damaged.
+   * Returns the counter that new dots in the partition must exceed. If the stored floor is corrupt,
+   * this call retires the incarnation.
    */
   of(partition: PartitionId, lastWriterWins: boolean): number {
     const { count, time } = this.floors.get(partition) ?? this.load(partition);
@@ -88,8 +87,8 @@ export class DotFloor {
   }
 
   /**
-   * Must be called before a record is removed here that lives on elsewhere. @returns `false` if the
-   * disk is full
+   * Raises the floor before this node removes a record that other nodes keep.
+   * @returns `false` if the disk is full
    */
   raise(partition: PartitionId, set: VersionSet): boolean {
     return (
@@ -98,12 +97,12 @@ export class DotFloor {
   }
 
   /**
-   * Must be called before all owners remove a record, or entries of its vector. @returns `false` if
-   * the disk is full
+   * Raises the floor before all replica nodes remove a record or prune its version vector.
+   * @returns `false` if the disk is full
    */
   raiseTo(partition: PartitionId, vector: VersionVector): boolean {
-    // The note that the incarnation is retired may not be durable yet, so it is written again. This
-    // call may overwrite a damaged floor, which is the only other sign of it.
+    // The retirement marker may not be durable yet, so it is written again. This call may overwrite
+    // a corrupt floor, which is the only other evidence that the incarnation must be retired.
     if (this.isIncarnationRetired && !this.retireIncarnation()) return false;
     const before = this.floors.get(partition) ?? this.load(partition);
     const count = Math.max(before.count, counterOf(vector, this.actor));
@@ -118,8 +117,8 @@ export class DotFloor {
   }
 
   /**
-   * True if the record has a value that this node wrote, and that lives on with others. Where the
-   * last writer wins, dots cover nothing.
+   * True if the record has a sibling that this incarnation wrote. Last-writer-wins records never
+   * count, because their dots cover no other values.
    */
   private hasLiveDot(set: VersionSet): boolean {
     if (set.lastWriterWins) return false;
@@ -127,9 +126,8 @@ export class DotFloor {
   }
 
   /**
-   * Retires the incarnation. Must be called before a record that cannot be read is removed or
-   * replaced: any dot may have been in it.
-   *
+   * Retires the incarnation. Call this before removing or replacing a corrupt record, which may
+   * have contained any dot.
    * @returns `false` if the disk is full
    */
   retireIncarnation(): boolean {
@@ -137,7 +135,10 @@ export class DotFloor {
     return this.store.notes.put(NODE, RETIRED, new Uint8Array([1]));
   }
 
-  /** Begins a new incarnation, which is durable at once. @returns `false` if the disk is full */
+  /**
+   * Starts a new incarnation, which is durable immediately.
+   * @returns `false` if the disk is full
+   */
   renewIncarnation(random: Prng): boolean {
     const { self, store } = this;
     if (store.stats().isReadOnly) return false;

@@ -1,24 +1,26 @@
 /**
- * The failure detector: a node's own view of which peers answer (Dynamo §4.8.3). Nodes do not share
- * their views, and need not agree.
+ * The failure detector: a node's local view of which peers respond (Dynamo §4.8.3). Nodes do not
+ * share their views and need not agree. A periodic check updates the verdicts and chooses the peers
+ * to probe with a heartbeat.
  *
- * Whether a peer is `down` is an accrual estimate: the time since an unanswered request, divided by
- * the time that this peer usually needs to be heard. That time is learned, so a slow or lossy link
- * gets more patience. Whether a peer is `slow` is a comparison: its replies have taken several
- * times as long as those of the others for a while.
+ * The verdict `down` is an accrual estimate: the time since a request without a response, divided
+ * by the peer's expected response time. The expected time is learned, so a slow or lossy link gets
+ * a longer timeout. The verdict `slow` is relative: the peer's replies have taken several times as
+ * long as those of the other peers for a while.
  *
  * Invariants:
- * 1. Any message of a peer clears the suspicion against it. The exception is a peer that the host
- *    has reported as down, which is a fact like a broken connection. Then only the answer to a
- *    later request counts.
- * 2. A peer that stays dead is down after {@link DOWN_SUSPICION} expected times of silence after a
- *    request. This is `downMs`, or up to 4 seconds if the peer usually takes long, plus or minus
- *    one sweep. A peer that gets no requests is probed. If sweeps pause because all is calm, the
- *    pause comes on top.
- * 3. A peer that is back is up within `probeMs`, one sweep and one round trip; later if so many are
- *    down that they take turns: see {@link URGENT_PROBE_COUNT_MAX}.
- * 4. Time in which this node itself did not run counts against no peer.
- * 5. Every change of a peer's health is returned exactly once, by the call that made it.
+ * 1. Any message from a peer clears the suspicion against it. The exception is a peer that the host
+ *    has reported as down, which is a fact like a closed connection. Then only the reply to a later
+ *    request counts.
+ * 2. A dead peer is marked down after {@link DOWN_SUSPICION} expected response times of silence
+ *    after a request. This is `downMs`, or up to 4 seconds for a peer that is usually slow, plus or
+ *    minus one check interval. A peer that gets no requests is probed. If checks are infrequent
+ *    because the node is idle, that interval is added.
+ * 3. A recovered peer is marked up within `probeMs`, one check interval and one round trip. It
+ *    takes longer if so many peers are down that they are probed in rotation (see
+ *    {@link URGENT_PROBE_COUNT_MAX}).
+ * 4. Time during which this node was itself paused does not count against any peer.
+ * 5. Every change of a peer's health is returned exactly once, by the call that caused it.
  */
 import { type ActorAddress, NODE_COUNT_MAX } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
@@ -32,22 +34,22 @@ export type PeerHealth = 'up' | 'slow' | 'down';
 interface FailureDetectorOptions {
   readonly self: ActorAddress;
   /**
-   * All members, in the order of their addresses. This node may be among them. See
+   * All members in address order, which may include this node. See
    * {@link FailureDetector.setMembers}.
    */
   readonly members: readonly ActorAddress[];
-  /** Milliseconds between probes of a peer that is down or slow. */
+  /** The interval between probes of a peer that is down or slow, in milliseconds. */
   readonly probeMs: number;
   /**
-   * Milliseconds for which an `up` peer may be silent before it is probed; more if there are many:
-   * see {@link IDLE_PEER_COUNT}.
+   * How long a healthy peer may be silent before it is probed, in milliseconds. The time is longer
+   * in large clusters (see {@link IDLE_PEER_COUNT}).
    */
   readonly probeIdleMs: number;
   /**
-   * A peer is silent for at least this many milliseconds after a request before it is down. The
-   * value is more than a thread or a disk may be busy at times. A late decision costs little,
-   * because requests that wait for a silent peer go to others long before; a wrong one may refuse a
-   * request.
+   * The minimum silence after a request before a peer is marked down, in milliseconds. It is longer
+   * than the usual stalls of a thread or a disk. A late verdict costs little, because waiting
+   * requests try other nodes much earlier, whereas a wrong verdict can cause a request to be
+   * rejected.
    */
   readonly downMs: number;
 }
@@ -60,12 +62,12 @@ export interface HealthChange {
 
 /** The result of {@link FailureDetector.check}. */
 interface HealthCheck {
-  /** Peers to probe now. They already count as asked. */
+  /** The peers to probe now. The detector has already recorded the probes as sent. */
   readonly probes: readonly ActorAddress[];
   readonly changes: readonly HealthChange[];
   /**
-   * No peer owes an answer from before this sweep, and none is slow or was found to be down. What the
-   * host has reported needs no sweep.
+   * True if no peer has a reply outstanding from before this check, is slow, or was detected as
+   * down. Peers that the host reported as down are ignored, because they need no checks.
    */
   readonly isStable: boolean;
 }
@@ -107,75 +109,82 @@ export interface PeerStats {
   readonly downCount: number;
 }
 
-/** A peer is down after this many expected times of silence. */
+/** A peer is marked down once its silence reaches this multiple of its expected response time. */
 export const DOWN_SUSPICION = 8;
 /**
- * The expected time never exceeds this. Otherwise the death of a peer that is usually slow would go
- * unnoticed for too long.
+ * The upper limit for a peer's expected response time. Without it, the failure of a slow peer would
+ * go undetected for too long.
  */
 const EXPECTED_MS_MAX = 500;
-/** The expected time is the mean plus this many mean deviations. */
+/** The expected response time is the mean plus this many mean deviations. */
 const DEVIATION_COUNT = 4;
-/** The weights of a new sample in the running mean and the running deviation. */
+/** The weights of a new sample in the moving average and in the moving deviation. */
 const MEAN_GAIN = 1 / 8;
 const DEVIATION_GAIN = 1 / 4;
 
 /**
- * A reply time is late if it is more than this many times the median of all peers, and more than
+ * A response time is late if it exceeds both this multiple of the median of all peers and
  * {@link LATE_MS_MIN}.
  */
 const LATE_FACTOR = 4;
 const LATE_MS_MIN = 10;
 /**
- * How often the median is computed. It is the only part of a sweep that is expensive in a large
- * cluster.
+ * How often the median response time is recomputed. It is the only expensive part of a check in a
+ * large cluster.
  */
 const MEDIAN_PERIOD_MS = 1000;
-/** A request without any reply for this long counts as late, whatever else is heard of the peer. */
+/**
+ * A request without a reply for this long counts as late, even if other messages arrive from the
+ * peer.
+ */
 const UNANSWERED_MS_MAX = 2000;
 /**
- * Each sweep with replies of a peer casts one vote: late or not, by the mean reply time. A late
- * vote adds {@link LATE_VOTE}, any other takes 1 away. So the sum grows if more than a quarter of
- * the votes are late. A peer is slow when the sum reaches {@link VOTE_SUM_MAX}, after five late
- * votes at the earliest, and up again when it is back at 0.
+ * Each check in which a peer has replied casts one vote on whether its mean response time was late.
+ * A late vote adds {@link LATE_VOTE} and any other subtracts 1, so the sum grows if more than 25%
+ * of the votes are late. A peer becomes slow when the sum reaches {@link VOTE_SUM_MAX}, which takes
+ * at least five late votes, and is up again when the sum returns to 0.
  */
 const LATE_VOTE = 3;
 const VOTE_SUM_MAX = 15;
 
 /**
- * How many peers one sweep probes at most: those that are suspected, slow or down, and those that
- * are merely silent. Many are suspected at once if their thread is busy, and probes add to its work.
+ * The maximum number of probes per check, for peers that are suspected, slow or down, and for idle
+ * peers. A busy thread makes many peers suspect at once, and probes add to its load.
  */
 export const URGENT_PROBE_COUNT_MAX = 8;
 export const IDLE_PROBE_COUNT_MAX = 4;
 /**
- * With more peers than this, each may be silent for longer in proportion. So the probes of a cluster
- * grow with the number of its nodes, and not with the square of it.
+ * With more peers than this, the idle time before a probe grows in proportion. The cluster's probe
+ * traffic is therefore linear in the number of nodes instead of quadratic.
  */
 export const IDLE_PEER_COUNT = 8;
 /**
- * Sweeps are at most this far apart while the node runs. For the rest of a longer gap the node did
- * not run.
+ * The longest gap between two checks of a running node. Any time beyond it counts as a pause of
+ * this node.
  */
 const CHECK_GAP_MS_MAX = 250;
 
-/** A time that has not been set. Differences to it are below every limit. */
+/** The value of a timestamp that is not set. The time elapsed since it is below every limit. */
 const NOT_SET = Number.POSITIVE_INFINITY;
-/** A time before all others. */
+/** A timestamp that is earlier than all others. */
 const NEVER = Number.NEGATIVE_INFINITY;
 const NO_REPLY = -1;
 /**
- * A peer is mute after this many expected times without an answer, and after {@link UNRESPONSIVE_MS_MAX} at
- * the latest. After the first of them it is probed at each sweep, and a peer that is merely busy
- * answers that before anything else.
+ * A peer counts as unresponsive after this many expected response times without a reply, or after
+ * {@link UNRESPONSIVE_MS_MAX} at the latest. From the first expected time on, it is probed at every
+ * check, and a peer that is merely busy replies to probes before anything else.
  */
 const UNRESPONSIVE_SUSPICION = 2;
-/** Clients wait for this long. To take a peer for mute by mistake costs a few messages. */
+/**
+ * The longest time until a silent peer counts as unresponsive. Clients wait this long, whereas a
+ * false positive costs only a few messages.
+ */
 const UNRESPONSIVE_MS_MAX = 700;
 
 /**
- * A peer that the host has not reported is away once it has been down for this long. The host asks each
- * node about once a second which peers it takes for down, so by then it knows.
+ * A peer that the host has not reported counts as confirmed down after it has been down for this
+ * long. The host asks each node about once a second which peers it considers down, so the host
+ * knows by then.
  */
 export const CONFIRMED_DOWN_MS = 1500;
 
@@ -186,39 +195,41 @@ const healthNames = ['up', 'slow', 'down'] as const;
 
 export class FailureDetector {
   private readonly options: FailureDetectorOptions;
-  /** All other members, in the order of their addresses. */
+  /** All other members, in address order. */
   private peers: readonly ActorAddress[];
   private readonly health = new Uint8Array(NODE_COUNT_MAX);
-  /** How often each peer changed to each state. */
+  /** The number of times that each peer entered each health state. */
   private readonly changeCounts = new Uint32Array(NODE_COUNT_MAX * healthNames.length);
   /**
-   * When the oldest request was sent since the peer was last heard, and since it last replied. The
-   * second time is never later than the first.
+   * For each peer, the send time of the oldest request since its last message, and since its last
+   * reply. The second time is never later than the first.
    */
   private readonly silentSinceMs = new Float64Array(NODE_COUNT_MAX).fill(NOT_SET);
   private readonly unansweredSinceMs = new Float64Array(NODE_COUNT_MAX).fill(NOT_SET);
   private readonly lastMessageMs = new Float64Array(NODE_COUNT_MAX).fill(NEVER);
   private readonly probedMs = new Float64Array(NODE_COUNT_MAX).fill(NEVER);
-  /** When the host reported the peer as down; `NEVER` if that no longer holds. */
+  /** When the host reported each peer as down, or `NEVER` if no such report is in effect. */
   private readonly hostDownMs = new Float64Array(NODE_COUNT_MAX).fill(NEVER);
-  /** When a sweep last found the peer down. */
+  /** When a check last marked each peer as down. */
   private readonly foundDownMs = new Float64Array(NODE_COUNT_MAX);
-  /** How long after a request the peer is heard: running mean and mean deviation. */
+  /**
+   * The moving average and mean deviation of the time from a request to the peer's next message.
+   */
   private readonly silenceMs = new Float64Array(NODE_COUNT_MAX);
   private readonly silenceDeviationMs = new Float64Array(NODE_COUNT_MAX);
-  /** Running mean of the reply times; `NO_REPLY` before the first reply. */
+  /** The moving average of each peer's response time, or `NO_REPLY` before its first reply. */
   private readonly replyMs = new Float64Array(NODE_COUNT_MAX).fill(NO_REPLY);
-  /** The reply times of the last sweep that found replies. */
+  /** Each peer's mean response time in the last check interval in which it replied. */
   private readonly latestReplyMs = new Float64Array(NODE_COUNT_MAX).fill(NO_REPLY);
-  /** The number and the sum of the reply times since the last sweep. */
+  /** The count and the sum of each peer's response times since the last check. */
   private readonly replyCounts = new Uint32Array(NODE_COUNT_MAX);
   private readonly replySumsMs = new Float64Array(NODE_COUNT_MAX);
   private readonly voteSums = new Uint8Array(NODE_COUNT_MAX);
-  /** Reply times above this are late. */
+  /** The threshold above which a response time counts as late. */
   private lateMs = NOT_SET;
   private nextMedianMs = NEVER;
   private checkedMs = NEVER;
-  /** The last peers that were probed, so that the next sweep continues after them. */
+  /** The last peers that were probed. The next check continues after them in round-robin order. */
   private lastUrgent = -1;
   private lastIdle = -1;
   private readonly sorted = new Float64Array(NODE_COUNT_MAX);
@@ -230,12 +241,15 @@ export class FailureDetector {
     this.peers = peersOf(options.members, options.self);
   }
 
-  /** Members have joined or left. Those that have left are no longer probed. */
+  /**
+   * Updates the set of peers after a membership change. Members that have left are no longer
+   * probed.
+   */
   setMembers(members: readonly ActorAddress[]): void {
     this.peers = peersOf(members, this.options.self);
   }
 
-  /** This node itself is always up. */
+  /** Returns the verdict on a peer. This node itself is always up. */
   healthOf(peer: ActorAddress): PeerHealth {
     return healthNames[this.health[peer]!]!;
   }
@@ -244,20 +258,20 @@ export class FailureDetector {
     return this.health[peer] === DOWN;
   }
 
-  /** True if the peer is down, and the host knows that this node does without it. */
+  /** True if the peer is down and the host is certain to know that this node considers it down. */
   isConfirmedDown(peer: ActorAddress, nowMs: number): boolean {
     if (!this.isDown(peer)) return false;
     return this.hostDownMs[peer] !== NEVER || nowMs - this.foundDownMs[peer]! >= CONFIRMED_DOWN_MS;
   }
 
   /**
-   * True if the peer has answered nothing for so long that it cannot be merely busy. Unlike
-   * {@link isDown} this comes soon, may be wrong, and does not count what the peer says unasked: its
-   * messages may arrive while those to it are lost.
+   * True if the peer has not replied for too long to be merely busy. Unlike {@link isDown}, this
+   * triggers early and may be wrong. It ignores messages other than replies, because the link may
+   * have failed in only one direction.
    */
   isUnresponsive(peer: ActorAddress, nowMs: number): boolean {
     if (this.isDown(peer)) return true;
-    // After a pause of this node the answers may be waiting in its mailbox.
+    // If this node was paused, the replies may still be waiting in its mailbox.
     const knownMs = Math.min(nowMs, this.checkedMs + CHECK_GAP_MS_MAX);
     const silenceMs = knownMs - this.unansweredSinceMs[peer]!;
     return (
@@ -265,9 +279,9 @@ export class FailureDetector {
     );
   }
 
-  // ------------------------------------------------------------------------------------------- what happens
+  // --------------------------------------------------------------------------------------- events
 
-  /** A request that expects an answer was sent to the peer. */
+  /** Records that a request that expects a reply was sent to the peer. */
   onSent(peer: ActorAddress, nowMs: number): void {
     if (!this.isPeer(peer)) return;
     if (this.silentSinceMs[peer] === NOT_SET) this.silentSinceMs[peer] = nowMs;
@@ -275,15 +289,14 @@ export class FailureDetector {
   }
 
   /**
-   * An answer of the peer arrived. {@link onMessage} may be called for it too, but need not.
-   *
-   * @param latencyMs The time since the request or probe was sent; `null` if that is not known.
+   * Records a reply from the peer. Calling {@link onMessage} for it as well is optional.
+   * @param latencyMs The time since the request or probe was sent, or `null` if it is unknown.
    */
   onReply(peer: ActorAddress, nowMs: number, latencyMs: number | null): HealthChange | null {
     if (!this.isPeer(peer)) return null;
     if (this.hostDownMs[peer] !== NEVER) {
-      // The request must have been sent after the host's report. Within the same millisecond the
-      // order is unknown, so it counts as earlier.
+      // Only the reply to a request that was sent after the host's report counts. A request in the
+      // same millisecond is treated as earlier, because the order is unknown.
       if (latencyMs === null || nowMs - latencyMs <= this.hostDownMs[peer]!) return null;
       this.hostDownMs[peer] = NEVER;
     }
@@ -295,10 +308,11 @@ export class FailureDetector {
     return this.markAlive(peer, nowMs);
   }
 
-  /** A message of any kind arrived from the peer. */
+  /** Records that a message of any kind arrived from the peer. */
   onMessage(peer: ActorAddress, nowMs: number): HealthChange | null {
     if (!this.isPeer(peer)) return null;
-    // Messages that the peer sent before it died may still arrive.
+    // After the host has reported a peer as down, messages that the peer sent earlier may still
+    // arrive.
     return this.hostDownMs[peer] === NEVER ? this.markAlive(peer, nowMs) : null;
   }
 
@@ -312,7 +326,8 @@ export class FailureDetector {
   }
 
   /**
-   * The host saw the peer start or stop. What was learned of a peer is forgotten when it starts.
+   * Handles the host's report that a peer has started or stopped. A start resets the peer's learned
+   * response times.
    */
   onMemberStatus(peer: ActorAddress, status: 'up' | 'down', nowMs: number): HealthChange | null {
     if (!this.isPeer(peer)) return null;
@@ -332,7 +347,9 @@ export class FailureDetector {
     return this.change(peer, UP);
   }
 
-  /** False for this node itself: its own messages and timers say nothing about its health. */
+  /**
+   * True for any node except this one, whose own messages and timers say nothing about its health.
+   */
   private isPeer(address: ActorAddress): boolean {
     assert(address >= 0 && address < NODE_COUNT_MAX, 'the address of a node');
     return address !== this.options.self;
@@ -347,11 +364,11 @@ export class FailureDetector {
     return { peer, from: healthNames[from]!, to: healthNames[to]! };
   }
 
-  // ------------------------------------------------------------------------------------------------ the clock
+  // ------------------------------------------------------------------------------- periodic check
 
   /**
-   * Updates the peers' health by the time that has passed, and chooses peers to probe. Call this
-   * about every 100 ms, or less often after a sweep that was calm.
+   * Updates the health of all peers for the elapsed time, and chooses the peers to probe. Call this
+   * about every 100 ms, or less often after a result with `isStable`.
    */
   check(nowMs: number): HealthCheck {
     this.discountPause(nowMs);
@@ -384,15 +401,18 @@ export class FailureDetector {
     return { probes, changes, isStable };
   }
 
-  /** A pause between calm sweeps ends: from now on the silence of peers counts as usual. */
+  /**
+   * Resumes frequent checks after an idle period, so that the silence of peers counts normally
+   * again.
+   */
   resume(nowMs: number): void {
     this.discountPause(nowMs);
     this.checkedMs = nowMs;
   }
 
   /**
-   * After a pause of this node, the sweep's timer may fire before the answers in its mailbox are
-   * handled. So the pause is not counted as silence.
+   * Excludes a pause of this node from the silence of its peers. After a pause, the check's timer
+   * may fire before the replies in the mailbox are handled.
    */
   private discountPause(nowMs: number): void {
     const pauseMs = nowMs - this.checkedMs - CHECK_GAP_MS_MAX;
@@ -417,8 +437,8 @@ export class FailureDetector {
   }
 
   /**
-   * Down and slow peers are probed at intervals. A suspected peer is probed at every sweep, because
-   * probes may be lost.
+   * True if the peer needs an urgent probe. Down and slow peers are probed at intervals, and a
+   * suspected peer is probed at every check because probes can be lost.
    */
   private needsProbe(peer: ActorAddress, nowMs: number): boolean {
     const isInterval = nowMs - this.probedMs[peer]! >= this.options.probeMs;
@@ -428,7 +448,7 @@ export class FailureDetector {
     return sinceMs !== NOT_SET && nowMs - sinceMs >= this.expectedMs(peer);
   }
 
-  /** Time alone changes nothing about the peer's health. */
+  /** True if the peer's health cannot change merely because time passes. */
   private isSettled(peer: ActorAddress): boolean {
     if (this.hostDownMs[peer] !== NEVER) return true;
     return this.health[peer] === UP && this.unansweredSinceMs[peer] === NOT_SET;
@@ -439,14 +459,14 @@ export class FailureDetector {
     return nowMs - this.lastMessageMs[peer]! >= idleMs;
   }
 
-  // ------------------------------------------------------------------------------------------- the estimates
+  // ------------------------------------------------------------------------------------ estimates
 
   private suspicionOf(peer: ActorAddress, nowMs: number): number {
     const sinceMs = this.silentSinceMs[peer]!;
     return sinceMs === NOT_SET ? 0 : (nowMs - sinceMs) / this.expectedMs(peer);
   }
 
-  /** How long after a request the peer should be heard. */
+  /** Returns the expected time from a request to the peer's next message. */
   private expectedMs(peer: ActorAddress): number {
     const learnedMs = this.silenceMs[peer]! + DEVIATION_COUNT * this.silenceDeviationMs[peer]!;
     const leastMs = this.options.downMs / DOWN_SUSPICION;
@@ -454,8 +474,8 @@ export class FailureDetector {
   }
 
   private learnSilence(peer: ActorAddress, silenceMs: number): void {
-    // An outage says little about the usual time, so a sample counts as {@link EXPECTED_MS_MAX} at
-    // most.
+    // An outage says little about the usual response time, so a sample is capped at
+    // {@link EXPECTED_MS_MAX}.
     const errorMs = Math.min(EXPECTED_MS_MAX, silenceMs) - this.silenceMs[peer]!;
     const deviationMs = this.silenceDeviationMs[peer]!;
     this.silenceMs[peer]! += errorMs * MEAN_GAIN;
@@ -463,8 +483,8 @@ export class FailureDetector {
   }
 
   /**
-   * Turns the replies since the last sweep into one vote. So a single extreme reply time weighs no
-   * more than any other late one.
+   * Turns a peer's replies since the last check into one vote on whether it is slow. A single
+   * extreme response time therefore weighs no more than any other late one.
    */
   private vote(peer: ActorAddress, nowMs: number): void {
     const count = this.replyCounts[peer]!;
@@ -489,9 +509,9 @@ export class FailureDetector {
   }
 
   /**
-   * Reply times above this are late. The median of all peers serves for each of them: for a peer
-   * above the median it makes no difference whether the peer itself is left out. With fewer than
-   * two peers there is nothing to compare.
+   * Computes the threshold above which response times count as late. One median serves all peers,
+   * because excluding a peer above the median makes no difference for it. With fewer than two
+   * peers, no reply is late.
    */
   private findLateMs(): number {
     let count = 0;
@@ -504,9 +524,9 @@ export class FailureDetector {
     return Math.max(LATE_MS_MIN, LATE_FACTOR * medianMs);
   }
 
-  // ------------------------------------------------------------------------------------------- what is known
+  // ----------------------------------------------------------------------------------- statistics
 
-  /** All peers, in the order of their addresses. */
+  /** Returns the statistics of all peers, in address order. */
   stats(): PeerStats[] {
     return this.peers.map((peer) => this.statsOf(peer));
   }
@@ -529,9 +549,8 @@ export class FailureDetector {
 }
 
 /**
- * At most `countMax` of the peers, starting after `last` and wrapping around at the end.
- *
- * @param due In ascending order.
+ * Returns at most `countMax` of the peers, starting after `last` and wrapping around at the end.
+ * @param due The candidates, in ascending order.
  */
 function roundRobin(due: readonly ActorAddress[], last: number, countMax: number): ActorAddress[] {
   const start = Math.max(

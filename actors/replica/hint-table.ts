@@ -1,15 +1,15 @@
 /**
- * The hints that a node keeps: records that it holds for owners that could not be reached, in a
- * table of their own (Dynamo §4.6). A hint belongs to a key. Its targets are the owners that lack
- * the record, and may change while it waits.
+ * The hint table: the records that a node holds for unreachable replica nodes, stored separately
+ * from its own records (Dynamo §4.6). There is at most one hint per key. Its targets are the
+ * replica nodes that are missing the record, and they can change while the hint waits.
  *
  * Invariants:
- * 1. A hint is removed only when each of its targets has the record durably, or is no longer an
- *    owner.
- * 2. The table keeps its limits. A hint that does not fit is refused and counted.
- * 3. The dots in a removed hint are not made again: see {@link DotFloor}.
+ * 1. A hint is removed only when each target has stored the record durably or is no longer a
+ *    replica node.
+ * 2. The table stays within its limits. A hint that does not fit is rejected and counted.
+ * 3. The dots in a removed hint are never reused (see {@link DotFloor}).
  *
- * A hint is stored as the number of its targets, the targets, and the record.
+ * A hint is encoded as the number of targets, the targets, and the record.
  */
 import type {
   ActorAddress,
@@ -26,16 +26,16 @@ import type { DotFloor } from './dot-floor.ts';
 import type { PartitionMetadata } from './partition-metadata.ts';
 import type { ReadCachePublisher } from './read-cache-publisher.ts';
 
-/** A record and the owners that lack it. */
+/** A record and the replica nodes that are missing it. */
 export interface Hint {
   readonly record: Uint8Array;
-  /** In the order of their addresses; at least one. */
+  /** The nodes to deliver the record to, in address order. There is at least one. */
   readonly targets: readonly ActorAddress[];
 }
 
 export interface HintEntry {
   readonly key: RecordKey;
-  /** {@link CORRUPT} if the hint is damaged. */
+  /** The hint, or {@link CORRUPT} if its checksum is wrong. */
   readonly hint: Hint | typeof CORRUPT;
 }
 
@@ -44,7 +44,7 @@ interface HintTableOptions {
   readonly metadata: PartitionMetadata;
   readonly floor: DotFloor;
   readonly limits: Pick<Limits, 'hintCountMax' | 'hintBytesMax'>;
-  /** Clients may read copies without a message only while there is no hint. `null`: they never do. */
+  /** The read cache, which is disabled while any hint exists, or `null` if the node has none. */
   readonly readCache: Pick<ReadCachePublisher, 'close'> | null;
 }
 
@@ -62,37 +62,39 @@ export interface HintCounters {
   hintDroppedCount: number;
 }
 
-/** The sizes of one partition's hints, in the order in which they came. */
+/** The sizes of one partition's hints, in insertion order. */
 interface PartitionHints {
-  /** For each key, the bytes of the key and its hint. */
+  /** The size in bytes of each hint, including its key. */
   readonly sizes: Map<RecordKey, number>;
   bytes: number;
 }
 
-/** Names a hint. */
+/** Identifies a hint. */
 export interface HintId {
   readonly partition: PartitionId;
   readonly key: RecordKey;
 }
 
-/** Hints that are read at once. */
+/** The number of hints that are read at a time. */
 const SLICE_COUNT = 256;
 
 export class HintTable {
   private readonly options: HintTableOptions;
   private readonly hints: RecordSpace;
   /**
-   * The sizes by partition, for partitions that have hints. Kept in memory, because a table from
-   * which most rows were removed is slow to read through.
+   * The hint sizes of each partition that has hints. They are kept in memory, because scanning a
+   * table with mostly deleted rows is slow.
    */
   private readonly byPartition = new Map<PartitionId, PartitionHints>();
   private readonly dropped = new Set<PartitionId>();
   private readonly countsByTarget = new Map<ActorAddress, number>();
-  /** Hints in the table. */
+  /** The number of hints in the table. */
   count = 0;
   readonly counters: HintCounters = { hintRefusedCount: 0, hintDroppedCount: 0 };
 
-  /** Reads through all hints once. Their number is limited. */
+  /**
+   * Scans all stored hints once to rebuild the in-memory index. The table's limits bound the cost.
+   */
   constructor(options: HintTableOptions) {
     this.options = options;
     this.hints = options.hints;
@@ -115,7 +117,7 @@ export class HintTable {
     }
   }
 
-  /** Bytes of all hints and their keys. */
+  /** The total size in bytes of all hints and their keys. */
   get bytes(): number {
     let bytes = 0;
     for (const held of this.byPartition.values()) bytes += held.bytes;
@@ -123,8 +125,8 @@ export class HintTable {
   }
 
   /**
-   * Hints that wait for this owner. Nobody can tell for whom a damaged hint was: it stays counted
-   * until the table is empty.
+   * Returns the number of hints for a target. The targets of a corrupt hint are unknown, so it
+   * stays counted until the table is empty.
    */
   countFor(target: ActorAddress): number {
     return this.countsByTarget.get(target) ?? 0;
@@ -134,7 +136,10 @@ export class HintTable {
     return this.byPartition.has(partition);
   }
 
-  /** The names of all hints, in any order. Hints that come or go meanwhile may be left out. */
+  /**
+   * Yields the IDs of all hints in no particular order. Hints that are added or removed
+   * concurrently may be skipped.
+   */
   *ids(): Generator<HintId> {
     for (const [partition, { sizes }] of this.byPartition) {
       for (const key of sizes.keys()) yield { partition, key };
@@ -142,16 +147,16 @@ export class HintTable {
   }
 
   /**
-   * The first partition with a hint after `after`, or the first of all if that is `null`. Returns
-   * `null` if there is none.
+   * Returns the first partition with hints after `after`, or `null` if there is none. If `after` is
+   * `null`, the search starts at the beginning.
    */
   nextPartition(after: PartitionId | null): PartitionId | null {
     return this.count === 0 ? null : this.hints.nextPartition(after);
   }
 
   /**
-   * At most `countMax` hints of a partition, in the given order of keys. Begins after the key
-   * `after`, or with the first one if that is `null`.
+   * Returns at most `countMax` hints of a partition in the given key order, starting after the key
+   * `after`, or at the beginning if that is `null`.
    */
   entries(
     partition: PartitionId,
@@ -170,15 +175,15 @@ export class HintTable {
     return stored === null ? null : decode(stored);
   }
 
-  /** The record of a hint. */
+  /** Returns the record in a key's hint. */
   read(partition: PartitionId, key: RecordKey): StoredRecord {
     const hint = this.get(partition, key);
     return hint === null || hint === CORRUPT ? hint : hint.record;
   }
 
   /**
-   * Stores a record for one more target. It replaces the present hint of the key, whose record the
-   * new one must contain unless that is damaged.
+   * Stores a hint and adds a target to it. The record replaces the key's existing hint, so it must
+   * include that hint's versions unless the hint is corrupt.
    */
   put(
     partition: PartitionId,
@@ -199,14 +204,15 @@ export class HintTable {
     }
     if (!this.write(partition, key, stored)) return 'disk-full';
     if (!isTarget) this.countTargets([target], 1);
-    // The damaged hint may have had other targets, which are now unknown.
+    // The corrupt hint may have had other targets, which are now unknown.
     if (before === CORRUPT) this.markDropped(partition);
     return 'stored';
   }
 
   /**
-   * @param growth Bytes that the table would grow by. A hint that does not grow is never refused
-   * for its size.
+   * True if a hint fits within the table's limits.
+   * @param growth The number of bytes that the table would grow by. A hint that does not grow is
+   * never rejected for its size.
    */
   private hasRoom(partition: PartitionId, isNew: boolean, growth: number): boolean {
     const { hintCountMax, hintBytesMax } = this.options.limits;
@@ -215,7 +221,7 @@ export class HintTable {
     return growth <= 0 || heldBytes + growth <= hintBytesMax;
   }
 
-  /** Replaces a hint's targets, because the owners have changed. */
+  /** Replaces a hint's targets after the key's replica nodes have changed. */
   retarget(partition: PartitionId, key: RecordKey, targets: readonly ActorAddress[]): void {
     const hint = this.get(partition, key);
     if (hint === null || hint === CORRUPT) return;
@@ -223,8 +229,8 @@ export class HintTable {
   }
 
   /**
-   * A target has this record durably. If the hint has got a newer record since this one was sent,
-   * the target stays: it needs the newer one too.
+   * Removes a target that has stored the record durably. If the hint has changed since the record
+   * was sent, the target stays, because it needs the newer record too.
    */
   acknowledge(
     context: Context,
@@ -257,9 +263,8 @@ export class HintTable {
   }
 
   /**
-   * Gives up a hint that cannot be read. Any dot of this incarnation may have been in it, so the
+   * Drops a corrupt hint. The hint may have contained any dot of this incarnation, so the
    * incarnation is retired.
-   *
    * @returns `false` if the disk is full
    */
   drop(context: Context, partition: PartitionId, key: RecordKey): boolean {
@@ -276,12 +281,12 @@ export class HintTable {
     this.dropped.add(partition);
   }
 
-  /** {@link takeDropped} has something to tell. */
+  /** True if {@link takeDropped} would return a partition. */
   get hasDropped(): boolean {
     return this.dropped.size > 0;
   }
 
-  /** The partitions of the hints that were given up since the last call. */
+  /** Returns the partitions in which hints were dropped since the last call. */
   takeDropped(): PartitionId[] {
     const partitions = [...this.dropped];
     this.dropped.clear();
@@ -289,8 +294,9 @@ export class HintTable {
   }
 
   /**
-   * Removes a suspect partition's hints, except those written since it became suspect. @returns
-   * `false` if the disk is full
+   * Removes the hints of a suspect partition, except those that were written after it became
+   * suspect.
+   * @returns `false` if the disk is full
    */
   discardSuspect(context: Context, partition: PartitionId): boolean {
     for (const { key, record } of this.stored(partition)) {

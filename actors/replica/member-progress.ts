@@ -1,29 +1,29 @@
 /**
- * How far each member's store has got, as this node has heard. A store's progress is its
- * incarnation and the number of its last commit. If a store is put back to an earlier time,
- * together with everything by which it could notice that itself, its peers still remember more of
- * it (Dynamo §4.6 leaves this open).
+ * Tracks the latest commit that this node has seen from each member's store, so that a member can
+ * detect that it was rolled back. A store's progress is its incarnation and the number of its last
+ * commit. If a store is restored together with all its own evidence of later commits, its peers
+ * still remember them. Dynamo §4.6 leaves this open.
  *
- * Every probe, and every copy of a write from its coordinator, carries the sender's progress. The
- * answer to a probe carries the answering node's progress and the furthest progress that it has
- * heard of the asker. A node that starts probes all members, and takes part only when they have
- * answered.
+ * Every probe, and every write that a coordinator replicates, carries the sender's progress. The
+ * reply to a probe carries the responder's progress and the latest progress that the responder has
+ * seen from the sender. A starting node probes all members, and serves requests only after they
+ * have replied.
  *
- * Invariant: the remembered progress of an incarnation never goes back. Messages may arrive late
- * and out of order, so a member's last few incarnations are remembered.
+ * Invariant: the recorded progress of an incarnation never decreases. Messages can arrive late and
+ * out of order, so the last few incarnations of each member are kept.
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { StoreProgress } from '../../lib/core/protocol/messages.ts';
 import type { PartitionStore } from '../../lib/core/store/contract.ts';
 
-/** Incarnations that are remembered of each member. */
+/** The number of incarnations that are kept for each member. */
 const INCARNATION_COUNT_MAX = 4;
 
 export class MemberProgress {
   private readonly store: PartitionStore;
   /**
-   * For each member the furthest progress in each incarnation. The incarnation heard of last comes
-   * first.
+   * For each member, the latest progress in each incarnation. The most recently seen incarnation
+   * comes first.
    */
   private readonly observed = new Map<ActorAddress, StoreProgress[]>();
 
@@ -31,27 +31,28 @@ export class MemberProgress {
     this.store = store;
   }
 
-  /** This node's progress. A message that carries it leaves only when the commit is durable. */
+  /** This node's progress. A message that carries it is sent only after the commit is durable. */
   get own(): StoreProgress {
     const { incarnation, commitNumber } = this.store;
     return { incarnation, commitNumber };
   }
 
   /**
-   * This node's progress after this turn's commit, for the copies of a write. They may leave before
-   * that commit is durable. If the power then fails, the store may lose the commit that its peers
-   * have heard of; it begins a new incarnation in any case: see `lib/core/store/opening.ts`.
-   * A turn may commit nothing, if the node already has a write that was passed on to it.
+   * This node's progress after the current turn's commit, for replicated writes. Those may be sent
+   * before the commit is durable. A power loss can then lose a commit that peers have seen, but the
+   * store always starts a new incarnation in that case (see `lib/core/store/opening.ts`).
+   *
+   * A turn may commit nothing if the node already has a write that was forwarded to it.
    */
   get next(): StoreProgress {
     const { incarnation, commitNumber, hasUncommitted } = this.store;
     return { incarnation, commitNumber: hasUncommitted ? commitNumber + 1 : commitNumber };
   }
 
-  /** A message of the member said how far its store has got. */
+  /** Records the progress that a member reported in a message. */
   observe(member: ActorAddress, progress: StoreProgress): void {
     const known = this.observed.get(member) ?? [];
-    // The usual case, with every copy of a write.
+    // This is the fast path, which every replicated write takes.
     if (known[0]?.incarnation === progress.incarnation) {
       if (known[0].commitNumber < progress.commitNumber) known[0] = progress;
       return;
@@ -64,16 +65,16 @@ export class MemberProgress {
   }
 
   /**
-   * The furthest progress of a member in the incarnation heard of last; `null` if nothing was heard
-   * of it.
+   * Returns a member's latest progress in its most recently seen incarnation, or `null` if none is
+   * known.
    */
   of(member: ActorAddress): StoreProgress | null {
     return this.observed.get(member)?.[0] ?? null;
   }
 
   /**
-   * True if a peer has heard of a later commit than this store has: the store was put back to an
-   * earlier time.
+   * True if a peer has seen a later commit than this store has, which means that the store was
+   * rolled back.
    */
   isBehind(observed: StoreProgress | null): boolean {
     const { incarnation, commitNumber } = this.own;

@@ -1,10 +1,10 @@
 /**
- * The records that a node keeps as its own, and everything that has to change with one of them: the
- * copy that clients can read without a message, the hash trees, the number of records, and what
- * scans and the collector know of deleted keys.
+ * The single write path for a node's own records, as opposed to hints. It keeps all derived state
+ * up to date: the read cache, the Merkle trees, the record count, the deleted ranges for scans, and
+ * the candidates for tombstone garbage collection.
  *
- * Invariant: a record of the node's own changes only here, so all of these agree with the store at
- * the end of each turn.
+ * Invariant: the node's own records change only here, so all derived state matches the store at the
+ * end of each turn.
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { isPermanentValue } from '../../lib/core/clock/version-set.ts';
@@ -17,13 +17,16 @@ import type { TombstoneSearch } from './tombstone-search.ts';
 
 interface OwnRecordsOptions {
   readonly store: Pick<PartitionStore, 'put' | 'remove' | 'commitNumber'>;
-  /** The copies that clients can read without a message; `null`: there are none. */
+  /** The shared-memory read cache, or `null` if the node has none. */
   readonly copies: Pick<SharedCopies, 'drop'> | null;
   readonly trees: Pick<RangeTrees, 'onChange'>;
   readonly count: Pick<RecordCount, 'onChange'>;
   readonly search: Pick<TombstoneSearch, 'onChange'>;
   readonly deletedRanges: Pick<DeletedRanges, 'onChange'>;
-  /** Unused entries that a version vector may have before they are collected. */
+  /**
+   * The number of unused entries that a version vector may have before garbage collection prunes
+   * them.
+   */
   readonly spentCountMax: number;
 }
 
@@ -35,11 +38,10 @@ export class OwnRecords {
   }
 
   /**
-   * Stores, replaces or removes a record.
-   *
-   * @param before The record that is in the store; `null`: none.
-   * @param after The record that is to be there; `null`: none.
-   * @returns `false` if the disk is full: then nothing has changed
+   * Inserts, replaces or removes a record.
+   * @param before The record that is currently stored, or `null` if there is none.
+   * @param after The new record, or `null` to remove it.
+   * @returns `false` if the disk is full, in which case nothing has changed
    */
   change(
     partition: PartitionId,
@@ -50,13 +52,14 @@ export class OwnRecords {
     const { store, copies, trees, count, search, deletedRanges, spentCountMax } = this.options;
     const isDone = after === null ? store.remove(partition, key) : store.put(partition, key, after);
     if (!isDone) return false;
-    // Clients must not find the old record once they have heard of the change.
+    // The cached record is invalidated now, so that no client reads it after the write is
+    // acknowledged.
     if (copies !== null) copies.drop(partition, key, store.commitNumber);
     trees.onChange(partition, key, before, after);
     count.onChange(before, after);
     if (after === null) return true;
     deletedRanges.onChange(partition, key, after);
-    // Deletes, and values that expire, are work for the collector.
+    // Tombstones and expiring values are candidates for garbage collection.
     if (!isPermanentValue(after, spentCountMax)) search.onChange(partition, after);
     return true;
   }

@@ -1,18 +1,17 @@
 /**
- * Pages of a partition's records, for scans: reads a node's page, and merges the pages of several
- * nodes.
+ * Reads a page of a partition's records for a scan, and merges the pages of several nodes.
  *
  * Invariants:
- * 1. A page has every key that its node holds, from its beginning up to `through`. A merged page
- *    ends at the nearest `through` of its parts. Beyond that, one node may hold a key that another
- *    lacks or has an older version of.
- * 2. A page gets beyond its beginning or is the last one, however large records are and however many
- *    were removed.
- * 3. A node's page includes deleted keys, because another node may still have the deleted value.
- *    Only those before `begin` are left out. If another node has a value there, the owners are asked
- *    for all that they have from that key on: see {@link PageReader.firstOmitted}.
- * 4. Both what a page reads and what it sends are limited. If only keys are wanted, it sends much
- *    less than it reads.
+ * 1. A page contains every key that its node stores, from the page's start up to `through`. A
+ *    merged page ends at the earliest `through` of its inputs. Beyond that key, one node may have a
+ *    record that is missing or outdated on another.
+ * 2. Every page makes progress or is the last one, regardless of the size of the records and the
+ *    number of deleted keys.
+ * 3. A node's page includes tombstones, because another node may still have the deleted value. Only
+ *    tombstones before `begin` are omitted. If another node has a value there, the scan is repeated
+ *    from that key without omissions (see {@link PageReader.firstOmitted}).
+ * 4. Both the bytes that are read for a page and the bytes that are sent are limited. A keys-only
+ *    page sends much less than it reads.
  */
 import {
   isBefore,
@@ -32,12 +31,15 @@ import { type RecordSource, RecordWalk } from './record-walk.ts';
 import type { Replica } from './replica.ts';
 import type { TombstoneSearch } from './tombstone-search.ts';
 
-/** A page ends with the record that brings the bytes read to this number. */
+/** A page ends with the record that takes the bytes read to this limit. */
 const READ_BYTES_MAX = 1024 * 1024;
 
-/** A node's page for a scan. */
+/** The page that one replica node contributes to a scan. */
 export interface OwnerPage {
-  /** As in {@link ReplicaScanReply}. */
+  /**
+   * The page's start if leading tombstones were skipped, or else `null`. See
+   * {@link ReplicaScanReply}.
+   */
   readonly begin: RecordKey | null;
   readonly page: RecordPage;
 }
@@ -49,14 +51,14 @@ interface PageReaderOptions {
   readonly search: Pick<TombstoneSearch, 'expiredByAllMs'>;
 }
 
-/** The records of which pages are made. */
+/** A source of records for pages: either the node's own records or its hints. */
 interface PageSource {
-  // Walks remember how many records they may read at once.
+  // The walk is reused, because it adapts its batch size to the size of the records.
   readonly walk: RecordWalk;
   readonly read: (partition: PartitionId, key: RecordKey) => StoredRecord;
 }
 
-/** Reads pages of everything that a node holds: its own records and its hints. */
+/** Reads pages of everything that a node stores, including its hints. */
 export class PageReader {
   private readonly options: PageReaderOptions;
   private readonly own: PageSource;
@@ -73,9 +75,13 @@ export class PageReader {
     this.hinted = { walk: new RecordWalk({ entries }), read: (...args) => hints.read(...args) };
   }
 
-  /** @param passesDeleted The page may leave out deleted keys at its beginning. */
+  /**
+   * Reads this node's page for a scan.
+   * @param passesDeleted True if the page may omit leading tombstones.
+   */
   read(context: Context, wanted: PageRequest, passesDeleted: boolean): OwnerPage {
-    // A hint may have the value of a key of which the node's own copy is deleted.
+    // A hint may contain a value for a key that is deleted locally, so no tombstones can be
+    // skipped.
     if (this.options.hints.hasAny(wanted.partition)) {
       const pages = [readPage(this.own, wanted), readPage(this.hinted, wanted)];
       return { begin: null, page: mergePages(pages, wanted.order) };
@@ -84,7 +90,10 @@ export class PageReader {
     return this.readSkippingDeleted(context, wanted);
   }
 
-  /** Reads a page that begins shortly before the first value, and remembers what comes before it. */
+  /**
+   * Reads a page that starts shortly before the first value, and records the deleted range before
+   * it.
+   */
   private readSkippingDeleted(context: Context, wanted: PageRequest): OwnerPage {
     const { deletedRanges, search } = this.options;
     const { partition, order } = wanted;
@@ -96,7 +105,7 @@ export class PageReader {
     let deletedCount = countLeadingDeleted(page, expiredMs);
     let skippedCount = 0;
     if (deletedCount === page.keys.length && page.through !== null) {
-      // Deleted keys alone: the page is read again from where they end.
+      // The page contains only tombstones, so it is read again from where they end.
       const skipped = deletedRanges.readPastDeleted(
         beginningAt(wanted, begin),
         keptCount,
@@ -115,7 +124,7 @@ export class PageReader {
     return { begin: begin === start ? null : begin, page };
   }
 
-  /** Notes that there is no value before the first key of a page. */
+  /** Records that the range before a page's first key contains no value. */
   private remember(
     { partition, from, to, order }: PageRequest,
     { keys, through }: RecordPage,
@@ -133,8 +142,8 @@ export class PageReader {
   }
 
   /**
-   * The first key of which one owner has a value, and which another has left out because it was
-   * deleted there. The value may be older than the delete, or newer. `null`: there is none.
+   * Returns the first key that has a value on one replica node but was omitted as deleted by
+   * another, or `null` if there is none. The value may be older or newer than the delete.
    */
   firstOmitted(context: Context, pages: readonly OwnerPage[], order: KeyOrder): RecordKey | null {
     const expiredMs = this.options.search.expiredByAllMs(context);
@@ -150,7 +159,10 @@ export class PageReader {
   }
 }
 
-/** @param keptCount So many deleted keys before the first value do not count. */
+/**
+ * Reads one page from a source.
+ * @param keptCount The number of leading tombstones that do not count toward the page's limit.
+ */
 function readPage({ walk, read }: PageSource, wanted: PageRequest, keptCount = 0): RecordPage {
   const { partition, from, to, order, countMax, bytesMax, keysOnly } = wanted;
   if (from >= to) return emptyPage;
@@ -165,7 +177,8 @@ function readPage({ walk, read }: PageSource, wanted: PageRequest, keptCount = 0
     isComplete = isAscending ? key >= to : key < from;
     if (isComplete) return false;
     keys.push(key);
-    // A deleted item of a map is told by its value.
+    // A deleted map item is recognized by its value, so that value is sent even in a keys-only
+    // page.
     const hasValue = record === CORRUPT || !hasNoValue(key, record, 0);
     const sent = record !== CORRUPT && keysOnly && hasValue ? withoutValues(record) : record;
     if (!hasValue && deletedCount === keys.length - 1 && deletedCount < keptCount) deletedCount++;
@@ -178,8 +191,9 @@ function readPage({ walk, read }: PageSource, wanted: PageRequest, keptCount = 0
   };
   let after = to;
   if (isAscending) {
-    // A walk excludes the key where it starts. No key lies between a key and the same key with a zero
-    // byte appended. Scans continue after a key in this way, so this saves a read.
+    // A walk excludes its start key, which therefore needs a separate read. Scans continue after a
+    // key by appending a zero byte. No key lies between the two, so in that case the walk starts at
+    // the original key and saves the read.
     const isAfterKey = from.endsWith('\0');
     after = isAfterKey ? (from.slice(0, -1) as RecordKey) : from;
     const first = isAfterKey ? null : read(partition, from);
@@ -193,7 +207,10 @@ function readPage({ walk, read }: PageSource, wanted: PageRequest, keptCount = 0
   return { through: isComplete ? null : last, keys, records };
 }
 
-/** Where a page begins: its first key, or the one after the last if that comes first. */
+/**
+ * Returns the bound at which a page starts: `from` in ascending order, and the exclusive `to` in
+ * descending order.
+ */
 function startOf({ from, to, order }: PageRequest): RecordKey {
   return order === 'ascending' ? from : to;
 }
@@ -206,7 +223,7 @@ function withoutFirst({ through, keys, records }: RecordPage, count: number): Re
   return { through, keys: keys.slice(count), records: records.slice(count) };
 }
 
-/** The number of records at the beginning of a page that have no value. */
+/** Returns the number of records without a value at the start of a page. */
 function countLeadingDeleted({ keys, records }: RecordPage, expiredMs: number): number {
   const count = records.findIndex(
     (record, index) => record === null || !hasNoValue(keys[index]!, record, expiredMs),
@@ -214,15 +231,14 @@ function countLeadingDeleted({ keys, records }: RecordPage, expiredMs: number): 
   return count < 0 ? records.length : count;
 }
 
-/** @param begin Where the page begins that may lack the key. */
+/** True if a key comes before the start of a page that begins at `begin`. */
 function isOmitted(key: RecordKey, begin: RecordKey, order: KeyOrder): boolean {
   return order === 'ascending' ? key < begin : key >= begin;
 }
 
 /**
- * Merges the pages of several nodes, up to where all of them have looked.
- *
- * @param order The order of keys in each page.
+ * Merges the pages of several nodes, up to the last key that all of them cover.
+ * @param order The key order of each page.
  */
 export function mergePages(pages: readonly RecordPage[], order: KeyOrder): RecordPage {
   const through = nearestEnd(pages, order);
@@ -235,7 +251,7 @@ export function mergePages(pages: readonly RecordPage[], order: KeyOrder): Recor
       merged.set(key, known === undefined ? record : mergeTwo(known, record));
     }
   }
-  // The default order compares UTF-16 code units, which are bytes in a binary string.
+  // The default sort compares UTF-16 code units, which is byte order for these binary strings.
   const keys = [...merged.keys()].sort();
   if (order === 'descending') keys.reverse();
   return { through, keys, records: keys.map((key) => merged.get(key)!) };
@@ -251,14 +267,14 @@ function nearestEnd(pages: readonly RecordPage[], order: KeyOrder): RecordKey | 
 }
 
 /**
- * If one page has the key without its record, the other page's copy must not replace it: it may be
- * older.
+ * Merges two pages' records of a key. If one page has the key without its record, the result is
+ * `null`, because the other record may be older.
  */
 function mergeTwo(a: Uint8Array | null, b: Uint8Array | null): Uint8Array | null {
   return a === null || b === null ? null : mergeRecords(a, b);
 }
 
-/** The page without its deleted keys. */
+/** Returns the page without its deleted keys. */
 export function withoutDeleted({ through, keys, records }: RecordPage): RecordPage {
   const isLeft = records.map(
     (record, index) => record === null || !hasNoValue(keys[index]!, record, 0),

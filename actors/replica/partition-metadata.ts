@@ -1,29 +1,29 @@
 /**
- * A node's notes on its partitions. It is kept in the store's notes, and so
- * in the same commits as the records:
+ * A node's persistent metadata about its partitions. It is stored in the same commits as the
+ * records, and consists of:
+ * - The GC epoch of each partition, which counts the rounds of tombstone garbage collection that
+ *   were started.
+ * - The partitions that need anti-entropy, which compares them first. The reason is either `behind`
+ *   (this store may have lost records) or `missed` (a write for one of the replica nodes was
+ *   dropped).
+ * - The suspect partitions. They contained records or hints when the store was found to have lost
+ *   committed data (amnesia), so these may have been garbage-collected since.
+ * - The keys of each suspect partition that were written after it became suspect.
+ * - Whether the node is rejoining, which means that it does not yet know which GC rounds it has
+ *   lost (see `actors/maintenance/rejoin-check.ts`).
  *
- * - The collection epoch of each partition: how many collections of deleted keys were begun.
- * - Which partitions must be compared with their other owners, and why. `behind`: the node's store
- *   may have lost some of its records. `missed`: a record that was meant for one of the owners was
- *   given up. Anti-entropy compares these partitions first.
- * - Which partitions are suspect. The store was found to have forgotten something while it had
- *   records or hints in them, and these may have been collected since.
- * - Which keys of a suspect partition were written after that.
- * - Whether the node is rejoining: it does not know yet which collections it has forgotten. See
- *   `actors/maintenance/rejoin-check.ts`.
- *
- * Example: a store is put back to yesterday's copy. Its node marks all partitions behind and
- * suspect. A client then writes key `a`, which is noted as written since. Today's epoch of the
- * partition arrives and is greater than yesterday's. So the node gives up all keys but `a`, and
- * fetches the others from the other owners. When they agree, the partition is neither behind nor
- * suspect.
+ * For example, a store is restored from yesterday's backup, so its node marks all partitions as
+ * behind and suspect. A client then writes key `a`, which is marked as written. The partition's
+ * current GC epoch arrives and is higher than yesterday's. The node therefore discards all keys
+ * except `a`, and fetches them from the other replica nodes. Once the replicas are in sync, the
+ * partition is neither behind nor suspect.
  *
  * Invariants:
- * 1. An epoch never goes back in one life of the store.
- * 2. A partition that is behind stays so over restarts, until it has been compared with all its
- *    other owners.
- * 3. In a suspect partition every record is either from before or noted as written since. Those
- *    written since are never given up.
+ * 1. An epoch never decreases unless the store loses data.
+ * 2. A partition stays behind, even across restarts, until it has been compared with all its other
+ *    replica nodes.
+ * 3. Every record in a suspect partition either predates the loss or is marked as written. Marked
+ *    records are never discarded.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { ByteReader, ByteWriter } from '../../lib/core/base/bytes.ts';
@@ -34,26 +34,26 @@ import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import { CORRUPT, type PartitionStore, type RecordSpace } from '../../lib/core/store/contract.ts';
 import type { StoreLoss } from '../../lib/core/store/opening.ts';
 
-/** Why a partition must be compared with its other owners. */
+/** The reason why a partition needs anti-entropy with its other replica nodes. */
 type SyncReason = 'behind' | 'missed';
 
 const EPOCH = 'epoch' as RecordKey;
 const MISSED = 'missed' as RecordKey;
 const SUSPECT = 'doubted' as RecordKey;
 /**
- * Begins the note of a key that was written since its partition became suspect. All other notes are
- * words, which come later in the order of keys.
+ * The prefix of the metadata key that marks a key as written after its partition became suspect.
+ * All other metadata keys are words, so they sort later.
  */
 const WRITTEN_PREFIX = '+';
-/** Notes of the node itself, kept with its first partition. */
+/** The metadata keys for the node as a whole, which are stored under partition 0. */
 const BEHIND = 'behind' as RecordKey;
 const REJOINING = 'unsure' as RecordKey;
 const NODE = 0 as PartitionId;
 
-/** Notes that are read and removed at once. */
+/** The number of metadata entries that are read and removed at a time. */
 const SLICE_COUNT = 256;
 
-/** The content of a note that has nothing to say beyond being there. */
+/** The value of a metadata entry that serves only as a flag. */
 const PRESENT = new Uint8Array([1]);
 
 interface PartitionMetadataOptions {
@@ -61,7 +61,7 @@ interface PartitionMetadataOptions {
   readonly store: PartitionStore;
   readonly ring: Pick<RingView, 'firstFactor'>;
   readonly partitionCount: number;
-  /** The records and notes that the store may have lost since its last session. */
+  /** What the store may have lost since it was last open. */
   readonly loss: StoreLoss;
 }
 
@@ -71,20 +71,25 @@ export class PartitionMetadata {
   private readonly epochs = new Map<PartitionId, CollectionEpoch>();
   private readonly behind = new Set<PartitionId>();
   private readonly missed = new Set<PartitionId>();
-  /** See {@link markSuspect}. */
+  /** The partitions whose records may predate a data loss. See {@link markSuspect}. */
   readonly suspects = new Set<PartitionId>();
-  /** The node may have agreed to collections that it has forgotten. */
+  /** True if the node may have confirmed GC rounds that it has since lost. */
   isRejoining: boolean;
-  /** The partitions to compare, in order; `null` when that has to be computed again. */
+  /**
+   * A sorted cache of the partitions that need anti-entropy, or `null` if it must be recomputed.
+   */
   private toSyncInOrder: readonly PartitionId[] | null = null;
   /**
-   * For each partition the number of the latest request to compare it. A comparison that began
-   * earlier does not answer it.
+   * The sequence number of each partition's latest anti-entropy request. A comparison that began
+   * before a request does not resolve it.
    */
   private readonly syncRequests = new Map<PartitionId, number>();
-  /** Requests to compare a partition so far. */
+  /** The number of anti-entropy requests so far, which also numbers them. */
   syncRequestCount = 0;
-  /** False if the disk was too full for some notes: see {@link save}. */
+  /**
+   * False while some metadata has not been written, for example because the disk is full. See
+   * {@link save}.
+   */
   isSaved = true;
 
   constructor(options: PartitionMetadataOptions) {
@@ -107,8 +112,7 @@ export class PartitionMetadata {
     this.epochs.set(partition, epoch instanceof Uint8Array ? readNumber(epoch) : 0);
     if (this.metadata.get(partition, MISSED) !== null) this.missed.add(partition);
     const isSuspect = this.metadata.get(partition, SUSPECT) !== null;
-    // A damaged epoch counts as lost. The node may then have forgotten collections of this
-    // partition.
+    // A corrupt epoch counts as lost, so the node may have lost GC rounds of this partition.
     if (!isSuspect && epoch !== CORRUPT) return;
     this.suspects.add(partition);
     if (this.isOwned(partition)) this.behind.add(partition);
@@ -118,15 +122,15 @@ export class PartitionMetadata {
   }
 
   /**
-   * The store is new, or may have forgotten what it had promised, such as that a key was removed. One
-   * that lacks copies alone is not suspect. Otherwise all nodes could become so together, and give up
-   * the only copy that was synced.
+   * True if the store is new or may have lost anything that it acknowledged, including the removal
+   * of a key. A store that is only missing replicated writes is not suspect. Otherwise, all nodes
+   * could become suspect together and discard the only replica that was fsynced.
    */
   private get hasAmnesia(): boolean {
     return this.options.loss === 'promises';
   }
 
-  /** Call this in the node's first turn. */
+  /** Marks the suspect partitions and saves the metadata. Call this in the node's first turn. */
   start(): void {
     if (this.hasAmnesia) this.markAllSuspect();
     this.save();
@@ -141,8 +145,8 @@ export class PartitionMetadata {
   }
 
   /**
-   * Writes the notes that could not be written yet: those made before the first turn, and those
-   * that a full disk refused.
+   * Writes the metadata that is still unsaved, because it changed before the first turn or the disk
+   * was full.
    */
   save(): void {
     if (this.isSaved) return;
@@ -159,16 +163,20 @@ export class PartitionMetadata {
     this.isSaved = isSaved;
   }
 
-  // ------------------------------------------------------------------------------------------ epochs
+  // ------------------------------------------------------------------------------------ GC epochs
 
   /**
-   * The number of the partition's latest collection that this node has heard of, completed or not.
+   * Returns the epoch of the partition's latest GC round that this node knows of, whether or not it
+   * completed.
    */
   epochOf(partition: PartitionId): CollectionEpoch {
     return this.epochs.get(partition) ?? 0;
   }
 
-  /** Notes an epoch if it is greater than the known one. @returns `false` if the disk is full */
+  /**
+   * Stores a GC epoch if it is higher than the known one.
+   * @returns `false` if the disk is full
+   */
   raiseEpoch(partition: PartitionId, epoch: CollectionEpoch): boolean {
     if (epoch <= this.epochOf(partition)) return true;
     if (!this.metadata.put(partition, EPOCH, bytesOf(epoch))) return false;
@@ -176,11 +184,12 @@ export class PartitionMetadata {
     return true;
   }
 
-  // ------------------------------------------------------------------------- partitions to compare
+  // ------------------------------------------------------------ partitions that need anti-entropy
 
   /**
-   * A record that was meant for an owner of the partition was given up. Only owners can fetch it
-   * from each other, so any other node notes nothing.
+   * Marks a partition for anti-entropy because one of its replica nodes may have missed a write.
+   * This does nothing unless this node is a replica node, because only those compare with each
+   * other.
    */
   requireSync(partition: PartitionId): void {
     if (!this.isOwned(partition)) return;
@@ -191,7 +200,10 @@ export class PartitionMetadata {
     this.metadata.put(partition, MISSED, PRESENT);
   }
 
-  /** The node lacks records of these partitions: it is a new owner, or has replaced a damaged record. */
+  /**
+   * Marks partitions as behind, because the node has just become their replica node or has replaced
+   * a corrupt record.
+   */
   requireSyncOfNew(partitions: readonly PartitionId[]): void {
     for (const partition of partitions) {
       this.syncRequests.set(partition, ++this.syncRequestCount);
@@ -202,7 +214,7 @@ export class PartitionMetadata {
     this.save();
   }
 
-  /** Partitions that this node no longer owns need no comparison. */
+  /** Clears the anti-entropy marks of partitions that this node no longer replicates. */
   onRingChanged(): void {
     for (const partition of [...this.behind, ...this.missed]) {
       if (!this.isOwned(partition)) this.finishSync(partition);
@@ -215,8 +227,8 @@ export class PartitionMetadata {
   }
 
   /**
-   * The store was found to have forgotten something. Every partition may lack records, and may have
-   * some that were collected.
+   * Handles the discovery that the store has lost committed data. Every partition may be missing
+   * records, and may contain records that were garbage-collected.
    */
   onAmnesia(): void {
     this.fillBehind();
@@ -226,8 +238,8 @@ export class PartitionMetadata {
   }
 
   /**
-   * The node has heard the epochs of all completed collections. @returns `false` if the disk is
-   * full
+   * Leaves the rejoining state, after the node has learned the epochs of all completed GC rounds.
+   * @returns `false` if the disk is full
    */
   finishRejoining(): boolean {
     if (!this.metadata.remove(NODE, REJOINING)) return false;
@@ -241,29 +253,28 @@ export class PartitionMetadata {
   }
 
   /**
-   * True if the node's records or hints of the partition are unreliable. Some that it promised to
-   * keep may be missing, and some that it agreed to remove may be back.
+   * True if the node's records or hints of the partition are unreliable: acknowledged ones may be
+   * missing, and garbage-collected ones may have reappeared.
    */
   isBehind(partition: PartitionId): boolean {
     return this.behind.has(partition) || this.suspects.has(partition);
   }
 
-  /** Partitions of which the node's copy may lack something. */
+  /** The number of partitions in which this node may be missing records. */
   get behindCount(): number {
     return this.behind.size;
   }
 
-  /** Partitions that must be compared with their other owners, for either reason. */
+  /** The number of partitions that need anti-entropy, for either reason. */
   get owedCount(): number {
     return this.behind.union(this.missed).size;
   }
 
   /**
-   * The partition was compared with all its other owners, and they agree. If the disk is full the
-   * partition will be compared again.
-   *
+   * Clears a partition's marks after it was found to be in sync with all other replica nodes. If
+   * the disk is full, the partition is compared again later.
    * @param countAtStart The value of {@link syncRequestCount} when the comparison began. Later
-   * requests stay open.
+   * requests remain pending.
    */
   finishSync(partition: PartitionId, countAtStart = this.syncRequestCount): void {
     if ((this.syncRequests.get(partition) ?? 0) > countAtStart) return;
@@ -277,19 +288,19 @@ export class PartitionMetadata {
   }
 
   /**
-   * The first partition to compare after `after`, or the first of all if that is `null`. Returns
-   * `null` if there is none.
+   * Returns the first partition after `after` that needs anti-entropy, or `null` if there is none.
+   * If `after` is `null`, the search starts at the beginning.
    */
   nextToSync(after: PartitionId | null): PartitionId | null {
     this.toSyncInOrder ??= [...this.behind.union(this.missed)].sort((a, b) => a - b);
     return this.toSyncInOrder[after === null ? 0 : upperBound(this.toSyncInOrder, after)] ?? null;
   }
 
-  // ---------------------------------------------------------------------------- suspect partitions
+  // --------------------------------------------------------------------------- suspect partitions
 
   /**
-   * The store has forgotten something, and its records and hints of this partition are from before
-   * that.
+   * Marks a partition as suspect, which means that all its current records and hints predate a data
+   * loss.
    */
   markSuspect(partition: PartitionId): void {
     this.suspects.add(partition);
@@ -309,7 +320,8 @@ export class PartitionMetadata {
   }
 
   /**
-   * Notes that a key is written, if its partition is suspect. @returns `false` if the disk is full
+   * Marks a key as written, if its partition is suspect.
+   * @returns `false` if the disk is full
    */
   markWritten(partition: PartitionId, key: RecordKey): boolean {
     if (!this.suspects.has(partition)) return true;
@@ -324,14 +336,14 @@ export class PartitionMetadata {
     if (this.suspects.has(partition)) this.metadata.remove(partition, writtenKey(key));
   }
 
-  /** True if the key was written since its partition became suspect. */
+  /** True if the key was written after its partition became suspect. */
   isWrittenSince(partition: PartitionId, key: RecordKey): boolean {
     return this.suspects.has(partition) && this.metadata.get(partition, writtenKey(key)) !== null;
   }
 
   /**
-   * The partition has no records from before left, or they were found to be sound. @returns `false`
-   * if the disk is full
+   * Clears the suspect mark, after the partition's old records were discarded or found to be valid.
+   * @returns `false` if the disk is full
    */
   clearSuspect(partition: PartitionId): boolean {
     if (!this.suspects.has(partition)) return true;
@@ -342,8 +354,8 @@ export class PartitionMetadata {
   }
 
   /**
-   * The partition's last hint is gone. If the node does not own the partition, nothing suspect is
-   * left of it.
+   * Handles the removal of a partition's last hint. If the partition is not behind, only its hints
+   * were suspect, so the mark is cleared.
    */
   onHintsGone(partition: PartitionId): void {
     if (!this.behind.has(partition)) this.clearSuspect(partition);
@@ -352,7 +364,8 @@ export class PartitionMetadata {
   private unmarkAllWritten(partition: PartitionId): boolean {
     let after: RecordKey | null = null;
     for (;;) {
-      // A damaged table may list a note that it does not find, so each slice begins after the last.
+      // A corrupt table may list an entry that cannot be removed, so each batch starts after the
+      // previous one.
       const slice = this.metadata.entries(partition, after, SLICE_COUNT);
       const written = slice.filter(({ key }) => key.startsWith(WRITTEN_PREFIX));
       for (const { key } of written) if (!this.metadata.remove(partition, key)) return false;

@@ -1,6 +1,7 @@
 /**
- * Watches the other members: sends and answers probes, and tells the failure detector what it sees
- * (Dynamo §4.8.3). Probes also say how far a node's store has got: see {@link MemberProgress}.
+ * Heartbeats between members: sends and replies to probes, and reports the results to the failure
+ * detector (Dynamo §4.8.3). Probes also carry the latest commit of each node's store (see
+ * {@link MemberProgress}).
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { type Ping, type PingReply, ping, pingReply } from '../../lib/core/protocol/messages.ts';
@@ -15,28 +16,35 @@ interface PeerMonitorOptions {
   readonly progress: MemberProgress;
   readonly ids: RequestIds;
   readonly ownLoad: Pick<OwnLoad, 'report'>;
-  /** The host has seen a peer stop. */
+  /** Called when the host reports that a peer has stopped. */
   readonly onStopped: (context: Context, peer: ActorAddress) => void;
-  /** Called when the detector finds that a peer is up or slow, and so not down. */
+  /** Called when a peer's health changes to `up` or `slow`. */
   readonly onReachable: (context: Context, peer: ActorAddress) => void;
   /**
-   * Called when a peer has answered a probe, and so has said what it heard of this node's store.
+   * Called when a peer has replied to a probe, and has thereby reported the latest commit that it
+   * has seen from this store.
    */
   readonly onProgress: (context: Context, peer: ActorAddress) => void;
-  /** Called when a peer has heard of a later commit of this node's store than there is. */
+  /**
+   * Called when a peer has seen a later commit than this node's store has, which shows that the
+   * store has lost data.
+   */
   readonly onAmnesia: (context: Context) => void;
 }
 
 export class PeerMonitor {
   private readonly options: PeerMonitorOptions;
-  /** The last probe of each peer. The latency of an answer to an earlier one is not known. */
+  /**
+   * The last probe that was sent to each peer. The latency of a reply to an earlier probe is
+   * unknown.
+   */
   private readonly probes = new Map<ActorAddress, { requestId: number; sentMs: number }>();
 
   constructor(options: PeerMonitorOptions) {
     this.options = options;
   }
 
-  /** The host has seen a peer start or stop. */
+  /** Handles the host's report that a peer has started or stopped. */
   onMemberStatus(context: Context, peer: ActorAddress, status: 'up' | 'down'): void {
     const change = this.options.detector.onMemberStatus(peer, status, context.nowMs);
     if (status === 'down') this.options.onStopped(context, peer);
@@ -45,9 +53,9 @@ export class PeerMonitor {
   }
 
   /**
-   * Updates the peers' health by the time that has passed, and sends the probes that are due.
-   *
-   * @returns `false` if the next sweep must come soon, because of what a peer owes
+   * Updates the health of all peers for the elapsed time, and sends the probes that are due.
+   * @returns `false` if the next check must come soon, because a peer is unhealthy or has a reply
+   * outstanding
    */
   check(context: Context): boolean {
     const { probes, changes, isStable } = this.options.detector.check(context.nowMs);
@@ -92,10 +100,11 @@ export class PeerMonitor {
     this.options.onAmnesia(context);
   }
 
-  /** Tells the other parts of the node that the detector sees a peer differently. */
+  /** Notifies the other components of the node that a peer's health has changed. */
   report(context: Context, { peer, to }: HealthChange): void {
     context.probe.sometimes(`detector: a member is found ${to}`, true);
-    // Requests that wait for a silent peer have asked others by now, and may still get its reply.
+    // Requests are not notified of a peer that is detected as down: they have already tried other
+    // nodes, and may still get its reply.
     if (to !== 'down') this.options.onReachable(context, peer);
   }
 }

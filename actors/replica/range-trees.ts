@@ -1,23 +1,23 @@
 /**
- * The hash trees of a node, one for each range of which it holds records. A range is the keys of
- * one partition with the same N (Dynamo §4.7: "each node maintains a separate Merkle tree for each
- * key range"). The trees are in memory. A tree changes in the same turn as the record, and is
- * discarded with the store if the turn fails.
+ * A node's Merkle trees, one for each range in which it stores records. A range consists of the
+ * keys of one partition that have the same replication factor (Dynamo §4.7: "each node maintains a
+ * separate Merkle tree for each key range"). The trees are kept in memory. A tree is updated in the
+ * same turn as its record, and is discarded together with the open store if the turn fails.
  *
- * A scan reads a partition in the order of its keys, slice by slice, and builds new trees. A record
- * that changes meanwhile is also changed in the new trees if the scan has passed its key; otherwise
- * the scan will read it. When the scan ends, the new trees replace the old ones. The first scan
- * builds the trees; later scans check them.
+ * A scan reads a partition in key order, in batches, and builds new trees. A concurrent write is
+ * also applied to the new trees if the scan has passed its key. Otherwise the scan reads it later.
+ * At the end, the new trees replace the old ones. The first scan builds the trees, and later scans
+ * verify them.
  *
- * A partition is complete if it has trees.
+ * A partition is called complete if it has valid trees.
  *
  * Invariants:
- * 1. The trees of a complete partition are exactly those of its sound records.
- * 2. The trees cover all records that the node holds as its own, including those of ranges that it
- *    no longer owns. Only trees of owned ranges are compared with other nodes.
- * 3. Damaged records are known by their keys, so that a repair needs no scan. If damage is found at
- *    another key, the trees still contain the original record: they are given up until the next
- *    scan.
+ * 1. The trees of a complete partition reflect exactly its intact records.
+ * 2. The trees cover all of the node's own records (but no hints), including ranges that it no
+ *    longer replicates. Only ranges that it replicates are compared with other nodes.
+ * 3. The keys of corrupt records are tracked, so that repairing them needs no scan. If another key
+ *    is found to be corrupt, the trees still include its original record, so they are invalidated
+ *    until the next scan.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
@@ -32,50 +32,52 @@ import { HashTree } from '../../lib/core/store/hash-tree.ts';
 interface RangeTreesOptions {
   readonly self: ActorAddress;
   readonly ring: Pick<RingView, 'firstFactor'>;
-  /** The N of buckets that do not set their own. */
+  /** The default replication factor. */
   readonly replicationFactor: number;
 }
 
-/** The result of a scan. */
+/** The result of scanning a partition to build its Merkle trees. */
 interface TreeScanResult {
-  /** Damaged records. */
+  /** The number of corrupt records. */
   readonly corruptCount: number;
-  /** Records of ranges that this node does not own. */
+  /** The number of records for which this node is not a replica node. */
   readonly strayCount: number;
-  /** The partition had no trees before. */
+  /** True if the partition had no valid trees before the scan. */
   readonly isBuilt: boolean;
-  /** The earlier trees differed from those of the records, and damage does not explain it. */
+  /**
+   * True if the previous trees did not match the records, and corruption does not explain the
+   * difference.
+   */
   readonly isMismatch: boolean;
 }
 
 /**
- * How many damaged records of a partition are remembered by key. If there are more, the partition
- * is scanned again after a repair.
+ * The maximum number of corrupt keys that are tracked per partition. With more, the partition is
+ * rescanned after a repair.
  */
 const CORRUPT_COUNT_MAX = 1024;
 
 const emptyTree = new HashTree();
 
 /**
- * The trees of one partition. Most partitions have one tree, and many have none. So this uses short
- * lists and not a `Map`.
+ * The Merkle trees of one partition. Most partitions have at most one tree, so short arrays are
+ * used instead of a `Map`.
  */
 class PartitionTrees {
   readonly factors: number[] = [];
-  /** The number and the bytes of the sound records. */
+  /** The number and total size of the intact records. */
   count = 0;
   bytes = 0;
-  /** The tree of each of the {@link factors}, at the same index. */
+  /** The tree for each of the {@link factors}, at the same index. */
   private readonly trees: HashTree[] = [];
   private corruptKeys: Set<RecordKey> | null = null;
-  /** A record with another N than all before was added. */
+  /** True if a record with a new replication factor was added. */
   hasNewRange = false;
 
   /**
-   * A record was put, replaced or removed. `null` stands for no record.
-   *
-   * @returns `false` if the earlier record was damaged and nobody knew: then the trees still have
-   * the original
+   * Updates the trees after a record was inserted, replaced or removed. `null` means no record.
+   * @returns `false` if the old record was corrupt and not known to be, so the trees still include
+   * its original content
    */
   change(key: RecordKey, before: StoredRecord, after: Uint8Array | null): boolean {
     if (before === CORRUPT) {
@@ -93,7 +95,7 @@ class PartitionTrees {
     return true;
   }
 
-  /** Adds a record to the tree of its range, or takes it out if it is there. */
+  /** Adds a record to the tree of its range, or removes it if it is already included. */
   private toggle(key: RecordKey, record: Uint8Array): void {
     const replicationFactor = replicationFactorOf(record);
     let index = this.factors.indexOf(replicationFactor);
@@ -114,12 +116,15 @@ class PartitionTrees {
     return factors.every((factor) => this.treeOf(factor).isEqual(other.treeOf(factor)));
   }
 
-  /** Damaged records, which are in no tree. */
+  /** The number of known corrupt records, which are in no tree. */
   get corruptCount(): number {
     return this.corruptKeys === null ? 0 : this.corruptKeys.size;
   }
 
-  /** With {@link CORRUPT_COUNT_MAX} damaged records any key counts as known. */
+  /**
+   * True if the key is known to be corrupt. Once {@link CORRUPT_COUNT_MAX} keys are tracked, every
+   * key counts as known.
+   */
   isKnownCorrupt(key: RecordKey): boolean {
     return this.corruptCount >= CORRUPT_COUNT_MAX || (this.corruptKeys?.has(key) ?? false);
   }
@@ -130,16 +135,16 @@ class PartitionTrees {
     this.corruptKeys.add(key);
   }
 
-  /** @returns `false` if the key was not known to be damaged */
+  /** @returns `false` if the key was not known to be corrupt */
   private removeCorruptKey(key: RecordKey): boolean {
     return this.corruptKeys?.delete(key) ?? false;
   }
 }
 
-/** The scan that is under way. */
+/** The state of a running scan that builds a partition's Merkle trees. */
 interface TreeScan {
   readonly partition: PartitionId;
-  /** The last key that the scan has read; `null` at the beginning. */
+  /** The last key that the scan has read, or `null` at the start. */
   position: RecordKey | null;
   trees: PartitionTrees;
   corruptCount: number;
@@ -148,16 +153,16 @@ interface TreeScan {
 
 export class RangeTrees {
   private readonly options: RangeTreesOptions;
-  /** The trees of complete partitions. */
+  /** The trees of each complete partition. */
   private readonly partitions = new Map<PartitionId, PartitionTrees>();
-  /** Partitions whose trees were given up. */
+  /** The partitions whose trees were invalidated and must be rebuilt. */
   private readonly invalid = new Set<PartitionId>();
   private scan: TreeScan | null = null;
-  /** The greatest N of all records so far; 0 if there was none. */
+  /** The highest replication factor of any record so far, or 0 if there was none. */
   factorMax = 0;
   /**
-   * Complete partitions with damaged records, or with a range that the node does not own. Only these
-   * can have strays.
+   * The complete partitions that have corrupt records or a range that this node does not replicate.
+   * Only these can contain misplaced records (strays).
    */
   private readonly mixed = new Set<PartitionId>();
   /** A cache for {@link firstFactor}. */
@@ -167,19 +172,19 @@ export class RangeTrees {
     this.options = options;
   }
 
-  /** True if the partition has trees. */
+  /** True if the partition has valid Merkle trees. */
   isComplete(partition: PartitionId): boolean {
     return this.partitions.has(partition);
   }
 
-  /** Records of the partition that are known to be damaged. */
+  /** Returns the number of the partition's records that are known to be corrupt. */
   corruptCount(partition: PartitionId): number {
     return this.partitions.get(partition)?.corruptCount ?? 0;
   }
 
   /**
-   * The least N for which this node owns the partition's keys; more than
-   * {@link REPLICATION_FACTOR_MAX} if there is none.
+   * Returns the lowest replication factor at which this node is a replica node of the partition, or
+   * more than {@link REPLICATION_FACTOR_MAX} if there is none.
    */
   firstFactor(partition: PartitionId): number {
     let factor = this.firstFactors.get(partition);
@@ -190,13 +195,16 @@ export class RangeTrees {
     return factor;
   }
 
-  /** Other nodes own other ranges from now on. */
+  /** Recomputes which ranges this node replicates after a ring change. */
   onRingChanged(): void {
     this.firstFactors.clear();
     for (const [partition, trees] of this.partitions) this.findUnowned(partition, trees);
   }
 
-  /** Must be called when the partition has got another range, or the node owns other ranges. */
+  /**
+   * Updates whether a partition may contain misplaced records. Call this when it gains a range or
+   * the ring changes.
+   */
   private findUnowned(partition: PartitionId, trees: PartitionTrees): void {
     const isOwned = trees.factors.every((replicationFactor) =>
       this.isOwner({ partition, replicationFactor }),
@@ -205,7 +213,10 @@ export class RangeTrees {
     else this.mixed.add(partition);
   }
 
-  /** True if the node holds records of the partition that it does not own, or may hold some. */
+  /**
+   * True if the node stores, or may store, records of the partition for which it is not a replica
+   * node.
+   */
   hasStrays(partition: PartitionId): boolean {
     const trees = this.partitions.get(partition);
     if (trees === undefined) return true;
@@ -218,15 +229,15 @@ export class RangeTrees {
   }
 
   /**
-   * True if this node may own the partition's damaged records. Their N cannot be read, so the
-   * greatest N in use is assumed.
+   * True if this node may be a replica node for the partition's corrupt records. Their replication
+   * factor is unreadable, so the highest one in use is assumed.
    */
   mayOwnCorrupt(partition: PartitionId): boolean {
     const { replicationFactor } = this.options;
     return this.firstFactor(partition) <= Math.max(this.factorMax, replicationFactor);
   }
 
-  /** The complete partitions that have strays, in order. */
+  /** Returns the complete partitions that contain misplaced records, in ascending order. */
   strayPartitions(): PartitionId[] {
     return [...this.mixed].filter((partition) => this.hasStrays(partition)).sort((a, b) => a - b);
   }
@@ -239,8 +250,8 @@ export class RangeTrees {
   }
 
   /**
-   * The tree of a range, which is empty if the range has no records; `null` if the partition is not
-   * complete.
+   * Returns the Merkle tree of a range, which is empty if the range has no records, or `null` if
+   * the partition has no valid trees.
    */
   treeOf(
     range: RangeName,
@@ -252,13 +263,13 @@ export class RangeTrees {
     return this.treeOf(range)?.root ?? null;
   }
 
-  /** The complete partitions that have trees, in order. */
+  /** Returns the complete partitions that have at least one tree, in ascending order. */
   heldPartitions(): PartitionId[] {
     const held = [...this.partitions].filter(([, { factors }]) => factors.length > 0);
     return held.map(([partition]) => partition).sort((a, b) => a - b);
   }
 
-  /** True if all partitions are complete and have no records, not even damaged ones. */
+  /** True if all partitions were scanned and contain no records, not even corrupt ones. */
   isEmpty(partitionCount: number): boolean {
     if (this.partitions.size < partitionCount) return false;
     for (const { count, corruptCount } of this.partitions.values()) {
@@ -267,17 +278,17 @@ export class RangeTrees {
     return true;
   }
 
-  /** How many partitions are complete. */
+  /** The number of partitions that have valid Merkle trees. */
   get completeCount(): number {
     return this.partitions.size;
   }
 
-  /** Sound records of a partition; 0 if it is not complete. */
+  /** Returns the number of intact records in a partition, or 0 if it has no valid trees. */
   countOf(partition: PartitionId): number {
     return this.partitions.get(partition)?.count ?? 0;
   }
 
-  /** The number and the bytes of the sound records in all complete partitions. */
+  /** The number and total size of the intact records in all partitions that have valid trees. */
   get size(): { count: number; bytes: number } {
     let [count, bytes] = [0, 0];
     for (const trees of this.partitions.values()) {
@@ -287,16 +298,19 @@ export class RangeTrees {
     return { count, bytes };
   }
 
-  /** The N of each range of the partition that has or had records, in order. */
+  /**
+   * Returns the replication factors of the partition's ranges that have or had records, in
+   * ascending order.
+   */
   factorsOf(partition: PartitionId): number[] {
     return [...(this.partitions.get(partition)?.factors ?? [])].sort((a, b) => a - b);
   }
 
-  // ------------------------------------------------------------------------------------------- changes
+  // -------------------------------------------------------------------------------------- updates
 
   /**
-   * Must be called in the turn in which a record was put, replaced or removed. `null` stands for no
-   * record.
+   * Updates the trees. Call this in the turn that inserts, replaces or removes a record. `null`
+   * means no record.
    */
   onChange(
     partition: PartitionId,
@@ -318,8 +332,8 @@ export class RangeTrees {
   }
 
   /**
-   * A record was found to be damaged. @returns `true` if that was not known, so that the partition
-   * needs a scan
+   * Handles a record that was found to be corrupt.
+   * @returns `true` if the corruption is new, so the partition's trees were invalidated
    */
   markCorrupt(partition: PartitionId, key: RecordKey): boolean {
     const { scan } = this;
@@ -332,22 +346,22 @@ export class RangeTrees {
     return true;
   }
 
-  /** Gives up the trees of a partition until its next scan. */
+  /** Discards a partition's trees until its next scan. */
   invalidate(partition: PartitionId): void {
     this.partitions.delete(partition);
     this.mixed.delete(partition);
     this.invalid.add(partition);
   }
 
-  // --------------------------------------------------------------------------------------------- scans
+  // ---------------------------------------------------------------------------------------- scans
 
-  /** A partition whose trees were given up; `null` if there is none. */
+  /** A partition whose trees must be rebuilt, or `null` if there is none. */
   get invalidPartition(): PartitionId | null {
     for (const partition of this.invalid) return partition;
     return null;
   }
 
-  /** The scan that is under way, which goes on after `position`; `null` if there is none. */
+  /** The running scan, which continues after `position`, or `null` if there is none. */
   get scanned(): Readonly<Pick<TreeScan, 'partition' | 'position'>> | null {
     return this.scan;
   }
@@ -358,7 +372,7 @@ export class RangeTrees {
     this.scan = { partition, position: null, trees, corruptCount: 0, strayCount: 0 };
   }
 
-  /** Adds the partition's next entry after the scan's position. */
+  /** Adds the partition's next record to the running scan. */
   addScanned({ key, record }: StoreEntry): void {
     const { scan } = this;
     assert(
@@ -378,7 +392,7 @@ export class RangeTrees {
     if (!this.isOwner(range)) scan.strayCount++;
   }
 
-  /** The scan has reached the end of the partition: its trees replace the earlier ones. */
+  /** Finishes the scan of a partition, and replaces its trees with the new ones. */
   endScan(): TreeScanResult {
     const { scan } = this;
     assert(scan !== null, 'a scan is under way');
@@ -394,17 +408,17 @@ export class RangeTrees {
   }
 }
 
-/** False if the two may have different damaged records. */
+/** False if the two sets of trees may differ in their corrupt records. */
 function hasSameCorruption(before: PartitionTrees, after: PartitionTrees): boolean {
   return before.corruptCount === after.corruptCount && after.corruptCount < CORRUPT_COUNT_MAX;
 }
 
-/** True if the scan is past the key, whether or not there was a record then. */
+/** True if the scan has passed the key, whether or not the key had a record at that time. */
 function hasPassed(scan: TreeScan, partition: PartitionId, key: RecordKey): boolean {
   return scan.partition === partition && scan.position !== null && key <= scan.position;
 }
 
-/** Starts the scan from the beginning. */
+/** Restarts the scan from the beginning of its partition. */
 function restart(scan: TreeScan): void {
   scan.position = null;
   scan.trees = new PartitionTrees();

@@ -1,21 +1,21 @@
 /**
- * The copies that clients may read from a node without a message: records that it was lately asked
- * for, in memory that all threads share. The read gate tells clients whether R such copies are as
- * good as a quorum (see `lib/core/runtime/read-gate.ts`). The node does not publish what it writes: that
- * costs every write more than it gains for reads.
+ * Publishes a node's recently read records to the shared-memory read cache, where clients can read
+ * them without a message. The read gate tells clients whether R cached records are equivalent to a
+ * quorum read (see `lib/core/runtime/read-gate.ts`). Writes are not published, because that costs
+ * each write more than it saves for reads.
  *
  * Invariants:
- * 1. A copy is withdrawn in the turn that changes the record, and so before any node or client
- *    hears of the change.
- * 2. The gate is closed from the turn in which the node gets a hint or hears of another ring. It
- *    opens when the node has no hints and knows only one ring.
+ * 1. A cached record is invalidated in the turn that changes it, and therefore before any node or
+ *    client learns of the change.
+ * 2. The gate closes in the turn in which the node stores a hint or learns of a ring change. It
+ *    opens when the node has no hints and no ring change is in progress.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { ReadGate } from '../../lib/core/runtime/read-gate.ts';
 import type { SharedCopies } from '../../lib/core/runtime/shared-copies.ts';
 import type { PartitionStore } from '../../lib/core/store/contract.ts';
 
-/** The shared memory of a node. */
+/** The memory that a node shares with all threads: the read gate and its read cache. */
 export interface NodeMemory {
   readonly gate: ReadGate;
   readonly copies: SharedCopies;
@@ -37,23 +37,23 @@ export class ReadCachePublisher {
     options.copies.clear();
   }
 
-  /** Closes the gate: some writes can now be found only by a quorum. */
+  /** Closes the read gate, because some writes can now be found only by a quorum read. */
   close(): void {
     if (this.isOpen) this.options.gate.close(this.options.self);
     this.isOpen = false;
   }
 
-  /** Opens the gate: R copies again tell what a quorum would. */
+  /** Opens the read gate, because R cached records are again equivalent to a quorum read. */
   open(ringEpoch: number): void {
     if (!this.isOpen) this.options.gate.open(this.options.self, ringEpoch);
     this.isOpen = true;
   }
 
-  /** The node was asked for a key and has this record. */
+  /** Offers a record that was just read to the read cache. */
   onRead(partition: PartitionId, key: RecordKey, record: Uint8Array): void {
     const { store, copies } = this.options;
     const { commitNumber } = store;
-    // While a sync is under way the record may depend on a commit that is not durable yet.
+    // While an fsync is pending, the record may depend on a commit that is not durable yet.
     if (this.isOpen && store.durableNumber === commitNumber) {
       copies.offer(partition, key, record, commitNumber);
     }

@@ -1,12 +1,14 @@
 /**
- * How many records a node has. Its hash trees know that once the node has read through its store,
- * which takes a while after each start. So the number is also kept among the store's notes.
+ * Tracks the number and size of a node's records. The Merkle trees provide exact figures only after
+ * the first scrub, which takes a while after each start, so the count is also saved in the store's
+ * metadata.
  *
  * Invariants:
- * 1. A note that calls itself exact is right. The first change after it takes that back.
- * 2. After the death of a process the note is wrong by {@link DRIFT_FRACTION} at most, or by
+ * 1. A saved count that is flagged as exact is correct. The first change afterward clears the flag.
+ * 2. After a process crash, the saved count is off by at most {@link DRIFT_FRACTION} or
  *    {@link DRIFT_COUNT_MIN} records.
- * 3. The note is written with changes of records alone, so it costs no commit of its own.
+ * 3. While the node runs, the count is saved only together with changes to records, so it needs no
+ *    commit of its own.
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { ByteReader, ByteWriter } from '../../lib/core/base/bytes.ts';
@@ -37,7 +39,9 @@ export interface RecordCounters {
 
 const SIZE = 'size' as RecordKey;
 const NODE = 0 as PartitionId;
-/** The note is written again once the number has changed by this part of it, or by this many. */
+/**
+ * The count is saved again once it has changed by this fraction, and by at least this many records.
+ */
 const DRIFT_FRACTION = 1 / 50;
 const DRIFT_COUNT_MIN = 10;
 
@@ -65,14 +69,14 @@ export class RecordCount {
     this.savedCount = this.count;
   }
 
-  /** Must be called in the turn in which a record was put, replaced or removed. */
+  /** Updates the count. Call this in the turn that inserts, replaces or removes a record. */
   onChange(before: StoredRecord, after: Uint8Array | null): void {
     let { count, bytes } = this;
     if (before instanceof Uint8Array) {
       count--;
       bytes -= before.length;
     } else if (before === CORRUPT) {
-      // Nobody knows whether a damaged record was counted.
+      // It is unknown whether the corrupt record was included in the count.
       this.isExact = false;
     }
     if (after !== null) {
@@ -102,13 +106,13 @@ export class RecordCount {
     };
   }
 
-  /** Keeps the number before the store is closed. Nothing may change after that. */
+  /** Saves the count before the store is closed. No record may change afterward. */
   close(): void {
     const { uncountedCount } = this.counters;
     if (!this.isSavedExact) this.write(uncountedCount === 0);
   }
 
-  /** If the disk is full the next change tries again. */
+  /** Saves the count in the store's metadata. If the disk is full, the next change retries. */
   private write(isExact: boolean): void {
     const writer = new ByteWriter(32);
     writer.uint8(isExact ? 1 : 0);

@@ -1,10 +1,11 @@
 /**
- * Removes records of the node's own. Some are removed at all owners, after a collection; some only
- * here, because other nodes own them now or because they are in doubt.
+ * Physically removes a node's own records. Garbage collection removes a tombstone from all replica
+ * nodes. Other records are removed only here, because they now belong to other nodes or are suspect
+ * after a data loss.
  *
  * Invariants:
- * 1. The dots of a removed record are not made again: see {@link DotFloor}.
- * 2. On a full disk a record stays, with everything that is known of it.
+ * 1. The dots of a removed record are never reused (see {@link DotFloor}).
+ * 2. If the disk is full, the record and all its metadata stay.
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import {
@@ -30,7 +31,7 @@ interface RecordRemovalOptions {
   readonly collected: CollectedRecords;
 }
 
-/** Records that are read at once. */
+/** The number of records that are read at a time. */
 const SLICE_COUNT = 64;
 
 export class RecordRemoval {
@@ -40,11 +41,15 @@ export class RecordRemoval {
     this.options = options;
   }
 
-  /** Removes a tombstone, as all its owners do. @returns `false` if the disk is full */
+  /**
+   * Removes a tombstone that all replica nodes are garbage-collecting.
+   * @returns `false` if the disk is full
+   */
   collect({ nowMs }: Context, partition: PartitionId, key: RecordKey): boolean {
     const { store, records, floor, collected } = this.options;
     const stored = store.get(partition, key);
-    // A damaged record is left to its repair. It may have had any dot of this incarnation.
+    // A corrupt record is left for repair, because it may have contained any dot of this
+    // incarnation.
     if (!(stored instanceof Uint8Array)) return true;
     if (!floor.raiseTo(partition, contextOf(decodeVersionSet(stored)))) return false;
     if (!records.change(partition, key, stored, null)) return false;
@@ -53,8 +58,9 @@ export class RecordRemoval {
   }
 
   /**
-   * Removes the entries of a version vector that no sibling needs, as all owners do. @returns
-   * `false` if the disk is full
+   * Removes the version vector entries that no sibling needs, as all other replica nodes do in the
+   * same GC round.
+   * @returns `false` if the disk is full
    */
   pruneVector({ nowMs }: Context, partition: PartitionId, key: RecordKey): boolean {
     const { store, records, floor, collected } = this.options;
@@ -68,7 +74,10 @@ export class RecordRemoval {
     return true;
   }
 
-  /** Removes a record that other nodes keep, or that is damaged. @returns `false` if the disk is full */
+  /**
+   * Removes a record that other nodes keep or that is corrupt.
+   * @returns `false` if the disk is full
+   */
   release(partition: PartitionId, key: RecordKey): boolean {
     const record = this.options.store.get(partition, key);
     return record === null || this.discard(partition, key, record);
@@ -84,10 +93,9 @@ export class RecordRemoval {
   }
 
   /**
-   * Gives up all records and hints of a suspect partition that were not written since it became
-   * suspect.
-   *
-   * @returns `false` if the disk is full; what was removed by then stays so
+   * Discards all records and hints of a suspect partition, except those that were written after it
+   * became suspect.
+   * @returns `false` if the disk is full, in which case only some were removed
    */
   discardSuspect(context: Context, partition: PartitionId): boolean {
     const { store, metadata, hints } = this.options;

@@ -1,7 +1,7 @@
 /**
- * Reads a partition's records in the order of their keys, one page at a time. Pages have fewer
- * records where these are large. So a walk never holds much more than a {@link PageSize} in memory,
- * if neighbouring records are of similar size.
+ * Iterates over a partition's records in key order, one page at a time. The page size adapts to the
+ * size of the records, so a walk holds about one {@link PageSize} in memory as long as adjacent
+ * records have similar sizes.
  */
 import {
   isBefore,
@@ -12,11 +12,11 @@ import {
 import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
 import type { StoreEntry } from '../../lib/core/store/contract.ts';
 
-/** Where the records come from: the whole store, or a part of it. */
+/** A source of records in key order, such as the store or its hint table. */
 export interface RecordSource {
   /**
-   * At most `countMax` records of a partition, in the given order of keys. Begins after the key
-   * `after`, or with the first one if that is `null`.
+   * Returns at most `countMax` records of a partition in the given key order, starting after the
+   * key `after`, or at the beginning if that is `null`.
    */
   entries(
     partition: PartitionId,
@@ -26,7 +26,7 @@ export interface RecordSource {
   ): StoreEntry[];
 }
 
-/** The intended size of a page. */
+/** The target size of a page, in bytes and records. */
 interface PageSize {
   readonly bytes: number;
   readonly countMax: number;
@@ -38,8 +38,8 @@ export class RecordWalk {
   readonly source: RecordSource;
   private readonly pageSize: PageSize;
   /**
-   * The number of records in the next page. It at most doubles from page to page, and shrinks at
-   * once.
+   * The number of records in the next page. It can at most double from page to page, but shrinks
+   * immediately.
    */
   private pageCount = 4;
 
@@ -49,9 +49,9 @@ export class RecordWalk {
   }
 
   /**
-   * Visits the records of an interval in order, at most `countMax`, until a visit returns `false`.
-   *
-   * @returns the last key that was visited; `null` once there is nothing more in the interval
+   * Visits at most `countMax` records of an interval in order, and stops early if `visit` returns
+   * `false`.
+   * @returns the last key that was visited, or `null` if the end of the interval was reached
    */
   walk(
     partition: PartitionId,

@@ -1,27 +1,29 @@
 /**
- * The replica: a node's copy of each record (Dynamo §4.3, §4.4, §4.6). Of a key that the node owns
- * the copy is its own. If the node stands in for an owner that cannot be reached, the copy is a
- * hint.
+ * The replica: reads, writes and merges the records that a node stores (Dynamo §4.3, §4.4, §4.6). A
+ * replica node of a key stores its record as one of its own. A fallback node stores it as a hint
+ * for the unreachable replica node.
  *
- * A write comes here at each node that keeps a copy. At its coordinator, {@link Replica.coordinate}
- * gives it its dot and makes the new record. At the others, {@link Replica.merge} takes that record.
- * A read calls {@link Replica.readWithHint}.
+ * A write passes through this class on every node that stores it. On the coordinator,
+ * {@link Replica.coordinate} assigns the write's dot and creates the new record. On the other
+ * nodes, {@link Replica.merge} merges that record. Reads call {@link Replica.readWithHint}.
  *
  * Invariants:
- * 1. A dot is made once, by the coordinator of its write. All other nodes merge the record that
- *    carries it.
- * 2. A record only grows: the new one contains what the old one had, until a collection removes it.
- * 3. If a record comes with a dot of this store that the store does not know, the store has
- *    forgotten something. It then takes a new incarnation before it makes another dot. So it does if
- *    a record is damaged, because any dot may have been in it.
- * 4. A record that was read before the last collection of its partition is refused, because it may
- *    have been collected. Its sender reads it again, and what it still has then was not collected:
- *    see `actors/maintenance/collector.ts`.
- * 5. A store that has forgotten something may have agreed to a collection that it does not remember.
- *    When it hears of a later one, it gives up the records from before the loss, and gets them from
- *    the other owners. Records that were written since are kept: see {@link PartitionMetadata}.
- * 6. A node has one copy of a key, its own or a hint. It has both only if N was changed, or if it
- *    became an owner before the hint was handed over.
+ * 1. Each dot is issued once, by the coordinator of its write. All other nodes merge the record
+ *    that carries it.
+ * 2. A record only grows: the new one includes the history of the old one, until garbage collection
+ *    (GC) removes it.
+ * 3. If a record arrives with a dot of this store that the store does not know, the store has lost
+ *    committed data (amnesia). It then takes a new incarnation before it issues another dot. It
+ *    does the same for a corrupt record, which may have contained any dot.
+ * 4. A record that was read before the partition's last GC round is rejected, because it may have
+ *    been collected. The sender rereads it, and whatever it still has was not collected (see
+ *    `actors/maintenance/collector.ts`).
+ * 5. A store that has lost data may have confirmed a GC round that it no longer knows. When it
+ *    learns of a later epoch, it discards the records from before the loss, and fetches them from
+ *    the other replica nodes. Records that were written after the loss are kept (see
+ *    {@link PartitionMetadata}).
+ * 6. A node stores a key either as its own record or as a hint. It has both only if the replication
+ *    factor was changed, or if it became a replica node before the hint was handed off.
  */
 
 import {
@@ -91,24 +93,33 @@ interface ReplicaOptions {
   readonly metadata: PartitionMetadata;
   readonly floor: DotFloor;
   readonly removal: Pick<RecordRemoval, 'discardSuspect'>;
-  /** Records that were collected a short while ago. */
+  /** The records that were garbage-collected recently. */
   readonly collected: CollectedRecords;
-  /** The copies that clients can read without a message; `null`: there are none. */
+  /** The publisher for the shared-memory read cache, or `null` if the node has none. */
   readonly readCache: ReadCachePublisher | null;
   readonly siblingCountMax: number;
-  /** How far ahead of this node's clock another's last-writer-wins timestamp may pull it. */
+  /**
+   * How far ahead of the wall clock another node's last-writer-wins timestamp may advance this
+   * node's hybrid clock.
+   */
   readonly clockSkewMsMax: number;
 }
 
-/** The outcome of a write at its coordinator. Only `stored` changed anything. */
+/**
+ * The result of a write on its coordinator. Only the status `stored` means that the write was
+ * applied.
+ */
 export type CoordinateResult =
   | {
       readonly status: 'stored';
       readonly record: Uint8Array;
       readonly epoch: CollectionEpoch;
-      /** The context of the whole record if the writer has seen all of it; else empty. */
+      /**
+       * The context of the whole record if the writer has seen all its values. Otherwise it is
+       * empty.
+       */
       readonly after: VersionVector;
-      /** The name of the write. */
+      /** The unique ID of the write. */
       readonly dot: VersionVectorEntry;
     }
   | {
@@ -123,9 +134,9 @@ export type CoordinateResult =
 const DISK_FULL: CoordinateResult = Object.freeze({ status: 'disk-full' });
 
 /**
- * Entries that a write may leave in the version vector of its record. This is half of what a record
- * can hold, so that merging leaves room. Real stores come nowhere near it, so a context with more
- * names stores that never were.
+ * The maximum number of version vector entries that a write may leave in its record. This is half
+ * of a record's capacity, which leaves room for merges. Real clusters stay far below it, so a
+ * larger context must contain invented actors.
  */
 const COORDINATED_ACTOR_COUNT_MAX = VECTOR_COUNT_MAX / 2;
 
@@ -187,22 +198,27 @@ export class Replica {
     this.clock = new HybridClock(options.clockSkewMsMax);
   }
 
-  /** Call this in the node's first turn. */
+  /**
+   * Initializes the metadata and renews a retired incarnation. Call this in the node's first turn.
+   */
   start({ random }: Context): void {
     const { metadata, floor } = this.options;
     metadata.start();
-    // On a full disk the first write tries again.
+    // If the disk is full, the first write retries the renewal.
     if (floor.isIncarnationRetired) floor.renewIncarnation(random);
   }
 
-  // ------------------------------------------------------------------------------------------- reads
+  // ---------------------------------------------------------------------------------------- reads
 
-  /** The node's own copy. */
+  /** Returns the node's own record of a key, ignoring any hint. */
   read(partition: PartitionId, key: RecordKey): StoredRecord {
     return this.options.store.get(partition, key);
   }
 
-  /** All that the node has of a key: its own copy merged with the hint, if there are both. */
+  /**
+   * Returns everything that the node stores for a key: its own record, its hint, or the merge of
+   * both.
+   */
   readWithHint(partition: PartitionId, key: RecordKey): StoredRecord {
     const { store, hints, metadata, readCache } = this.options;
     const own = store.get(partition, key);
@@ -210,13 +226,14 @@ export class Replica {
     const hint = hints.count === 0 ? null : hints.read(partition, key);
     if (own === null) return hint;
     if (hint instanceof Uint8Array) return mergeRecords(own, hint);
-    // After a loss the node's copy may be older than one that it has acknowledged.
+    // After a data loss, the record may be older than one that the node has acknowledged, so it is
+    // not cached.
     const isCacheable = hint === null && !metadata.isBehind(partition);
     if (isCacheable && readCache !== null) readCache.onRead(partition, key, own);
     return own;
   }
 
-  /** Some of the node's own copies in a partition, in the order of their keys. */
+  /** Returns up to `countMax` of the node's own records in a partition, in key order. */
   entries(
     partition: PartitionId,
     after: RecordKey | null,
@@ -226,42 +243,42 @@ export class Replica {
     return this.options.store.entries(partition, after, countMax, order);
   }
 
-  // ------------------------------------------------------------------------------ a write at its coordinator
+  // -------------------------------------------------------------------- writes on the coordinator
 
   /**
-   * Stores a client's write, and gives it its dot.
-   *
-   * @param hintFor The owner for which the copy is kept as a hint; `null` if this node is an owner
-   * itself.
+   * Stores a client's write and assigns its dot.
+   * @param hintFor The replica node for which the record is stored as a hint, or `null` if this
+   * node is a replica node.
    */
   coordinate(context: Context, put: ClientPut, hintFor: ActorAddress | null): CoordinateResult {
     const { store, hints, floor } = this.options;
     const { partition, key } = put;
-    // 1. What the node has of the key: the copy that the write replaces, and rarely another one. A
-    //    copy of its own stays its own, even if the write asks for so few copies that the node would
-    //    be no owner.
+    // 1. Read the record that the write replaces and, in rare cases, a second one. An existing own
+    //    record is updated in place, even if the write's replication factor is too low for this
+    //    node to be a replica node.
     const own = store.get(partition, key);
     const hint = hints.count === 0 ? null : hints.read(partition, key);
     if (own instanceof Uint8Array) hintFor = null;
     const stored = hintFor === null ? own : hint;
     const other = hintFor === null ? hint : own;
 
-    // 2. The incarnation that gives the dot. It has to be a new one if a copy is damaged, because any
-    //    dot of the present one may have been in that copy.
+    // 2. Choose the incarnation for the dot. A corrupt record requires a new one, because it may
+    //    have contained any dot of the current incarnation.
     const isCorrupt = own === CORRUPT || hint === CORRUPT;
     if (isCorrupt && !floor.retireIncarnation()) return DISK_FULL;
-    // The floor is read before the next check: if its note is damaged, that retires the
+    // The floor is read before the check below, because reading a corrupt floor retires the
     // incarnation.
     const counterFloor = floor.of(partition, false);
-    // Forced seldom, because each incarnation takes an entry in the vectors of what it writes.
+    // The simulator forces a renewal only rarely, because each incarnation adds an entry to the
+    // version vectors that it writes.
     const isForced =
       context.probe.buggify('replica: renew the incarnation') && context.random.chance(1 / 128);
     if ((floor.isIncarnationRetired || isForced) && !floor.renewIncarnation(context.random)) {
       return DISK_FULL;
     }
 
-    // 3. Usually the write replaces all that there is. The new record is then made without decoding
-    //    the old one.
+    // 3. Fast path: a write usually replaces all siblings, so the new record can be built without
+    //    decoding the old one.
     if (stored !== CORRUPT && other === null) {
       const next = recordAfter(stored, put, floor.actor, counterFloor);
       if (next !== null && next.vector.length <= COORDINATED_ACTOR_COUNT_MAX) {
@@ -272,11 +289,10 @@ export class Replica {
   }
 
   /**
-   * The rest of {@link coordinate} for all other writes: those that leave siblings, that expire, or
-   * of which the last one wins.
-   *
-   * @param stored The copy that the write replaces.
-   * @param other The other copy if the node has both its own and a hint.
+   * The slow path of {@link coordinate}, for writes that leave siblings, expire or use
+   * last-writer-wins.
+   * @param stored The record that the write replaces.
+   * @param other The second record, if the node has both its own record and a hint.
    */
   private coordinateDecoded(
     context: Context,
@@ -288,14 +304,16 @@ export class Replica {
     const { floor } = this.options;
     const { actor } = floor;
     const { partition, key } = put;
-    // The new dot covers all earlier ones of this store, so it must know those of both copies.
+    // The new dot covers all earlier dots of this store, so it must account for those in both
+    // records.
     const held = joinRecords(stored, other);
     const current = forBucket(held, put.lastWriterWins, put.replicationFactor);
     const { lastWriterWins } = current;
     const known = contextOf(current);
     const counterFloor = floor.of(partition, lastWriterWins);
 
-    // 1. A context with a dot that the store does not know shows that it has forgotten a write.
+    // 1. If the context has a dot of this store that the store does not know, the store has lost a
+    //    write.
     if (counterOf(put.context, actor) > Math.max(counterOf(known, actor), counterFloor)) {
       if (this.isReadOnly) return DISK_FULL;
       context.probe.sometimes('replica: finds when coordinating that it forgot a write', true);
@@ -308,9 +326,9 @@ export class Replica {
       return { status: 'unknown-dot' };
     }
 
-    // 2. The values that the write does not replace stay beside it. A bucket drops those that have
-    //    expired: writes without a context would pile them up. A map keeps them, because they keep
-    //    out older writes that come late.
+    // 2. The values that the write does not replace remain as siblings. A bucket drops expired
+    //    ones, which writes without a context would accumulate. A map keeps them, because they
+    //    suppress older writes that arrive late.
     const left = isBucketKey(key) ? withoutExpired(current, context.wallMs) : current;
     const replaced = put.isReplacing ? joinVectors(put.context, known) : put.context;
     const timestamp = lastWriterWins ? this.clock.now(context.wallMs) : 0;
@@ -323,7 +341,7 @@ export class Replica {
     context.probe.sometimes('replica: a key has too many siblings', isFull);
     if (isFull) return { status: 'too-many-siblings' };
 
-    // 3. The writer gets the context of the whole record only if no other value is left. Otherwise
+    // 3. The writer gets the context of the whole record only if no other value remains. Otherwise,
     //    its next write would replace values that it has not seen.
     const dot = { actor, counter: counterOf(vector, actor) };
     const seen = isOnlyValue(updated, dot) ? vector : [];
@@ -347,15 +365,14 @@ export class Replica {
     return { status, record, epoch, after: seen, dot };
   }
 
-  // ---------------------------------------------------------------------------- a write at the other nodes
+  // ----------------------------------------------------------------- writes on the other replicas
 
   /**
-   * Merges a record of another node into this node's copy. Nothing is written if the copy has it
-   * all.
-   *
-   * @param epoch The collection epoch that the sender knew when it read the record.
-   * @param hintFor The owner for which the copy is kept as a hint; `null` if this node is an owner
-   * itself.
+   * Merges another node's record into the local one. Nothing is written if the local record already
+   * includes it.
+   * @param epoch The GC epoch that the sender knew when it read the record.
+   * @param hintFor The replica node for which the record is stored as a hint, or `null` if this
+   * node is a replica node.
    */
   merge(
     context: Context,
@@ -366,7 +383,8 @@ export class Replica {
     hintFor: ActorAddress | null = null,
   ): CopyStatus {
     const { store, hints, metadata, floor, collected } = this.options;
-    // 1. A record from before the last collection may have been collected.
+    // 1. Reject a record that was read before the last GC round, because it may have been
+    //    collected.
     const ownEpoch = metadata.epochOf(partition);
     const isStale = epoch < ownEpoch;
     context.probe.sometimes('replica: a record is from before a collection', isStale);
@@ -376,20 +394,22 @@ export class Replica {
     }
     if (epoch > ownEpoch && !this.observeEpoch(context, partition, epoch)) return 'disk-full';
 
-    // 2. What the node has of the key. A copy of its own stays its own, as in `coordinate`.
+    // 2. Read the local record or hint. An existing own record is updated in place, as in
+    //    `coordinate`.
     const own = store.get(partition, key);
     if (own instanceof Uint8Array) hintFor = null;
     const stored = hintFor === null ? own : hints.read(partition, key);
     if (!collected.isEmpty && stored !== CORRUPT) {
       const isCollected = collected.has(partition, key, record, context.nowMs);
       context.probe.sometimes('replica: a copy of what was collected comes late', isCollected);
-      // A live record counts as collected too, because unused entries of its vector were removed. If
-      // nothing is stored, the node has lost the value or given it up, and needs this copy.
+      // A live record also counts as collected if its version vector was pruned. If nothing is
+      // stored for its key, the node has lost or discarded the value and needs this record.
       const mayIgnore = stored !== null || expiryOf(decodeVersionSet(record)) <= context.wallMs;
       if (isCollected && mayIgnore) return 'stored';
     }
 
-    // 3. Usually the record is this node's copy after one more write, and replaces it as it is.
+    // 3. Fast path: the record is usually the local one plus one write, and can be stored
+    //    unchanged.
     if (stored !== CORRUPT && isNextWrite(stored, record, floor.actor)) {
       const status = this.storeRecord(context, partition, key, stored, record, hintFor);
       if (status === 'stored') this.counters.mergeCount++;
@@ -398,7 +418,10 @@ export class Replica {
     return this.mergeDecoded(context, partition, key, stored, record, hintFor);
   }
 
-  /** The rest of {@link merge} for records that have to be compared with the copy. */
+  /**
+   * The slow path of {@link merge}, for records that must be decoded and compared with the local
+   * one.
+   */
   private mergeDecoded(
     context: Context,
     partition: PartitionId,
@@ -421,7 +444,7 @@ export class Replica {
     if (contextOf(merged).length > VECTOR_COUNT_MAX) return 'overloaded';
     context.probe.sometimes('replica: both sides of a merge had news', merged !== incoming);
     const bytes = merged === incoming ? record : encodeVersionSet(merged);
-    // A hint is stored again even without news, because it may get one more target.
+    // A hint is stored again even if its record is unchanged, because it may gain a target.
     const status = this.storeRecord(context, partition, key, stored, bytes, hintFor);
     if (status !== 'stored' || !hasNewData) return status;
     this.counters.mergeCount++;
@@ -430,19 +453,18 @@ export class Replica {
   }
 
   /**
-   * The sender will rely on the copy, as if it had been written now. So a loss of which the store
-   * hears later must not take it.
+   * Marks an unchanged record as written. The sender relies on it like on a new write, so it must
+   * not be discarded with its suspect partition.
    */
   private confirmStored(partition: PartitionId, key: RecordKey): 'stored' | 'disk-full' {
     return this.options.metadata.markWritten(partition, key) ? 'stored' : 'disk-full';
   }
 
-  // ------------------------------------------------------------------------------- storing, for both
+  // ------------------------------------------------------------------------------ storing records
 
   /**
-   * Stores a copy, as the node's own or as a hint.
-   *
-   * @param before The copy that it replaces.
+   * Stores a record, either as the node's own or as a hint.
+   * @param before The record that it replaces.
    */
   private storeRecord(
     context: Context,
@@ -454,24 +476,25 @@ export class Replica {
   ): 'stored' | 'disk-full' | 'overloaded' {
     const { metadata, hints, records } = this.options;
     const { counters } = this;
-    // 1. The notes: those that a full disk has refused, and the one that saves this record from
-    //    being given up with its partition.
+    // 1. Write any metadata that a full disk rejected earlier, and the mark that keeps this record
+    //    from being discarded with a suspect partition.
     if (!metadata.isSaved) metadata.save();
     if (metadata.suspects.size > 0 && !metadata.markWritten(partition, key)) return 'disk-full';
-    // 2. The record.
+    // 2. Write the record.
     if (hintFor === null) {
       if (!records.change(partition, key, before, record)) return 'disk-full';
     } else {
       const status = hints.put(partition, key, record, hintFor);
       if (status !== 'stored') return status;
     }
-    // 3. What the statistics say.
+    // 3. Update the statistics.
     counters.siblingCountMax ||= 1;
     counters.vectorCountMax = Math.max(counters.vectorCountMax, vectorCountOf(record));
     if (before === CORRUPT) {
       context.probe.sometimes('replica: a damaged record is replaced', true);
       counters.replacedCount++;
-      // The new copy may be older than the damaged one, and than what this node has acknowledged.
+      // The new record may be older than the corrupt one, and thus older than what this node has
+      // acknowledged.
       if (hintFor === null) metadata.requireSyncOfNew([partition]);
     }
     return 'stored';
@@ -482,10 +505,8 @@ export class Replica {
   }
 
   /**
-   * From now on the turn stores copies that no request waits for, or that their senders count before
-   * they are synced.
-   *
-   * @returns when the answer may leave; `early` becomes `synced` if the disk is full
+   * Starts a batch of replicated writes. Their fsync may be deferred if no request waits for it.
+   * @returns when the reply may be sent, which is `synced` instead of `early` if the disk is full
    */
   beginReplicaWrites(answer: CopyAnswer): CopyAnswer {
     const { store } = this.options;
@@ -502,12 +523,12 @@ export class Replica {
     return this.options.store.stats().isReadOnly;
   }
 
-  // ------------------------------------------------------------------------------------------ repair
+  // --------------------------------------------------------------------------------------- repair
 
   /**
-   * {@link merge} for a record whose sender wants no answer. Nobody relies on such a copy, so it is
-   * given up with its partition if the store has forgotten something. A hint that was handed over in
-   * the meantime is not begun again.
+   * Merges a record whose sender expects no reply. Nobody relies on such a record, so it may still
+   * be discarded with a suspect partition. A hint that was handed off in the meantime is not
+   * recreated.
    */
   repair(
     context: Context,
@@ -527,12 +548,11 @@ export class Replica {
   }
 
   /**
-   * {@link repair} for many records of a partition, in the order of their keys. Records of keys that
-   * the node lacks are written without a look for each.
-   *
-   * @param after A key before the first of them; `null`: before all.
-   * @returns `false` if they are from before a collection, or the disk is full; some may have been
-   * merged
+   * Runs {@link repair} for a batch of one partition's records in key order. Keys that the node
+   * does not have are written without individual lookups.
+   * @param after A key before the first one in the batch, or `null` for the start of the partition.
+   * @returns `false` if the batch predates a GC round or the disk is full, in which case some
+   * records may have been merged
    */
   repairAll(
     context: Context,
@@ -562,21 +582,22 @@ export class Replica {
     return !this.isReadOnly;
   }
 
-  // -------------------------------------------------------------------------------------- collections
+  // ------------------------------------------------------------------------------------ GC epochs
 
   /**
-   * The number of the partition's latest collection that this node has heard of, completed or not.
+   * Returns the epoch of the partition's latest GC round that this node knows of, whether or not it
+   * completed.
    */
   epochOf(partition: PartitionId): CollectionEpoch {
     return this.options.metadata.epochOf(partition);
   }
 
   /**
-   * Hears of a collection epoch. No collection is completed without every member. So if this node
-   * does not know the epoch, it was not asked yet, or it has agreed and has forgotten that. In the
-   * second case its partition is suspect, and it begins again with what the others have.
-   *
-   * @returns `false` if the disk is full: the epoch is not noted
+   * Adopts a GC epoch that another node reported. A round needs every member, so an unknown epoch
+   * means either that this node has not been asked yet, or that it confirmed the round and then
+   * lost data. In the second case, the partition is suspect, so its old records are discarded and
+   * later fetched from the other replica nodes.
+   * @returns `false` if the disk is full and the epoch was not stored
    */
   observeEpoch(context: Context, partition: PartitionId, epoch: CollectionEpoch): boolean {
     const { metadata, removal } = this.options;
@@ -592,12 +613,13 @@ export class Replica {
     return metadata.raiseEpoch(partition, epoch);
   }
 
-  // ---------------------------------------------------------------------------------- what was forgotten
+  // ---------------------------------------------------------------- detecting data loss (amnesia)
 
   /**
-   * Looks whether another node's record has a dot of this store that the store does not know.
-   *
-   * @param current The copy that the record belongs to; `null`: none.
+   * Checks whether another node's record has a dot of this store that the store does not know,
+   * which shows that it has lost data.
+   * @param current The local record that the incoming one is merged into, or `null` if there is
+   * none.
    * @returns `false` if the disk is full
    */
   private checkForAmnesia(
@@ -617,7 +639,7 @@ export class Replica {
     if (other === CORRUPT) floor.retireIncarnation();
     const otherSet = joinRecords(null, other);
     if (otherSet !== null && claimed <= counterOf(contextOf(otherSet), floor.actor)) return true;
-    // Others may well know more than a store that has given up something damaged.
+    // Unknown dots are expected after the store has dropped or replaced a corrupt record.
     if (floor.isIncarnationRetired) return true;
     if (this.isReadOnly) return false;
     context.probe.sometimes('replica: finds when replicating that it forgot a write', true);
@@ -626,25 +648,27 @@ export class Replica {
   }
 
   /**
-   * Other nodes know more of this store than it does itself: it was put back to an earlier time, or
-   * has lost something.
+   * Handles the discovery that the store was rolled back or has lost commits: starts a new
+   * incarnation and marks all partitions as suspect.
    */
   onAmnesia(context: Context): void {
     const { metadata, floor } = this.options;
     this.counters.amnesiaCount++;
-    // On a full disk the next write tries again.
+    // If the disk is full, the next write retries the renewal.
     if (!floor.renewIncarnation(context.random)) floor.retireIncarnation();
-    // The rejoin check ends the wait. It has done so already if the node was rejoining before.
+    // Requests now wait for the rejoin check. If the node was already rejoining, that check has its
+    // own timeout running.
     if (!metadata.isRejoining) context.isWaiting = true;
     metadata.onAmnesia();
   }
 
-  // -------------------------------------------------------------------------------------- last writer wins
+  // ----------------------------------------------------------------------------- last writer wins
 
   /**
-   * Where the last writer wins, counters are times, and a write with a context from too far in the
-   * future would win for ever. Such a context is taken only if the record itself is from there,
-   * because a node's clock was ahead: it takes a still later write to replace that record.
+   * True if a last-writer-wins context is not too far in the future. Its counters are timestamps,
+   * so such a write would win forever. A future context is accepted only if the record already has
+   * that timestamp from a node with a fast clock, because only a later write can replace that
+   * record.
    */
   private isPlausible(context: Context, claimed: VersionVector, knownMax: number): boolean {
     return claimed.every(
@@ -653,7 +677,9 @@ export class Replica {
     );
   }
 
-  /** Sets the clock after another node's timestamp, so that later writes here are newer. */
+  /**
+   * Advances the hybrid clock past another node's timestamp, so that later local writes are newer.
+   */
   private observeTimestamp(context: Context, incoming: VersionSet): void {
     const verdict = this.clock.observe(timestampOf(incoming), context.wallMs);
     context.probe.sometimes("replica: another's clock is too far ahead", verdict !== 'accepted');
@@ -661,7 +687,9 @@ export class Replica {
   }
 }
 
-/** Merges two copies of a key, and leaves out damaged ones. `null`: neither has anything. */
+/**
+ * Merges two stored records of a key, ignoring corrupt ones. Returns `null` if neither is usable.
+ */
 function joinRecords(one: StoredRecord, other: StoredRecord): VersionSet | null {
   const set = one instanceof Uint8Array ? decodeVersionSet(one) : null;
   if (!(other instanceof Uint8Array)) return set;
@@ -669,7 +697,10 @@ function joinRecords(one: StoredRecord, other: StoredRecord): VersionSet | null 
   return set === null ? otherSet : mergeVersionSets(set, otherSet);
 }
 
-/** Gives a set the kind and the N that its bucket has now. They may have changed since the last write. */
+/**
+ * Applies the bucket's current conflict mode and replication factor to a version set. They may have
+ * changed since the last write.
+ */
 function forBucket(
   set: VersionSet | null,
   lastWriterWins: boolean,

@@ -1,9 +1,9 @@
 /**
- * The ids of a node's requests to other nodes. All parts of the node share them, so that each reply
- * finds the part that asked.
+ * Generates the IDs of a node's requests to other nodes. All components share one sequence, so each
+ * reply can be matched to the component that sent the request.
  *
- * Invariant: ids start at a random number, so a reply to an earlier life of the node matches no
- * request. No request has the id 0: a message with this id wants no reply.
+ * Invariant: IDs start at a random number, so a reply to a request from before a restart matches
+ * nothing. No request has the ID 0, which marks a message that expects no reply.
  */
 import type { RequestId } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
@@ -11,14 +11,14 @@ import type { Prng } from '../../lib/core/base/prng.ts';
 import { TRACED_MIN, traceIdOf, withTraceId } from '../../lib/core/protocol/trace-ids.ts';
 
 /**
- * The id of a message that wants no reply. If such a message is lost, a later repair makes up for
+ * The ID of a message that expects no reply. If such a message is lost, a later repair makes up for
  * it.
  */
 export const NO_REPLY = 0 as RequestId;
 
 /**
- * The id of a message that a request causes and that wants no reply. It carries the request's trace
- * id, if there is one.
+ * Returns the ID for a follow-up message of a request that expects no reply. The ID carries the
+ * request's trace ID, if there is one.
  */
 export function noReplyIdOf(requestId: RequestId): RequestId {
   return traceIdOf(requestId) === null ? NO_REPLY : (-requestId as RequestId);
@@ -27,7 +27,7 @@ export function noReplyIdOf(requestId: RequestId): RequestId {
 export class RequestIds {
   private next = 0;
 
-  /** Must be called before the first {@link take}. */
+  /** Chooses the random first ID. Call this before the first {@link take}. */
   start(random: Prng): void {
     this.next = 1 + random.int(2 ** 20) * 2 ** 32;
   }
@@ -37,13 +37,13 @@ export class RequestIds {
     return this.next++ as RequestId;
   }
 
-  /** A new id that carries the trace id of an earlier one, if there is one. */
+  /** Returns a new ID that carries the trace ID of an earlier one, if that was traced. */
   takeAfter(earlier: RequestId | null): RequestId {
     if (earlier === null || earlier < TRACED_MIN) return this.take();
     return withTraceId(this.take(), traceIdOf(earlier)!) as RequestId;
   }
 
-  /** Runs `step`. All ids that it takes carry the trace id. */
+  /** Runs `step`, and adds the trace ID to all request IDs that it takes. */
   withTrace(traceId: number, step: () => void): void {
     const { next } = this;
     const traced = withTraceId(next, traceId);

@@ -1,12 +1,12 @@
 /**
- * Tells which of many keys a partition has. The keys come in their order, so the store is read in
- * slices and not once for each key.
+ * A cursor that checks which of many keys exist in a partition. The keys are checked in ascending
+ * order, so the store is read in batches instead of once per key.
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { StoreEntry } from '../../lib/core/store/contract.ts';
 import type { RecordSource } from './record-walk.ts';
 
-/** Records that are read at once. */
+/** The number of records that are read at a time. */
 const SLICE_COUNT = 64;
 
 export class StoredKeyCursor {
@@ -15,14 +15,20 @@ export class StoredKeyCursor {
   private page: readonly StoreEntry[];
   private index = 0;
 
-  /** @param after A key before the first of them; `null`: before all. */
+  /**
+   * @param after A key before the first one that will be checked, or `null` to start at the
+   * beginning.
+   */
   constructor(store: RecordSource, partition: PartitionId, after: RecordKey | null) {
     this.store = store;
     this.partition = partition;
     this.page = store.entries(partition, after, SLICE_COUNT);
   }
 
-  /** @param key Later than that of the last call. */
+  /**
+   * True if the partition has a record for the key, which must be greater than the key of the
+   * previous call.
+   */
   has(key: RecordKey): boolean {
     for (;;) {
       while (this.index < this.page.length && this.page[this.index]!.key < key) this.index++;

@@ -1,17 +1,17 @@
 /**
- * Finds the keys that a collection can remove, in the partitions that this node leads: deleted
- * keys, expired ones, and records whose version vectors have too many unused entries. It reads some
- * records at a time.
+ * Finds the candidates for tombstone garbage collection (GC) in the partitions that this node
+ * leads: deleted keys, expired keys, and records with too many unused version vector entries. It
+ * scans in small batches.
  *
- * A stored delete shows where to look. A value that expires shows nothing, and reading through a
- * partition costs a read of each record. So the search remembers when the first key of each
- * partition expires, reads the partition then, and pauses for {@link RESCAN_MS_MIN} before it does
- * so again. If a quarter of the records could go, the next pause is half as long, otherwise it is
- * twice as long, up to {@link RESCAN_MS_MAX}. Where many values expire, some four to eight records
- * are read for each that goes, and about a quarter of what is stored has expired. Where few expire,
- * each record is read once an hour.
+ * A stored delete marks its partition for a scan. Expiry causes no write, and a scan has to read
+ * every record. The search therefore tracks the earliest expiry in each partition, scans the
+ * partition at that time, and waits at least {@link RESCAN_MS_MIN} before the next scan. The
+ * interval is halved if at least 25% of the records were collectable, and is otherwise doubled, up
+ * to {@link RESCAN_MS_MAX}. If many values expire, four to eight records are read for each one
+ * removed, and about 25% of the stored records are expired. If few expire, each record is read once
+ * an hour.
  *
- * Which partitions have deleted keys is not remembered over a restart: all are read through once.
+ * The candidates are not persisted, so every partition is scanned once after a restart.
  */
 
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
@@ -39,70 +39,75 @@ interface TombstoneSearchOptions {
   readonly admission: Pick<Admission, 'admit'>;
   readonly limits: Pick<Limits, 'collectCountMax' | 'spentCountMax'>;
   readonly background: Pick<Background, 'collectMs'>;
-  /** How far the members' clocks may differ and still agree on what has expired. */
+  /** The maximum clock skew at which the members still agree on what has expired. */
   readonly clockSkewMsMax: number;
 }
 
-/** Keys that one collection can remove together. */
+/** The keys that one GC round can remove together. */
 export interface FoundKeys {
   readonly partition: PartitionId;
   readonly keys: readonly RecordKey[];
 }
 
-/** A partition that may have something to collect. */
+/** A partition that may contain tombstones to collect. */
 interface Candidate {
-  /** The key is not read before this time. */
+  /** The earliest time at which the partition is scanned. */
   readonly readyMs: number;
-  /** Attempts in a row that failed. */
+  /** The number of consecutive failed attempts. */
   readonly failureCount: number;
 }
 
-/** A partition with values that expire. */
+/** The scan schedule of a partition that contains expiring values. */
 interface ExpiringPartition {
-  /** When the first known value expires, by the wall clock. */
+  /** The wall-clock time at which the first known value expires. */
   readonly firstMs: number;
   /**
-   * The partition is not read for expired values before this time, one pause after the last time.
+   * The earliest time of the next scan for expired values, which is `rescanMs` after the last one.
    */
   readonly readyMs: number;
   readonly rescanMs: number;
 }
 
-/** A partition that is being read. */
+/** The state of a running scan of one partition for tombstones. */
 interface PartitionScan {
   readonly partition: PartitionId;
   readonly failureCount: number;
-  /** The last key that was read. */
+  /** The last key that the scan has read. */
   after: RecordKey | null;
   isComplete: boolean;
   readCount: number;
   foundCount: number;
-  /** Keys that were found and not taken yet, and the sum of their lengths. */
+  /** The collectable keys that the collector has not taken yet, and their total length. */
   keys: RecordKey[];
   keysLength: number;
-  /** Some of what was found could not be collected. */
+  /** True if some of the keys that were found could not be collected. */
   hasRemainder: boolean;
 }
 
-/** Records that one slice reads. */
+/** The number of records that one scan step reads. */
 const SLICE_COUNT = 64;
-/** A collection takes no more keys once their lengths reach this sum, which bounds its messages. */
+/**
+ * A GC round takes no more keys once their total length reaches this limit, which bounds the size
+ * of its messages.
+ */
 const KEYS_LENGTH_MAX = 64 * 1024;
-/** The wait after a failed attempt doubles from `collectMs` up to this many times `collectMs`. */
+/**
+ * The backoff after a failed attempt doubles from `collectMs` up to this multiple of `collectMs`.
+ */
 const RETRY_FACTOR_MAX = 8;
 const RESCAN_MS_MIN = 60_000;
 const RESCAN_MS_MAX = 3_600_000;
-/** If at least this share of the records could go, the next pause is shorter. */
+/** If at least this fraction of the scanned records was collectable, the next scan comes sooner. */
 const FOUND_FRACTION = 1 / 4;
 
 export class TombstoneSearch {
   private readonly options: TombstoneSearchOptions;
-  /** The partitions that this node leads. */
+  /** The partitions whose garbage collection this node leads, as their first replica node. */
   private readonly led = new Set<PartitionId>();
   private readonly candidates = new Map<PartitionId, Candidate>();
   private readonly expiring = new Map<PartitionId, ExpiringPartition>();
   private scan: PartitionScan | null = null;
-  /** When the collector last ran. */
+  /** The time of the collector's last tick. */
   tickedMs = 0;
 
   constructor(options: TombstoneSearchOptions) {
@@ -110,7 +115,7 @@ export class TombstoneSearch {
     this.onRingChanged();
   }
 
-  /** This node may lead other partitions than before. All that it leads are read through. */
+  /** Recomputes which partitions this node leads, and schedules a scan of each. */
   onRingChanged(): void {
     const { self, ring, partitionCount } = this.options;
     this.scan = null;
@@ -127,19 +132,22 @@ export class TombstoneSearch {
     }
   }
 
-  /** Partitions that may have something to collect, the one that is being read included. */
+  /**
+   * The number of partitions that may contain tombstones to collect, including the one being
+   * scanned.
+   */
   get candidateCount(): number {
     return this.candidates.size + (this.scan === null ? 0 : 1);
   }
 
-  /** A record of this node has changed. It may be a tombstone, or expire. */
+  /** Schedules a scan if a changed local record is collectable or will expire. */
   onChange(partition: PartitionId, after: Uint8Array): void {
     if (!this.led.has(partition) || this.candidates.has(partition)) return;
     const { limits, background } = this.options;
     const set = decodeVersionSet(after);
     if (isCollectable(set, 0, limits)) {
-      // A new tombstone is still on its way to the other owners. The collector runs again at most
-      // `collectMs` after the last time.
+      // The delay lets a new tombstone reach the other replica nodes. It is at least `collectMs`,
+      // because the collector's last tick is at most that long ago.
       const readyMs = this.tickedMs + 2 * background.collectMs;
       this.candidates.set(partition, { readyMs, failureCount: 0 });
     } else this.trackExpiry(partition, set);
@@ -153,14 +161,20 @@ export class TombstoneSearch {
     this.expiring.set(partition, { firstMs: expiryMs, readyMs, rescanMs });
   }
 
-  /** Values that expire by this time have expired by the clock of every member. */
+  /**
+   * Returns the latest expiry time that has passed on every member's clock, allowing for clock
+   * skew.
+   */
   expiredByAllMs({ wallMs }: Context): number {
     return Math.max(0, wallMs - this.options.clockSkewMsMax);
   }
 
-  // ----------------------------------------------------------------------------------------- reading
+  // ------------------------------------------------------------------------------------- scanning
 
-  /** Reads a slice, if it is admitted. @returns `false` if no partition is due */
+  /**
+   * Scans the next batch of records, if admission control allows it.
+   * @returns `false` if no partition is due
+   */
   advance(context: Context): boolean {
     this.scan ??= this.beginScan(context);
     const { scan } = this;
@@ -174,8 +188,8 @@ export class TombstoneSearch {
   }
 
   /**
-   * Keys for one collection: as many as it may have, or the last ones of a partition. `null`: read
-   * on first.
+   * Returns the keys for one GC round, which are a full batch or the last keys of a partition.
+   * Returns `null` if the scan must continue first.
    */
   takeKeys(): FoundKeys | null {
     const { scan } = this;
@@ -187,12 +201,12 @@ export class TombstoneSearch {
     return { partition, keys };
   }
 
-  /** Some keys that were taken could not be collected: the partition is read again later. */
+  /** Records that some keys could not be collected, so the partition is scanned again later. */
   markRemainder(): void {
     this.currentScan.hasRemainder = true;
   }
 
-  /** The collection failed: the partition is left alone for a while. */
+  /** Ends the scan after a failed GC round. The partition is retried after a backoff. */
   abortScan(context: Context): void {
     this.markRemainder();
     this.endScan(context, this.currentScan);
@@ -208,7 +222,7 @@ export class TombstoneSearch {
     const isEarly = context.probe.buggify('collector: begin at once');
     for (const [partition, { readyMs, failureCount }] of this.candidates) {
       if (!isEarly && context.nowMs < readyMs) continue;
-      // Keys that are deleted from now on make the partition a candidate again.
+      // A key that is deleted from now on makes the partition a candidate again.
       this.candidates.delete(partition);
       const expiring = this.expiring.get(partition);
       if (expiring !== undefined) this.expiring.set(partition, { ...expiring, firstMs: NO_EXPIRY });
@@ -227,7 +241,7 @@ export class TombstoneSearch {
     return null;
   }
 
-  /** Makes candidates of the partitions in which a value has expired. */
+  /** Adds the partitions in which a value has expired to the candidates. */
   private addExpired(context: Context): void {
     for (const [partition, { firstMs, readyMs }] of this.expiring) {
       if (firstMs > this.expiredByAllMs(context) || readyMs > context.nowMs) continue;
@@ -287,8 +301,8 @@ export class TombstoneSearch {
 }
 
 /**
- * True if a record is a tombstone or had expired by then, or if its version vector has too many
- * entries that only guard against what was replaced.
+ * True if a record is a tombstone, had expired by `wallMs`, or has too many unused entries in its
+ * version vector.
  */
 export function isCollectable(
   set: VersionSet,

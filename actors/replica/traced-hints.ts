@@ -1,12 +1,12 @@
 /**
- * Remembers which traced writes have left hints at this node, so that their traces show the
- * handoff. It is kept in memory only, because a trace ends long before most hints do.
+ * Tracks which traced writes left hints on this node, so that their traces include the handoff.
+ * This is kept only in memory, because a trace ends long before most hints are delivered.
  */
 import type { RequestId } from '../../lib/core/base/address.ts';
 import { withTraceId } from '../../lib/core/protocol/trace-ids.ts';
 import type { HintId } from './hint-table.ts';
 
-/** Above this number the oldest write is forgotten. */
+/** The maximum number of tracked writes. Beyond it, the oldest is evicted. */
 const HINT_COUNT_MAX = 64;
 
 export class TracedHints {
@@ -17,9 +17,9 @@ export class TracedHints {
   }
 
   /**
-   * A write left a hint. If several writes are in one hint, the last traced one counts.
-   *
-   * @param traceId `null` if the write is not traced.
+   * Records that a write left a hint. If a hint contains several writes, the last traced one is
+   * kept.
+   * @param traceId The write's trace ID, or `null` if it is not traced.
    */
   add(write: HintId, traceId: number | null): void {
     if (traceId === null) return;
@@ -33,8 +33,8 @@ export class TracedHints {
   }
 
   /**
-   * The id with which the hint is to be handed over: `requestId`, with the trace id if the write
-   * was traced.
+   * Returns the request ID for delivering a hint, which includes the trace ID if the write was
+   * traced.
    */
   tracedId(hint: HintId, requestId: RequestId): RequestId {
     const traceId = this.isEmpty ? undefined : this.traceIds.get(nameOf(hint));

@@ -1,10 +1,10 @@
 /**
- * Gossip: how members learn of each other and of the ring (Dynamo §4.8.1, §4.8.2). Once in every
- * {@link Background.gossipMs} a node compares what it knows with one random member. That member may
- * be down, so that islands of the ring find each other again. News also goes to the steward at
- * once, and from there to all members. That is faster, and nothing depends on it.
+ * Gossip: spreads the membership and the ring among the nodes (Dynamo §4.8.1, §4.8.2). Every
+ * {@link Background.gossipMs}, a node compares its state with one random member. It also picks
+ * members that appear to be down, so that a partitioned ring heals. Changes additionally go
+ * straight to the steward, which broadcasts them to all members. That is only an optimization.
  *
- * A node stores what it knows before it tells others: see {@link KnownRing}.
+ * A node persists its state before it sends it to others (see {@link KnownRing}).
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { Prng } from '../../lib/core/base/prng.ts';
@@ -43,39 +43,42 @@ interface GossipOptions {
   readonly steward: Steward;
   readonly background: Pick<Background, 'gossipMs'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
-  /** No client waits for a request that began under an earlier view. */
+  /** Returns true if no client waits for a request that began under an earlier view of the ring. */
   readonly isDrained: (view: MembershipView) => boolean;
-  /** The node holds all that the planned ring gives it. */
+  /** Returns true if the node has received all records that the planned ring assigns to it. */
   readonly hasAll: (context: Context) => boolean;
-  /** The node holds no records, neither its own nor hints. */
+  /** Returns true if the node stores neither records nor hints. */
   readonly isEmpty: () => boolean;
-  /** Called when the node begins to act by another view of the ring. */
+  /** Called when the node switches to another view of the ring. */
   readonly onViewChanged: (context: Context) => void;
 }
 
 /**
- * Milliseconds in which news is gathered before it is sent. Without that the steward would send to
- * all members each time that one of them reports.
+ * Membership updates are batched for this long. Otherwise, the steward would broadcast to all
+ * members each time that one of them reports.
  */
 const BROADCAST_MS = 50;
 
 export class Gossip {
-  /** Where this node's requests go. */
+  /** The ring that this node uses to route its requests. */
   readonly ring: RingView;
-  /** This node may carry out requests. */
+  /** True if this node may coordinate requests. */
   isCoordinating: boolean;
-  /** This node is about to depart, or has departed. It holds no records and takes none. */
+  /**
+   * True if this node is about to leave the ring or has left it. It stores no records and accepts
+   * none.
+   */
   isDeparting: boolean;
   private readonly options: GossipOptions;
   private readonly known: KnownRing;
   private readonly membership: Membership;
   private nextMs: number | null = null;
   /**
-   * This node has news that the steward does not know; or it is the steward, and has not told the
-   * others.
+   * True if this node has membership updates to send to the steward or, if it is the steward, to
+   * all members.
    */
   private hasUpdates = false;
-  /** News is gathered until this time. */
+  /** The earliest time at which the next membership updates are sent. */
   private nextBroadcastMs = 0;
   private random: Prng | null = null;
 
@@ -89,15 +92,15 @@ export class Gossip {
   }
 
   /**
-   * All members act by a ring without this node, so it can be stopped. Before that they may wait
-   * for it.
+   * True once all members use a ring without this node, so it can be stopped. Until then, they may
+   * be waiting for it.
    */
   get hasDeparted(): boolean {
     const isMember = this.ring.isMember(this.options.self);
     return !isMember && this.isDeparting && this.membership.isSettled;
   }
 
-  /** No change of the ring is under way, as far as this node knows. */
+  /** True if this node knows of no ring change in progress. */
   get isSettled(): boolean {
     return this.membership.isSettled;
   }
@@ -106,18 +109,21 @@ export class Gossip {
     return this.membership.record;
   }
 
-  /** Members that the next step waits for. */
+  /** The members that the next stage of the ring change is waiting for. */
   get awaited(): readonly ActorAddress[] {
     return this.membership.awaited;
   }
 
-  /** Call this every now and then, and at the start. */
+  /**
+   * Advances the ring change and gossips when that is due. The node calls this at startup and
+   * periodically.
+   */
   tick(context: Context): void {
     this.advance(context);
     const { gossipMs } = this.options.background;
     this.random ??= context.random.split('gossip');
     this.departIfEmpty(context, this.random);
-    // Nodes that start together do not all speak at once.
+    // Jitter keeps nodes that start together from gossiping at the same time.
     this.nextMs ??= context.nowMs + this.random.float() * gossipMs;
     if (context.nowMs >= this.nextMs) {
       this.nextMs = context.nowMs + gossipMs;
@@ -126,7 +132,7 @@ export class Gossip {
     this.broadcastUpdates(context);
   }
 
-  /** A node that is leaving asks to depart when it holds nothing any more. */
+  /** Requests the final departure of a leaving node once it stores nothing. */
   private departIfEmpty(context: Context, random: Prng): void {
     const { self, isEmpty } = this.options;
     const { settled, planned } = this.ring.present;
@@ -151,9 +157,12 @@ export class Gossip {
     return gossipDigest({ epoch: this.ring.present.settled.epoch, sum: this.membership.sum });
   }
 
-  // ---------------------------------------------------------------------------------------------- news
+  // ---------------------------------------------------------------------------- spreading updates
 
-  /** The steward, as this node sees it; `null` if there is none. */
+  /**
+   * The member that this node currently considers the steward, which broadcasts ring changes, or
+   * `null` if there is none.
+   */
   get steward(): ActorAddress | null {
     const { self, steward, peers } = this.options;
     const isUp = (member: ActorAddress) => member === self || !peers.isDown(member);
@@ -199,25 +208,25 @@ export class Gossip {
     return isChanged;
   }
 
-  /** The state of the ring has changed: it must be stored before others are told. */
+  /** Marks the membership state as changed, so that it is persisted and then sent to others. */
   private markChanged(): void {
     this.hasUpdates = true;
     this.isDeparting = this.membership.isDeparting;
     this.known.isSaved = false;
   }
 
-  /** Sends the present ring to a client that goes by an older one. */
+  /** Sends the current ring to a client that uses an older one. */
   updateClient(context: Context, client: ActorAddress): void {
     context.probe.sometimes('gossip: a client has an old ring', true);
     context.send(client, ringUpdate({ ring: encodeRing(this.ring.ring) }));
   }
 
-  /** Tells a node that goes by an older ring what this one knows. */
+  /** Sends this node's membership state to a member that uses an older ring. */
   updateMember(context: Context, member: ActorAddress): void {
     if (this.known.isSaved) context.send(member, this.stateMessage(false));
   }
 
-  // ------------------------------------------------------------------------------------------- changes
+  // --------------------------------------------------------------------------- membership changes
 
   onChangeRing(context: Context, client: ActorAddress, message: ChangeRing): void {
     const { requestId, changes, heard } = message;
@@ -234,8 +243,8 @@ export class Gossip {
   }
 
   /**
-   * Takes in a change. Its time is later than that of every change that this node knows, even if
-   * the clock went back.
+   * Adds a membership change. Its timestamp is later than that of every known change, even if the
+   * clock has gone back.
    */
   add(context: Context, id: number, request: ChangeRing['changes'][number]['request']): void {
     const { changes, history } = this.membership.state;
@@ -246,8 +255,8 @@ export class Gossip {
   }
 
   /**
-   * Goes through as many stages as the other members allow, and stores what this node is about to
-   * tell.
+   * Advances the ring change through as many stages as the other members allow, and persists the
+   * state before it is sent.
    */
   private advance(context: Context): void {
     const { membership, ring, options } = this;

@@ -1,9 +1,8 @@
 /**
- * The ring and its members as a node knows them. It is kept in the node's store, so that the node
- * goes by it after a restart too. `lib/core/ring/membership.ts` says what members agree on, and why that
- * is safe.
+ * A node's persistent view of the ring and its members, which is kept in its store and survives
+ * restarts. `lib/core/ring/membership.ts` describes the membership protocol and why it is safe.
  *
- * Invariant: what cannot be stored, because the disk is full, is not told to others.
+ * Invariant: state that cannot be stored because the disk is full is not sent to other nodes.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { Membership, type MembershipRecord } from '../../lib/core/ring/membership.ts';
@@ -15,21 +14,21 @@ import type { RingCache } from '../../lib/core/ring/ring-cache.ts';
 import { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { RecordSpace } from '../../lib/core/store/contract.ts';
 
-/** The note of the ring is kept with partition 0. */
+/** The metadata key of the membership record, which is stored under partition 0. */
 const RING = 'ring' as RecordKey;
 const NODE = 0 as PartitionId;
 
 export class KnownRing {
   private readonly metadata: RecordSpace;
   readonly membership: Membership;
-  /** Where this node's requests go. */
+  /** The ring that this node uses to route its requests. */
   readonly view: RingView;
-  /** The store has all that the node knows. Only then may the node tell others. */
+  /**
+   * True if the current membership state is persisted. Only then may the node send it to others.
+   */
   isSaved: boolean;
 
-  /**
-   * @param known What the host knows of the ring. It is merged with what the store has.
-   */
+  /** @param known The membership as the host knows it, which is merged with the stored state. */
   constructor(
     self: ActorAddress,
     known: MembershipRecord,

@@ -1,11 +1,11 @@
 /**
- * Fills the partitions that the next ring gives to this node, before the node says that it is ready
- * (Dynamo §4.9). Transfers copy the records. Each new partition is also owed a comparison with its
- * other owners, the old ones among them, which anti-entropy makes once the partition is filled.
+ * Bootstraps the partitions that the next ring assigns to this node, before the node reports that
+ * it is ready (Dynamo §4.9). Transfers copy the records. Afterward, anti-entropy compares each new
+ * partition with all its other replica nodes, including the old ones.
  *
- * Invariant: when {@link PartitionFill.hasAll} is true, this node has every write that was
- * acknowledged before all members wrote to the owners of both rings. Later writes were sent to this
- * node too.
+ * Invariant: when {@link PartitionFill.hasAll} returns true, this node has every write that was
+ * acknowledged before all members began writing to both rings. Later writes were also sent to this
+ * node.
  */
 import type { ActorAddress, PartitionId } from '../../lib/core/base/address.ts';
 import type { MembershipView } from '../../lib/core/ring/membership.ts';
@@ -23,10 +23,10 @@ interface PartitionFillOptions {
 
 export class PartitionFill {
   private readonly options: PartitionFillOptions;
-  /** The view of the ring that {@link lacking} belongs to. */
+  /** The view of the ring for which {@link lacking} was computed. */
   private view: MembershipView | null = null;
   private lacking: readonly PartitionId[] = [];
-  /** While this is set, no new partition is begun and the node does not become ready. */
+  /** While true, no new partition is started and the node does not become ready. */
   isPaused = false;
 
   constructor(options: PartitionFillOptions) {
@@ -34,16 +34,16 @@ export class PartitionFill {
   }
 
   /**
-   * New partitions of which the node may still lack something; `null` if no ring change gives it
-   * any now.
+   * The new partitions in which the node may still be missing records, or `null` if it is not
+   * bootstrapping for the current ring.
    */
   get partitions(): readonly PartitionId[] | null {
     return this.view === this.options.ring.present ? this.lacking : null;
   }
 
   /**
-   * True if the node has all that the next ring gives it. Call this only when all members write to
-   * the owners of both rings.
+   * True if the node has all records that the next ring assigns to it. The first call starts the
+   * transfers. Call this only once all members write to the replica nodes of both rings.
    */
   hasAll(): boolean {
     if (this.isPaused) return false;

@@ -1,17 +1,17 @@
 /**
- * Handover: removes records that this node does not own any more, once each of their owners has
- * them (Dynamo §4.9: "upon the confirmation from X transfer the appropriate set of keys"). By then
- * the owners mostly have them all. So the node offers keys with digests, and sends only the records
- * that an owner lacks.
+ * Handover: removes the records that this node no longer replicates, once all their replica nodes
+ * have them (Dynamo §4.9: "upon the confirmation from X transfer the appropriate set of keys").
+ * Those nodes usually have them already, so this node offers keys with digests, and sends only the
+ * missing records.
  *
- * An offer names some keys of one range, so that all have the same owners. If an offer is not
- * answered, or an owner is down, the records stay and are offered again.
+ * An offer lists keys of a single range, so they all have the same replica nodes. If an offer times
+ * out or a replica node is down, the records stay and are offered again.
  *
  * Invariants:
- * 1. A record is removed only if each of its owners has said, after its commit, that it has that
- *    very record or one that contains it.
+ * 1. A record is removed only after each of its replica nodes has confirmed that it has committed
+ *    that record or one that includes it.
  * 2. A record that has changed since it was offered stays.
- * 3. A node that is leaving asks to depart only when it holds no records of its own and no hints.
+ * 3. A leaving node requests its departure only when it stores neither records nor hints.
  */
 import type {
   ActorAddress,
@@ -75,31 +75,35 @@ export interface ReleaseCounters {
   releaseSentCount: number;
 }
 
-/** Keys that this node has offered to all their owners. */
+/** A batch of keys that this node has offered to all their replica nodes. */
 interface Offer {
   readonly partition: PartitionId;
   readonly keys: readonly RecordKey[];
-  /** For each key its record's digest. */
+  /** The digest of each key's record. */
   readonly digests: Uint8Array;
-  /** Owners that have not said yet which records they lack. */
+  /** The replica nodes that have not yet reported which records they are missing. */
   readonly unanswered: Map<RequestId, ActorAddress>;
-  /** Indexes of keys whose records an owner did not take. They stay. */
+  /**
+   * The indexes of the keys that some replica node did not store. These records are not removed.
+   */
   readonly rejected: Set<number>;
   readonly deadlineMs: number;
 }
 
-/** The keys are offered again if an owner has not answered after this time. */
+/** The keys are offered again if a replica node has not replied within this time. */
 const REPLY_TIMEOUT_MS = 2000;
 /**
- * Milliseconds until the next call: while there is work, while it is paused, and after an offer
- * that failed.
+ * The tick intervals while there is work, while the handover is paused, and after a failed offer.
  */
 const WORK_MS = 10;
 const PAUSED_POLL_MS = 200;
 const RETRY_MS = 500;
-/** Records that are read at most for each key that an offer may name. */
+/** The maximum number of records that are read for each key that an offer can list. */
 const READS_PER_KEY = 4;
-/** Records that count as one unit of background work when they are offered and removed together. */
+/**
+ * The number of records that count as one unit of background work when they are offered and removed
+ * together.
+ */
 const RECORDS_PER_UNIT = 4;
 
 export class PartitionHandover {
@@ -107,15 +111,18 @@ export class PartitionHandover {
   private readonly walk: RecordWalk;
   private offer: Offer | null = null;
   /**
-   * Records of the offer that are under way to owners that lack them. `index` is that of the key.
+   * The records in flight to replica nodes that were missing them. `index` is the key's position in
+   * the offer.
    */
   readonly sent = new Map<RequestId, { readonly owner: ActorAddress; readonly index: number }>();
-  /** While this is set, nothing new is offered. */
+  /** While true, no new offer is made. */
   isPaused = false;
-  /** Where the search for keys goes on. */
+  /** The position at which the search for misplaced records continues. */
   private position: { readonly partition: PartitionId; readonly after: RecordKey | null } | null =
     null;
-  /** Units of background work that the last offer cost: the estimate for the next one. */
+  /**
+   * The admission control cost of the last offer, which serves as the estimate for the next one.
+   */
   private units = 1;
   readonly counters: ReleaseCounters = { releasedCount: 0, releaseSentCount: 0 };
 
@@ -128,12 +135,12 @@ export class PartitionHandover {
     return this.offer === null && this.nextPartition(null) === null;
   }
 
-  /** Partitions of which this node holds records that it does not own. */
+  /** The partitions in which this node stores records that belong to other nodes. */
   get strays(): PartitionId[] {
     return this.options.trees.strayPartitions();
   }
 
-  /** The offered records may have other owners now. */
+  /** Withdraws the current offer, because its records may now have different replica nodes. */
   onRingChanged(): void {
     this.withdrawOffer();
     this.position = null;
@@ -144,7 +151,10 @@ export class PartitionHandover {
     this.sent.clear();
   }
 
-  /** Does a slice. @returns milliseconds until the next call */
+  /**
+   * Times out the current offer or makes the next one.
+   * @returns the delay until the next tick, in milliseconds
+   */
   tick(context: Context): number {
     const { offer } = this;
     if (offer !== null) {
@@ -165,12 +175,18 @@ export class PartitionHandover {
     return partition === null ? null : { partition, after: null };
   }
 
-  /** The first of the {@link strays} after `after`; the first of all if that is `null`. */
+  /**
+   * Returns the first of the {@link strays} after `after`, or the first overall if `after` is
+   * `null`.
+   */
   private nextPartition(after: PartitionId | null): PartitionId | null {
     return this.strays.find((partition) => partition > (after ?? -1)) ?? null;
   }
 
-  /** @returns `false` if no offer can be made now, because an owner is down */
+  /**
+   * Offers the next batch of misplaced records to their replica nodes.
+   * @returns `false` if one of these nodes is down
+   */
   private makeOffer(
     context: Context,
     { partition, after }: NonNullable<PartitionHandover['position']>,
@@ -183,7 +199,8 @@ export class PartitionHandover {
     const last = this.walk.walk(partition, { after, through: null }, countMax, (entry) => {
       const { key, record } = entry;
       if (record === CORRUPT) {
-        // An owner repairs the record. Until the damage is known it would count as a stray.
+        // A replica node keeps the corrupt record for repair. It must be marked, or it would count
+        // as misplaced.
         if (trees.mayOwnCorrupt(partition)) trees.markCorrupt(partition, key);
         else this.discardCorrupt(context, partition, key);
         return true;
@@ -191,7 +208,8 @@ export class PartitionHandover {
       const replicationFactor = replicationFactorOf(record);
       if (trees.isOwner({ partition, replicationFactor })) return true;
       factor ??= replicationFactor;
-      // Records with another N have other owners. A later pass offers them.
+      // Records with another replication factor have different replica nodes, so a later pass
+      // offers them.
       if (factor !== replicationFactor) return true;
       writeDigest(digests, keys.length * DIGEST_BYTES, recordDigest(key, record));
       keys.push(key);
@@ -217,8 +235,8 @@ export class PartitionHandover {
   }
 
   /**
-   * Nobody can tell what a damaged record held. It is removed, and its owners compare with each
-   * other.
+   * Removes a corrupt record whose content is unknown, and asks the partition's first replica node
+   * to run anti-entropy.
    */
   private discardCorrupt(context: Context, partition: PartitionId, key: RecordKey): void {
     const { removal, ring, self } = this.options;
@@ -229,13 +247,13 @@ export class PartitionHandover {
     }
   }
 
-  // ---------------------------------------------------------------------------------------------- owners
+  // ----------------------------------------------------------------------------- receiving offers
 
-  /** Another node wants to remove records that this one owns. */
+  /** Replies to an offer with the keys for which this node does not have the offered record. */
   onTransferOffer(context: Context, source: ActorAddress, message: TransferOffer): void {
     const { replica, ring, self } = this.options;
     const { requestId, partition, epoch, keys, digests } = message;
-    // Without an answer the other node keeps them.
+    // If the offering node gets no reply, it keeps its records.
     if (!replica.observeEpoch(context, partition, epoch)) return;
     const wanted = new Uint8Array(Math.ceil(keys.length / 8));
     for (const [index, key] of keys.entries()) {
@@ -252,14 +270,14 @@ export class PartitionHandover {
     );
   }
 
-  // ------------------------------------------------------------------------------------------ the answers
+  // ---------------------------------------------------------------------------- replies to offers
 
   onTransferOfferReply(context: Context, source: ActorAddress, message: TransferOfferReply): void {
     const { offer } = this;
     if (offer === null || offer.unanswered.get(message.requestId) !== source) return;
     const { replica, ids } = this.options;
     const { partition, keys, unanswered } = offer;
-    // A node that has not noted the epoch must not send its records as ones of that epoch.
+    // A node that could not store the GC epoch must not send records with that epoch.
     if (!replica.observeEpoch(context, partition, message.epoch)) return;
     unanswered.delete(message.requestId);
     for (const [index, key] of keys.entries()) {
@@ -280,7 +298,7 @@ export class PartitionHandover {
     this.endIfDone(context, offer);
   }
 
-  /** The answer to one of the records that were {@link sent}. */
+  /** Handles the reply to one of the records in {@link sent}. */
   onReplicaPutReply(context: Context, source: ActorAddress, message: ReplicaPutReply): void {
     const { offer } = this;
     const sent = this.sent.get(message.requestId);

@@ -1,22 +1,22 @@
 /**
- * Transfers: fill the partitions that this node comes to own with the records of their present
- * owners (Dynamo §4.9). The new owner asks one present owner for records in the order of their
- * keys, batch after batch. An owner sends only what it was asked for, and keeps no state, so no
- * range comes from two nodes at a time.
+ * Partition transfers: stream the records of newly assigned partitions from their current replica
+ * nodes (Dynamo §4.9). The new node pulls batches in key order from one source. The source is
+ * stateless and sends only what was requested, so a range never comes from two nodes at once.
  *
- * A transfer is a shortcut. The comparison with all other owners that follows it proves that
- * everything has arrived. So whatever is lost, late or damaged costs time alone.
+ * A transfer is only an optimization. The anti-entropy that follows it verifies that everything has
+ * arrived, so lost, late or corrupt data costs only time.
  *
- * The node asks for the next batch before it merges the last one, so one side reads while the other
- * writes. It asks in a turn of its own, because messages of a turn with writes wait for a sync.
- * Several partitions are read at a time, since most are small.
+ * Batches are pipelined: the node requests the next one before it merges the last, so the source
+ * reads while this node writes. It sends the request in a separate turn, because the messages of a
+ * turn with writes wait for an fsync. Several partitions are transferred concurrently, because most
+ * are small.
  *
  * Invariants:
- * 1. At most {@link READ_COUNT_MAX} batches are on their way, and as many wait to be merged, of
- *    about {@link BATCH_BYTES_MAX} each.
- * 2. A batch is taken only if it answers the last question about its partition. It continues where
- *    the one before ended.
- * 3. A partition is compared with others only when it is filled, or when its transfer was given up.
+ * 1. At most {@link READ_COUNT_MAX} batches are in flight and as many wait to be merged, each of
+ *    about {@link BATCH_BYTES_MAX}.
+ * 2. A batch is accepted only if it replies to the latest request for its partition. It continues
+ *    where the previous batch ended.
+ * 3. Anti-entropy compares a partition only after its transfer has finished or was canceled.
  */
 import type {
   ActorAddress,
@@ -52,7 +52,7 @@ import type { RequestIds } from '../replica/request-ids.ts';
 
 interface TransfersOptions {
   readonly self: ActorAddress;
-  /** N of buckets that do not set it. Its owners have most of the records. */
+  /** The default replication factor, whose replica nodes have most of the records. */
   readonly replicationFactor: number;
   readonly ring: Pick<
     RingView,
@@ -86,33 +86,32 @@ export interface TransferCounters {
 
 interface Transfer {
   readonly partition: PartitionId;
-  /** This node becomes an owner of the records whose N is in this range. */
+  /**
+   * The range of replication factors for which this node becomes a replica node of the partition.
+   */
   readonly factorMin: number;
   readonly factorMax: number;
   state: TransferState;
   source: ActorAddress | null;
   /**
-   * When the question under way is given up. If there is none: the earliest time of the next one.
+   * The deadline of the request in flight or, if there is none, the earliest time for the next
+   * request.
    */
   dueMs: number;
-  /** The next batch begins after this key. */
+  /** The key after which the next batch starts. */
   after: RecordKey | null;
   recordCount: number;
   bytes: number;
-  /**
-   * Owners that did not answer in time, or are behind. They are asked only if there is no other.
-   */
+  /** The sources that timed out or are behind. They are used only if there is no other. */
   readonly avoided: Set<ActorAddress>;
-  /**
-   * Questions in a row without an answer. Each makes the next batch smaller and gives it more time.
-   */
+  /** The number of consecutive timeouts. Each one halves the next batch and extends its timeout. */
   timeoutCount: number;
 }
 
-/** A batch that has arrived, and is merged in the next turn. */
+/** A batch of records that has arrived and is merged in the next turn. */
 interface Batch {
   readonly transfer: Transfer;
-  /** All keys of the batch come after this one. */
+  /** The key after which the batch starts. */
   readonly after: RecordKey | null;
   readonly content: TransferReadReply;
 }
@@ -120,39 +119,42 @@ interface Batch {
 export const READ_COUNT_MAX = 4;
 const BATCH_BYTES_MAX = 256 * 1024;
 /**
- * The size of a batch while background work has to give way. A batch is merged in one go, and
- * requests wait for that.
+ * The batch size while background work is fully throttled. A batch is merged in a single turn,
+ * which delays requests.
  */
 const BATCH_BYTES_MIN = 4 * 1024;
-/** A batch takes at most this share of the mailbox, so that all batches fit. */
+/** A batch uses at most this fraction of the mailbox, so that all batches in flight fit. */
 const MAILBOX_FRACTION = 1 / 8;
-/** Records that are read for a batch at most. */
+/** The maximum number of records that are read for one batch. */
 const BATCH_COUNT_MAX = 4096;
-/** Records in a batch that count as one unit of background work: batches are cheap for each record. */
-const RECORDS_PER_UNIT = 16;
 /**
- * The time for an answer, and what is added to it for each question before that was not answered.
+ * The number of records in a batch that count as one unit of background work, because batches have
+ * a low cost per record.
  */
+const RECORDS_PER_UNIT = 16;
+/** The timeout for a batch, which grows by the same amount after each consecutive timeout. */
 const REPLY_TIMEOUT_MS = 2000;
 const TIMEOUT_COUNT_MAX = 8;
 const RETRY_MS = 50;
-/** Milliseconds until the next call while there are transfers under way. */
+/** The tick interval while transfers are running, in milliseconds. */
 const WORK_MS = 10;
 
 export class Transfers {
   private readonly options: TransfersOptions;
   private readonly walk: RecordWalk;
   private transfers = new Map<PartitionId, Transfer>();
-  /** Transfers that wait for a batch, by the question under way. */
+  /** The transfers that are waiting for a batch, by request ID. */
   private readonly reads = new Map<RequestId, Transfer>();
   private batches: Batch[] = [];
   /** The epoch of the settled ring when the transfers began. */
   private epoch = 0;
-  /** Units of background work that the last batch cost: the estimate for the next one. */
+  /**
+   * The admission control cost of the last batch, which serves as the estimate for the next one.
+   */
   private units = 1;
-  /** The average size of a key and its record, in the last batch that this node sent. */
+  /** The average size of a key and its record in the last batch that this node sent. */
   private entryBytes = 128;
-  /** While this is set, nothing is asked for. */
+  /** While true, no batches are requested. */
   isPaused = false;
   readonly counters: TransferCounters = {
     transferRecordCount: 0,
@@ -166,7 +168,7 @@ export class Transfers {
     this.walk = new RecordWalk(options.replica, { bytes: BATCH_BYTES_MAX / 4, countMax: 512 });
   }
 
-  /** No batch is under way, and none can be asked for now. */
+  /** True if no batch is in flight or waiting, and none can be requested now. */
   get isIdle(): boolean {
     const transfers = [...this.transfers.values()];
     return (
@@ -177,22 +179,26 @@ export class Transfers {
   }
 
   /**
-   * True while the partition is being filled. Comparing it before that would send its records one
-   * by one.
+   * True while the partition is being transferred. Anti-entropy must wait, because it would send
+   * the records one by one.
    */
   isFilling(partition: PartitionId): boolean {
     const transfer = this.transfers.get(partition);
     return transfer !== undefined && !hasEnded(transfer);
   }
 
-  /** The transfers of the present ring change, those that have ended included. */
+  /** Returns the transfers of the current ring change, including those that have ended. */
   list(): TransferStatus[] {
     return [...this.transfers.values()].map(({ partition, state, source, recordCount, bytes }) => {
       return { partition, state, source, recordCount, bytes };
     });
   }
 
-  /** @returns `false` if there is no such transfer, or if it has all records already */
+  /**
+   * Pauses, resumes or cancels a transfer, or switches its source.
+   * @returns `false` if there is no such transfer, or if it has ended or already received all
+   * records
+   */
   control(partition: PartitionId, action: TransferAction): boolean {
     const transfer = this.transfers.get(partition);
     if (transfer === undefined || hasEnded(transfer) || transfer.state === 'merging') return false;
@@ -206,8 +212,8 @@ export class Transfers {
   }
 
   /**
-   * The node comes to own these partitions. Transfers that are under way, or have ended since the
-   * ring changed last, are kept.
+   * Starts transfers for newly assigned partitions. Transfers that are running, or have ended since
+   * the last ring change, are kept.
    */
   fill(partitions: readonly PartitionId[]): void {
     const { ring, self } = this.options;
@@ -224,7 +230,7 @@ export class Transfers {
     this.prune();
   }
 
-  /** Ends the transfers of partitions that the node does not come to own any more. */
+  /** Drops the transfers of partitions that are no longer newly assigned to this node. */
   onRingChanged(): void {
     const { ring, self } = this.options;
     const isSettled = ring.present.settled.epoch !== this.epoch;
@@ -237,8 +243,8 @@ export class Transfers {
   }
 
   /**
-   * Forgets questions and batches of transfers that were ended: their records may not belong to
-   * this node.
+   * Discards the requests and batches of dropped transfers, whose records may not belong on this
+   * node.
    */
   private prune(): void {
     const isKnown = (transfer: Transfer) => this.transfers.get(transfer.partition) === transfer;
@@ -248,18 +254,19 @@ export class Transfers {
     this.batches = this.batches.filter(({ transfer }) => isKnown(transfer));
   }
 
-  /** Ignores the answer to the question under way. */
+  /** Cancels a transfer's request in flight, so that its reply is ignored. */
   private cancelRead(transfer: Transfer): void {
     for (const [requestId, other] of this.reads) {
       if (other === transfer) this.reads.delete(requestId);
     }
   }
 
-  // ---------------------------------------------------------------------------------------------- asking
+  // --------------------------------------------------------------------------- requesting batches
 
   /**
-   * Merges what has come, begins transfers, and gives up on owners that do not answer. @returns
-   * milliseconds until the next call
+   * Merges the batches that have arrived, times out unresponsive sources, and requests more
+   * batches.
+   * @returns the delay until the next tick, in milliseconds
    */
   tick(context: Context): number {
     for (let batch = this.batches.shift(); batch !== undefined; batch = this.batches.shift()) {
@@ -278,14 +285,14 @@ export class Transfers {
     return [...this.transfers.values()].every(hasEnded) ? Number.POSITIVE_INFINITY : WORK_MS;
   }
 
-  /** Asks for more batches, up to {@link READ_COUNT_MAX}. */
+  /** Requests more batches, until {@link READ_COUNT_MAX} are in flight. */
   private advance(context: Context): void {
     if (this.reads.size >= READ_COUNT_MAX) return;
     for (const transfer of this.transfers.values()) {
       if (transfer.state !== 'waiting' || context.nowMs < transfer.dueMs) continue;
       const source = this.sourceFor(transfer);
-      // All present owners may be gone for good. The comparison then brings what the other new
-      // owners have.
+      // All current replica nodes may have been removed permanently. Anti-entropy then fetches
+      // whatever the other new replica nodes have.
       if (this.sourcesOf(transfer).length === 0) transfer.state = 'canceled';
       if (source === null) continue;
       if (!this.options.admission.admit('transfer', this.units, context.nowMs)) return;
@@ -295,8 +302,8 @@ export class Transfers {
   }
 
   /**
-   * The present owner that is up and least busy; `null` if there is none, or if nothing is to be
-   * asked for.
+   * Returns the least busy source that is up, or `null` if there is none or the transfer needs no
+   * batch now.
    */
   private sourceFor(transfer: Transfer): ActorAddress | null {
     if (this.isPaused || transfer.state !== 'waiting') return null;
@@ -316,7 +323,7 @@ export class Transfers {
     return best;
   }
 
-  /** The present owners of the partition, without this node. */
+  /** Returns the partition's current replica nodes, except this node. */
   private sourcesOf({ partition, factorMin }: Transfer): ActorAddress[] {
     const { ring, self, replicationFactor } = this.options;
     const owners = ring.readers(partition, Math.max(replicationFactor, factorMin));
@@ -352,8 +359,8 @@ export class Transfers {
   }
 
   /**
-   * @returns `true` if there is a batch to merge: {@link tick} is then to be called in the next
-   * turn
+   * Queues a batch that has arrived and requests the next one.
+   * @returns `true` if the caller must run {@link tick} in the next turn to merge the batch
    */
   onTransferReadReply(context: Context, source: ActorAddress, message: TransferReadReply): boolean {
     const transfer = this.reads.get(message.requestId);
@@ -379,8 +386,8 @@ export class Transfers {
   }
 
   /**
-   * Ends the transfer if all owners are behind, so that they and this node are compared with each
-   * other at once.
+   * Avoids a source that is behind. If no usable source is left, the transfer is canceled so that
+   * anti-entropy can start immediately.
    */
   private avoidBehind(context: Context, transfer: Transfer, source: ActorAddress): void {
     transfer.avoided.add(source);
@@ -415,7 +422,7 @@ export class Transfers {
     context.probe.sometimes('transfer: a partition is filled', true);
   }
 
-  // --------------------------------------------------------------------------------------------- answering
+  // ------------------------------------------------------------------------------ serving batches
 
   onTransferRead(context: Context, source: ActorAddress, message: TransferRead): void {
     const { replica, metadata, admission, ring, self } = this.options;
@@ -423,8 +430,8 @@ export class Transfers {
     const isEpochSaved = replica.observeEpoch(context, partition, message.epoch);
     const epoch = replica.epochOf(partition);
     const sharePercent = Math.ceil(100 * admission.fraction(context.nowMs));
-    // This node may own the partition only since N has grown. Then it lacks only keys of the new N,
-    // and can still give away the others.
+    // This node may replicate the partition only because the replication factor has grown. It is
+    // then missing only keys with the new factor, and can still serve the others.
     const isBehind = metadata.isBehind(partition) && !ring.isNewOwner(partition, self);
     if (isBehind || !isEpochSaved || !admission.admit('transfer', this.units, context.nowMs)) {
       const status = isBehind ? 'behind' : 'busy';
@@ -446,7 +453,10 @@ export class Transfers {
     );
   }
 
-  /** @returns the last key that was looked at; `null` if there is nothing after it */
+  /**
+   * Reads the next batch into `keys` and `records`.
+   * @returns the last key that was examined, or `null` at the end of the partition
+   */
   private read(
     context: Context,
     { partition, factorMin, factorMax, after, bytesMax }: TransferRead,
@@ -457,8 +467,8 @@ export class Transfers {
     const isWanted = (factor: number) => factorMin <= factor && factor <= factorMax;
     if (trees.isComplete(partition) && !trees.factorsOf(partition).some(isWanted)) return null;
     const bytesLeft = Math.min(bytesMax, this.batchBytes(context));
-    // Records that are read beyond the end of a batch are read again for the next one, so not many
-    // more are read than fit.
+    // Records beyond the end of the batch would be read again for the next one, so the count is
+    // limited to about what fits.
     const countMax = Math.min(BATCH_COUNT_MAX, Math.ceil(bytesLeft / this.entryBytes));
     let bytes = 0;
     const through = this.walk.walk(partition, { after, through: null }, countMax, (entry) => {
