@@ -1,13 +1,14 @@
 /**
- * Context tokens: the opaque strings in which an application carries a context from a get to a put
- * (Dynamo §4.4).
+ * Context tokens: the opaque strings in which an application passes a causal context from a get to
+ * a put (Dynamo §4.4).
  *
- * A token is bound to its key and cluster by the key's hash, and names the replica that answered
- * the read fastest (Dynamo §5). Its checksum finds damage, but does not protect against forgery.
+ * The key's hash binds a token to its key and cluster. The token also identifies the replica node
+ * that responded to the read first (Dynamo §5). Its checksum detects corruption, but does not
+ * protect against forgery.
  *
- * Layout, base64url without padding: checksum (4 bytes), version (1), coordinator (2), key hash
- * (8), vector. The checksum's seed is constant, so that damage and a token of another key are told
- * apart.
+ * The format is base64url without padding, of: checksum (4 bytes), version (1), coordinator (2),
+ * key hash (8), version vector. The checksum's seed is constant, so that a corrupt token can be
+ * distinguished from a token for another key.
  */
 
 import type { ActorAddress } from '../base/address.ts';
@@ -19,7 +20,7 @@ import { readVector, type VersionVector, writeVector } from './version-vector.ts
 
 interface ContextToken {
   readonly vector: VersionVector;
-  /** The replica that answered the read fastest takes the next write. */
+  /** The replica node that responded to the read first, which coordinates the next write. */
   readonly preferred: ActorAddress;
 }
 
@@ -31,7 +32,7 @@ const READ_AGAIN = 'Read this key again with get(), and pass the new context.';
 
 const writer = new ByteWriter();
 
-/** Makes the token that a get of the key with this hash returns. */
+/** Encodes the context token that a get returns for the key with this hash. */
 export function encodeContextToken(token: ContextToken & { readonly keyHash: KeyHash }): string {
   writer.reset();
   writer.uint32(0);
@@ -45,11 +46,10 @@ export function encodeContextToken(token: ContextToken & { readonly keyHash: Key
 }
 
 /**
- * Reads a token that came back from the application.
- *
- * @param bytesMax Longer tokens are refused unread.
- * @throws {RingletError} RINGLET_CONTEXT_INVALID if the token is damaged or is none,
- * RINGLET_CONTEXT_MISMATCH if it belongs to another key or cluster, RINGLET_CONTEXT_TOO_LARGE
+ * Decodes and validates a context token from the application.
+ * @param bytesMax Longer tokens are rejected without being decoded.
+ * @throws {RingletError} RINGLET_CONTEXT_INVALID if the token is corrupt or not a token,
+ * RINGLET_CONTEXT_MISMATCH if it belongs to another key or cluster, or RINGLET_CONTEXT_TOO_LARGE.
  */
 export function decodeContextToken(
   token: unknown,

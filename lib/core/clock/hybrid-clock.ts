@@ -1,15 +1,15 @@
 /**
- * A hybrid logical clock: gives timestamps near real time. If a node has heard of a write, its next
- * timestamp is greater, even if its own clock is behind. Buckets that keep only the last writer use
- * it.
+ * A hybrid logical clock (HLC), which provides the timestamps for last-writer-wins buckets. They
+ * stay close to real time. Once a node has seen a write, its next timestamp is greater, even if its
+ * wall clock is behind.
  *
- * A timestamp is a whole number: milliseconds since 1970 times 2048, plus a count within that
- * millisecond. When the count is full it carries into the milliseconds. Timestamps stay below 2^53
- * until the year 2109.
+ * A timestamp is an integer: the Unix time in milliseconds times 2048, plus a logical counter that
+ * overflows into the milliseconds. Timestamps stay below 2^53 until the year 2109.
  *
- * Invariants: {@link HybridClock.now} never returns the same or a lesser timestamp again, nor one
- * that is not greater than every timestamp observed; a remote clock pulls this one ahead by the
- * permitted skew at most.
+ * Invariants:
+ * 1. {@link HybridClock.now} is strictly increasing, and greater than every timestamp that was
+ *    accepted.
+ * 2. A remote timestamp advances this clock by at most the permitted skew.
  */
 import { assert } from '../base/assert.ts';
 
@@ -28,8 +28,8 @@ export class HybridClock {
   }
 
   /**
-   * A timestamp greater than any before. @param wallMs Milliseconds since 1970; may jump either
-   * way.
+   * Returns a timestamp that is greater than all earlier ones.
+   * @param wallMs The Unix time in milliseconds, which may jump in either direction.
    */
   now(wallMs: number): number {
     this.last = Math.max(this.last + 1, ticksOf(wallMs));
@@ -38,9 +38,9 @@ export class HybridClock {
   }
 
   /**
-   * Takes in another node's timestamp, so that later ones of this clock are greater. A timestamp
-   * that is further ahead of the wall clock than the permitted skew is ignored: a node whose clock
-   * is wrong would otherwise pull all others ahead.
+   * Advances the clock to another node's timestamp. A timestamp that is ahead of the wall clock by
+   * more than the permitted skew is ignored, because one node with a wrong clock would otherwise
+   * advance all others.
    */
   observe(timestamp: number, wallMs: number): 'accepted' | 'too-far-ahead' {
     if (timestamp > ticksOf(wallMs + this.clockSkewMsMax)) return 'too-far-ahead';
@@ -49,7 +49,7 @@ export class HybridClock {
   }
 }
 
-/** The first timestamp of a millisecond. */
+/** Returns the first timestamp of a wall-clock millisecond. */
 function ticksOf(wallMs: number): number {
   return Math.floor(wallMs) * TICKS_PER_MS;
 }

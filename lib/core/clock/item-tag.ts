@@ -1,19 +1,22 @@
 /**
- * What tells a deleted item from others in the records of maps, their indexes and transactions. There a
- * delete is a value that has expired (`lib/api/map/item.ts`), and nodes let a minute pass before they rely on
- * that, because their clocks may differ. The first byte of the value says it at once.
+ * The tag byte that identifies deleted items in the records of maps, indexes and transactions. In
+ * these records, a delete is stored as an expired value (`lib/api/map/item.ts`). Nodes trust an
+ * expiry only after a minute because of clock skew, whereas the tag lets them recognize a delete
+ * immediately.
  */
 import { isBucketKey, type RecordKey } from '../base/address.ts';
 import { everySibling } from './version-set.ts';
 
-/** The first byte of each value in such a record. */
+/**
+ * The first byte of each value in a map's record, which tells whether the item is deleted or
+ * present (`held`).
+ */
 export const ItemTag = { deleted: 0, held: 1 } as const;
 
 /**
- * True if a record of a node has no value that a reader could find: the key was deleted, or all its values
- * had expired by then.
- *
- * @param record With its values: see `withoutValues`.
+ * True if a stored record has no value that a reader could see, because the key was deleted or all
+ * its values had expired by `expiredMs`.
+ * @param record An encoded record that still has its values (see `withoutValues`).
  */
 export function hasNoValue(key: RecordKey, record: Uint8Array, expiredMs: number): boolean {
   const isOfBucket = isBucketKey(key);

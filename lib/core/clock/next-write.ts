@@ -1,6 +1,7 @@
 /**
- * Records that differ by one write, as nearly all do that follow each other. Both functions work on
- * encoded sets and give what decoding, `updateVersionSet` and `mergeVersionSets` would give.
+ * Fast paths for the common case that a record differs from its predecessor by exactly one write.
+ * {@link recordAfter} and {@link isNextWrite} work directly on encoded version sets, and agree with
+ * decoding them and calling `updateVersionSet` or `mergeVersionSets`.
  */
 import { assert } from '../base/assert.ts';
 import { allocateBytes, ByteReader, ByteWriter } from '../base/bytes.ts';
@@ -13,36 +14,35 @@ import {
   writeVector,
 } from './version-vector.ts';
 
-/** A write as its coordinator gets it. */
+/** A client's write, as its coordinator receives it. */
 interface Write {
   /** The context of the record that the writer had read. */
   readonly context: VersionVector;
-  /** The write replaces all that there is, whatever its context. */
+  /** True if the write replaces all siblings, regardless of its context. */
   readonly isReplacing: boolean;
   readonly lastWriterWins: boolean;
   readonly replicationFactor: number;
-  /** `null` writes a tombstone. */
+  /** The new value, or `null` to write a tombstone. */
   readonly value: Uint8Array | null;
   readonly expiresMs: number;
 }
 
 export interface NextRecord {
   readonly record: Uint8Array;
-  /** All that the record knows. */
+  /** The version vector of the new record. */
   readonly vector: VersionVector;
-  /** The write's own. */
+  /** The dot that identifies the write. */
   readonly dot: VersionVectorEntry;
 }
 
 const writer = new ByteWriter();
 
 /**
- * The record after a write that leaves no other sibling.
- *
- * @param record What there is; `null`: nothing.
- * @param self The actor that makes the write's dot.
- * @param floor The dot's counter is greater than this.
- * @returns `null` if the write may be of another kind: decode and update
+ * Builds the record that results from a write that replaces all siblings.
+ * @param record The current record, or `null` if there is none.
+ * @param self The actor that issues the write's dot.
+ * @param floor The dot's counter must be greater than this.
+ * @returns `null` if the fast path does not apply, so the caller must decode and update the record
  */
 export function recordAfter(
   record: Uint8Array | null,
@@ -90,12 +90,13 @@ export function recordAfter(
   writer.uint8(FORMAT);
   writer.uint8(replicationFactor);
   writeVector(writer, vector);
-  // One sibling, the actor's index in the vector, and nothing between its counter and the vector's.
+  // Write the sibling count (1), the actor's index in the vector, and the offset (0) from the
+  // vector's counter.
   writer.varint(1);
   writer.varint(ownIndex);
   writer.varint(0);
   writer.varint(value === null ? 0 : value.length + 1);
-  // A value may be long, so it is copied once, to where it stays.
+  // The value may be large, so it is copied only once, directly into the final buffer.
   const head = writer.peek();
   const next = allocateBytes(head.length + (value?.length ?? 0));
   next.set(head);
@@ -104,9 +105,9 @@ export function recordAfter(
 }
 
 /**
- * A fast test for the usual copy. True if `next` is `record` after one write by an actor other than
- * `self`, or the first write of all if there is no record. Then `mergeVersionSets` of the two gives
- * `next`, and neither has to be decoded. `false` says nothing: decode and merge.
+ * True if `next` is `record` plus one write by an actor other than `self`, or is the key's first
+ * write if there is no record. Merging the two would then yield `next`, so neither has to be
+ * decoded. `false` is inconclusive, and the caller must decode and merge.
  */
 export function isNextWrite(record: Uint8Array | null, next: Uint8Array, self: ActorId): boolean {
   const isExpiring = next[0] === FORMAT + EXPIRING;
@@ -114,7 +115,7 @@ export function isNextWrite(record: Uint8Array | null, next: Uint8Array, self: A
   const after = new ByteReader(next, 2);
   const index =
     record === null ? indexOfFirst(after, self) : indexOfWrite(record, next[1]!, after, self);
-  // There is one sibling, and it has the new dot.
+  // The record must have exactly one sibling, which has the new dot.
   if (index < 0 || after.varint() !== 1 || after.varint() !== index) return false;
   if (after.varint() !== 0) return false;
   after.skip(Math.max(0, after.varint() - 1));
@@ -122,21 +123,24 @@ export function isNextWrite(record: Uint8Array | null, next: Uint8Array, self: A
   return after.isAtEnd;
 }
 
-/** The number of actors in the vector of an encoded set. */
+/** Returns the number of entries in the version vector of an encoded version set. */
 export function vectorCountOf(record: Uint8Array): number {
   const first = record[2]!;
   return first < 0x80 ? first : (first & 0x7f) + 0x80 * record[3]!;
 }
 
-/** Reads a vector. @returns 0 if it has one entry, of another actor; else -1 */
+/**
+ * Reads a version vector. Returns 0 if its only entry belongs to an actor other than `self`, and -1
+ * otherwise.
+ */
 function indexOfFirst(after: ByteReader, self: ActorId): number {
   if (after.varint() !== 1 || after.varint() === self) return -1;
   return after.varint() === 0 ? -1 : 0;
 }
 
 /**
- * Reads a vector. @returns the index of the only entry that is greater than in the vector of
- * `record`, or is not there; -1 if there is no such entry, or more than one
+ * Reads a version vector and compares it with that of `record`.
+ * @returns the index of the only entry that is new or greater, or -1 unless there is exactly one
  */
 function indexOfWrite(
   record: Uint8Array,

@@ -1,40 +1,37 @@
 /**
- * Version sets: the record that a replica holds for one key, and how the records of two replicas
- * are merged (Dynamo §4.4).
+ * Version sets (dotted version vectors): the record that a replica stores for one key, and how two
+ * such records are merged (Dynamo §4.4).
  *
- * A set is a version vector and the values that no known write has replaced, its siblings. Each
- * sibling has a dot, (actor, counter), the name of the write that made it. A vector alone cannot
- * say which siblings a writer had seen. With dots it can, so there is one sibling for each
- * concurrent write, however often the clients write (dotted version vectors).
+ * A set consists of a version vector and its siblings, which are the values that no known write has
+ * replaced. Each sibling has a dot (actor, counter) that identifies its write. A vector alone
+ * cannot tell which siblings a writer had seen. Dots can, so there is exactly one sibling per
+ * concurrent write, however often clients write.
  *
  * Invariants:
- * 1. The vector covers the dot of each sibling. A dot that it covers and that no sibling has was
- *    replaced.
- * 2. Siblings are sorted by actor and, for one actor, newest first. No dot occurs twice.
- * 3. A dot names one write for ever: a store that may have forgotten dots takes a new actor first.
- *    Equal dots therefore stand for equal values, which are not compared.
- * 4. Each sibling has its dot written out, so an actor's counters may have gaps.
- * 5. An entry of the vector whose actor has no sibling left is unused: it only keeps out values
- *    that were replaced. It may go once none of these can come back: see
- *    `actors/maintenance/collector.ts`.
+ * 1. The vector covers the dot of each sibling. A covered dot without a sibling was replaced.
+ * 2. Siblings are sorted by actor, and newest first within an actor. No dot occurs twice.
+ * 3. A dot identifies one write forever, because a store that may have lost dots takes a new actor
+ *    ID first. Equal dots therefore imply equal values, which are not compared.
+ * 4. Each sibling stores its dot explicitly, so an actor's counters may have gaps.
+ * 5. A vector entry whose actor has no sibling is unused: it only suppresses replaced values. It
+ *    can be pruned once none of those can be resurrected (see `actors/maintenance/collector.ts`).
  *
- * Sets that keep the last writer only:
+ * In last-writer-wins mode:
  * 6. There is at most one sibling, and a dot's counter is its timestamp. A write takes a timestamp
- *    greater than every counter in its context and at its coordinator. So the order by timestamp,
- *    then actor, never contradicts causality, and to merge is to take the maximum: replicas agree
- *    whatever the order of merges. Were timestamps free to contradict causality, "causality first,
- *    then time" would depend on it.
- * 7. Causal information stays: the vector is joined as in any other set.
+ *    greater than every counter in its context and on its coordinator. Ordering by timestamp and
+ *    then by actor therefore never contradicts causality, and a merge takes the maximum, so
+ *    replicas converge in any merge order. If timestamps could contradict causality, the rule
+ *    "causality first, then time" would depend on that order.
+ * 7. Causal information is kept, because the vectors are joined as in any other set.
  *
- * A value may expire: from that time on, readers take it for a tombstone. The time is part of the
- * write that the dot names, so replicas agree on it whatever their clocks say, and merging asks no
- * clock.
+ * A value can expire, after which readers treat it as a tombstone. The expiry time is part of the
+ * write, so replicas agree on it regardless of their clocks, and a merge never reads a clock.
  *
- * A set also carries N, the number of copies that its bucket keeps, so that a node that holds a
- * record knows which other nodes should. If two sets differ in N, because the bucket's option was
- * changed, the greater one holds.
+ * A set also stores its bucket's replication factor N, so any node that has a record can compute
+ * its replica nodes. If two sets differ in N because the bucket's option was changed, the higher
+ * one wins.
  *
- * Sets are values and are never changed.
+ * Sets are immutable.
  */
 import { assert } from '../base/assert.ts';
 import { ByteReader, ByteWriter, equalBytes, MalformedError } from '../base/bytes.ts';
@@ -51,57 +48,57 @@ import {
   writeVector,
 } from './version-vector.ts';
 
-/** Stands for the time of expiry of a value that does not expire. */
+/** The expiry time of a value that never expires. */
 export const NO_EXPIRY = Number.POSITIVE_INFINITY;
 
 export interface Sibling {
-  /** `null` is a tombstone. */
+  /** The value, or `null` for a tombstone. */
   readonly value: Uint8Array | null;
-  /** As in {@link DottedSibling}. @default NO_EXPIRY */
+  /** The expiry time, as in {@link DottedSibling}. @default NO_EXPIRY */
   readonly expiresMs?: number;
-  /**
-   * When it was written, by the coordinator's hybrid clock. Only sets that keep the last writer use
-   * it.
-   */
+  /** The time of the write on the coordinator's hybrid clock. Only last-writer-wins sets use it. */
   readonly timestamp: number;
 }
 
-/** A value that no known write has replaced, and the dot that names its write. */
+/** A value that no known write has replaced, with the dot that identifies its write. */
 export interface DottedSibling {
   readonly actor: ActorId;
   readonly counter: number;
-  /** `null` is a tombstone. */
+  /** The value, or `null` for a tombstone. */
   readonly value: Uint8Array | null;
   /**
-   * The value counts as a tombstone from this time on: whole milliseconds since 1970, or
+   * The Unix time in whole milliseconds from which the value counts as a tombstone, or
    * {@link NO_EXPIRY}.
    */
   readonly expiresMs: number;
 }
 
 export interface VersionSet {
-  /** Keep one sibling, the newest by time, instead of all concurrent ones. */
+  /**
+   * True if the set keeps only the sibling with the newest timestamp, instead of all concurrent
+   * ones.
+   */
   readonly lastWriterWins: boolean;
-  /** Copies that there should be: N of the key's bucket, 1 to 255. */
+  /** The replication factor N of the key's bucket, from 1 to 255. */
   readonly replicationFactor: number;
   readonly vector: VersionVector;
   readonly siblings: readonly DottedSibling[];
 }
 
-/** The set of a key that was never written. */
+/** Returns the version set of a key that was never written. */
 export function emptyVersionSet(lastWriterWins: boolean, replicationFactor: number): VersionSet {
   return { lastWriterWins, replicationFactor, vector: [], siblings: [] };
 }
 
 /**
- * The context of a client that has read the set. Its next write brings the context back, and then
- * replaces all these siblings.
+ * Returns the context of a client that has read the set. A write with this context replaces all of
+ * the set's siblings.
  */
 export function contextOf(set: VersionSet): VersionVector {
   return set.vector;
 }
 
-/** The siblings in canonical order: equal sets give equal lists. */
+/** Returns the siblings in canonical order, so equal sets yield equal arrays. */
 export function siblingsOf(set: VersionSet): readonly DottedSibling[] {
   return set.siblings;
 }
@@ -110,12 +107,12 @@ export function siblingCount(set: VersionSet): number {
   return set.siblings.length;
 }
 
-/** True if the key was deleted: its set has nothing but tombstones. */
+/** True if the key was deleted, which means that its set contains only tombstones. */
 export function isDeleted(set: VersionSet): boolean {
   return set.siblings.every(({ value }) => value === null);
 }
 
-/** True if a version has no siblings, except for tombstones. */
+/** True if the set has no live value other than the one with this dot. */
 export function isOnlyValue(
   { siblings }: VersionSet,
   { actor, counter }: VersionVectorEntry,
@@ -126,8 +123,8 @@ export function isOnlyValue(
 }
 
 /**
- * The time from which a reader finds nothing, in milliseconds since 1970: 0 if the key was deleted,
- * {@link NO_EXPIRY} if a value stays.
+ * Returns the Unix time in milliseconds from which a reader finds no value. It is 0 for a deleted
+ * key, and {@link NO_EXPIRY} if a value never expires.
  */
 export function expiryOf({ siblings }: VersionSet): number {
   return siblings.reduce(
@@ -137,18 +134,16 @@ export function expiryOf({ siblings }: VersionSet): number {
 }
 
 /**
- * The set without the values that have expired by then, as if a write had replaced them: for
- * readers, and for the next write. Do not merge the result where the last writer wins: an empty set
- * would not keep out older values there.
+ * Returns the set without the values that have expired by `nowMs`, as if a write had replaced them.
+ * This is for readers and for the next write. Do not merge the result in last-writer-wins mode,
+ * where an empty set would not suppress older values.
  */
 export function withoutExpired(set: VersionSet, nowMs: number): VersionSet {
   const isLeft = ({ expiresMs }: DottedSibling) => expiresMs > nowMs;
   return set.siblings.every(isLeft) ? set : { ...set, siblings: set.siblings.filter(isLeft) };
 }
 
-/**
- * The number of unused entries: those of the vector whose actor has no sibling left (invariant 5).
- */
+/** Returns the number of version vector entries whose actor has no sibling (invariant 5). */
 export function unusedEntryCount({ vector, siblings }: VersionSet): number {
   let actorCount = 0;
   for (const [index, { actor }] of siblings.entries()) {
@@ -157,7 +152,7 @@ export function unusedEntryCount({ vector, siblings }: VersionSet): number {
   return vector.length - actorCount;
 }
 
-/** The set without its unused entries: see {@link unusedEntryCount}. */
+/** Returns the set without the version vector entries whose actor has no sibling. */
 export function withoutUnusedEntries(set: VersionSet): VersionSet {
   const vector = set.vector.filter((entry) =>
     set.siblings.some(({ actor }) => actor === entry.actor),
@@ -165,22 +160,20 @@ export function withoutUnusedEntries(set: VersionSet): VersionSet {
   return { ...set, vector };
 }
 
-/**
- * When the value of a set that keeps the last writer was written; 0 for other sets and empty ones.
- */
+/** Returns the timestamp of a last-writer-wins set's value, or 0 for other sets and empty ones. */
 export function timestampOf(set: VersionSet): number {
   return set.lastWriterWins && set.siblings.length > 0 ? set.siblings[0]!.counter : 0;
 }
 
 /**
- * Makes a write at the coordinating replica: `sibling` gets a new dot of `actor`, and replaces what
- * `context` covers.
+ * Applies a write on its coordinator: `sibling` gets a new dot of `actor`, and replaces the
+ * siblings that `context` covers.
  *
- * In a set that keeps the last writer the new sibling replaces all others; its `timestamp` is the
- * least that its counter may be (invariant 6).
- *
- * @param context What the writer had read; its knowledge is joined into the set.
- * @param floor The new dot's counter is greater than this.
+ * In a last-writer-wins set, the new sibling replaces all others, and its `timestamp` is the lower
+ * bound for its counter (invariant 6).
+ * @param context The version vector that the writer had read, which is joined into the set's
+ * vector.
+ * @param floor The new dot's counter must be greater than this.
  */
 export function updateVersionSet(
   set: VersionSet,
@@ -208,7 +201,7 @@ export function updateVersionSet(
   return { ...updated, siblings: kept.toSpliced(position, 0, added) };
 }
 
-/** The greatest counter of any actor; 0 of an empty vector. */
+/** Returns the highest counter of any actor, or 0 for an empty vector. */
 export function greatestCounter(vector: VersionVector): number {
   let greatest = 0;
   for (const { counter } of vector) if (counter > greatest) greatest = counter;
@@ -219,19 +212,18 @@ function covers(vector: VersionVector, dot: DottedSibling): boolean {
   return counterOf(vector, dot.actor) >= dot.counter;
 }
 
-/** Canonical order: by actor, then newest first. */
+/** Compares two dots in canonical order: by actor, then newest first. */
 function compareDots(a: DottedSibling, b: DottedSibling): number {
   return a.actor - b.actor || b.counter - a.counter;
 }
 
 /**
- * Merges two replicas' sets. Commutative, associative and idempotent, so replicas that merge the
- * same sets in any order, any number of times, agree.
+ * Merges the version sets of two replicas. The merge is commutative, associative and idempotent, so
+ * replicas converge regardless of the order and number of merges.
  *
- * Sets of both kinds meet only if a bucket's option was changed; the result then keeps the last
- * writer.
- *
- * @returns `a` itself if `b` adds nothing, else `b` itself if `a` adds nothing.
+ * Sets with different conflict modes meet only after a bucket's option was changed. The result then
+ * uses last-writer-wins.
+ * @returns `a` itself if `b` adds nothing, or `b` itself if `a` adds nothing
  */
 export function mergeVersionSets(a: VersionSet, b: VersionSet): VersionSet {
   if (a === b) return a;
@@ -245,7 +237,7 @@ export function mergeVersionSets(a: VersionSet, b: VersionSet): VersionSet {
   return merged;
 }
 
-/** The sibling with the greatest timestamp; of equal ones, that of the greatest actor. */
+/** Returns the sibling with the highest timestamp. The highest actor ID breaks ties. */
 function lastWriter(a: VersionSet, b: VersionSet): readonly DottedSibling[] {
   const [first, ...others] = [...a.siblings, ...b.siblings];
   if (first === undefined) return [];
@@ -257,8 +249,8 @@ function lastWriter(a: VersionSet, b: VersionSet): readonly DottedSibling[] {
 }
 
 /**
- * The siblings that both sets have, and those of each that the other has never seen. Walks two
- * sorted lists.
+ * Returns the siblings that survive a merge: those in both sets, and those that the other set has
+ * never seen. Both inputs are sorted.
  */
 function survivors(a: VersionSet, b: VersionSet): readonly DottedSibling[] {
   const kept: DottedSibling[] = [];
@@ -277,14 +269,14 @@ function survivors(a: VersionSet, b: VersionSet): readonly DottedSibling[] {
   return kept;
 }
 
-/** As {@link compareDots}; the end of a list comes last. */
+/** Compares like {@link compareDots}, but sorts the end of a list (`undefined`) last. */
 function orderOf(a: DottedSibling | undefined, b: DottedSibling | undefined): number {
   if (a === undefined) return 1;
   if (b === undefined) return -1;
   return compareDots(a, b);
 }
 
-/** True if both hold the same vector and dots, hence (invariant 3) the same values. */
+/** True if both sets have the same vector and dots, and therefore the same values (invariant 3). */
 function isSameHistory(a: VersionSet, b: VersionSet): boolean {
   return (
     a.lastWriterWins === b.lastWriterWins &&
@@ -295,7 +287,7 @@ function isSameHistory(a: VersionSet, b: VersionSet): boolean {
   );
 }
 
-/** True if both sets are equal, values included. */
+/** True if both sets are equal, including their values. */
 export function isEqualVersionSet(a: VersionSet, b: VersionSet): boolean {
   return (
     isSameHistory(a, b) &&
@@ -312,23 +304,25 @@ function isEqualValue(a: Uint8Array | null, b: Uint8Array | null): boolean {
 }
 
 /*
- * The encoding: a byte for the format and the kind of set, a byte for N, the vector, the number of
- * siblings, and for each sibling in order:
- *
+ * The format byte of an encoded version set. The encoding consists of this byte plus flags, a byte
+ * for N, the vector, the number of siblings, and then for each sibling:
  * - the index of its actor in the vector
- * - how far its counter lies below the vector's
- * - the length of its value plus one (0 is a tombstone), and the value
- * - if any sibling of the set expires, as the format byte says: its time of expiry, or 0 for none
+ * - the difference between the vector's counter and its own
+ * - the length of its value plus one (0 for a tombstone), followed by the value
+ * - if the `EXPIRING` flag is set, its expiry time (0 for none)
  */
 
 export const FORMAT = 0x10;
-/** Added to the format. */
+/** Flags that are added to the format byte. */
 const LAST_WRITER_WINS = 1;
 export const EXPIRING = 2;
 
 const writer = new ByteWriter();
 
-/** The set as bytes. Equal sets give equal bytes, different sets different ones. */
+/**
+ * Encodes a version set. The encoding is canonical: two sets have the same bytes exactly if they
+ * are equal.
+ */
 export function encodeVersionSet(set: VersionSet): Uint8Array {
   writer.reset();
   const isExpiring = set.siblings.some(({ expiresMs }) => expiresMs !== NO_EXPIRY);
@@ -353,9 +347,9 @@ export function encodeVersionSet(set: VersionSet): Uint8Array {
 }
 
 /**
- * Reads what {@link encodeVersionSet} wrote. Values are views of `bytes`.
- *
- * @throws {MalformedError} if it is cut off, too long, of an unknown format or breaks an invariant.
+ * Decodes the output of {@link encodeVersionSet}. The values are views into `bytes`.
+ * @throws {MalformedError} if the input is truncated, is too long, has an unknown format or
+ * violates an invariant.
  */
 export function decodeVersionSet(bytes: Uint8Array): VersionSet {
   const reader = new ByteReader(bytes);
@@ -388,9 +382,8 @@ export function decodeVersionSet(bytes: Uint8Array): VersionSet {
 const EMPTY = new Uint8Array(0);
 
 /**
- * The encoded set with every value replaced by an empty one, for lists of keys. All else stays. So
- * such sets merge as the originals would, and still tell which keys are deleted and when others
- * expire.
+ * Returns the encoded set with every value replaced by an empty one, for keys-only scans. Such sets
+ * merge like the originals, and still show which keys are deleted and when they expire.
  */
 export function withoutValues(record: Uint8Array): Uint8Array {
   const set = decodeVersionSet(record);
@@ -400,14 +393,14 @@ export function withoutValues(record: Uint8Array): Uint8Array {
   return encodeVersionSet({ ...set, siblings });
 }
 
-/** Reads N of an encoded set without decoding the rest. */
+/** Reads the replication factor of an encoded set without decoding the rest. */
 export function replicationFactorOf(bytes: Uint8Array): number {
   return bytes[1]!;
 }
 
 /**
- * True for an encoded set of one value that does not expire, with no more than this many unused
- * entries. `false` says nothing: decode it.
+ * True if an encoded set has exactly one value, which never expires, and at most `unusedCountMax`
+ * unused vector entries. `false` is inconclusive, and the caller must decode the set.
  */
 export function isPermanentValue(bytes: Uint8Array, unusedCountMax: number): boolean {
   const flags = bytes[0]! - FORMAT;
@@ -423,9 +416,10 @@ export function isPermanentValue(bytes: Uint8Array, unusedCountMax: number): boo
 }
 
 /**
- * True if this is so for all siblings of an encoded set. Reads what lists need of each, and makes no objects.
- *
- * @param check Gets the first byte of a value; `null` for a tombstone, `undefined` for an empty value.
+ * True if `check` holds for every sibling of an encoded set. The siblings are not decoded into
+ * objects.
+ * @param check Receives a sibling's expiry time and the first byte of its value, which is `null`
+ * for a tombstone and `undefined` for an empty value.
  */
 export function everySibling(
   bytes: Uint8Array,
@@ -446,7 +440,10 @@ export function everySibling(
   return true;
 }
 
-/** Raises N of an encoded set to that of a bucket. @returns `bytes` itself if its N is not less */
+/**
+ * Raises the replication factor of an encoded set.
+ * @returns `bytes` itself if its factor is already high enough
+ */
 export function withReplicationFactor(bytes: Uint8Array, replicationFactor: number): Uint8Array {
   if (replicationFactorOf(bytes) >= replicationFactor) return bytes;
   const raised = bytes.slice();
@@ -470,7 +467,8 @@ function readSibling(
 }
 
 /**
- * Merges two encoded records. @returns one of the two, unchanged, if the other adds nothing to it.
+ * Merges two encoded records.
+ * @returns one of the arguments unchanged if the other adds nothing to it
  */
 export function mergeRecords(a: Uint8Array, b: Uint8Array): Uint8Array {
   if (equalBytes(a, b)) return a;
@@ -481,7 +479,7 @@ export function mergeRecords(a: Uint8Array, b: Uint8Array): Uint8Array {
   return merged === right ? b : encodeVersionSet(merged);
 }
 
-/** The context of a client that has read this encoded record; an empty one if there is none. */
+/** Returns the version vector of an encoded record, or an empty vector if there is no record. */
 export function vectorOf(record: Uint8Array | null): VersionVector {
   return record === null ? EMPTY_VECTOR : contextOf(decodeVersionSet(record));
 }

@@ -1,17 +1,19 @@
 /**
- * Version vectors: for each actor the number of its writes that are known (the Dynamo paper says
- * "vector clock", §4.4). A context is one.
+ * Version vectors, which hold the counter of the latest known write of each actor. The Dynamo paper
+ * calls them vector clocks (§4.4). A client's context is a version vector.
  *
- * Invariants: entries are sorted by actor, each actor occurs once, counters are at least 1. Vectors
- * are values: functions return one of their arguments where that is the result, and never change
- * it.
+ * Invariants: entries are sorted by actor, each actor occurs once, and counters are at least 1.
+ * Vectors are immutable, so a function may return one of its arguments as its result.
  */
 
 import { assert } from '../base/assert.ts';
 import { type ByteReader, type ByteWriter, MalformedError } from '../base/bytes.ts';
 import type { Prng } from '../base/prng.ts';
 
-/** A node's store in one incarnation, as a whole number below 2^53: see {@link createActorId}. */
+/**
+ * Identifies one incarnation of a node's store, as an integer below 2^53. See
+ * {@link createActorId}.
+ */
 export type ActorId = number & { readonly brand: 'ActorId' };
 
 /** One entry of a version vector, which also identifies a single write. */
@@ -28,18 +30,19 @@ export interface VersionVectorEntry {
  */
 export type VersionVector = readonly VersionVectorEntry[];
 
-/** The context of a client that has read nothing. */
+/** The empty version vector, which is the context of a client that has read nothing. */
 export const EMPTY_VECTOR: VersionVector = Object.freeze([]);
 
-/** Entries that a vector on the wire or on the disk can have. */
+/** The maximum number of entries in an encoded version vector. */
 export const VECTOR_COUNT_MAX = 512;
 
 const NODE_INDEX_LIMIT = 2 ** 16;
 const INCARNATION_LIMIT = 2 ** 37;
 
 /**
- * Names a node's store in one incarnation. @param nodeIndex Below 2^16. @param incarnation Below
- * 2^37.
+ * Returns the actor ID for one incarnation of a node's store.
+ * @param nodeIndex An integer below 2^16.
+ * @param incarnation An integer below 2^37.
  */
 export function createActorId(nodeIndex: number, incarnation: number): ActorId {
   assert(isIntegerBelow(nodeIndex, NODE_INDEX_LIMIT), 'node index of an actor');
@@ -51,20 +54,20 @@ function isIntegerBelow(value: number, limit: number): boolean {
   return Number.isInteger(value) && value >= 0 && value < limit;
 }
 
-/** The node index that {@link createActorId} was given. */
+/** Extracts the node index from an actor ID. */
 export function nodeOfActor(actor: ActorId): number {
   return Math.floor(actor / INCARNATION_LIMIT);
 }
 
-/** The number of an actor's writes that `vector` knows. */
+/** Returns an actor's counter in the vector, or 0 if it has no entry. */
 export function counterOf(vector: VersionVector, actor: ActorId): number {
   for (const entry of vector) if (entry.actor === actor) return entry.counter;
   return 0;
 }
 
 /**
- * True if `a` knows everything that `b` knows. Vectors of which neither descends from the other are
- * concurrent.
+ * True if `a` includes every write in `b`. Two vectors are concurrent if neither descends from the
+ * other.
  */
 export function descends(a: VersionVector, b: VersionVector): boolean {
   if (a === b) return true;
@@ -79,8 +82,8 @@ export function descends(a: VersionVector, b: VersionVector): boolean {
 }
 
 /**
- * Everything that `a` or `b` knows. Is `a` itself if `b` adds nothing, else `b` itself if `a` adds
- * nothing.
+ * Returns the pointwise maximum of two vectors. The result is `a` itself if `b` adds nothing, or
+ * `b` itself if `a` adds nothing.
  */
 export function joinVectors(a: VersionVector, b: VersionVector): VersionVector {
   if (descends(a, b)) return a;
@@ -104,7 +107,7 @@ export function joinVectors(a: VersionVector, b: VersionVector): VersionVector {
   return joined;
 }
 
-/** `vector` with one actor's counter raised to `counter`. */
+/** Returns `vector` with one actor's counter raised to `counter`. */
 export function raiseCounter(
   vector: VersionVector,
   actor: ActorId,
@@ -114,12 +117,12 @@ export function raiseCounter(
   return joinVectors(vector, [{ actor, counter }]);
 }
 
-/** True if both know the same. */
+/** True if both vectors have the same entries. */
 export function isEqualVector(a: VersionVector, b: VersionVector): boolean {
   return a.length === b.length && descends(a, b) && descends(b, a);
 }
 
-/** Appends `vector`; equal vectors give equal bytes. */
+/** Appends the canonical encoding of a version vector to the writer. */
 export function writeVector(writer: ByteWriter, vector: VersionVector): void {
   assert(vector.length <= VECTOR_COUNT_MAX, 'too many entries in a version vector');
   writer.varint(vector.length);
@@ -130,15 +133,14 @@ export function writeVector(writer: ByteWriter, vector: VersionVector): void {
 }
 
 /**
- * Reads what {@link writeVector} wrote.
- *
- * @throws {MalformedError} if it is cut off, has more than {@link VECTOR_COUNT_MAX} entries or
- * breaks an invariant.
+ * Decodes the output of {@link writeVector}.
+ * @throws {MalformedError} if the input is truncated, has more than {@link VECTOR_COUNT_MAX}
+ * entries or violates an invariant.
  */
 export function readVector(reader: ByteReader): VersionVector {
   const count = reader.varint();
   if (count > VECTOR_COUNT_MAX) throw new MalformedError('too many entries in a version vector');
-  // `push` would make room for many more entries than most vectors have.
+  // The array is preallocated, because `push` would reserve far more space than most vectors need.
   const vector = new Array<VersionVectorEntry>(count);
   let previous = -1;
   for (let index = 0; index < count; index++) {
@@ -152,7 +154,7 @@ export function readVector(reader: ByteReader): VersionVector {
   return vector;
 }
 
-/** A random incarnation: a whole number below 2^37. */
+/** Returns a random incarnation, which is an integer below 2^37. */
 export function drawIncarnation(random: Prng): number {
   return random.uint32() * 32 + random.int(32);
 }

@@ -1,25 +1,30 @@
 /**
- * Decides which disks may alone hold acknowledged writes, and whether a cluster on two disks may go on
- * without one of them. It has no clock and no files, so that the host of threads and the simulator's
- * decide alike.
+ * Disk redundancy tracking: decides which disks may hold the sole replica of an acknowledged write,
+ * and whether a cluster on two disks can continue without one of them. It uses no clock and no
+ * files, so the real host and the simulator make the same decisions.
  *
- * A write is on two disks as long as nodes of two take it (`actors/request/writes/second-disk.ts`). With
- * only two disks, one has most owners of a key, and no majority is left without it. So the host
- * *excuses* its nodes, and clients leave them out of their quorums.
+ * A write is on two disks as long as nodes on two disks accept writes
+ * (`actors/request/writes/second-disk.ts`). With only two disks, one of them has most replicas of a
+ * key, so no majority remains without it. The host therefore excludes the nodes of a failed disk
+ * from quorums, and clients lower their quorums to match.
  *
  * Invariants:
- * 1. A disk is `alone` from the look that finds no other disk whole, until all nodes have all they missed.
- * 2. A disk that is `alone` is not excused.
- * 3. A node that was excused starts as behind, also in another process: the other disk is saved as
- *    `alone` before, and stays so until the node is back and has caught up.
+ * 1. A disk is listed as holding sole replicas (`alone`) from the first update that finds no other
+ *    disk healthy, until all nodes have caught up.
+ * 2. A disk that may hold sole replicas is never excluded from quorums.
+ * 3. An excluded node restarts as behind, even in another process. The other disk is saved as
+ *    holding sole replicas before the exclusion, and stays listed until the node is back and has
+ *    caught up.
  */
 import type { ActorAddress } from '../base/address.ts';
 
-/** Saved in `cluster.json`. Plain JSON. */
+/**
+ * The persistent redundancy state, which is stored as plain JSON under `cover` in `cluster.json`.
+ */
 export interface RedundancyState {
   /**
-   * Disks that may alone hold acknowledged writes, each with the wall time since when. Empty: all is on
-   * two disks.
+   * The disks that may hold the sole replica of an acknowledged write, each with the wall-clock
+   * time since when. The array is empty if every write is on two disks.
    */
   readonly alone: readonly { readonly disk: string; readonly sinceMs: number }[];
 }
@@ -27,46 +32,52 @@ export interface RedundancyState {
 export interface NodeCondition {
   readonly address: ActorAddress;
   readonly disk: string;
-  /** `null` while the node is down. */
+  /** The node's latest statistics, or `null` while it is down. */
   readonly stats: null | {
     readonly isReadOnly: boolean;
     readonly behindCount: number;
     readonly owedCount: number;
     readonly hintCount: number;
-    /** The peers that it takes for down. */
+    /** The peers that the node considers down. */
     readonly downPeers: readonly ActorAddress[];
   };
 }
 
 /**
- * Nodes must have been whole for this long before their counters show all that is missing. A write
- * notes a copy as owed only when it ends, which may be this long after its answer.
+ * All nodes must be healthy for this long before their counters reflect every missing replica. A
+ * write schedules a repair only when it ends, which can be this long after its response.
  */
 export const HEALTHY_MS_MIN = 3000;
 
 export class DiskRedundancy {
   private current: RedundancyState;
   private nodes: readonly NodeCondition[] = [];
-  /** Since when all nodes take writes, lack nothing and hear each other; `null` if they do not. */
+  /**
+   * Since when all nodes have accepted writes, not been behind and reached each other, or `null` if
+   * that is not the case.
+   */
   private healthySinceMs: number | null = null;
-  /** Nodes that were behind when they were last seen up, each with the wall time since when. */
+  /**
+   * The nodes that were behind when they were last seen up, each with the wall-clock time since
+   * when.
+   */
   private readonly behind = new Map<ActorAddress, number>();
 
   constructor(saved: RedundancyState) {
     this.current = saved;
   }
 
-  /** The same object as long as nothing has changed. */
+  /** The state to persist. The same object is returned until the state changes. */
   get state(): RedundancyState {
     return this.current;
   }
 
   /**
-   * The host calls this about once a second, and at once when a node goes down or comes up, before it
-   * tells other nodes. Nodes that stop together, such as those of a thread, must be down in one look:
-   * otherwise the disk of the last one seems to have gone on alone.
-   *
-   * @param nodes The members of the ring in force.
+   * Updates the state from the condition of all nodes. The host calls this about once a second, and
+   * immediately when a node stops or starts, before it notifies other nodes. Nodes that stop
+   * together, such as those of one thread, must be reported in one call. Otherwise, the disk of the
+   * last one would appear to hold sole replicas.
+   * @param nodes The members of the current ring.
    */
   update(nodes: readonly NodeCondition[], wallMs: number): void {
     const before = this.nodes;
@@ -81,7 +92,7 @@ export class DiskRedundancy {
       this.healthySinceMs = null;
       return;
     }
-    // The wall clock may have been set back.
+    // The minimum guards against a wall clock that was set back.
     this.healthySinceMs = Math.min(this.healthySinceMs ?? wallMs, wallMs);
     const isRedundant =
       wallMs - this.healthySinceMs >= HEALTHY_MS_MIN && nodes.every(hasNoPendingRepair);
@@ -99,9 +110,9 @@ export class DiskRedundancy {
   }
 
   /**
-   * On three disks or more, the node that has been catching up for the longest time. No disk is `alone`
-   * then, and yet a write that the node has lost may be on one other disk only. If that one goes too,
-   * the node cannot finish its comparisons, and maps wait.
+   * With three or more disks, the node that has been catching up the longest, or `null`. No disk is
+   * listed as holding sole replicas then, yet a write that the node lost may be on only one other
+   * disk. If that disk fails too, the node cannot finish anti-entropy, and map operations wait.
    */
   get catchingUp(): { readonly address: ActorAddress; readonly sinceMs: number } | null {
     const [first] = [...this.behind].sort(([, a], [, b]) => a - b);
@@ -110,12 +121,14 @@ export class DiskRedundancy {
   }
 
   /**
-   * The disk whose nodes are excused while they are down. There are exactly two disks, only the other
-   * one is `alone`, and none of this one's nodes takes writes. Nodes that are back do not count while they
-   * are behind and another is still away, because they cannot finish their comparisons without it.
+   * The disk whose nodes may be excluded from quorums while they are down, or `null`. This requires
+   * that there are exactly two disks, that only the other disk holds sole replicas, and that no
+   * node on this disk accepts writes. A node that is back but behind is ignored while another is
+   * still down, because it cannot finish anti-entropy without that node.
    *
-   * The host first saves {@link state} durably on the other disk, stops this disk's read-only nodes, and
-   * only then tells clients `excused`. When this changes, it tells them `down` again.
+   * The host first saves {@link state} durably on the other disk and stops this disk's read-only
+   * nodes. Only then does it report the exclusion to clients. When this value changes, it reports
+   * the nodes as `down` again.
    */
   get excludableDisk(): string | null {
     const disks = disksOf(this.nodes);
@@ -126,18 +139,21 @@ export class DiskRedundancy {
     return writing.length < own.length && writing.every(isBehind) ? redundant[0]! : null;
   }
 
-  /** A node of this disk that starts now must start as behind. */
+  /**
+   * True if a node that starts on this disk must start as behind, because another disk may hold
+   * sole replicas.
+   */
   mustCatchUp(disk: string): boolean {
     return this.current.alone.some((other) => other.disk !== disk);
   }
 
-  /** True if nothing acknowledged is lost with all nodes of this disk. */
+  /** True if losing all nodes of this disk would lose no acknowledged write. */
   canLose(disk: string): boolean {
     return this.current.alone.every((other) => other.disk !== disk);
   }
 }
 
-/** True if no other disk is sure to have what this one has acknowledged. */
+/** True if no other disk is certain to have all writes that this disk has acknowledged. */
 function mayHoldSoleReplicas(
   disk: string,
   nodes: readonly NodeCondition[],
@@ -148,7 +164,8 @@ function mayHoldSoleReplicas(
   const wasWriting = before.some((node) => node.disk === disk && acceptsWrites(node));
   const mayLack = (node: NodeCondition): boolean => {
     if (isWriting) return !isHealthy(node, own);
-    // The host hears at once of a node that stops, but of one that refuses writes only by this look.
+    // The host learns immediately that a node has stopped, but learns that a node rejects writes
+    // only in this update.
     return isBehind(node) || (wasWriting && node.stats?.isReadOnly === true);
   };
   return disksOf(nodes).every(
@@ -156,7 +173,7 @@ function mayHoldSoleReplicas(
   );
 }
 
-/** True if a node has lost nothing, and takes the copies that these nodes have for it. */
+/** True if a node has lost no data and accepts replicated writes from all these senders. */
 function isHealthy(node: NodeCondition, senders: readonly NodeCondition[]): boolean {
   const isSeenAsDown = senders.some(
     ({ stats }) => stats?.downPeers.includes(node.address) === true,
