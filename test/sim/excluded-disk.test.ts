@@ -1,4 +1,7 @@
-/** A cluster on two disks goes on without either of them. Nodes a and c are on x, node b is on y. */
+/**
+ * A cluster on two disks survives the loss of either one by excluding it from quorums. Nodes a and
+ * c are on disk x, and node b is on disk y.
+ */
 import test from 'ava';
 import { JobQueue } from '../../lib/adapters/jobs.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
@@ -27,7 +30,7 @@ async function openAfterWrites(
   return fixture;
 }
 
-test('maps, transactions, lists, jobs and strict buckets go on without either disk', async (t) => {
+test('maps, transactions, scans, jobs and strict buckets keep working after either disk fails', async (t) => {
   for (const gone of [[a, c], [b]]) {
     const fixture = await openAfterWrites(gone);
     const { cluster, bucket } = fixture;
@@ -53,7 +56,7 @@ test('maps, transactions, lists, jobs and strict buckets go on without either di
   }
 });
 
-test('nodes that come back tell nobody what they had, and catch up', async (t) => {
+test('excluded nodes serve no stale data when they return, and catch up', async (t) => {
   const fixture = await openAfterWrites([a, c], { readsDirectly: true });
   const { cluster, world, bucket } = fixture;
   const map = cluster.map<string>('m');
@@ -72,7 +75,7 @@ test('nodes that come back tell nobody what they had, and catch up', async (t) =
   t.is(await fixture.settle(map.get('k')), 'new');
 });
 
-test('a node catches up, and maps go on, while the other node of its disk is still away', async (t) => {
+test('a node catches up and maps keep working while the other node on its disk is still down', async (t) => {
   const fixture = await openAfterWrites([a, c]);
   const { cluster, world } = fixture;
   world.restart(a);
@@ -82,7 +85,7 @@ test('a node catches up, and maps go on, while the other node of its disk is sti
   t.is(aloneOf(fixture), 'y');
 });
 
-test('strict reads and lists fail while only the disk that was away answers', async (t) => {
+test('strict reads and scans fail while only the previously excluded disk responds', async (t) => {
   const fixture = await openAfterWrites([a, c]);
   const { cluster, world, bucket } = fixture;
   world.crash(b);
@@ -101,7 +104,7 @@ test('strict reads and lists fail while only the disk that was away answers', as
   t.is(await fixture.settle(map.get('k')), 'new');
 });
 
-test('maps stop if the disk that goes may alone have writes', async (t) => {
+test('maps are unavailable if the failed disk may hold sole replicas', async (t) => {
   const fixture = await openAfterWrites([b]);
   const { cluster, world } = fixture;
   world.crash(a);
@@ -111,7 +114,7 @@ test('maps stop if the disk that goes may alone have writes', async (t) => {
   t.is((await fixture.errorOf(cluster.map('m').get('k'))).code, 'RINGLET_UNAVAILABLE');
 });
 
-test('a write of a killed process that only the excused disk has never takes effect', async (t) => {
+test('an in-doubt write of a killed process never takes effect if only the excluded disk has it', async (t) => {
   const first = await openAfterWrites([], { threads: 3 });
   first.cluster.node('b').pause();
   void first.cluster

@@ -1,4 +1,4 @@
-/** A write in a ring on several disks is acknowledged when it is on two of them. */
+/** In a cluster on several disks, a write is acknowledged only once it is on two of them. */
 import { CONFIRMED_DOWN_MS } from '../../../actors/replica/failure-detector.ts';
 import type { GetResult } from '../../../lib/api/client/client.ts';
 import { MessageKind } from '../../../lib/core/protocol/messages.ts';
@@ -8,7 +8,7 @@ import test from '../../helpers/runner/serial.ts';
 
 const atA = { coordinator: 'a' };
 
-test('whatever W and DW are, a second disk has synced a write when it is acknowledged', async (t) => {
+test('a second disk has fsynced a write before it is acknowledged, regardless of W and DW', async (t) => {
   for (const quorums of [{ w: 1 }, { w: 2 }, { w: 2, dw: 1 }, { w: 3, dw: 2 }]) {
     const fixture = openOnDisks('xyx', { threads: 3, syncMs: 1 });
     fixture.world.slowDisk(b, 100);
@@ -21,7 +21,7 @@ test('whatever W and DW are, a second disk has synced a write when it is acknowl
   }
 });
 
-test('racks that are no disks are not waited for', async (t) => {
+test('a write does not wait for racks that are not disks', async (t) => {
   const nodes = nodesOn('xyx').map(({ id, rack }) => ({ id, rack: rack.at(-1)! }));
   const fixture = new VirtualFixture({ seed: 1, nodes });
   fixture.world.pause(b);
@@ -29,7 +29,7 @@ test('racks that are no disks are not waited for', async (t) => {
   t.true(fixture.cluster.nowMs < 100);
 });
 
-test('the copy on the own disk is the late one, and no more are awaited than on one disk', async (t) => {
+test("the replica on the coordinator's disk is deferred, so a write awaits no more replicas than on one disk", async (t) => {
   for (const disks of ['xyx', 'xxy']) {
     const fixture = openOnDisks(disks, { syncMs: 1 });
     await fixture.settle(fixture.bucket.put('first', 'v', atA));
@@ -44,7 +44,7 @@ test('the copy on the own disk is the late one, and no more are awaited than on 
   }
 });
 
-test('a write does without the second disk only once the host knows that it is missing', async (t) => {
+test('a write skips the second disk only once the host knows that it is down', async (t) => {
   const faults: Record<string, (fixture: VirtualFixture) => void> = {
     stopped: ({ world }) => world.crash(b),
     hanging: ({ world }) => world.pause(b),
@@ -66,7 +66,7 @@ test('a write does without the second disk only once the host knows that it is m
   }
 });
 
-test('a node that stays full is done without, also if the host cannot excuse it', async (t) => {
+test('a write skips a node whose disk stays full, even if the host cannot exclude it', async (t) => {
   const fixture = openOnDisks('xyx');
   fixture.world.store(b).put = () => false;
   await fixture.settle(fixture.bucket.put('k', 'v', atA));
@@ -76,7 +76,7 @@ test('a node that stays full is done without, also if the host cannot excuse it'
   t.true(fixture.cluster.nowMs - nowMs < 100);
 });
 
-test('a disk that is full for a moment between two looks of the host misses no write', async (t) => {
+test('a disk that is briefly full between two checks by the host misses no write', async (t) => {
   const fixture = openOnDisks('xyx');
   const { world } = fixture;
   await fixture.cluster.run(100);
@@ -90,7 +90,7 @@ test('a disk that is full for a moment between two looks of the host misses no w
   t.is(aloneOf(fixture), '');
 });
 
-test('the fallback for an owner is on a disk that has no copy yet', async (t) => {
+test('the fallback for a replica node is on a disk that has no replica yet', async (t) => {
   const disks = 'xyxxxy';
   const fixture = openOnDisks(disks, { replication: { n: 2, r: 1, w: 1 } });
   fixture.world.crash(b);
@@ -106,7 +106,7 @@ test('the fallback for an owner is on a disk that has no copy yet', async (t) =>
   }
 });
 
-test('a hint on the second disk does not count if it will go to the first', async (t) => {
+test('a hint on the second disk does not count if its target is on the first disk', async (t) => {
   const fixture = openOnDisks('xyxy', { threads: 4 });
   const { world, bucket } = fixture;
   const keys = Array.from({ length: 40 }, (_, index) => `k${index}`);
@@ -122,7 +122,7 @@ test('a hint on the second disk does not count if it will go to the first', asyn
   t.deepEqual(fixture.valuesAt(b, key), ['v']);
 });
 
-test('a strict read does not find a write agreed that one of two disks lacks', async (t) => {
+test('a strict read does not report a write as on a quorum if one of two disks lacks it', async (t) => {
   for (const readsDirectly of [false, true]) {
     const fixture = openOnDisks('xyx', { readsDirectly });
     const { cluster, world } = fixture;

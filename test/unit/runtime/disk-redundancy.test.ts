@@ -1,4 +1,7 @@
-/** Which disks may alone hold writes, and which may be excused. Nodes 0 and 2 are on x, node 1 is on y. */
+/**
+ * Tests which disks may hold sole replicas, and which may be excluded from quorums. Nodes 0 and 2
+ * are on disk x, and node 1 is on disk y.
+ */
 import test from 'ava';
 import { nodeAddress } from '../../../lib/core/base/address.ts';
 import {
@@ -33,7 +36,7 @@ function aloneOf({ state }: DiskRedundancy): string {
   return state.alone.map(({ disk }) => disk).join('');
 }
 
-test('a disk is alone once a node of the other is down, read-only, behind or taken for down', (t) => {
+test('a disk holds sole replicas once a node on the other disk is down, read-only, behind or seen as down', (t) => {
   t.is(aloneOf(coverAfter([{}, {}, {}])), '');
   for (const change of [null, { isReadOnly: true }, BEHIND]) {
     t.deepEqual(coverAfter([{}, change, {}]).state, { alone: [{ disk: 'x', sinceMs: 1000 }] });
@@ -42,7 +45,7 @@ test('a disk is alone once a node of the other is down, read-only, behind or tak
   t.is(aloneOf(coverAfter([{ downPeers: [nodeAddress(2)] }, {}, {}])), '');
 });
 
-test('a disk whose nodes die one after the other is excused after the last', (t) => {
+test('a disk whose nodes fail one after another is excluded after the last one fails', (t) => {
   const first = [null, { owedCount: 3 }, { owedCount: 3, downPeers: [nodeAddress(0)] }];
   t.is(coverAfter(first).excludableDisk, null);
   const cover = coverAfter(first, [null, {}, null]);
@@ -52,13 +55,13 @@ test('a disk whose nodes die one after the other is excused after the last', (t)
   t.deepEqual([reopened.mustCatchUp('x'), reopened.mustCatchUp('y')], [true, false]);
 });
 
-test('a disk that may alone have writes is not excused', (t) => {
+test('a disk that may hold sole replicas is not excluded', (t) => {
   t.is(coverAfter([{}, null, {}], [{}, {}, {}], [null, {}, null]).excludableDisk, null);
   t.is(coverAfter([null, { isReadOnly: true }, null], [null, {}, null]).excludableDisk, null);
   t.is(coverAfter([null, {}, null], [null, BEHIND, null]).excludableDisk, null);
 });
 
-test('of three disks, a node catches up until it is seen up and whole', (t) => {
+test('with three disks, a node counts as catching up until it is seen up and no longer behind', (t) => {
   const cover = new DiskRedundancy({ alone: [] });
   const after = (change: Change, wallMs: number, disks = 'xyz') => {
     cover.update(nodesOf([{}, change, {}], disks), wallMs);
@@ -70,17 +73,17 @@ test('of three disks, a node catches up until it is seen up and whole', (t) => {
   t.is(after(BEHIND, 6, 'xyx'), null, 'of two disks the other one is alone');
 });
 
-test('nodes that stop together leave no disk alone', (t) => {
+test('nodes that stop together leave no disk with sole replicas', (t) => {
   t.is(aloneOf(coverAfter([null, null, null])), '');
   t.is(coverAfter([null, null, null], [null, {}, null]).excludableDisk, 'x');
 });
 
-test('a node stays excused while the others of its disk wait for it to catch up', (t) => {
+test('a node stays excluded while the other nodes on its disk need it to catch up', (t) => {
   t.is(coverAfter([null, {}, null], [BEHIND, {}, null]).excludableDisk, 'x');
   t.is(coverAfter([null, {}, null], [BEHIND, {}, BEHIND]).excludableDisk, null);
 });
 
-test('a disk is alone until the other has all it missed', (t) => {
+test('a disk holds sole replicas until the other disk has caught up', (t) => {
   const cover = coverAfter([{}, null, {}]);
   const { state } = cover;
   cover.update(nodesOf([{}, BEHIND, {}]), 10_000);
@@ -92,7 +95,7 @@ test('a disk is alone until the other has all it missed', (t) => {
   t.is(aloneOf(cover), '');
 });
 
-test('of three disks none is alone while two are whole, and none is excused', (t) => {
+test('with three disks, none holds sole replicas while two are healthy, and none is excluded', (t) => {
   const cover = new DiskRedundancy({ alone: [] });
   cover.update(nodesOf([{}, {}, null], 'xyz'), 0);
   t.is(aloneOf(cover), '');
