@@ -212,14 +212,13 @@ export class Sequencer {
    */
   *read(location: ItemLocation, settings: RequestSettings): Steps<Item> {
     const called = this.withDeadline('get', settings);
-    const withDeadline = this.recovery.isDone ? called : yield* this.recovery.complete(called);
+    const timed = this.recovery.isDone ? called : yield* this.recovery.complete(called);
     if (!this.unfinished.has(location.recordKey)) {
       const latest = this.latest.peek(location.recordKey);
-      if (latest !== null && (yield* this.recall(location, withDeadline)))
-        return this.itemOf(latest);
+      if (latest !== null && (yield* this.recall(location, timed))) return this.itemOf(latest);
       const found = this.inDoubtWrites.mayBeIn(location.partition)
-        ? yield* this.inDoubtWrites.readAllReplicas(location, withDeadline)
-        : yield* this.requests.read(location, withDeadline);
+        ? yield* this.inDoubtWrites.readAllReplicas(location, timed)
+        : yield* this.requests.read(location, timed);
       if (found?.isOnMajority === true) return this.itemOf(found);
     }
     // A write to the item is in flight or in doubt, so the read takes the lock and runs as an empty
@@ -229,7 +228,7 @@ export class Sequencer {
       item = present!;
       return [null];
     };
-    yield* this.changeByDeadline([location], decide, withDeadline);
+    yield* this.changeByDeadline([location], decide, timed);
     return item;
   }
 
@@ -259,33 +258,29 @@ export class Sequencer {
     const { recordKey } = location;
     const keys = [recordKey];
     // 1. Lock the key. The first change of a process also waits for recovery.
-    const withDeadline = yield* this.lock(
+    const timed = yield* this.lock(
       keys,
       this.withDeadline(operation, settings),
       next.value?.length,
     );
     try {
       // 2. Complete an earlier write to the key whose outcome is unknown.
-      if (this.unfinished.size > 0) yield* this.finishFirst(recordKey, withDeadline);
+      if (this.unfinished.size > 0) yield* this.finishFirst(recordKey, timed);
       // 3. Read the old value if watches must report it, or if its index entries must be removed.
       const indexed = this.indexes.of(recordKey);
       const needsOldValue = indexed !== null || this.changes.isWatched(recordKey);
-      const found = needsOldValue ? yield* this.currentUnlessCorrupt(location, withDeadline) : null;
+      const found = needsOldValue ? yield* this.currentUnlessCorrupt(location, timed) : null;
       const seenMs = this.environment.time.wallMs;
       // 4. Assign a sequence number greater than all earlier ones, which makes this the newest
       //    write.
       const latest = found ?? this.latest.takeVersion(recordKey);
-      const write = this.writeOf(
-        next,
-        this.nextSequenceNumber(latest?.sequenceNumber ?? 0, withDeadline),
-      );
+      const write = this.writeOf(next, this.nextSequenceNumber(latest?.sequenceNumber ?? 0, timed));
       // 5. Store the write on a majority. It replaces the previous write if that write's context is
       //    cached, and otherwise all versions that the coordinator has.
       const cleanups =
-        indexed &&
-        (yield* this.addEntries([{ location, write, before: found, ...next }], withDeadline));
+        indexed && (yield* this.addEntries([{ location, write, before: found, ...next }], timed));
       const written = { location, write, before: found, seenMs };
-      const stored = yield* this.store(written, latest?.context ?? null, withDeadline);
+      const stored = yield* this.store(written, latest?.context ?? null, timed);
       if (shouldCache) this.latest.put(recordKey, stored);
       for (const remove of cleanups ?? []) remove();
       return write.sequenceNumber;
@@ -318,9 +313,9 @@ export class Sequencer {
     settings: TimedSettings,
   ): Steps<readonly number[]> {
     const keys = locations.map(({ recordKey }) => recordKey);
-    const withDeadline = yield* this.lock(keys, settings);
+    const timed = yield* this.lock(keys, settings);
     try {
-      const found = yield* all(locations.map((location) => this.current(location, withDeadline)));
+      const found = yield* all(locations.map((location) => this.current(location, timed)));
       const seenMs = this.environment.time.wallMs;
       const items = found.map((item) => itemAt(item, seenMs));
       let decision: Decision;
@@ -330,21 +325,18 @@ export class Sequencer {
       } catch (error) {
         // The callback has seen these values, so they must be on a majority before its error is
         // reported.
-        yield* this.writeBack(locations, found, withDeadline);
+        yield* this.writeBack(locations, found, timed);
         throw error;
       }
-      if (decision.includes(null)) yield* this.writeBack(locations, found, withDeadline);
-      const writes = this.writesOf(decision, locations, found, seenMs, withDeadline);
+      if (decision.includes(null)) yield* this.writeBack(locations, found, timed);
+      const writes = this.writesOf(decision, locations, found, seenMs, timed);
       const first = writes[0];
       if (first === undefined) return items.map((item) => item.ticket);
       const { sequenceNumber } = first.write;
-      const cleanups = this.indexes.isEmpty ? [] : yield* this.addEntries(writes, withDeadline);
-      if (writes.length > 1) yield* this.storeAtomically(sequenceNumber, writes, withDeadline);
+      const cleanups = this.indexes.isEmpty ? [] : yield* this.addEntries(writes, timed);
+      if (writes.length > 1) yield* this.storeAtomically(sequenceNumber, writes, timed);
       else
-        this.latest.put(
-          first.location.recordKey,
-          yield* this.store(first, first.context, withDeadline),
-        );
+        this.latest.put(first.location.recordKey, yield* this.store(first, first.context, timed));
       for (const remove of cleanups) remove();
       return items.map((item, index) => (decision[index] === null ? item.ticket : sequenceNumber));
     } finally {
@@ -407,8 +399,8 @@ export class Sequencer {
    */
   expire(location: ItemLocation): Steps<Item> {
     const settings = this.backgroundSettings(FINISH_TIMEOUT_MS);
-    return this.withLock(location, settings, (found, withDeadline) =>
-      this.deleteIfExpired(location, found, withDeadline),
+    return this.withLock(location, settings, (found, timed) =>
+      this.deleteIfExpired(location, found, timed),
     );
   }
 
@@ -431,9 +423,9 @@ export class Sequencer {
     work: (found: FoundItem, settings: TimedSettings) => Steps<Result>,
   ): Steps<Result> {
     const keys = [location.recordKey];
-    const withDeadline = yield* this.lock(keys, this.withDeadline('map', settings));
+    const timed = yield* this.lock(keys, this.withDeadline('map', settings));
     try {
-      return yield* work(yield* this.current(location, withDeadline), withDeadline);
+      return yield* work(yield* this.current(location, timed), timed);
     } finally {
       this.queue.free(keys);
     }
@@ -441,9 +433,9 @@ export class Sequencer {
 
   /** Waits until all changes that have started so far are complete. */
   *awaitChanges(settings: RequestSettings): Steps<void> {
-    const withDeadline = yield* this.lock([], this.withDeadline('map', settings));
+    const timed = yield* this.lock([], this.withDeadline('map', settings));
     const keys = this.queue.takenKeys as readonly RecordKey[];
-    yield* all(keys.map((key) => this.passThrough(key, withDeadline)));
+    yield* all(keys.map((key) => this.passThrough(key, timed)));
     for (const { location } of [...this.unfinished.values()]) {
       yield* this.withLock(location, settings, function* () {});
     }
@@ -521,8 +513,7 @@ export class Sequencer {
     return this.sequenceNumbers.close(this.backgroundSettings(CLOSE_TIMEOUT_MS));
   }
 
-  // --------------------------------------------------------------------------------- locks and
-  // reads
+  // ------------------------------------------------------------------------ locks and reads
 
   /**
    * Waits for recovery, and then locks the keys. The caller must free them.
@@ -535,9 +526,9 @@ export class Sequencer {
     bytes = 0,
   ): Steps<TimedSettings> {
     if (this.isClosed) throw closedError(settings.caller);
-    const withDeadline = this.recovery.isDone ? settings : yield* this.recovery.complete(settings);
-    if (!this.queue.takeFree(keys)) yield* this.waitForLocks(keys, withDeadline, bytes);
-    return withDeadline;
+    const timed = this.recovery.isDone ? settings : yield* this.recovery.complete(settings);
+    if (!this.queue.takeFree(keys)) yield* this.waitForLocks(keys, timed, bytes);
+    return timed;
   }
 
   private waitForLocks(
@@ -659,9 +650,9 @@ export class Sequencer {
 
   private writeOf({ value, ttlMs, expiresMs }: NewValue, sequenceNumber: number): ItemWrite {
     const { wallMs } = this.environment.time;
-    const endMs = Math.min(expiresMs, wallMs + ttlMs);
-    if (value === null || endMs <= wallMs) return removalWith(sequenceNumber, wallMs);
-    return { sequenceNumber, value, expiresMs: Math.ceil(endMs) };
+    const expiryMs = Math.min(expiresMs, wallMs + ttlMs);
+    if (value === null || expiryMs <= wallMs) return removalWith(sequenceNumber, wallMs);
+    return { sequenceNumber, value, expiresMs: Math.ceil(expiryMs) };
   }
 
   private itemOf(found: ItemWrite): Item {
@@ -773,9 +764,6 @@ export class Sequencer {
       this.queue.free(keys);
     }
   }
-
-  // ------------------------------------------------------------------------------ unfinished
-  // changes
 
   private completeLater(change: Unfinished): void {
     this.unfinished.set(change.location.recordKey, change);
