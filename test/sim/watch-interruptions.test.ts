@@ -3,7 +3,8 @@
 import { getEventListeners } from 'node:events';
 import test from 'ava';
 import type { Client } from '../../lib/api/client/client.ts';
-import { type NewValue, REMOVAL, Sequencer } from '../../lib/api/map/sequencer.ts';
+import { type NewValue, REMOVAL } from '../../lib/api/map/item-change.ts';
+import { Sequencer } from '../../lib/api/map/sequencer.ts';
 import { run } from '../../lib/api/map/steps.ts';
 import { ItemWatches } from '../../lib/api/map/watch/item-watches.ts';
 import {

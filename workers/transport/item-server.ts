@@ -9,8 +9,8 @@
 import type { RequestSettings } from '../../lib/api/client/client.ts';
 import type { Indexer } from '../../lib/api/map/index/item-indexes.ts';
 import type { OwnItems } from '../../lib/api/map/item-access.ts';
+import type { Decide, NewValue } from '../../lib/api/map/item-change.ts';
 import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
-import type { Decide, NewValue } from '../../lib/api/map/sequencer.ts';
 import type { ChangeSource } from '../../lib/api/map/watch/change-source.ts';
 import { withOwnBuffer } from '../../lib/core/base/bytes.ts';
 import { callName } from '../../lib/core/base/check.ts';

@@ -13,9 +13,9 @@ import type { Indexer, ItemEntries } from '../../lib/api/map/index/item-indexes.
 import type { MapIndex } from '../../lib/api/map/index/map-index.ts';
 import { findItem, type Item, itemAt } from '../../lib/api/map/item.ts';
 import type { ItemAccess } from '../../lib/api/map/item-access.ts';
+import type { Decide, NewValue } from '../../lib/api/map/item-change.ts';
 import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
 import type { PlannedWrite } from '../../lib/api/map/many-writes.ts';
-import type { Decide, NewValue } from '../../lib/api/map/sequencer.ts';
 import { mayHaveKey } from '../../lib/api/map/shared-key-map.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';

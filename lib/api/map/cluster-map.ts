@@ -49,6 +49,7 @@ import { MapIndexes } from './index/map-indexes.ts';
 import { hasFields, indexerOf } from './index/value-indexer.ts';
 import type { Item } from './item.ts';
 import type { ItemAccess } from './item-access.ts';
+import { type NewValue, REMOVAL } from './item-change.ts';
 import type { ItemReader, ItemScan, ListedRecord } from './item-reads.ts';
 import type { ItemLocation } from './item-requests.ts';
 import type { PlannedWrite } from './many-writes.ts';
@@ -83,7 +84,6 @@ import {
   type WatchOptions,
   watchOptionNames,
 } from './options.ts';
-import { type NewValue, REMOVAL } from './sequencer.ts';
 import type { StoredChange } from './watch/change-feed.ts';
 import type { ItemRange } from './watch/change-source.ts';
 import { type ItemChange, type ItemChanges, readChanges } from './watch/changes.ts';

@@ -5,9 +5,10 @@
 import type { RequestSettings } from '../client/client.ts';
 import type { IndexAccess } from './index/index-access.ts';
 import type { Item } from './item.ts';
+import type { Decide, NewValue } from './item-change.ts';
 import type { ItemLocation } from './item-requests.ts';
 import { type PlannedWrite, writeMany } from './many-writes.ts';
-import { type Decide, type NewValue, Sequencer } from './sequencer.ts';
+import { Sequencer } from './sequencer.ts';
 import type { ChangeSource, WatchRequest } from './watch/change-source.ts';
 
 /**

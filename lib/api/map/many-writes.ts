@@ -4,8 +4,8 @@
  */
 import { withIndex } from '../../core/base/lists.ts';
 import { indefinite, isRingletError } from '../../core/errors.ts';
+import type { NewValue } from './item-change.ts';
 import type { ItemLocation } from './item-requests.ts';
-import type { NewValue } from './sequencer.ts';
 
 /** An unconditional write of one item. */
 export interface PlannedWrite {

@@ -8,8 +8,9 @@ import { rejected } from '../bucket/requests.ts';
 import type { Client } from '../client/client.ts';
 import { openIndexes } from './index/index-access.ts';
 import type { ItemAccess, OwnItems } from './item-access.ts';
+import { REMOVAL } from './item-change.ts';
 import { type ItemWriter, writeMany } from './many-writes.ts';
-import { REMOVAL, Sequencer, type SequencerEnvironment } from './sequencer.ts';
+import { Sequencer, type SequencerEnvironment } from './sequencer.ts';
 import { type Resume, run, runInBackground, type Steps } from './steps.ts';
 import { ItemWatches } from './watch/item-watches.ts';
 

@@ -43,7 +43,6 @@ import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import { closedError, TIMEOUT_ADVICE } from '../client/request-errors.ts';
 import { AppliedIntents } from './applied-intents.ts';
-import type { Expiry } from './expiry.ts';
 import { InDoubtWrites } from './in-doubt-writes.ts';
 import { type Indexer, ItemIndexes } from './index/item-indexes.ts';
 import { indexerOf } from './index/value-indexer.ts';
@@ -56,6 +55,7 @@ import {
   removalWith,
   writeAsItem,
 } from './item.ts';
+import type { Decide, Decision, NewValue } from './item-change.ts';
 import { type ItemLocation, ItemRequests, type TimedSettings } from './item-requests.ts';
 import { LatestWrites } from './latest-writes.ts';
 import { majorityOf } from './quorum.ts';
@@ -80,26 +80,6 @@ export interface SequencerEnvironment {
   readonly replication: Replication;
   readonly limits: Pick<Limits, 'clientHeldBytesMax' | 'keyBytesMax'>;
 }
-
-/** The new value and expiry that a change gives an item. */
-export interface NewValue extends Expiry {
-  /** The encoded value, or `null` to delete the item. */
-  readonly value: Uint8Array | null;
-  /** Extracts the indexed fields from values. By default, the values are treated as raw bytes. */
-  readonly indexer?: Indexer | undefined;
-}
-
-/** The new value that deletes an item. */
-export const REMOVAL: NewValue = Object.freeze({ value: null, ttlMs: 0, expiresMs: NO_EXPIRY });
-
-/** The new value for each item of a change, or `null` to leave that item unchanged. */
-export type Decision = readonly (NewValue | null)[];
-
-/**
- * A callback that computes new values from the current items. If it throws, nothing is written and
- * the caller gets the error.
- */
-export type Decide = (items: readonly Item[]) => Decision | Promise<Decision>;
 
 /** A change that may already have taken effect, and that must therefore be completed. */
 interface Unfinished {

@@ -19,13 +19,13 @@ import { ClusterMap, handleOf, type ItemHandle } from './cluster-map.ts';
 import { type ExpiryOptions, splitExpiry, type ValueWithExpiry } from './expiry.ts';
 import type { Item } from './item.ts';
 import type { ItemAccess } from './item-access.ts';
+import type { NewValue } from './item-change.ts';
 import {
   type EntryTransactionOptions,
   type ItemEntry,
   type TransactionOptions,
   transactionOptionNames,
 } from './options.ts';
-import type { NewValue } from './sequencer.ts';
 
 /** A `[map, key]` pair that identifies one item of a transaction. */
 // biome-ignore lint/suspicious/noExplicitAny: maps of all types are items of one transaction.

@@ -10,9 +10,9 @@
 
 import type { RequestSettings } from '../../api/client/client.ts';
 import type { Item } from '../../api/map/item.ts';
+import { type NewValue, REMOVAL } from '../../api/map/item-change.ts';
 import type { ItemLocation } from '../../api/map/item-requests.ts';
 import { majorityOf } from '../../api/map/quorum.ts';
-import { type NewValue, REMOVAL } from '../../api/map/sequencer.ts';
 import { run, type Steps } from '../../api/map/steps.ts';
 import {
   INTENT_PREFIX,

@@ -2,8 +2,9 @@
 import test from 'ava';
 import type { RequestSettings } from '../../../lib/api/client/client.ts';
 import { headOf } from '../../../lib/api/map/item.ts';
+import { REMOVAL } from '../../../lib/api/map/item-change.ts';
 import type { ItemLocation } from '../../../lib/api/map/item-requests.ts';
-import { REMOVAL, Sequencer, type SequencerEnvironment } from '../../../lib/api/map/sequencer.ts';
+import { Sequencer, type SequencerEnvironment } from '../../../lib/api/map/sequencer.ts';
 import { run, type Steps } from '../../../lib/api/map/steps.ts';
 import {
   type ActorAddress,

@@ -28,13 +28,13 @@ import { keyAfterPrefix } from '../../bucket/scan.ts';
 import type { RequestSettings } from '../../client/client.ts';
 import type { Item } from '../item.ts';
 import type { ItemAccess } from '../item-access.ts';
+import { REMOVAL } from '../item-change.ts';
 import type { ItemReader, ItemScan, ListedKey, ListedRecord } from '../item-reads.ts';
 import type { ItemLocation } from '../item-requests.ts';
 import type { MapServices } from '../map-environment.ts';
 import type { MapFormat } from '../map-format.ts';
 import type { MapReads } from '../map-reads.ts';
 import type { IndexQuery } from '../options.ts';
-import { REMOVAL } from '../sequencer.ts';
 import type { IndexAccess } from './index-access.ts';
 import type { Indexer } from './item-indexes.ts';
 import {

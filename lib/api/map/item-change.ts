@@ -1,0 +1,25 @@
+/** The types with which a caller describes a change of map items to its store. */
+import { NO_EXPIRY } from '../../core/clock/version-set.ts';
+import type { Expiry } from './expiry.ts';
+import type { Indexer } from './index/item-indexes.ts';
+import type { Item } from './item.ts';
+
+/** The new value and expiry that a change gives an item. */
+export interface NewValue extends Expiry {
+  /** The encoded value, or `null` to delete the item. */
+  readonly value: Uint8Array | null;
+  /** Extracts the indexed fields from values. By default, the values are treated as raw bytes. */
+  readonly indexer?: Indexer | undefined;
+}
+
+/** The new value that deletes an item. */
+export const REMOVAL: NewValue = Object.freeze({ value: null, ttlMs: 0, expiresMs: NO_EXPIRY });
+
+/** The new value for each item of a change, or `null` to leave that item unchanged. */
+export type Decision = readonly (NewValue | null)[];
+
+/**
+ * A callback that computes new values from the current items. If it throws, nothing is written and
+ * the caller gets the error.
+ */
+export type Decide = (items: readonly Item[]) => Decision | Promise<Decision>;
