@@ -61,9 +61,9 @@ import { LatestWrites } from './latest-writes.ts';
 import { majorityOf } from './quorum.ts';
 import { Recovery } from './recovery.ts';
 import { SequenceNumbers } from './sequence-numbers.ts';
-import { SharedKeyMap } from './shared-key-map.ts';
-import { all, runInBackground, type Steps, wait } from './steps.ts';
+import { all, type Steps, wait } from './steps.ts';
 import { type LocatedWrite, Transaction } from './transaction.ts';
+import { UnfinishedChanges } from './unfinished-changes.ts';
 import { ChangeFeed, type WrittenItem } from './watch/change-feed.ts';
 
 export interface SequencerEnvironment {
@@ -81,17 +81,9 @@ export interface SequencerEnvironment {
   readonly limits: Pick<Limits, 'clientHeldBytesMax' | 'keyBytesMax'>;
 }
 
-/** A change that may already have taken effect, and that must therefore be completed. */
-interface Unfinished {
-  readonly location: ItemLocation;
-  complete(settings: TimedSettings): Steps<void>;
-}
-
 type DecidedWrite = WrittenItem & Pick<FoundItem, 'context'> & Pick<NewValue, 'indexer'>;
 
-/** The delay between background attempts to complete unfinished changes. */
-const FINISH_DELAY_MS = 1000;
-const FINISH_TIMEOUT_MS = 5000;
+const BACKGROUND_TIMEOUT_MS = 5000;
 
 /**
  * The timeout for recording a clean shutdown, so that unresponsive nodes cannot delay `close()` for
@@ -115,10 +107,9 @@ export class Sequencer {
    * The changes that are not known to be completely stored, by item key. Clients in other threads
    * can check the keys.
    */
-  readonly unfinished = new SharedKeyMap<Unfinished>();
+  readonly unfinished: UnfinishedChanges;
   /** The single-item deletes that are in flight. */
   private readonly removals = new Set<ItemLocation>();
-  private isFinishing = false;
   private readonly latest: LatestWrites;
   private readonly inDoubtWrites: InDoubtWrites;
   private readonly recovery: Recovery;
@@ -136,8 +127,12 @@ export class Sequencer {
     this.requests = new ItemRequests(client, time);
     const partition = partitionOf(ring, INTENT_PREFIX);
     this.intents = new IntentRecords(client, this.requests, partition);
-    const settings = () => this.backgroundSettings(FINISH_TIMEOUT_MS);
+    const settings = () => this.backgroundSettings(BACKGROUND_TIMEOUT_MS);
     const { requests } = this;
+    this.unfinished = new UnfinishedChanges({
+      time,
+      finish: (location) => this.changeByDeadline([location], () => [null], settings()),
+    });
     this.sequenceNumbers = new SequenceNumbers({
       requests,
       time,
@@ -151,7 +146,7 @@ export class Sequencer {
       sequenceNumbers: this.sequenceNumbers,
       records: this.intents,
       settings,
-      retry: (location, complete) => this.completeLater({ location, complete }),
+      retry: (location, complete) => this.unfinished.completeLater({ location, complete }),
     });
     const nextSequenceNumber = (above: number, settings: TimedSettings) =>
       this.nextSequenceNumber(above, settings);
@@ -245,7 +240,7 @@ export class Sequencer {
     );
     try {
       // 2. Complete an earlier write to the key whose outcome is unknown.
-      if (this.unfinished.size > 0) yield* this.finishFirst(recordKey, timed);
+      if (this.unfinished.size > 0) yield* this.unfinished.finishFirst(recordKey, timed);
       // 3. Read the old value if watches must report it, or if its index entries must be removed.
       const indexed = this.indexes.of(recordKey);
       const needsOldValue = indexed !== null || this.changes.isWatched(recordKey);
@@ -378,7 +373,7 @@ export class Sequencer {
    * state.
    */
   expire(location: ItemLocation): Steps<Item> {
-    const settings = this.backgroundSettings(FINISH_TIMEOUT_MS);
+    const settings = this.backgroundSettings(BACKGROUND_TIMEOUT_MS);
     return this.withLock(location, settings, (found, timed) =>
       this.deleteIfExpired(location, found, timed),
     );
@@ -538,7 +533,7 @@ export class Sequencer {
     const { recordKey } = location;
     const latest = this.latest.take(recordKey);
     if (latest !== null) return latest;
-    yield* this.finishFirst(recordKey, settings);
+    yield* this.unfinished.finishFirst(recordKey, settings);
     if (!this.inDoubtWrites.mayBeIn(location.partition))
       return yield* this.requests.read(location, settings);
     try {
@@ -562,22 +557,6 @@ export class Sequencer {
       if (isRingletError(error, 'RINGLET_RECORD_CORRUPT')) return null;
       throw asDefinite(error);
     }
-  }
-
-  /**
-   * Completes the unfinished change of a locked key, if there is one.
-   *
-   * @throws {RingletError} Always definite, because the caller's own change has not started.
-   */
-  private *finishFirst(key: RecordKey, settings: TimedSettings): Steps<void> {
-    const unfinished = this.unfinished.get(key);
-    if (unfinished === undefined) return;
-    try {
-      yield* unfinished.complete(settings);
-    } catch (error) {
-      throw asDefinite(error);
-    }
-    this.unfinished.delete(key);
   }
 
   /**
@@ -662,7 +641,7 @@ export class Sequencer {
     } catch (error) {
       if (isRingletError(error) && !error.definite) {
         const complete = (settings: TimedSettings) => this.complete(written, context, settings);
-        this.completeLater({ location, complete });
+        this.unfinished.completeLater({ location, complete });
       }
       throw error;
     } finally {
@@ -712,7 +691,7 @@ export class Sequencer {
       yield* complete(settings);
     } catch (error) {
       if (transaction.mayBeCommitted) {
-        this.finishLater();
+        this.unfinished.finishLater();
         throw asIndefinite(error, settings);
       }
       this.forget(writes);
@@ -743,39 +722,6 @@ export class Sequencer {
     } finally {
       this.queue.free(keys);
     }
-  }
-
-  private completeLater(change: Unfinished): void {
-    this.unfinished.set(change.location.recordKey, change);
-    this.finishLater();
-  }
-
-  /**
-   * Schedules the completion of changes whose callers have given up, so that they do not stay in
-   * memory.
-   */
-  private finishLater(): void {
-    if (this.isFinishing) return;
-    this.isFinishing = true;
-    const finish = () => runInBackground(this.finishAll());
-    // This timer does not keep the process alive after the cluster has closed.
-    void this.environment.time.sleep(FINISH_DELAY_MS, true).then(finish);
-  }
-
-  private *finishAll(): Steps<void> {
-    for (const { location } of [...this.unfinished.values()]) {
-      try {
-        yield* this.changeByDeadline(
-          [location],
-          () => [null],
-          this.backgroundSettings(FINISH_TIMEOUT_MS),
-        );
-      } catch (error) {
-        if (isRingletError(error, 'RINGLET_CLOSED')) this.unfinished.clear();
-      }
-    }
-    this.isFinishing = false;
-    if (this.unfinished.size > 0) this.finishLater();
   }
 
   /** Returns the settings for a background request, which uses majority quorums. */

@@ -2,6 +2,7 @@
 import { type Mutant, threeCopies } from '../mutant.ts';
 
 const sequencer = 'lib/api/map/sequencer.ts';
+const unfinished = 'lib/api/map/unfinished-changes.ts';
 const indexes = 'lib/api/map/index/item-indexes.ts';
 const leftovers = 'lib/api/map/in-doubt-writes.ts';
 const requests = 'lib/api/map/item-requests.ts';
@@ -41,7 +42,7 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['I19', 'I22'],
     changes: [
       {
-        file: sequencer,
+        file: unfinished,
         replace: '      yield* unfinished.complete(settings);\n',
         by: '',
       },

@@ -1,0 +1,88 @@
+/**
+ * Tracks the unfinished changes of this process: writes that are in doubt because their outcome is
+ * unknown, and transactions that are not completely applied yet.
+ *
+ * Such a change may already be visible on some replicas, so it is never rolled back. The next
+ * operation that locks one of its keys completes it first. If there is none, a background task
+ * retries until it succeeds. Clients in other threads can check the keys, and read those items
+ * through the sequencer.
+ *
+ * The in-doubt writes of a crashed process are handled in `in-doubt-writes.ts`.
+ */
+import type { RecordKey } from '../../core/base/address.ts';
+import type { StepTime } from '../../core/base/time.ts';
+import { asDefinite, isRingletError } from '../../core/errors.ts';
+import type { ItemLocation, TimedSettings } from './item-requests.ts';
+import { SharedKeyMap } from './shared-key-map.ts';
+import { runInBackground, type Steps } from './steps.ts';
+
+/** A change that may already have taken effect, and that must therefore be completed. */
+interface Unfinished {
+  readonly location: ItemLocation;
+  complete(settings: TimedSettings): Steps<void>;
+}
+
+interface UnfinishedChangesOptions {
+  readonly time: StepTime;
+  /** Runs an empty change of an item, which completes its unfinished change under the item's lock. */
+  readonly finish: (location: ItemLocation) => Steps<unknown>;
+}
+
+/** The delay between background attempts to complete unfinished changes. */
+const FINISH_DELAY_MS = 1000;
+
+export class UnfinishedChanges extends SharedKeyMap<Unfinished> {
+  private readonly options: UnfinishedChangesOptions;
+  private isFinishing = false;
+
+  constructor(options: UnfinishedChangesOptions) {
+    super();
+    this.options = options;
+  }
+
+  /**
+   * Completes the unfinished change of a locked key, if there is one.
+   *
+   * @throws {RingletError} Always definite, because the caller's own change has not started.
+   */
+  *finishFirst(key: RecordKey, settings: TimedSettings): Steps<void> {
+    const unfinished = this.get(key);
+    if (unfinished === undefined) return;
+    try {
+      yield* unfinished.complete(settings);
+    } catch (error) {
+      throw asDefinite(error);
+    }
+    this.delete(key);
+  }
+
+  /** Adds a change, and schedules its completion in the background. */
+  completeLater(change: Unfinished): void {
+    this.set(change.location.recordKey, change);
+    this.finishLater();
+  }
+
+  /**
+   * Schedules the completion of changes whose callers have given up, so that they do not stay in
+   * memory.
+   */
+  finishLater(): void {
+    if (this.isFinishing) return;
+    this.isFinishing = true;
+    const finish = () => runInBackground(this.finishAll());
+    // This timer does not keep the process alive after the cluster has closed.
+    void this.options.time.sleep(FINISH_DELAY_MS, true).then(finish);
+  }
+
+  private *finishAll(): Steps<void> {
+    for (const { location } of [...this.values()]) {
+      try {
+        yield* this.options.finish(location);
+      } catch (error) {
+        if (isRingletError(error, 'RINGLET_CLOSED')) this.clear();
+      }
+    }
+    this.isFinishing = false;
+    if (this.size > 0) this.finishLater();
+  }
+}
