@@ -34,7 +34,6 @@ import { callName } from '../../core/base/check.ts';
 import { bytes } from '../../core/base/codecs.ts';
 import { KeyQueue } from '../../core/base/key-queue.ts';
 import type { StepTime } from '../../core/base/time.ts';
-import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import type { Limits } from '../../core/config/limits.ts';
 import type { Replication } from '../../core/config/replication.ts';
@@ -43,6 +42,7 @@ import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import { closedError, TIMEOUT_ADVICE } from '../client/request-errors.ts';
 import { AppliedIntents } from './applied-intents.ts';
+import { ChangeWriter } from './change-writer.ts';
 import { InDoubtWrites } from './in-doubt-writes.ts';
 import { type Indexer, ItemIndexes } from './index/item-indexes.ts';
 import { indexerOf } from './index/value-indexer.ts';
@@ -62,7 +62,6 @@ import { majorityOf } from './quorum.ts';
 import { Recovery } from './recovery.ts';
 import { SequenceNumbers } from './sequence-numbers.ts';
 import { all, type Steps, wait } from './steps.ts';
-import { type LocatedWrite, Transaction } from './transaction.ts';
 import { UnfinishedChanges } from './unfinished-changes.ts';
 import { ChangeFeed, type WrittenItem } from './watch/change-feed.ts';
 
@@ -99,7 +98,6 @@ export class Sequencer {
   private readonly queue: KeyQueue;
   private readonly requests: ItemRequests;
   private readonly sequenceNumbers: SequenceNumbers;
-  private readonly intents: IntentRecords;
   private readonly appliedIntents: AppliedIntents;
   /** Publishes each change to watches after it has taken effect. */
   readonly changes = new ChangeFeed();
@@ -108,8 +106,7 @@ export class Sequencer {
    * can check the keys.
    */
   readonly unfinished: UnfinishedChanges;
-  /** The single-item deletes that are in flight. */
-  private readonly removals = new Set<ItemLocation>();
+  private readonly writer: ChangeWriter;
   private readonly latest: LatestWrites;
   private readonly inDoubtWrites: InDoubtWrites;
   private readonly recovery: Recovery;
@@ -126,7 +123,7 @@ export class Sequencer {
     this.bytesIndexer = indexerOf(bytes, limits.keyBytesMax);
     this.requests = new ItemRequests(client, time);
     const partition = partitionOf(ring, INTENT_PREFIX);
-    this.intents = new IntentRecords(client, this.requests, partition);
+    const intents = new IntentRecords(client, this.requests, partition);
     const settings = () => this.backgroundSettings(BACKGROUND_TIMEOUT_MS);
     const { requests } = this;
     this.unfinished = new UnfinishedChanges({
@@ -144,9 +141,21 @@ export class Sequencer {
       time,
       requests,
       sequenceNumbers: this.sequenceNumbers,
-      records: this.intents,
+      records: intents,
       settings,
       retry: (location, complete) => this.unfinished.completeLater({ location, complete }),
+    });
+    this.writer = new ChangeWriter({
+      client,
+      lock: (keys, settings) => this.waitForLocks(keys, settings),
+      unlock: (keys) => this.queue.free(keys),
+      requests,
+      sequenceNumbers: this.sequenceNumbers,
+      intents,
+      appliedIntents: this.appliedIntents,
+      unfinished: this.unfinished,
+      latest: this.latest,
+      changes: this.changes,
     });
     const nextSequenceNumber = (above: number, settings: TimedSettings) =>
       this.nextSequenceNumber(above, settings);
@@ -174,7 +183,7 @@ export class Sequencer {
       requests,
       indexes: this.indexes,
       sequenceNumbers: this.sequenceNumbers,
-      intents: this.intents,
+      intents,
       inDoubtWrites: this.inDoubtWrites,
       settings,
     });
@@ -255,7 +264,7 @@ export class Sequencer {
       const cleanups =
         indexed && (yield* this.addEntries([{ location, write, before: found, ...next }], timed));
       const written = { location, write, before: found, seenMs };
-      const stored = yield* this.store(written, latest?.context ?? null, timed);
+      const stored = yield* this.writer.store(written, latest?.context ?? null, timed);
       if (shouldCache) this.latest.put(recordKey, stored);
       for (const remove of cleanups ?? []) remove();
       return write.sequenceNumber;
@@ -309,9 +318,12 @@ export class Sequencer {
       if (first === undefined) return items.map((item) => item.ticket);
       const { sequenceNumber } = first.write;
       const cleanups = this.indexes.isEmpty ? [] : yield* this.addEntries(writes, timed);
-      if (writes.length > 1) yield* this.storeAtomically(sequenceNumber, writes, timed);
+      if (writes.length > 1) yield* this.writer.storeAtomically(sequenceNumber, writes, timed);
       else
-        this.latest.put(first.location.recordKey, yield* this.store(first, first.context, timed));
+        this.latest.put(
+          first.location.recordKey,
+          yield* this.writer.store(first, first.context, timed),
+        );
       for (const remove of cleanups) remove();
       return items.map((item, index) => (decision[index] === null ? item.ticket : sequenceNumber));
     } finally {
@@ -387,7 +399,11 @@ export class Sequencer {
     const { wallMs } = this.environment.time;
     if (found.value === null || found.expiresMs > wallMs) return writeAsItem(found);
     const write = removalWith(this.nextSequenceNumber(found.sequenceNumber, settings), wallMs);
-    yield* this.store({ location, write, before: found, seenMs: wallMs }, found.context, settings);
+    yield* this.writer.store(
+      { location, write, before: found, seenMs: wallMs },
+      found.context,
+      settings,
+    );
     return writeAsItem(write);
   }
 
@@ -429,12 +445,9 @@ export class Sequencer {
     return this.queue.isTaken(key) || this.unfinished.has(key);
   }
 
-  /**
-   * The items that may already be deleted on the nodes, although {@link changes} has not published
-   * that yet.
-   */
+  /** The items whose delete may be stored, although {@link changes} has not published it yet. */
   get unpublishedRemovals(): readonly ItemLocation[] {
-    return [...this.removals, ...Array.from(this.unfinished.values(), ({ location }) => location)];
+    return this.writer.unpublishedRemovals;
   }
 
   /**
@@ -618,112 +631,6 @@ export class Sequencer {
     return itemAt(found, this.environment.time.wallMs);
   }
 
-  /**
-   * Stores a single write and publishes it. If its outcome is unknown, it is completed in the
-   * background.
-   *
-   * @returns The item as the nodes now store it.
-   */
-  private *store(
-    written: WrittenItem,
-    context: FoundItem['context'],
-    settings: TimedSettings,
-  ): Steps<FoundItem> {
-    const { location, write } = written;
-    if (write.expiresMs !== NO_EXPIRY && this.appliedIntents.hasValueOf(location.recordKey)) {
-      yield* this.appliedIntents.removeOf(location.recordKey, settings);
-    }
-    if (write.value === null) this.removals.add(location);
-    try {
-      const stored = yield* this.requests.store(location, write, context, settings);
-      this.changes.publish(written);
-      return stored;
-    } catch (error) {
-      if (isRingletError(error) && !error.definite) {
-        const complete = (settings: TimedSettings) => this.complete(written, context, settings);
-        this.unfinished.completeLater({ location, complete });
-      }
-      throw error;
-    } finally {
-      if (write.value === null) this.removals.delete(location);
-    }
-  }
-
-  /** Completes a write whose outcome is unknown, and publishes it. */
-  private *complete(
-    written: WrittenItem,
-    context: FoundItem['context'],
-    settings: TimedSettings,
-  ): Steps<void> {
-    yield* this.requests.completeInDoubt(written.location, written.write, context, settings);
-    this.changes.publish(written);
-  }
-
-  private *storeAtomically(
-    sequenceNumber: number,
-    writes: readonly (LocatedWrite & WrittenItem)[],
-    settings: TimedSettings,
-  ): Steps<void> {
-    const expiringKeys: RecordKey[] = [];
-    for (const { location, write } of writes) {
-      if (write.expiresMs !== NO_EXPIRY) expiringKeys.push(location.recordKey);
-    }
-    const { outageCount } = this.environment.client;
-    const replaced = yield* this.appliedIntents.take(expiringKeys, settings);
-    const { location: record, context } = replaced ?? this.intents.allocate();
-    // The intent needs its own sequence number. While the index entries were being stored, its
-    // record may have received a higher one than the items have.
-    const own = this.sequenceNumbers.take(sequenceNumber);
-    const intent = { location: record, context, isStored: false, sequenceNumber: own, writes };
-    const transaction = new Transaction(this.requests, intent, (context) => {
-      this.appliedIntents.add({ location: record, context }, writes);
-      for (const written of writes) this.changes.publish(written);
-    });
-    const complete = (settings: TimedSettings) =>
-      this.applyTransaction(transaction, record, settings);
-    // From now on, a caller that accesses one of the items first completes the entire transaction.
-    for (const { location } of writes) {
-      this.unfinished.set(location.recordKey, { location, complete });
-    }
-    try {
-      if (replaced !== undefined)
-        yield* this.appliedIntents.replace(replaced, transaction.begin(settings));
-      yield* complete(settings);
-    } catch (error) {
-      if (transaction.mayBeCommitted) {
-        this.unfinished.finishLater();
-        throw asIndefinite(error, settings);
-      }
-      this.forget(writes);
-      throw error;
-    }
-    this.forget(writes);
-    // A node that went down during the transaction may have lost the earlier writes, so they are
-    // not cached.
-    if (this.environment.client.outageCount !== outageCount) return;
-    for (const [key, stored] of transaction.firstStored) this.latest.put(key, stored);
-  }
-
-  private forget(writes: readonly LocatedWrite[]): void {
-    for (const { location } of writes) this.unfinished.delete(location.recordKey);
-  }
-
-  private *applyTransaction(
-    transaction: Transaction,
-    { recordKey }: ItemLocation,
-    settings: TimedSettings,
-  ): Steps<void> {
-    // Only one caller at a time may apply a transaction. Otherwise the slower one could rewrite
-    // items that others have since changed and deleted.
-    const keys = [recordKey];
-    yield* this.waitForLocks(keys, settings);
-    try {
-      yield* transaction.complete(settings);
-    } finally {
-      this.queue.free(keys);
-    }
-  }
-
   /** Returns the settings for a background request, which uses majority quorums. */
   backgroundSettings(timeoutMs: number): TimedSettings {
     const { client, replication } = this.environment;
@@ -744,15 +651,4 @@ function rejection(
   advice: string,
 ): RingletError {
   return new RingletError(code, `${callName(caller)}: ${problem}`, { definite: true, advice });
-}
-
-/**
- * Makes an error indefinite, because a transaction whose intent may be stored will still be applied
- * later.
- */
-function asIndefinite(error: unknown, { caller }: TimedSettings): unknown {
-  if (!isRingletError(error) || !error.definite) return error;
-  const problem = `${callName(caller)}: the transaction could not be completed in time, and will be completed in the background`;
-  const advice = 'Check `cluster.events.recent` for nodes that are down.';
-  return new RingletError('RINGLET_TIMEOUT', problem, { cause: error, advice });
 }

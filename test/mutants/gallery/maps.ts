@@ -3,6 +3,7 @@ import { type Mutant, threeCopies } from '../mutant.ts';
 
 const sequencer = 'lib/api/map/sequencer.ts';
 const unfinished = 'lib/api/map/unfinished-changes.ts';
+const writer = 'lib/api/map/change-writer.ts';
 const indexes = 'lib/api/map/index/item-indexes.ts';
 const leftovers = 'lib/api/map/in-doubt-writes.ts';
 const requests = 'lib/api/map/item-requests.ts';
@@ -70,8 +71,8 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['I22'],
     changes: [
       {
-        file: sequencer,
-        replace: 'written.write, context, settings);\n    this.changes.publish(written);',
+        file: writer,
+        replace: 'written.write, context, settings);\n    this.options.changes.publish(written);',
         by: 'written.write, context, settings);',
       },
     ],
@@ -84,13 +85,14 @@ export const mapMutants: readonly Mutant[] = [
     checkers: ['I22'],
     changes: [
       {
-        file: sequencer,
-        replace: 'const stored = yield* this.requests.store(location, write, context, settings);',
-        by: 'this.changes.publish(written);\n      const stored = yield* this.requests.store(location, write, context, settings);',
+        file: writer,
+        replace:
+          'const stored = yield* this.options.requests.store(location, write, context, settings);',
+        by: 'this.options.changes.publish(written);\n      const stored = yield* this.options.requests.store(location, write, context, settings);',
       },
       {
-        file: sequencer,
-        replace: 'settings);\n      this.changes.publish(written);',
+        file: writer,
+        replace: 'settings);\n      this.options.changes.publish(written);',
         by: 'settings);',
       },
     ],

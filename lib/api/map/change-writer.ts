@@ -1,0 +1,184 @@
+/**
+ * Stores the writes that the sequencer has decided on, and publishes them to the change feed. A
+ * single write goes directly to a majority of its replicas. Several writes are committed as one
+ * transaction (`transaction.ts`). The caller must hold the locks of all items.
+ *
+ * Invariant: a write that may have been stored is either published, or recorded as an unfinished
+ * change and published when it is completed.
+ */
+import type { RecordKey } from '../../core/base/address.ts';
+import { callName } from '../../core/base/check.ts';
+import { NO_EXPIRY } from '../../core/clock/version-set.ts';
+import { isRingletError, RingletError } from '../../core/errors.ts';
+import type { Client } from '../client/client.ts';
+import type { AppliedIntents } from './applied-intents.ts';
+import type { IntentRecords } from './intent-records.ts';
+import type { FoundItem } from './item.ts';
+import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
+import type { LatestWrites } from './latest-writes.ts';
+import type { SequenceNumbers } from './sequence-numbers.ts';
+import type { Steps } from './steps.ts';
+import { type LocatedWrite, Transaction } from './transaction.ts';
+import type { UnfinishedChanges } from './unfinished-changes.ts';
+import type { ChangeFeed, WrittenItem } from './watch/change-feed.ts';
+
+interface ChangeWriterOptions {
+  readonly client: Pick<Client, 'outageCount'>;
+  /** Acquires the locks of keys. The caller must {@link unlock} them. */
+  readonly lock: (keys: readonly RecordKey[], settings: TimedSettings) => Steps<void>;
+  readonly unlock: (keys: readonly RecordKey[]) => void;
+  readonly requests: ItemRequests;
+  readonly sequenceNumbers: SequenceNumbers;
+  readonly intents: IntentRecords;
+  readonly appliedIntents: AppliedIntents;
+  readonly unfinished: UnfinishedChanges;
+  readonly latest: LatestWrites;
+  readonly changes: ChangeFeed;
+}
+
+export class ChangeWriter {
+  private readonly options: ChangeWriterOptions;
+  /** The single-item deletes that are in flight. */
+  private readonly removals = new Set<ItemLocation>();
+
+  constructor(options: ChangeWriterOptions) {
+    this.options = options;
+  }
+
+  /**
+   * The items that may already be deleted on the nodes, although the change feed has not published
+   * that yet.
+   */
+  get unpublishedRemovals(): readonly ItemLocation[] {
+    return [
+      ...this.removals,
+      ...Array.from(this.options.unfinished.values(), ({ location }) => location),
+    ];
+  }
+
+  /**
+   * Stores a single write and publishes it. If its outcome is unknown, it is completed in the
+   * background.
+   *
+   * @returns The item as the nodes now store it.
+   */
+  *store(
+    written: WrittenItem,
+    context: FoundItem['context'],
+    settings: TimedSettings,
+  ): Steps<FoundItem> {
+    const { location, write } = written;
+    if (
+      write.expiresMs !== NO_EXPIRY &&
+      this.options.appliedIntents.hasValueOf(location.recordKey)
+    ) {
+      yield* this.options.appliedIntents.removeOf(location.recordKey, settings);
+    }
+    if (write.value === null) this.removals.add(location);
+    try {
+      const stored = yield* this.options.requests.store(location, write, context, settings);
+      this.options.changes.publish(written);
+      return stored;
+    } catch (error) {
+      if (isRingletError(error) && !error.definite) {
+        const complete = (settings: TimedSettings) => this.complete(written, context, settings);
+        this.options.unfinished.completeLater({ location, complete });
+      }
+      throw error;
+    } finally {
+      if (write.value === null) this.removals.delete(location);
+    }
+  }
+
+  /** Completes a write whose outcome is unknown, and publishes it. */
+  private *complete(
+    written: WrittenItem,
+    context: FoundItem['context'],
+    settings: TimedSettings,
+  ): Steps<void> {
+    yield* this.options.requests.completeInDoubt(
+      written.location,
+      written.write,
+      context,
+      settings,
+    );
+    this.options.changes.publish(written);
+  }
+
+  /** Commits several writes as one transaction, and publishes them once all are stored. */
+  *storeAtomically(
+    sequenceNumber: number,
+    writes: readonly (LocatedWrite & WrittenItem)[],
+    settings: TimedSettings,
+  ): Steps<void> {
+    const expiringKeys: RecordKey[] = [];
+    for (const { location, write } of writes) {
+      if (write.expiresMs !== NO_EXPIRY) expiringKeys.push(location.recordKey);
+    }
+    const { outageCount } = this.options.client;
+    const replaced = yield* this.options.appliedIntents.take(expiringKeys, settings);
+    const { location: record, context } = replaced ?? this.options.intents.allocate();
+    // The intent needs its own sequence number. While the index entries were being stored, its
+    // record may have received a higher one than the items have.
+    const own = this.options.sequenceNumbers.take(sequenceNumber);
+    const intent = { location: record, context, isStored: false, sequenceNumber: own, writes };
+    const transaction = new Transaction(this.options.requests, intent, (context) => {
+      this.options.appliedIntents.add({ location: record, context }, writes);
+      for (const written of writes) this.options.changes.publish(written);
+    });
+    const complete = (settings: TimedSettings) =>
+      this.applyTransaction(transaction, record, settings);
+    // From now on, a caller that accesses one of the items first completes the entire transaction.
+    for (const { location } of writes) {
+      this.options.unfinished.set(location.recordKey, { location, complete });
+    }
+    try {
+      if (replaced !== undefined)
+        yield* this.options.appliedIntents.replace(replaced, transaction.begin(settings));
+      yield* complete(settings);
+    } catch (error) {
+      if (transaction.mayBeCommitted) {
+        this.options.unfinished.finishLater();
+        throw asIndefinite(error, settings);
+      }
+      this.forget(writes);
+      throw error;
+    }
+    this.forget(writes);
+    // A node that went down during the transaction may have lost the earlier writes, so they are
+    // not cached.
+    if (this.options.client.outageCount !== outageCount) return;
+    for (const [key, stored] of transaction.firstStored) this.options.latest.put(key, stored);
+  }
+
+  private forget(writes: readonly LocatedWrite[]): void {
+    for (const { location } of writes) this.options.unfinished.delete(location.recordKey);
+  }
+
+  private *applyTransaction(
+    transaction: Transaction,
+    { recordKey }: ItemLocation,
+    settings: TimedSettings,
+  ): Steps<void> {
+    // Only one caller at a time may apply a transaction. Otherwise the slower one could rewrite
+    // items that others have since changed and deleted.
+    const keys = [recordKey];
+    yield* this.options.lock(keys, settings);
+    try {
+      yield* transaction.complete(settings);
+    } finally {
+      this.options.unlock(keys);
+    }
+  }
+}
+
+/**
+ * Makes an error indefinite, because a transaction whose intent may be stored will still be applied
+ * later.
+ */
+function asIndefinite(error: unknown, { caller }: TimedSettings): unknown {
+  if (!isRingletError(error) || !error.definite) return error;
+  const problem = `${callName(caller)}: the transaction could not be completed in time, and will be completed in the background`;
+  const advice = 'Check `cluster.events.recent` for nodes that are down.';
+  return new RingletError('RINGLET_TIMEOUT', problem, { cause: error, advice });
+}
