@@ -52,6 +52,7 @@ import type { ItemAccess } from './item-access.ts';
 import { type NewValue, REMOVAL } from './item-change.ts';
 import type { ItemReader, ItemScan, ListedRecord } from './item-reads.ts';
 import type { ItemLocation } from './item-requests.ts';
+import { checkVersion, versionOf } from './item-version.ts';
 import type { PlannedWrite } from './many-writes.ts';
 import type { MapServices, StoreEnvironment } from './map-environment.ts';
 import { MapFormat } from './map-format.ts';
@@ -740,24 +741,4 @@ function listKeys(reader: ItemReader, scan: ItemScan) {
  */
 function isQuery(options: ItemListOptions | IndexQuery): options is IndexQuery {
   return 'index' in Object(options);
-}
-
-/** Formats a sequence number or an etag as a public version string, in base 36. */
-function versionOf(version: number): string {
-  return version.toString(36);
-}
-
-function checkVersion(version: string, { value, ticket }: Item): void {
-  if (version === versionOf(value === null ? 0 : ticket)) return;
-  if (typeof version !== 'string' || !/^[0-9a-z]{1,11}$/.test(version)) {
-    throw invalidOption('ifVersion', version, 'a version string from entry() or set()');
-  }
-  throw new RingletError(
-    'RINGLET_CONTEXT_STALE',
-    "The item's version no longer matches `ifVersion`",
-    {
-      advice:
-        'Read the item again with entry(), and retry with its current version if the change still applies.',
-    },
-  );
 }
