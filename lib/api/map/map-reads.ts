@@ -2,22 +2,18 @@
 
 import { checkSignal, conflictingOptions, noOptions, readOptions } from '../../core/base/check.ts';
 import { GROUP_SEPARATOR, type ItemKey, type Key } from '../../core/base/key.ts';
-import { requestEach } from '../../core/base/lists.ts';
-import { decodeVersionSet, siblingCount } from '../../core/clock/version-set.ts';
-import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import { withCaller } from '../../core/errors.ts';
-import type { Ring } from '../../core/ring/ring.ts';
 import { checkCoordinator } from '../bucket/options.ts';
 import { type Listing, rangeAfter } from '../bucket/page.ts';
-import { readScanOptions, type Scan, type ScannedRecord, scanRecords } from '../bucket/scan.ts';
+import { readScanOptions, type Scan } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
-import { findItem, type Item, itemAt } from './item.ts';
+import type { Item } from './item.ts';
 import type { ItemReader, ItemReads, ItemScan, ListedRecord } from './item-reads.ts';
 import type { ItemLocation } from './item-requests.ts';
-import { scanItems } from './item-scan.ts';
-import type { MapEnvironment, MapServices, StoreEnvironment } from './map-environment.ts';
+import type { MapServices, StoreEnvironment } from './map-environment.ts';
 import type { Bounds, MapFormat } from './map-format.ts';
+import { NodeReads } from './node-reads.ts';
 import {
   type ItemListOptions,
   type ItemOptions,
@@ -25,8 +21,7 @@ import {
   type ReadOptions,
   readOptionNames,
 } from './options.ts';
-import { majorityOf } from './quorum.ts';
-import { type CopyChoice, checkCopy, SingleReplicaReads } from './single-replica-reads.ts';
+import { type CopyChoice, checkCopy } from './single-replica-reads.ts';
 import type { ItemRange } from './watch/change-source.ts';
 
 export class MapReads {
@@ -159,88 +154,5 @@ export class MapReads {
   private readerFor({ copy, coordinator }: ReadOptions, settings: RequestSettings): ItemReader {
     if (copy === undefined || coordinator === undefined) return this.readerOf(copy, settings);
     throw conflictingOptions('coordinator', 'copy');
-  }
-}
-
-class NodeReads implements ItemReads {
-  private readonly environment: MapEnvironment;
-  /** Created on first use, because some applications open a new map object for each write. */
-  private singleReplicaReads: SingleReplicaReads | null = null;
-  /** The cached result of {@link settings}, which is valid until the ring changes. */
-  private known: { readonly ring: Ring; readonly settings: RequestSettings } | null = null;
-
-  constructor(environment: MapEnvironment) {
-    this.environment = environment;
-  }
-
-  get settings(): RequestSettings {
-    const { client, replication, requestTimeoutMs } = this.environment;
-    const { ring } = client;
-    if (this.known?.ring !== ring) {
-      const settings = {
-        replication: majorityOf(replication, ring),
-        timeoutMs: requestTimeoutMs,
-        signal: null,
-        required: EMPTY_VECTOR,
-        coordinatorId: undefined,
-      };
-      this.known = { ring, settings };
-    }
-    return this.known.settings;
-  }
-
-  readerOf(copy: CopyChoice | undefined, settings: RequestSettings): ItemReader {
-    const { environment } = this;
-    if (copy === undefined) {
-      return this.readerFrom(
-        (scan) => scanItems(environment, scan, settings),
-        (location) => environment.items.read(location, settings),
-        false,
-      );
-    }
-    this.singleReplicaReads ??= new SingleReplicaReads(
-      environment.client,
-      environment.replication,
-      environment.random,
-    );
-    const client = this.singleReplicaReads.choose(copy);
-    const read = async ({ partition, recordKey }: ItemLocation) => {
-      try {
-        const { record } = await client.get(partition, recordKey, 'quorum', settings);
-        return itemAt(findItem(record, false), environment.time.wallMs);
-      } catch (error) {
-        throw withCaller(error);
-      }
-    };
-    // Comparing replicas needs their sequence numbers, which are stored in the values.
-    const records = (scan: Scan) =>
-      scanRecords({ ...environment, client }, { ...scan, keysOnly: false }, settings);
-    return this.readerFrom(records, read, true);
-  }
-
-  private readerFrom(
-    records: (scan: Scan) => AsyncIterable<ScannedRecord>,
-    read: (location: ItemLocation) => Promise<Item>,
-    mayBeStale: boolean,
-  ): ItemReader {
-    const { time } = this.environment;
-    return {
-      async *list(scan) {
-        for await (const { key, record } of records({ ...scan, keysOnly: false })) {
-          yield { key, item: itemAt(findItem(record, true), time.wallMs) };
-        }
-      },
-      async *keys(scan) {
-        for await (const { key, partition, record } of records({ ...scan, keysOnly: true })) {
-          // If the record has siblings, a keys-only scan cannot tell whether the newest one is a
-          // delete.
-          yield { key, partition, isKnownToExist: siblingCount(decodeVersionSet(record)) === 1 };
-        }
-      },
-      read,
-      readMany: (locations, name) =>
-        name === null ? Promise.all(locations.map(read)) : requestEach(name, locations, read),
-      mayBeStale,
-    };
   }
 }

@@ -1,0 +1,101 @@
+/**
+ * Implements the reads and scans of maps in a cluster. Linearizable reads go through the sequencer,
+ * and reads with the `copy` option go directly to a single replica.
+ */
+import { requestEach } from '../../core/base/lists.ts';
+import { decodeVersionSet, siblingCount } from '../../core/clock/version-set.ts';
+import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
+import { withCaller } from '../../core/errors.ts';
+import type { Ring } from '../../core/ring/ring.ts';
+import { type Scan, type ScannedRecord, scanRecords } from '../bucket/scan.ts';
+import type { RequestSettings } from '../client/client.ts';
+import { findItem, type Item, itemAt } from './item.ts';
+import type { ItemReader, ItemReads } from './item-reads.ts';
+import type { ItemLocation } from './item-requests.ts';
+import { scanItems } from './item-scan.ts';
+import type { MapEnvironment } from './map-environment.ts';
+import { majorityOf } from './quorum.ts';
+import { type CopyChoice, SingleReplicaReads } from './single-replica-reads.ts';
+
+export class NodeReads implements ItemReads {
+  private readonly environment: MapEnvironment;
+  /** Created on first use, because some applications open a new map object for each write. */
+  private singleReplicaReads: SingleReplicaReads | null = null;
+  /** The cached result of {@link settings}, which is valid until the ring changes. */
+  private known: { readonly ring: Ring; readonly settings: RequestSettings } | null = null;
+
+  constructor(environment: MapEnvironment) {
+    this.environment = environment;
+  }
+
+  get settings(): RequestSettings {
+    const { client, replication, requestTimeoutMs } = this.environment;
+    const { ring } = client;
+    if (this.known?.ring !== ring) {
+      const settings = {
+        replication: majorityOf(replication, ring),
+        timeoutMs: requestTimeoutMs,
+        signal: null,
+        required: EMPTY_VECTOR,
+        coordinatorId: undefined,
+      };
+      this.known = { ring, settings };
+    }
+    return this.known.settings;
+  }
+
+  readerOf(copy: CopyChoice | undefined, settings: RequestSettings): ItemReader {
+    const { environment } = this;
+    if (copy === undefined) {
+      return this.readerFrom(
+        (scan) => scanItems(environment, scan, settings),
+        (location) => environment.items.read(location, settings),
+        false,
+      );
+    }
+    this.singleReplicaReads ??= new SingleReplicaReads(
+      environment.client,
+      environment.replication,
+      environment.random,
+    );
+    const client = this.singleReplicaReads.choose(copy);
+    const read = async ({ partition, recordKey }: ItemLocation) => {
+      try {
+        const { record } = await client.get(partition, recordKey, 'quorum', settings);
+        return itemAt(findItem(record, false), environment.time.wallMs);
+      } catch (error) {
+        throw withCaller(error);
+      }
+    };
+    // Comparing replicas needs their sequence numbers, which are stored in the values.
+    const records = (scan: Scan) =>
+      scanRecords({ ...environment, client }, { ...scan, keysOnly: false }, settings);
+    return this.readerFrom(records, read, true);
+  }
+
+  private readerFrom(
+    records: (scan: Scan) => AsyncIterable<ScannedRecord>,
+    read: (location: ItemLocation) => Promise<Item>,
+    mayBeStale: boolean,
+  ): ItemReader {
+    const { time } = this.environment;
+    return {
+      async *list(scan) {
+        for await (const { key, record } of records({ ...scan, keysOnly: false })) {
+          yield { key, item: itemAt(findItem(record, true), time.wallMs) };
+        }
+      },
+      async *keys(scan) {
+        for await (const { key, partition, record } of records({ ...scan, keysOnly: true })) {
+          // If the record has siblings, a keys-only scan cannot tell whether the newest one is a
+          // delete.
+          yield { key, partition, isKnownToExist: siblingCount(decodeVersionSet(record)) === 1 };
+        }
+      },
+      read,
+      readMany: (locations, name) =>
+        name === null ? Promise.all(locations.map(read)) : requestEach(name, locations, read),
+      mayBeStale,
+    };
+  }
+}
