@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { StoredChange } from '../../../lib/api/map/watch/change-feed.ts';
 import { ChangeQueue } from '../../../lib/api/map/watch/change-queue.ts';
-import { ItemWatch } from '../../../lib/api/map/watch/item-watches.ts';
+import { ItemWatch } from '../../../lib/api/map/watch/item-watch.ts';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 
 const BEHIND = { code: 'RINGLET_WATCH_BEHIND' };

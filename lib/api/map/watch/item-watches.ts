@@ -10,7 +10,6 @@ import { type PartitionId, type RecordKey, splitRecordKey } from '../../../core/
 import type { HostTime } from '../../../core/base/time.ts';
 import { decodeVersionSet, expiryOf, NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import type { Limits } from '../../../core/config/limits.ts';
-import { RingletError } from '../../../core/errors.ts';
 import type { Ring } from '../../../core/ring/ring.ts';
 import { type Scan, scanRecords } from '../../bucket/scan.ts';
 import type { Client, RequestSettings } from '../../client/client.ts';
@@ -25,6 +24,7 @@ import type { ChangeListener, StoredChange } from './change-feed.ts';
 import { ChangeQueue } from './change-queue.ts';
 import type { ChangeSource, WatchRequest } from './change-source.ts';
 import { ExpiryQueue } from './expiry-queue.ts';
+import { ItemWatch } from './item-watch.ts';
 
 interface WatchesEnvironment {
   readonly client: Pick<Client, 'get' | 'scan' | 'ring'>;
@@ -306,97 +306,4 @@ function scanOf({ from, to }: OpenWatch, keysOnly: boolean): Scan {
 
 function initialChange(recordKey: RecordKey, item: Item): StoredChange {
   return { recordKey, item, before: null, isInitial: true };
-}
-
-/** The maximum number of items that may change in a partition while it is being scanned. */
-const CHANGING_COUNT_MAX = 100_000;
-
-/**
- * What one reader is told: first the items that exist, if it wants them, then each change.
- *
- * The items are listed partition by partition. A change in a partition that was not listed yet is no news,
- * because the list will show it. An item that changes while its own partition is listed is read again at
- * the end, while nobody else changes it. So each item is shown as it is at some moment, and all its changes
- * from then on follow.
- */
-export class ItemWatch {
-  private readonly to: RecordKey;
-  private readonly queue: ChangeQueue;
-  /**
-   * The partition that is being scanned. All lower partitions are done, and `Infinity` means that
-   * the scan is complete.
-   */
-  private listedEnd: number;
-  /** The last key that the scan has returned in the current partition. */
-  private position = '' as RecordKey;
-  /** The keys in the current partition that changed during the scan, and must be reread. */
-  private readonly changing = new Set<RecordKey>();
-
-  /**
-   * @param to The exclusive upper bound of the watched keys.
-   * @param isListed True if no initial scan is needed.
-   */
-  constructor(to: RecordKey, queue: ChangeQueue, isListed: boolean) {
-    this.to = to;
-    this.queue = queue;
-    this.listedEnd = isListed ? Number.POSITIVE_INFINITY : 0;
-  }
-
-  onChange(change: StoredChange, { partition, recordKey }: ItemLocation): void {
-    if (partition > this.listedEnd) return;
-    const isUnlisted = partition === this.listedEnd && recordKey > this.position;
-    if (isUnlisted || this.changing.has(recordKey)) this.readAgain(recordKey);
-    else this.queue.add(change);
-  }
-
-  /** Starts the scan of a partition. All lower partitions must be done. */
-  enter(partition: PartitionId): void {
-    this.listedEnd = partition;
-    this.position = '' as RecordKey;
-  }
-
-  /**
-   * Handles an item from the initial scan.
-   *
-   * @param isChanging True if a write to the item is in flight, so that it must be reread.
-   */
-  list(change: StoredChange, isChanging: boolean): void {
-    const { recordKey } = change;
-    this.position = recordKey;
-    if (isChanging) this.readAgain(recordKey);
-    else if (!this.changing.has(recordKey)) this.queue.add(change);
-  }
-
-  /** Marks an item for rereading if the scan may miss it because of a delete in flight. */
-  mayMiss(key: RecordKey): void {
-    if (key > this.position) this.readAgain(key);
-  }
-
-  /**
-   * Ends the scan of a partition, and returns the keys that changed during it. The caller must
-   * reread each one and pass it to {@link show}.
-   */
-  endPartition(): readonly RecordKey[] {
-    this.position = this.to;
-    return [...this.changing];
-  }
-
-  /** Reports the current state of a reread item. No change of the item may be in flight. */
-  show(change: StoredChange): void {
-    this.changing.delete(change.recordKey);
-    if (change.item.value !== null) this.queue.add(change);
-  }
-
-  endList(): void {
-    this.listedEnd = Number.POSITIVE_INFINITY;
-  }
-
-  private readAgain(key: RecordKey): void {
-    this.changing.add(key);
-    if (this.changing.size <= CHANGING_COUNT_MAX) return;
-    const problem = `watch(): the consumer fell behind, because ${this.changing.size} items changed while it was reading the initial items`;
-    const advice =
-      'Call watch() again with `initial: true`, and consume the items without long pauses.';
-    this.queue.close(new RingletError('RINGLET_WATCH_BEHIND', problem, { advice }));
-  }
 }
