@@ -15,8 +15,9 @@
  *    entry before its item.
  */
 import { hostTime } from '../../workers/system/host-time.ts';
+import { entryLocations } from '../api/map/index/entry-keys.ts';
 import type { Indexer } from '../api/map/index/item-indexes.ts';
-import { entryLocations, type MapIndex } from '../api/map/index/map-index.ts';
+import type { MapIndex } from '../api/map/index/map-index.ts';
 import type { ItemLocation } from '../api/map/item-requests.ts';
 import { type RecordKey, splitRecordKey } from '../core/base/address.ts';
 import { NO_BYTES } from '../core/base/bytes.ts';

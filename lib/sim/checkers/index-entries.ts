@@ -5,8 +5,9 @@
  */
 
 import type { RequestSettings } from '../../api/client/client.ts';
+import { entryLocations } from '../../api/map/index/entry-keys.ts';
 import type { Indexer } from '../../api/map/index/item-indexes.ts';
-import { entryLocations, type WantedIndex } from '../../api/map/index/map-index.ts';
+import type { WantedIndex } from '../../api/map/index/map-index.ts';
 import type { ItemLocation } from '../../api/map/item-requests.ts';
 import type { Sequencer } from '../../api/map/sequencer.ts';
 import type { Steps } from '../../api/map/steps.ts';

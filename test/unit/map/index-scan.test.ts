@@ -1,7 +1,7 @@
 /** Lists by an index of which many entries are left over from earlier values of their items. */
 import test from 'ava';
 import { keyAfterPrefix } from '../../../lib/api/bucket/scan.ts';
-import { entriesOf } from '../../../lib/api/map/index/map-index.ts';
+import { entriesOf } from '../../../lib/api/map/index/entry-keys.ts';
 import { scanIndex } from '../../../lib/api/map/index/map-indexes.ts';
 import { indexerOf } from '../../../lib/api/map/index/value-indexer.ts';
 import type { ItemReader } from '../../../lib/api/map/item-reads.ts';

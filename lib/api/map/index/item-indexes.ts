@@ -24,9 +24,9 @@ import { type FoundItem, type ItemWrite, removalWith } from '../item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from '../item-requests.ts';
 import type { LatestWrites } from '../latest-writes.ts';
 import { all, runInBackground, type Steps, wait } from '../steps.ts';
+import { entryLocations } from './entry-keys.ts';
 import {
   type DeclaredIndexes,
-  entryLocations,
   type MapIndex,
   nextId,
   type WantedIndex,

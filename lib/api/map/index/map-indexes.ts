@@ -35,16 +35,10 @@ import type { MapServices } from '../map-environment.ts';
 import type { MapFormat } from '../map-format.ts';
 import type { MapReads } from '../map-reads.ts';
 import type { IndexQuery } from '../options.ts';
+import { entryBytesMax, entryPartition, entryRange, splitEntry } from './entry-keys.ts';
 import type { IndexAccess } from './index-access.ts';
 import type { Indexer } from './item-indexes.ts';
-import {
-  entryBytesMax,
-  entryPartition,
-  entryRange,
-  type MapIndex,
-  splitEntry,
-  type WantedIndex,
-} from './map-index.ts';
+import type { MapIndex, WantedIndex } from './map-index.ts';
 import { checkReadable } from './value-indexer.ts';
 
 /** The properties of a map that index queries and backfills need. */

@@ -5,8 +5,9 @@ import type { Codec } from '../../../core/base/codec.ts';
 import { bytes, string } from '../../../core/base/codecs.ts';
 import { json } from '../../../core/base/json.ts';
 import { RingletError } from '../../../core/errors.ts';
+import { entriesOf } from './entry-keys.ts';
 import type { Indexer } from './item-indexes.ts';
-import { entriesOf, type MapIndex } from './map-index.ts';
+import type { MapIndex } from './map-index.ts';
 
 const usual = json<unknown>();
 

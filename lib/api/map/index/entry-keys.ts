@@ -1,0 +1,256 @@
+/**
+ * The key format of secondary index entries. An entry states that an item has certain field values.
+ * It can be stale, so the item itself is authoritative.
+ *
+ * | part of an entry's key | content |
+ * | --- | --- |
+ * | prefix | a byte common to all indexes, the length and name of the map, and the index ID |
+ * | values | each encoded by {@link orderedValue}, with 255 after each 0 byte, and terminated by the bytes 0 and 1 |
+ * | item | the item's key, as the map stores it |
+ *
+ * The first value determines the partition, so entries with the same first value are stored in
+ * order on the same nodes.
+ */
+import {
+  indexPrefix,
+  type PartitionId,
+  type RecordKey,
+  recordKey,
+  splitRecordKey,
+} from '../../../core/base/address.ts';
+import { isBytes } from '../../../core/base/bytes.ts';
+import { invalidOption, show } from '../../../core/base/check.ts';
+import type { Codec } from '../../../core/base/codec.ts';
+import { GROUP_SEPARATOR } from '../../../core/base/key.ts';
+import { isRingletError, problemOf, RingletError, typeName } from '../../../core/errors.ts';
+import { partitionOf, type Ring } from '../../../core/ring/ring.ts';
+import { keyAfterPrefix } from '../../bucket/scan.ts';
+import type { ItemLocation } from '../item-requests.ts';
+import type { MapIndex } from './map-index.ts';
+import { type IndexedValue, ORDERED_BYTES_MAX, orderedValue } from './ordered-value.ts';
+
+/** The maximum number of entries for one item in one index. A write with more is rejected. */
+const ENTRY_COUNT_MAX = 100;
+/** The part of an entry's key that encodes the indexed values. */
+type EntryValues = string;
+
+/**
+ * Returns the encoded values under which an item appears in an index. There are none if an indexed
+ * field is missing, and several if a field is an array.
+ *
+ * @throws {RingletError} RINGLET_VALUE_TYPE, RINGLET_KEY_TOO_LARGE
+ */
+export function entriesOf<T>(
+  { name, fields }: MapIndex,
+  value: T,
+  bytesMax: number,
+  fieldAt: NonNullable<Codec<T>['fieldAt']> = ownFieldAt,
+): readonly EntryValues[] {
+  let found: string[] = [''];
+  for (const path of fields) {
+    const field = fieldAt(value, path);
+    if (field === undefined) return [];
+    const what = () => `field ${show(path)} for index ${show(name)}`;
+    if (!Array.isArray(field)) {
+      const part = encoded(field, what, bytesMax);
+      found = found.map((start) => start + part);
+      continue;
+    }
+    const parts = new Set(field.map((part) => encoded(part, what, bytesMax)));
+    found = found.flatMap((start) => Array.from(parts, (part) => start + part));
+    if (found.length > ENTRY_COUNT_MAX) {
+      const problem = `The item would have ${found.length} entries in index ${show(name)}, but the limit is ${ENTRY_COUNT_MAX}`;
+      throw new RingletError('RINGLET_VALUE_TYPE', problem, {
+        advice: 'Shorten the indexed arrays, because each element adds an index entry.',
+      });
+    }
+  }
+  return found;
+}
+
+function ownFieldAt(value: unknown, path: string): unknown {
+  let field = value;
+  for (const name of path.split('.')) {
+    if (typeof field !== 'object' || field === null || !Object.hasOwn(field, name))
+      return undefined;
+    field = (field as Record<string, unknown>)[name];
+  }
+  return field;
+}
+
+/**
+ * Encodes one indexed value, including its terminator.
+ *
+ * @param what Describes the value for an error message.
+ */
+function encoded(value: unknown, what: () => string, bytesMax: number): string {
+  return encodedStart(value, what, bytesMax) + GROUP_SEPARATOR;
+}
+
+/**
+ * Encodes one indexed value without its terminator. For strings and bytes, the result is a prefix
+ * of all values that start with it.
+ */
+function encodedStart(value: unknown, what: () => string, bytesMax: number): string {
+  let ordered: string | null;
+  try {
+    ordered = orderedValue(value, bytesMax);
+  } catch (error) {
+    // The string is too long or is not well-formed Unicode.
+    if (!isRingletError(error)) throw error;
+    const advice =
+      error.code === 'RINGLET_KEY_TOO_LARGE'
+        ? 'Use a shorter value, such as a prefix or a hash.'
+        : 'Use a well-formed string or a Uint8Array.';
+    const problem = `Cannot use the value of ${what()} as an index key. ${problemOf(error)}`;
+    throw new RingletError(error.code, problem, { advice, cause: error });
+  }
+  if (ordered === null) {
+    const problem = `Cannot use the value of ${what()} as an index key: this ${typeName(value)} value has no sort order`;
+    throw new RingletError('RINGLET_VALUE_TYPE', problem, {
+      advice:
+        'Use a string, a number other than NaN, a boolean, a bigint, a valid Date, a Uint8Array or null.',
+    });
+  }
+  return ordered.replaceAll('\0', '\0\xff');
+}
+
+/**
+ * Returns the locations of an item's index entries, by their keys.
+ *
+ * @param entries The item's encoded values for each index.
+ */
+export function entryLocations(
+  ring: Ring,
+  item: RecordKey,
+  indexes: readonly MapIndex[],
+  entries: readonly (readonly EntryValues[])[],
+): Map<RecordKey, ItemLocation> {
+  const { name, key: itemKey } = splitRecordKey(item);
+  const locations = new Map<RecordKey, ItemLocation>();
+  for (const [at, { id }] of indexes.entries()) {
+    const start = indexPrefix(name, id);
+    for (const values of entries[at]!) {
+      const key = recordKey(start, values + itemKey);
+      locations.set(key, { partition: partitionOfValues(ring, start, values), recordKey: key });
+    }
+  }
+  return locations;
+}
+
+/** Returns the partition of an index entry, which depends only on its first value. */
+function partitionOfValues(ring: Ring, start: string, values: EntryValues): PartitionId {
+  return partitionOf(ring, start + values.slice(0, values.indexOf(GROUP_SEPARATOR)));
+}
+
+/** Splits the key of an index entry into its encoded values and its item key. */
+export function splitEntry(
+  map: string,
+  { id, fields }: MapIndex,
+  key: RecordKey,
+): { readonly values: EntryValues; readonly itemKey: string } {
+  const start = indexPrefix(map, id).length;
+  let end = start;
+  for (let count = 0; count < fields.length; count++) {
+    end = key.indexOf(GROUP_SEPARATOR, end) + GROUP_SEPARATOR.length;
+  }
+  return { values: key.slice(start, end), itemKey: key.slice(end) };
+}
+
+/** The conditions of an index query. */
+export interface IndexBounds {
+  /** The required value of the first field, or an array of values for the leading fields. */
+  readonly equals?: IndexedValue | readonly IndexedValue[];
+  /**
+   * The range bounds on the first field after `equals`. An array also bounds the following fields.
+   */
+  readonly gt?: unknown;
+  readonly gte?: unknown;
+  readonly lt?: unknown;
+  readonly lte?: unknown;
+  readonly prefix?: string | Uint8Array | undefined;
+}
+
+/** The entries that a query selects. */
+export interface EntryRange {
+  readonly from: RecordKey;
+  readonly to: RecordKey;
+  /** The common prefix of their keys, which ends with the values of `equals`. */
+  readonly start: string;
+  /** True if all entries have the same first value, and are therefore in one partition. */
+  readonly isHomeOnly: boolean;
+}
+
+/** Returns the partition that an index entry with this key would be in. */
+export function entryPartition(
+  ring: Ring,
+  map: string,
+  { id }: MapIndex,
+  key: string,
+): PartitionId {
+  const start = indexPrefix(map, id);
+  return partitionOfValues(ring, start, key.slice(start.length));
+}
+
+/** Returns the greatest length of an entry's values and item key. Escaping can double each of them. */
+export function entryBytesMax({ fields }: MapIndex, keyBytesMax: number): number {
+  return (fields.length + 2) * 2 * (Math.max(keyBytesMax, ORDERED_BYTES_MAX) + 2);
+}
+
+export function entryRange(
+  map: string,
+  index: MapIndex,
+  bounds: IndexBounds,
+  bytesMax: number,
+): EntryRange {
+  const { equals, gt, gte, lt, lte, prefix: wanted } = bounds;
+  // Treating an unset variable as an omitted option would return every item in the index.
+  if (equals === undefined && 'equals' in bounds) {
+    throw new RingletError('RINGLET_OPTION_INVALID', 'The query option `equals` is undefined', {
+      advice: 'Pass a value, or omit `equals` to list all items in the index.',
+    });
+  }
+  const values = valuesOf(equals);
+  const { name, fields } = index;
+  const boundCounts = [gt, gte, lt, lte, wanted].map((bound) => valuesOf(bound).length);
+  if (values.length + Math.max(...boundCounts) > fields.length) {
+    const problem = `The query has conditions on more fields than index ${show(name)} has (${fields.join(', ')})`;
+    throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+      advice:
+        'Pass fewer values. Each value of `equals` uses one field, and a bound or `prefix` uses the next ones.',
+    });
+  }
+  const encodedAll = (option: string, given: unknown) =>
+    valuesOf(given)
+      .map((value) => encoded(value, () => `\`${option}\``, bytesMax))
+      .join('');
+  const start = indexPrefix(map, index.id) + encodedAll('equals', equals);
+  const at = (option: string, bound: unknown) => {
+    if (valuesOf(bound).length > 0) return start + encodedAll(option, bound);
+    throw invalidOption(option, bound, 'a value, or an array of at least one value');
+  };
+  const starts = [start];
+  if (gte !== undefined) starts.push(at('gte', gte));
+  if (gt !== undefined) starts.push(keyAfterPrefix(at('gt', gt)));
+  const ends = [keyAfterPrefix(start)];
+  if (lt !== undefined) ends.push(at('lt', lt));
+  if (lte !== undefined) ends.push(keyAfterPrefix(at('lte', lte)));
+  if (wanted !== undefined) {
+    if (typeof wanted !== 'string' && !isBytes(wanted)) {
+      throw invalidOption('prefix', wanted, 'a string or a Uint8Array');
+    }
+    const first = start + encodedStart(wanted, () => '`prefix`', bytesMax);
+    starts.push(first);
+    ends.push(keyAfterPrefix(first));
+  }
+  return {
+    from: starts.sort().at(-1) as RecordKey,
+    to: ends.sort()[0] as RecordKey,
+    start,
+    isHomeOnly: values.length > 0,
+  };
+}
+
+function valuesOf(given: unknown): readonly unknown[] {
+  return given === undefined ? [] : Array.isArray(given) ? given : [given];
+}
