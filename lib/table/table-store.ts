@@ -7,12 +7,11 @@ import type { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { hostTime } from '../../workers/system/host-time.ts';
 import type { RequestSettings } from '../api/client/client.ts';
 import type { ItemAccess } from '../api/map/item-access.ts';
-import type { ItemReader, ItemReads, ItemScan } from '../api/map/item-reads.ts';
+import type { ItemReads } from '../api/map/item-reads.ts';
 import { MapAccess, type MapStore } from '../api/map/map-access.ts';
 import type { QueueSupport, StoreEnvironment } from '../api/map/map-environment.ts';
 import type { ItemOptions } from '../api/map/options.ts';
-import type { CopyChoice } from '../api/map/single-replica-reads.ts';
-import { INDEXED_PREFIX, keyAfter, type RecordKey } from '../core/base/address.ts';
+import { INDEXED_PREFIX, keyAfter } from '../core/base/address.ts';
 import {
   checkBoolean,
   checkNumber,
@@ -23,7 +22,6 @@ import {
 } from '../core/base/check.ts';
 import { inspect } from '../core/base/console.ts';
 import { publicKey } from '../core/base/key.ts';
-import { checkEach } from '../core/base/lists.ts';
 import { inParallel } from '../core/base/parallel.ts';
 import { Prng } from '../core/base/prng.ts';
 import { EMPTY_VECTOR } from '../core/clock/version-vector.ts';
@@ -35,10 +33,11 @@ import { IndexEntries } from './index-entries.ts';
 import { catalogScan, MapCatalog } from './map-catalog.ts';
 import { PolledWatches } from './polled-watches.ts';
 import type { StreamAccess } from './stream-reader.ts';
-import { createTableRing, keyOf, recordAt, VALUE_BYTES_MAX } from './table-format.ts';
+import { createTableRing, VALUE_BYTES_MAX } from './table-format.ts';
 import { openTableIndexes } from './table-indexes.ts';
 import { TableItems } from './table-items.ts';
 import { TableLists } from './table-lists.ts';
+import { openTableReads } from './table-reads.ts';
 import { RECORD_COUNT_MAX, TableRecords } from './table-records.ts';
 import { callOf, TableRequests } from './table-requests.ts';
 import {
@@ -400,47 +399,4 @@ async function loadStreams(
     ...endpointOption,
   });
   return { commands, client: own };
-}
-
-/** Creates the readers of a table's maps. The `copy` option selects eventually consistent reads. */
-function openTableReads(
-  records: TableRecords,
-  lists: TableLists,
-  watches: TableWatches,
-  defaultSettings: RequestSettings,
-): ItemReads {
-  function readerOf(copy: CopyChoice | undefined, settings: RequestSettings): ItemReader {
-    const isConsistent = copy === undefined;
-    const nextCall = () => callOf('get', settings);
-    async function* existing(scan: ItemScan, keysOnly: boolean) {
-      if (scan.limit === 0) return;
-      await watches.awaitStart(scan.from, scan.to, callOf('scan', settings));
-      let count = 0;
-      for await (const found of lists.list({ ...scan, keysOnly, isConsistent }, settings)) {
-        const item = recordAt(found.record, hostTime.wallMs);
-        if (item.value === null) continue;
-        yield { key: found.key, partition: found.partition, item, isKnownToExist: true };
-        if (++count === scan.limit) return;
-      }
-    }
-    return {
-      list: (scan) => existing(scan, false),
-      keys: (scan) => existing(scan, true),
-      async read(location) {
-        const call = nextCall();
-        await watches.awaitStart(location.recordKey, keyAfter(location.recordKey), call);
-        return recordAt(await records.get(location, call, isConsistent), hostTime.wallMs);
-      },
-      async readMany(locations, name) {
-        if (locations.length === 0) return [];
-        if (name !== null) checkEach(name, locations, keyOf);
-        const keys: RecordKey[] = locations.map(({ recordKey }) => recordKey).sort();
-        await watches.awaitStart(keys[0]!, keyAfter(keys.at(-1)!), nextCall());
-        const found = await records.getMany(locations, nextCall, isConsistent);
-        return found.map((record) => recordAt(record, hostTime.wallMs));
-      },
-      mayBeStale: !isConsistent,
-    };
-  }
-  return { settings: defaultSettings, readerOf };
 }
