@@ -1,9 +1,9 @@
-/** Items that expire at a time of their own, in virtual time. */
+/** Tests per-item expiry times in virtual time. */
 import test from 'ava';
 import type { ItemKey } from '../../lib/core/base/key.ts';
 import { SimulatedCluster, withExpiry } from '../../lib/simulator.ts';
 
-test('each item of a transaction expires when its value says so', async (t) => {
+test('each item of a transaction expires at the time that is attached to its value', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const usual = cluster.map<number>('usual', { ttlMs: 4000 });
   const lasting = cluster.map<number>('lasting');
@@ -36,7 +36,7 @@ test('each item of a transaction expires when its value says so', async (t) => {
   t.deepEqual(left, [undefined, 2, 3, undefined, undefined]);
 });
 
-test('a change finds the end of an item, and can keep or move it', async (t) => {
+test('an update sees the expiry time of an item, and can keep or change it', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 2, nodes: 3 });
   const map = cluster.map<number>('m', { ttlMs: 60_000 });
   const endOf = async (key: ItemKey) => (await cluster.settle(map.entry(key))).expiresMs;

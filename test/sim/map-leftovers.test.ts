@@ -1,4 +1,4 @@
-/** What a process leaves to the next one when it dies, and when it closes. */
+/** Tests in-doubt writes and recovery, after a crash and after a clean shutdown. */
 
 import test from 'ava';
 import type { ClusterEnvironment } from '../../lib/api/cluster/cluster.ts';
@@ -32,7 +32,7 @@ const ways: Record<string, (map: Numbers, cluster: SimulatedCluster) => Promise<
 };
 
 for (const [name, look] of Object.entries(ways)) {
-  test(`${name}: what a dead process was writing is there from the first answer on, or never`, async (t) => {
+  test(`${name}: an in-doubt write of a crashed process is visible from the first read on, or never`, async (t) => {
     const cluster = SimulatedCluster.open({ seed: 1, nodes: 3, links: { latencyMs: 10 } });
     await cluster.settle(cluster.map<number>('m').set('milk', 1));
     await cluster.settle(cluster.map<number>('m').delete('milk'));
@@ -120,7 +120,7 @@ const settings = (own: ClusterEnvironment) => ({
   required: [],
 });
 
-test('only a process that did not close leaves the next one something to look for', async (t) => {
+test('in-doubt writes are searched for only after an unclean shutdown', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const own = environmentOf(cluster);
   const first = openItems(own);
@@ -136,7 +136,7 @@ test('only a process that did not close leaves the next one something to look fo
   t.true(await cluster.settle(openItems(own).ready(settings(own))));
 });
 
-test('an item that is damaged in all copies gives its error, and keeps no others waiting', async (t) => {
+test('an item that is corrupt on all replicas fails without blocking other items', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const own = environmentOf(cluster);
   // All items of a group are in one partition.
@@ -161,7 +161,7 @@ test('an item that is damaged in all copies gives its error, and keeps no others
   t.is(await cluster.settle(map.get(tea)), 3);
 });
 
-test('a process that closes while a change is in doubt says so', async (t) => {
+test('closing while a change is in doubt does not count as a clean shutdown', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3, requestTimeoutMs: 300 });
   const own = environmentOf(cluster);
   const items = openItems(own);
@@ -174,7 +174,7 @@ test('a process that closes while a change is in doubt says so', async (t) => {
   t.false(await cluster.settle(openItems(own).ready(settings(own))));
 });
 
-test('a change in doubt ends without another request, however long the outage was', async (t) => {
+test('an in-doubt change completes without another request, however long the outage was', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3, requestTimeoutMs: 300 });
   const own = environmentOf(cluster);
   const items = openItems(own);
@@ -191,7 +191,7 @@ test('a change in doubt ends without another request, however long the outage wa
   t.is(await cluster.settle(map.get('tea')), 2);
 });
 
-test('however many transactions a process has left, all of them take effect', async (t) => {
+test('recovery applies any number of transactions that a process left behind', async (t) => {
   // One more than are read at once, and some.
   const count = 70;
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
@@ -222,7 +222,7 @@ test('however many transactions a process has left, all of them take effect', as
   t.deepEqual(await cluster.settle(Promise.all(values)), new Array(2 * count).fill(1));
 });
 
-test('transactions that follow each other share a record', async (t) => {
+test('consecutive transactions reuse an intent record', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const own = environmentOf(cluster);
   const records = new Set<RecordKey>();
@@ -245,7 +245,7 @@ test('transactions that follow each other share a record', async (t) => {
   t.true(records.size <= 2, `${records.size} records`);
 });
 
-test('lists have one more than a page, also while items are settled', async (t) => {
+test('a scan returns one item more than a page, also while in-doubt writes are being resolved', async (t) => {
   const count = 1025;
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const own = environmentOf(cluster);
@@ -268,7 +268,7 @@ test('lists have one more than a page, also while items are settled', async (t) 
   }
 });
 
-test('a list ends at its limit, also while an absent node may have older writes', async (t) => {
+test('a scan stops at its limit, also while a node that is down may hold in-doubt writes', async (t) => {
   const first = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const before = first.map<number>('m');
   await first.settle(Promise.all([1, 2, 3].map((number) => before.set(`k${number}`, number))));

@@ -1,4 +1,4 @@
-/** Each option of maps and of their requests does something. */
+/** Tests that each option of maps and of their requests has an effect. */
 import test from 'ava';
 import type { ClusterMap } from '../../lib/api/map/cluster-map.ts';
 import type {
@@ -208,7 +208,7 @@ const effects: Record<string, Record<string, Effect>> = {
 };
 
 for (const [call, options] of Object.entries(effects)) {
-  test(`each option of ${call} does something`, async (t) => {
+  test(`each option of ${call} has an effect`, async (t) => {
     for (const [option, hasEffect] of Object.entries(options)) {
       const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
       const map = cluster.map<number>('m');

@@ -1,4 +1,4 @@
-/** The writes of transactions, and the intents that they leave to the next process. */
+/** Tests the writes of transactions, and the intents that they leave for the next process. */
 import test from 'ava';
 import type { ClusterEnvironment } from '../../lib/api/cluster/cluster.ts';
 import { ClusterMap } from '../../lib/api/map/cluster-map.ts';
@@ -56,7 +56,7 @@ function startProcess(cluster: SimulatedCluster) {
   return { state, items, map, write };
 }
 
-test('a transaction that follows another writes its intent and its items, and no more', async (t) => {
+test('a transaction that follows another writes only its intent and its items', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const { state, write } = startProcess(cluster);
   for (let round = 0; round < 10; round++) await cluster.settle(write('a', 'b', round));
@@ -65,7 +65,7 @@ test('a transaction that follows another writes its intent and its items, and no
   t.is(state.intentCount, 11, 'the last intent is removed');
 });
 
-test('a process that closes removes its last intent', async (t) => {
+test('a clean shutdown removes the last intent', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const { state, items, write } = startProcess(cluster);
   await cluster.settle(write('a', 'b', 1));
@@ -96,7 +96,7 @@ test('a transaction that deletes the items of the previous one needs no extra wr
   t.is(state.intentCount, 2);
 });
 
-test('transactions that delete the items of both spent intents do not deadlock', async (t) => {
+test('transactions that delete the items of both applied intents do not deadlock', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const { map, write } = startProcess(cluster);
   await cluster.settle(Promise.all([write('a', 'b', 1), write('c', 'd', 1)]));
@@ -120,7 +120,7 @@ test('a delete that waits for the removal of an intent can be aborted', async (t
   t.true(cluster.wallMs - beganMs < 100);
 });
 
-test('an item that the nodes lose while its transaction goes on is not remembered', async (t) => {
+test('an item that the nodes lose during its transaction is not cached', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const { map, write } = startProcess(cluster);
   const written = write('a', 'slow', 1);
@@ -151,7 +151,7 @@ const endings: Record<string, (process: Process) => Promise<unknown>> = {
 };
 
 for (const [name, end] of Object.entries(endings)) {
-  test(`no intent of a dead process brings back an item that has ended by ${name}`, async (t) => {
+  test(`no intent of a crashed process resurrects an item that was removed by ${name}`, async (t) => {
     const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
     const first = startProcess(cluster);
     await cluster.settle(Promise.all([first.write('a', 'b', 1), first.write('c', 'd', 1)]));
@@ -217,7 +217,7 @@ function corruptAllReplicas(cluster: SimulatedCluster, key: string): void {
   for (const node of cluster.world.nodes) rotRecord(cluster.world.disk(node), partition, recordKey);
 }
 
-test('a corrupt item in the intent of a dead process does not block the other items', async (t) => {
+test('a corrupt item in the intent of a crashed process does not block the other items', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
   const first = startProcess(cluster);
   await cluster.settle(first.write('a', 'b', 1));

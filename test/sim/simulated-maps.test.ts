@@ -1,4 +1,6 @@
-/** Maps of simulated clusters: the same as on threads, in virtual time. */
+/**
+ * Tests that the maps of a simulated cluster behave like those on real threads, in virtual time.
+ */
 import test from 'ava';
 import { bytes, SimulatedCluster, simulate, withExpiry } from '../../lib/simulator.ts';
 
@@ -19,7 +21,7 @@ test('a simulated cluster has maps and transactions, and forks keep their items'
   t.is(await fork.settle(fork.map('accounts').get('ann')), 9);
 });
 
-test('while one node of three is paused, no read fails, and no write once that is known', async (t) => {
+test('while one of three nodes is paused, no read fails, and no write fails once that is detected', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 3, links: { latencyMs: 1 } });
   const map = cluster.map<number>('m');
   await cluster.settle(map.set('first', 1));
@@ -32,7 +34,7 @@ test('while one node of three is paused, no read fails, and no write once that i
   }
 });
 
-test('a transaction takes lists that are written out in it', async (t) => {
+test('a transaction accepts array literals as values', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 5, nodes: 3 });
   const carts = cluster.map<{ lines: string[]; state: 'open' | 'sold' }>('carts');
   const place = [
@@ -49,7 +51,7 @@ test('a transaction takes lists that are written out in it', async (t) => {
   t.deepEqual(await cluster.settle(sale), [sold, { lines: ['tea'], state: 'open' }]);
 });
 
-test('the time of the first change also counts the look for what is left', async (t) => {
+test('the timeout of the first change includes the scan for remaining intents', async (t) => {
   const begin = async (requestTimeoutMs: number) => {
     const links = { latencyMs: 50 };
     const cluster = SimulatedCluster.open({ seed: 3, nodes: 5, links, requestTimeoutMs });
@@ -73,7 +75,7 @@ test('the time of the first change also counts the look for what is left', async
   t.true(late.tookMs < 1.5 * tookMs, `failed after ${late.tookMs} ms, not ${tookMs}`);
 });
 
-test('values that wait for others of their key have a limit of bytes', async (t) => {
+test('values that are queued behind other writes to their key have a byte limit', async (t) => {
   const limits = { clientHeldBytesMax: 2000 };
   const cluster = SimulatedCluster.open({ seed: 3, nodes: 3, links: { latencyMs: 5 }, limits });
   const map = cluster.map<string>('m');
@@ -86,7 +88,7 @@ test('values that wait for others of their key have a limit of bytes', async (t)
   t.deepEqual(outcomes, ['', '', '', 'RINGLET_OVERLOADED', 'RINGLET_OVERLOADED']);
 });
 
-test('the short deadline of the first request ends no other', async (t) => {
+test('the short deadline of the first request does not fail other requests', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 3, nodes: 5, links: { latencyMs: 50 } });
   const map = cluster.map<number>('m');
   const hasty = map.get('a', { timeoutMs: 60 }).catch((error: { code: string }) => error.code);
@@ -94,7 +96,7 @@ test('the short deadline of the first request ends no other', async (t) => {
   t.deepEqual(results, ['RINGLET_TIMEOUT', true]);
 });
 
-test('a transaction that a restart has not found never takes effect in part [slow]', async (t) => {
+test('a transaction that recovery did not find is never partly applied [slow]', async (t) => {
   const ids = ['a', 'b', 'c', 'd', 'e'];
   const links = { latencyMs: 10 };
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 5, links });
@@ -127,7 +129,7 @@ test('a transaction that a restart has not found never takes effect in part [slo
   t.deepEqual([...found].sort(), [1, 2]);
 });
 
-test('a change does not bring back what all nodes have lost', async (t) => {
+test('a change does not resurrect a value that all nodes have lost', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 3, nodes: 3 });
   const counts = cluster.map<number>('counts');
   const visit = () => cluster.settle(counts.update('visits', (count = 0) => count + 1));
@@ -140,7 +142,7 @@ test('a change does not bring back what all nodes have lost', async (t) => {
   t.is(await visit(), 1);
 });
 
-test('a fork can be made after several changes that timed out at once', async (t) => {
+test('a cluster can be forked after several changes timed out at once', async (t) => {
   const links = { latencyMs: 1 };
   const cluster = SimulatedCluster.open({ seed: 1, nodes: 5, links, requestTimeoutMs: 300 });
   const map = cluster.map<number>('m');
@@ -153,7 +155,7 @@ test('a fork can be made after several changes that timed out at once', async (t
   t.notThrows(() => cluster.fork());
 });
 
-test('no visit is lost or counted twice, whatever fails [slow]', async (t) => {
+test('no increment is lost or counted twice under any fault [slow]', async (t) => {
   const { failures } = await simulate({
     seeds: 20,
     workload: async (cluster, { sessions }) => {
@@ -182,7 +184,7 @@ test('no visit is lost or counted twice, whatever fails [slow]', async (t) => {
   t.deepEqual(failures, []);
 });
 
-test('a map stores bytes as they were when it was called, also if it has to wait', async (t) => {
+test('a map stores bytes as they were at the time of the call, even if the write is queued', async (t) => {
   const cluster = SimulatedCluster.open({ seed: 1 });
   const raw = cluster.map('raw', { codec: bytes });
   const value = Uint8Array.of(1);

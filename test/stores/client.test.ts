@@ -1,4 +1,4 @@
-/** The promises of maps, for clients as other threads have them. */
+/** Runs the map conformance suite on the kind of client that other threads use. */
 import { Cluster, connect } from '../../lib/index.ts';
 import { traitsOf } from './exceptions.ts';
 import { clusterOptions } from './suite/fixture.ts';

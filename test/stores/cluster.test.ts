@@ -1,4 +1,4 @@
-/** The promises of maps, in the thread that has opened their cluster. */
+/** Runs the map conformance suite in the thread that opened the cluster. */
 import { Cluster, connect } from '../../lib/index.ts';
 import { traitsOf } from './exceptions.ts';
 import { clusterOptions } from './suite/fixture.ts';

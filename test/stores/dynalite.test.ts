@@ -1,4 +1,4 @@
-/** The promises of maps, in a table on a server of other authors. */
+/** Runs the map conformance suite on a table in dynalite, a third-party DynamoDB server. */
 import { startDynalite } from '../helpers/table/table-servers.ts';
 import { traitsOf } from './exceptions.ts';
 import { openSuite } from './suite/open-suite.ts';

@@ -1,36 +1,48 @@
 /**
- * All that a kind of store does otherwise than a cluster, and why. The tests in `suite/` know nothing else about the store
- * that they run on: any other difference is a bug.
+ * Lists every way in which a kind of store differs from a cluster, and why. The tests in `suite/`
+ * know nothing else about their store, so any other difference is a bug.
  */
 
-/** A test that needs what its store lacks must end with RINGLET_UNSUPPORTED. */
+/**
+ * An optional feature. A test that needs one that its store lacks must fail with
+ * RINGLET_UNSUPPORTED.
+ */
 export type Ability = 'transactions' | 'watches';
 
 export interface Traits {
   readonly lacks: readonly Ability[];
   readonly valueBytesMax: number;
   readonly transactionItemCountMax: number;
-  /** The values that one transaction writes. */
+  /** The maximum total size of the values that one transaction writes. */
   readonly transactionBytesMax: number;
-  /** A key together with its group, or with its values in an index. A byte 0 counts twice, except in a key in a group. */
+  /**
+   * The maximum size of a key together with its group or its indexed values. A zero byte counts
+   * twice, except in a key within a group.
+   */
   readonly wholeKeyBytesMax: number;
-  /** Without faults the function of a change is called once, with the item as it is. */
+  /** True if, without faults, an update callback is called exactly once, with the current item. */
   readonly decidesOnce: boolean;
-  /** Reads outside of transactions never see only some of a transaction's writes. */
+  /** True if reads outside of transactions never see only some of a transaction's writes. */
   readonly commitsAtOnce: boolean;
-  /** A watch hears of all changes from its call on. Otherwise of those of others only after a read of its items. */
+  /**
+   * True if a watch receives all changes from its call on. Otherwise it is sure to receive those of
+   * other stores only after one of its items has been read.
+   */
   readonly watchesAtOnce: boolean;
-  /** `coordinator` must name a node. Otherwise it has no effect. */
+  /** True if `coordinator` must name a node. Otherwise the option has no effect. */
   readonly hasNodes: boolean;
-  /** A map with indexes takes values that the writer's codec cannot read. */
+  /** True if a map with indexes accepts values that the writer's codec cannot decode. */
   readonly takesUnreadableValues: boolean;
-  /** A watch that is opened after `close` fails with RINGLET_CLOSED. Otherwise it is over at once. */
+  /**
+   * True if a watch that is opened after `close` fails with RINGLET_CLOSED. Otherwise it ends
+   * immediately.
+   */
   readonly refusesLateWatches: boolean;
 }
 
 const cluster: Traits = {
   lacks: [],
-  // An option, 8 MB by default. The clusters of the suite get this one.
+  // The limit is an option that defaults to 8 MB. The suite's clusters set it to this value.
   valueBytesMax: 1024 * 1024,
   transactionItemCountMax: 256,
   transactionBytesMax: Number.POSITIVE_INFINITY,
@@ -45,50 +57,56 @@ const cluster: Traits = {
 
 const client: Traits = {
   ...cluster,
-  // The watch is a message to the thread with the nodes, which the write of another thread may pass.
+  // A watch is opened by a message to the cluster's thread, which another thread's write can
+  // overtake.
   watchesAtOnce: false,
-  // A client's watches are over when its port is closed, whenever they were opened.
+  // A client's watches end when its port is closed, regardless of when they were opened.
   refusesLateWatches: false,
 };
 
 const guest: Traits = {
   ...cluster,
-  // As for a client: the watch is a message to the process with the nodes.
+  // A watch is opened by a message to the host process, which another process's write can overtake.
   watchesAtOnce: false,
 };
 
 /**
- * Three more differences need no exception, because no test may rely on the opposite:
+ * A table has three more differences that need no exception, because no test may rely on the
+ * opposite:
  *
- * - Versions are random, where those of a cluster grow.
- * - A `copy` is an eventually consistent read, so `oldest` is no older than `any`.
- * - Changes reach a watch by polling, some time after their write has returned.
+ * - Versions are random, whereas those of a cluster increase.
+ * - `copy` selects an eventually consistent read, so `oldest` is no older than `any`.
+ * - Watches poll, so a change arrives some time after its write has returned.
  *
- * And one needs a killed process: a dead worker of jobs is noticed by its lease only, since no connection ends with it.
+ * One further difference shows only when a process is killed: a dead job worker is detected only
+ * when its lease expires, because no connection closes with it.
  */
 const table: Traits = {
   ...cluster,
-  // DynamoDB takes items of 400 KB, with their keys and all other attributes.
+  // DynamoDB limits an item to 400 KB, including its keys and all other attributes.
   valueBytesMax: 398 * 1024,
-  // Limits of DynamoDB's transactions.
+  // These are DynamoDB's limits on a transaction.
   transactionItemCountMax: 100,
   transactionBytesMax: 4 * 1024 * 1024,
-  // All of it is DynamoDB's sort key.
+  // The complete key must fit into DynamoDB's sort key.
   wholeKeyBytesMax: 1024,
-  // No process keeps the items: a change begins with what its store wrote last, and anew if its condition fails.
+  // A table has no sequencer. A change starts from its store's last write, and is retried if its
+  // condition fails.
   decidesOnce: false,
   // DynamoDB commits each item on its own partition, and isolates only other transactions from that.
   commitsAtOnce: false,
-  // The store first has to find the end of the table's stream.
+  // The store must first catch up with the table's stream.
   watchesAtOnce: false,
   hasNodes: false,
-  // A cluster fills the indexes again. In a table other processes would take them for whole meanwhile.
+  // A cluster backfills the indexes again. In a table, other processes would keep treating them as
+  // complete.
   takesUnreadableValues: false,
 };
 
 const dynalite: Traits = {
   ...table,
-  // It has neither TransactWriteItems nor streams. A transaction that only reads, or has one item, needs neither.
+  // Dynalite has neither TransactWriteItems nor streams. A read-only or single-item transaction
+  // needs neither.
   lacks: ['transactions', 'watches'],
 };
 

@@ -1,4 +1,4 @@
-/** The promises of maps, for guests of a shared folder whose nodes are in another process. */
+/** Runs the map conformance suite in a client process of a shared data directory. */
 import { Cluster } from '../../lib/index.ts';
 import { SharedProcess } from '../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';

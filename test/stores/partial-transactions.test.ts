@@ -1,4 +1,7 @@
-/** The guarantees of maps on a table whose transactions are partly visible while they commit, as on AWS. */
+/**
+ * Runs the map conformance suite on a table whose transactions are partly visible while they
+ * commit, as on AWS.
+ */
 import { startOwnServer } from '../helpers/table/table-servers.ts';
 import { traitsOf } from './exceptions.ts';
 import { openSuite } from './suite/open-suite.ts';

@@ -1,4 +1,7 @@
-/** The promises of maps, in a table on Ringlet's own server. Under `ringlet try` the server is that of the command. */
+/**
+ * Runs the map conformance suite on a table in Ringlet's own DynamoDB server. Under `ringlet try`,
+ * it uses that command's server.
+ */
 import { markedServers } from '../../lib/serve/test-environment.ts';
 import { startOwnServer } from '../helpers/table/table-servers.ts';
 import { traitsOf } from './exceptions.ts';

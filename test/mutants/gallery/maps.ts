@@ -1,17 +1,17 @@
-/** Mutants of maps: items that are changed in one step. */
+/** Mutants of maps, which break the atomicity of updates, transactions, indexes or watches. */
 import { type Mutant, threeCopies } from '../mutant.ts';
 
 const sequencer = 'lib/api/map/sequencer.ts';
 const unfinished = 'lib/api/map/unfinished-changes.ts';
 const writer = 'lib/api/map/change-writer.ts';
 const indexes = 'lib/api/map/index/item-indexes.ts';
-const leftovers = 'lib/api/map/in-doubt-writes.ts';
+const inDoubtWrites = 'lib/api/map/in-doubt-writes.ts';
 const requests = 'lib/api/map/item-requests.ts';
 const queue = 'lib/core/base/key-queue.ts';
 const recovery = 'lib/api/map/recovery.ts';
 const transaction = 'lib/api/map/transaction.ts';
 
-/** Many sessions on a few items, with all that makes them fail. */
+/** A plan with many sessions on a few items, and every fault that can make their requests fail. */
 const items = {
   ...threeCopies,
   strict: true,
@@ -25,7 +25,10 @@ const items = {
   loss: 0.2,
 };
 
-/** Messages take a while, so a process dies when some copies of a write are made. */
+/**
+ * A plan with message latency, so that a process can crash when a write has reached only some
+ * replicas.
+ */
 const slow = {
   ...items,
   faults: ['delay'] as const,
@@ -39,7 +42,7 @@ const slow = {
 export const mapMutants: readonly Mutant[] = [
   {
     id: 'write-in-doubt-is-forgotten',
-    bug: 'the next change of an item begins although nobody knows whether the one before was stored',
+    bug: 'the next change of an item starts without completing an in-doubt write to it',
     checkers: ['I19', 'I22'],
     changes: [
       {
@@ -53,7 +56,7 @@ export const mapMutants: readonly Mutant[] = [
   },
   {
     id: 'read-recalls-a-replaced-write',
-    bug: 'a read is answered from a write that an earlier read has found, although the item has changed since',
+    bug: 'a read returns the cached write that an earlier read found, although the item has changed since',
     checkers: ['I19'],
     changes: [
       {
@@ -67,7 +70,7 @@ export const mapMutants: readonly Mutant[] = [
   },
   {
     id: 'change-in-doubt-is-not-told',
-    bug: 'who watches an item is not told of a write that was finished after its caller had given up',
+    bug: 'watches are not notified of an in-doubt write that is completed after its caller gave up',
     checkers: ['I22'],
     changes: [
       {
@@ -81,7 +84,7 @@ export const mapMutants: readonly Mutant[] = [
   },
   {
     id: 'change-is-told-too-soon',
-    bug: 'who watches an item is told of a write that is not stored yet, and may fail',
+    bug: 'watches are notified of a write before it is stored, although it can still fail',
     checkers: ['I22'],
     changes: [
       {
@@ -101,7 +104,7 @@ export const mapMutants: readonly Mutant[] = [
   },
   {
     id: 'entry-is-not-awaited',
-    bug: 'an item is written although its entry in an index may not be stored',
+    bug: 'an item is written without waiting until its index entry is stored',
     checkers: ['I23'],
     changes: [
       {
@@ -116,7 +119,7 @@ export const mapMutants: readonly Mutant[] = [
   },
   {
     id: 'later-index-counts-as-whole',
-    bug: 'an index that was declared while another one was filled counts as whole with it',
+    bug: 'an index that is declared during the backfill of another one is marked complete with it',
     checkers: ['I23'],
     changes: [
       {
@@ -130,7 +133,7 @@ export const mapMutants: readonly Mutant[] = [
   },
   {
     id: 'second-queue-for-a-key',
-    bug: 'a key counts as free when the last one in its line has begun, so two change it at the same time',
+    bug: 'a key counts as unlocked once the last waiter in its queue has started, so two changes run concurrently',
     checkers: ['I19', 'I22', 'assertion'],
     changes: [
       {
@@ -150,7 +153,7 @@ export const mapMutants: readonly Mutant[] = [
   },
   {
     id: 'old-write-replaces-newer',
-    bug: 'a write that is tried again replaces what others wrote meanwhile, as when a transaction is carried out twice',
+    bug: 'a retried write overwrites newer writes, for example when a transaction is replayed',
     checkers: ['I19'],
     changes: [
       {
@@ -165,7 +168,7 @@ export const mapMutants: readonly Mutant[] = [
   },
   {
     id: 'transaction-without-intent',
-    bug: 'a transaction writes its items one by one, so a process that dies leaves half of them',
+    bug: 'a transaction writes its items without an intent, so a crash leaves it partly applied',
     checkers: ['I19', 'I22'],
     changes: [
       {
@@ -194,7 +197,8 @@ export const mapMutants: readonly Mutant[] = [
       faults: ['delay'],
       loss: 0,
       collectMs: 50,
-      // A tombstone of a map is collected after a minute, or at once if its version vector is too long.
+      // A map's tombstone is garbage-collected after a minute, or immediately if its version vector
+      // is too long.
       spentCountMax: 1,
       partitions: 8,
       sessions: 1,
@@ -205,7 +209,7 @@ export const mapMutants: readonly Mutant[] = [
   },
   {
     id: 'dead-process-writes-later',
-    bug: 'a write that reached one node when its process died appears after the next process has read the item',
+    bug: 'an in-doubt write of a crashed process appears after the next process has read the item',
     checkers: ['I20'],
     changes: [
       {
@@ -220,11 +224,11 @@ export const mapMutants: readonly Mutant[] = [
   },
   {
     id: 'silent-node-has-a-write',
-    bug: 'a node that cannot be reached after the death of a process brings a write that nobody else had',
+    bug: 'a node that is unreachable during recovery later brings back an in-doubt write that no other node had',
     checkers: ['I20'],
     changes: [
       {
-        file: leftovers,
+        file: inDoubtWrites,
         replace: 'const isNewest = fromAll !== null || found.sequenceNumber > this.earlierMax;',
         by: 'const isNewest = true;',
       },

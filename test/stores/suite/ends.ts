@@ -1,11 +1,11 @@
-/** Items that end, by the real clock. No test needs an item that ends soon to be still there. */
+/** Tests item expiry on the real clock. No test relies on a short-lived item still existing. */
 import { withExpiry } from '../../../lib/index.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { HOUR_MS, invalid, itemsOf, type Suite } from './fixture.ts';
 
 export function testEnds(test: Suite): void {
-  test('an item that has ended is like one that never was', async (t, { other, both }) => {
+  test('an expired item behaves like one that never existed', async (t, { other, both }) => {
     const [mine, theirs] = both<number>();
     const keys = ['add', 'delete', 'update', 'version'];
     await mine.set('stays', 1, { ttlMs: HOUR_MS });
@@ -25,7 +25,7 @@ export function testEnds(test: Suite): void {
     t.deepEqual(await theirs.getMany(keys), [2, undefined, 11, 3]);
   });
 
-  test('each write gives its item the end that it names, or that of the map', async (t, stores) => {
+  test("each write sets the expiry time that it specifies, or else the map's default", async (t, stores) => {
     const [mine, theirs] = stores.both<number>({ ttlMs: HOUR_MS });
     const startMs = Date.now();
     const hoursAfter = async (write: Promise<unknown>) => {
@@ -44,7 +44,10 @@ export function testEnds(test: Suite): void {
     t.is((await theirs.entry('k')).expiresMs, 8.64e15);
   });
 
-  test('a change finds the end of an item, and can keep or move it', async (t, { one, both }) => {
+  test('an update sees the expiry time of an item, and can keep or change it', async (t, {
+    one,
+    both,
+  }) => {
     const [mine, theirs] = both<number>({ ttlMs: HOUR_MS });
     const count = (map: typeof mine) =>
       map.update('a', (count = 0, { expiresMs }) => withExpiry(count + 1, { expiresMs }), {
@@ -83,7 +86,7 @@ export function testEnds(test: Suite): void {
     t.deepEqual(others, [null, expiresMs, undefined]);
   });
 
-  test('an end that cannot be meant is refused', async (t, { both }) => {
+  test('an invalid expiry time is rejected', async (t, { both }) => {
     const [map] = both<number>();
     const message = /^Invalid expiresMs: got .*, expected null, or a Unix time in milliseconds/;
     for (const expiresMs of [Math.floor(Date.now() / 1000), Number.NaN, '2030', new Date()]) {

@@ -12,7 +12,7 @@ import { type Ability, type Traits, traitsOf } from '../exceptions.ts';
 export interface Fixture {
   readonly traits: Traits;
   readonly one: MapStore;
-  /** Has the same items as `one`, the way another thread or process would. */
+  /** A second store with the same items as `one`, as another thread or process would have. */
   readonly other: MapStore;
   /** Opens a store of the same kind, for a test that closes it. */
   openSpare(): Promise<MapStore>;
@@ -21,9 +21,9 @@ export interface Fixture {
 }
 
 export interface Stores extends Fixture {
-  /** The names of no other test's maps begin like this. */
+  /** A prefix for map names that no other test uses. */
   readonly name: string;
-  /** The map of this name, as `one` and as `other` have it. */
+  /** Opens the test's map in both `one` and `other`. */
   both<T>(options?: MapOptions<T>): [ClusterMap<T>, ClusterMap<T>];
 }
 
@@ -34,14 +34,17 @@ export type Declare = (
 ) => void;
 
 export interface Suite extends Declare {
-  /** Declares a test that must end with RINGLET_UNSUPPORTED on a store that lacks one of these. */
+  /**
+   * Declares a test that must fail with RINGLET_UNSUPPORTED on a store that lacks one of these
+   * features.
+   */
   needing(...abilities: Ability[]): Declare;
 }
 
 export const clusterOptions = {
   nodes: 3,
   threads: 1,
-  // A list of a whole map asks each of them.
+  // A scan of a whole map queries every partition, so a small number keeps the tests fast.
   partitions: 8,
   requestTimeoutMs: 30_000,
   limits: { valueBytesMax: traitsOf.cluster.valueBytesMax },
@@ -51,22 +54,22 @@ export const HOUR_MS = 3_600_000;
 
 export const invalid = { code: 'RINGLET_OPTION_INVALID' };
 
-/** The numbers from 0 on. */
+/** Returns the first `count` integers, starting at 0. */
 export function upTo(count: number): number[] {
   return Array.from({ length: count }, (_, index) => index);
 }
 
-/** A key that has the order of its number. */
+/** Returns a key that sorts in the order of its number. */
 export function keyAt(index: number): string {
   return `k${String(index).padStart(3, '0')}`;
 }
 
-/** Entries whose values are the numbers of their keys. */
+/** Returns entries whose values are the numbers of their keys. */
 export function numbered(count: number): [string, number][] {
   return upTo(count).map((index) => [keyAt(index), index]);
 }
 
-/** Some items of one map, for a transaction. */
+/** Returns the `[map, key]` pairs of some keys, for a transaction. */
 export function itemsOf<T>(map: ClusterMap<T>, keys: readonly ItemKey[]) {
   return keys.map((key) => [map, key] as const);
 }

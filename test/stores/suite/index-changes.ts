@@ -1,4 +1,4 @@
-/** Indexes that are declared when their map has items, and indexes that are removed. */
+/** Tests indexes that are declared on a map with existing items, and the removal of indexes. */
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { seed } from '../../helpers/runner/seed.ts';
@@ -6,7 +6,7 @@ import { HOUR_MS, keyAt, type Suite, upTo } from './fixture.ts';
 import { found } from './indexes.ts';
 
 export function testIndexChanges(test: Suite): void {
-  test('an index that is declared while another store writes has all items', async (t, stores) => {
+  test('an index that is declared while another store writes contains all items', async (t, stores) => {
     const { one, other, name } = stores;
     const plain = other.map<{ v: number }>(name);
     await plain.setMany(upTo(70).map((index) => [keyAt(index), { v: index % 4 }] as const));
@@ -37,7 +37,7 @@ export function testIndexChanges(test: Suite): void {
     t.deepEqual(await listOf(plain.entries({ index: 'v' })), expected, `seed ${seed}`);
   });
 
-  test('an older item is in each new index that its value fits', async (t, stores) => {
+  test('an existing item is added to each new index that can store its value', async (t, stores) => {
     const { one, other, name } = stores;
     const plain = other.map<object>(name);
     await plain.setMany(Object.entries({ x: { a: 1, b: 1 }, y: { a: 2, b: {} } }));
@@ -49,7 +49,7 @@ export function testIndexChanges(test: Suite): void {
     t.is(await found(map, { index: 'a' }), 'x y');
   });
 
-  test('two stores declare indexes at the same time', async (t, { one, other, name }) => {
+  test('two stores can declare indexes concurrently', async (t, { one, other, name }) => {
     await one.map(name).setMany(Object.entries({ x: { a: 1, b: 2 }, y: { a: 2, b: 1 } }));
     const mine = one.map(name, { indexes: { a: 'a' } });
     const theirs = other.map(name, { indexes: { b: 'b', a: 'a' } });
@@ -58,7 +58,7 @@ export function testIndexChanges(test: Suite): void {
     t.deepEqual((await mine.indexNames()).sort(), ['a', 'b']);
   });
 
-  test('an index can be removed, and another one of its name begins anew', async (t, stores) => {
+  test('an index can be removed, and a new one with the same name starts from scratch', async (t, stores) => {
     const { one, other, name } = stores;
     const [map, plain] = [one.map(name, { indexes: { i: 'a', kept: 'a' } }), other.map(name)];
     await map.setMany(Object.entries({ x: { a: 1, b: 2 }, y: { a: 2, b: 1 } }));
@@ -73,7 +73,7 @@ export function testIndexChanges(test: Suite): void {
     t.is(await found(map, { index: 'kept' }), 'z x y');
   });
 
-  test('a list by an index that is removed meanwhile ends with an error', async (t, { both }) => {
+  test('a query fails if its index is removed concurrently', async (t, { both }) => {
     const [mine, theirs] = both({ indexes: { a: 'a' } });
     await theirs.setMany(Object.entries({ x: { a: 1 }, y: { a: 2 } }));
     const list = async () => {

@@ -1,4 +1,4 @@
-/** Lists by indexes that a map has from its first item on. */
+/** Tests queries on indexes that were declared before the map's first item was written. */
 import { structured } from '../../../lib/adapters/structured.ts';
 import { bytes, type ClusterMap, type IndexQuery, string } from '../../../lib/index.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
@@ -39,7 +39,11 @@ export function testIndexes(test: Suite): void {
     t.is(await found(mine, { index: 'state', equals: 'open' }), keys.join(' '));
   });
 
-  test('items are listed by their fields, in order', async (t, { one, other, name }) => {
+  test('a query returns items in the order of their indexed fields', async (t, {
+    one,
+    other,
+    name,
+  }) => {
     const map = one.map<Job>(name, { indexes });
     await map.setMany([
       ['a', { state: 'open', owner: { id: 2 }, tags: ['x', 'y'] }],
@@ -77,7 +81,7 @@ export function testIndexes(test: Suite): void {
     await askUntil(ofCopies, (keys) => keys === 'd g,c a b e');
   });
 
-  test('whoever writes keeps the indexes', async (t, { one, other, name }) => {
+  test('every writer maintains the indexes', async (t, { one, other, name }) => {
     const plain = other.map<Job>(name);
     const [open, done] = [{ state: 'open' }, { state: 'done' }];
     // This store has asked before there was an index.
@@ -99,7 +103,7 @@ export function testIndexes(test: Suite): void {
     t.is(await found(map, { index: 'state' }), '');
   });
 
-  test('an index has each item once after two stores have changed it at once', async (t, stores) => {
+  test('an index contains each item once after two stores have changed it concurrently', async (t, stores) => {
     const maps = stores.both<{ v: number }>({ indexes: { v: 'v' } });
     const turn = (index: number) =>
       maps[index % 2]!.update(keyAt(index % 3), (old) => ({ v: ((old?.v ?? 0) + 1) % 2 }));
@@ -107,7 +111,7 @@ export function testIndexes(test: Suite): void {
     t.is(await found(maps[0], { index: 'v' }), [1, 2, 0].map(keyAt).join(' '));
   });
 
-  test('values of all types have an order', async (t, { both }) => {
+  test('values of all supported types have a sort order', async (t, { both }) => {
     const values = [
       ...[null, false, true, Number.NEGATIVE_INFINITY, -1e300, -2, -1.5, 0, 1e-300, 1, 256, 1e300],
       ...[-(2n ** 70n), -256n, -1n, 0n, 1n, 255n, 256n, 2n ** 70n],
@@ -128,7 +132,7 @@ export function testIndexes(test: Suite): void {
     }
   });
 
-  test('what has no order or is too much is refused, and nothing is written', async (t, stores) => {
+  test('a value without a sort order or beyond a limit is rejected, and nothing is written', async (t, stores) => {
     const { one, name, traits } = stores;
     const map = one.map<unknown>(name, { indexes: { a: 'a.b', all: ['x', 'y'] } });
     const cases: [unknown, string, RegExp][] = [
@@ -163,7 +167,11 @@ export function testIndexes(test: Suite): void {
     t.is(await map.count({ index: 'a' }), await map.count());
   });
 
-  test('a wrong index or query says what is wrong', async (t, { one, other, name }) => {
+  test('an invalid index or query causes an error that explains the problem', async (t, {
+    one,
+    other,
+    name,
+  }) => {
     const map = one.map<unknown>(name, { indexes: { a: 'a.b', all: ['x', 'y'] } });
     t.throws(() => one.map(name, { codec: string, indexes: { a: 'a' } }), invalid);
     for (const paths of ['', 'a..b', [], [1], null, Array(9).fill('a')]) {
@@ -188,7 +196,7 @@ export function testIndexes(test: Suite): void {
     await t.throwsAsync(rival.set('k', 1), refused);
   });
 
-  test('an index misses no value that its writer could not read', async (t, stores) => {
+  test('an index does not miss a value that its writer could not decode', async (t, stores) => {
     const { one, other, name, traits } = stores;
     const codec = structured<Job>();
     const map = one.map(name, { codec, indexes });
@@ -202,7 +210,7 @@ export function testIndexes(test: Suite): void {
     t.is(await found(map, { index: 'state' }), traits.takesUnreadableValues ? 'a b' : 'a');
   });
 
-  test('an item is in an index as long as it lasts', async (t, { both }) => {
+  test('an item stays in an index until it expires', async (t, { both }) => {
     const [mine, theirs] = both<Job>({ indexes });
     const job = { state: 'open' };
     await mine.set('a', job, { ttlMs: HOUR_MS });
@@ -217,7 +225,7 @@ export function testIndexes(test: Suite): void {
     t.is(await found(theirs, { index: 'state' }), 'a b c d');
   });
 
-  test('an item has more entries than a transaction has items', async (t, { both }) => {
+  test('an item can have more index entries than fit into one transaction', async (t, { both }) => {
     const [mine, theirs] = both<Job>({ indexes });
     await mine.set('a', { state: 'open', tags: upTo(100) });
     t.is(await theirs.count({ index: 'tag' }), 100);

@@ -1,4 +1,6 @@
-/** Calls that end early: by a signal, at their deadline, or because their store closes. */
+/**
+ * Tests calls that are interrupted by a signal, by their deadline, or because their store closes.
+ */
 import {
   type ClusterMap,
   type ItemOptions,
@@ -40,7 +42,7 @@ function callsOf(
 export function testInterruptions(test: Suite): void {
   const indexes = { v: 'v' };
 
-  test('no call begins with an aborted signal or a wrong deadline', async (t, { one, name }) => {
+  test('no call starts with an aborted signal or an invalid timeout', async (t, { one, name }) => {
     const map = one.map<object>(name, { indexes });
     const version = await map.set('k', { v: 1 });
     const aborted = { name: 'AbortError', code: 'RINGLET_ABORTED', definite: true };
@@ -62,7 +64,7 @@ export function testInterruptions(test: Suite): void {
     await t.throwsAsync(map.getMany(['k'], options), { message: /^(?:keys\[0]: )?getMany\(\): / });
   });
 
-  test('a change that is aborted while it decides writes nothing', async (t, { both }) => {
+  test('a change that is aborted during its callback writes nothing', async (t, { both }) => {
     const [mine, theirs] = both<number>();
     const aborter = new AbortController();
     const { signal } = aborter;
@@ -78,7 +80,7 @@ export function testInterruptions(test: Suite): void {
     t.deepEqual([await next, await theirs.get('k')], [11, 11]);
   });
 
-  test('a signal ends a list between two items', async (t, { both }) => {
+  test('a signal aborts a scan between two items', async (t, { both }) => {
     const [map] = both<number>();
     await map.setMany(numbered(3));
     const aborter = new AbortController();
@@ -88,7 +90,7 @@ export function testInterruptions(test: Suite): void {
     await t.throwsAsync(list(), { code: 'RINGLET_ABORTED' });
   });
 
-  test('a change that decides beyond its deadline writes nothing', async (t, { both }) => {
+  test('a change whose callback runs past the deadline writes nothing', async (t, { both }) => {
     const [mine, theirs] = both<number>();
     const timeoutMs = 50;
     const slowly = () => {
@@ -100,7 +102,9 @@ export function testInterruptions(test: Suite): void {
     t.true(await theirs.add('k', 2));
   });
 
-  test('a write with little time is there, or its error says if it may be', async (t, { both }) => {
+  test('a write with a short timeout is applied, or its error says whether it may have been', async (t, {
+    both,
+  }) => {
     const [mine, theirs] = both<number>();
     const keys = upTo(24).map(keyAt);
     const writes = keys.map((key, index) => mine.set(key, 1, { timeoutMs: 2 + 2 * index }));
@@ -113,7 +117,7 @@ export function testInterruptions(test: Suite): void {
     }
   });
 
-  test('a store that is closed refuses each call, and others go on', async (t, stores) => {
+  test('a closed store rejects every call, and other stores keep working', async (t, stores) => {
     const spare = await stores.openSpare();
     const map = spare.map<object>(stores.name, { indexes });
     await map.set('k', { v: 1 });

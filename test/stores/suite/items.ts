@@ -1,4 +1,4 @@
-/** Single items: their values, versions and keys, and changes at the same time. */
+/** Tests single items: their values, versions and keys, and concurrent changes. */
 import { bytes, type ItemKey, string } from '../../../lib/index.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
@@ -7,7 +7,7 @@ import { invalid, type Suite, upTo } from './fixture.ts';
 const stale = { code: 'RINGLET_CONTEXT_STALE' };
 
 export function testItems(test: Suite): void {
-  test('a map has what was last set, added, updated or deleted', async (t, { both }) => {
+  test('a map reflects the latest set, add, update or delete', async (t, { both }) => {
     const [users, theirs] = both<{ name: string }>();
     t.is(await users.get('ann'), undefined);
     t.true(await users.add('ann', { name: 'Ann' }));
@@ -23,7 +23,7 @@ export function testItems(test: Suite): void {
     t.false(await users.has('ann'));
   });
 
-  test('a store does not take its own last write for the last one', async (t, { both }) => {
+  test('a store does not assume that its own last write is the latest', async (t, { both }) => {
     const [mine, theirs] = both<number>();
     const afterBoth = async (own: number | undefined, last: number | undefined) => {
       await mine.set('k', own ?? 0);
@@ -45,7 +45,7 @@ export function testItems(test: Suite): void {
     t.is(await theirs.get('k'), 1);
   });
 
-  test('`ifVersion` refuses a change after any other write', async (t, { both }) => {
+  test('`ifVersion` rejects a change after any other write', async (t, { both }) => {
     const [mine, theirs] = both<string>();
     const first = await mine.set('k', 'a');
     t.deepEqual(await theirs.entry('k'), { value: 'a', version: first, expiresMs: null });
@@ -71,7 +71,7 @@ export function testItems(test: Suite): void {
     await t.throwsAsync(theirs.set('k', 'e', { ifVersion: none.version }), stale);
   });
 
-  test('of many changes at the same time none is lost', async (t, { both }) => {
+  test('no concurrent update is lost', async (t, { both }) => {
     const maps = both<number>();
     const increase = (index: number) => maps[index % 2]!.update('k', (count = 0) => count + 1);
     const results = await Promise.all(upTo(30).map(increase));
@@ -79,7 +79,9 @@ export function testItems(test: Suite): void {
     t.is(await maps[0].get('k'), 30);
   });
 
-  test('of those who add, replace or delete at the same time one is first', async (t, { both }) => {
+  test('exactly one of several concurrent adds, compare-and-sets or deletes succeeds', async (t, {
+    both,
+  }) => {
     const maps = both<number>();
     const [map] = maps;
     const race = async (call: (own: typeof map, index: number) => Promise<boolean>) => {
@@ -99,7 +101,7 @@ export function testItems(test: Suite): void {
     }
   });
 
-  test('the changes of one store take effect in the order of their calls', async (t, { both }) => {
+  test('the changes of one store are applied in the order of their calls', async (t, { both }) => {
     const [mine, theirs] = both<string>();
     const append = (letter: string) => mine.update('k', (text = '') => text + letter);
     await Promise.all([append('a'), mine.delete('k'), mine.add('k', 'b'), append('c')]);
@@ -108,7 +110,10 @@ export function testItems(test: Suite): void {
     t.is(await theirs.get('k'), 'fg');
   });
 
-  test('the last call of a function has the item as it is', async (t, { both, traits }) => {
+  test('the last call of an update callback receives the current item', async (t, {
+    both,
+    traits,
+  }) => {
     const [mine, theirs] = both<number>();
     await mine.set('k', 1);
     await theirs.set('k', 2);
@@ -117,7 +122,7 @@ export function testItems(test: Suite): void {
     t.deepEqual(traits.decidesOnce ? seen : seen.slice(-1), [2]);
   });
 
-  test('who throws in a change refuses it, and nothing is written', async (t, { one, both }) => {
+  test('an update callback that throws writes nothing', async (t, { one, both }) => {
     const [jobs] = both<{ owner: string }>();
     const version = await jobs.set('job', { owner: 'ann' });
     for (const refusal of [new TypeError('taken'), { reason: 'taken' }]) {
@@ -137,7 +142,10 @@ export function testItems(test: Suite): void {
     t.like(await jobs.entry('job'), { value: { owner: 'ann' }, version });
   });
 
-  test('a change gets the item only if an option asks for it', async (t, { one, both }) => {
+  test('an update callback receives the entry only if an option requests it', async (t, {
+    one,
+    both,
+  }) => {
     const [map] = both<number>();
     const items = [[map, 'a']] as const;
     const increase = (count = 0, by = 1) => count + by;
@@ -163,7 +171,7 @@ export function testItems(test: Suite): void {
     await t.throwsAsync(wrong, { message });
   });
 
-  test('an empty value is a value', async (t, { both }) => {
+  test('an empty value is distinct from a missing item', async (t, { both }) => {
     const [mine, theirs] = both({ codec: string });
     t.true(await mine.add('k', ''));
     t.false(await theirs.add('k', 'x'));
@@ -173,7 +181,7 @@ export function testItems(test: Suite): void {
     t.true(await theirs.delete('k'));
   });
 
-  test('bytes that a program changes afterwards are not those of the item', async (t, { both }) => {
+  test('mutating a buffer after a call does not change the item', async (t, { both }) => {
     const [mine, theirs] = both({ codec: bytes });
     const value = Uint8Array.of(1, 2);
     const written = mine.set('k', value);
@@ -201,7 +209,7 @@ export function testItems(test: Suite): void {
     t.true(await values.delete('k'));
   });
 
-  test('the largest value fits under the longest key and name', async (t, stores) => {
+  test('the largest value fits with the longest key and map name', async (t, stores) => {
     const { one, other, name, traits } = stores;
     const open = (store: typeof one) => store.map(name.padEnd(64, 'n'), { codec: string });
     const [mine, theirs] = [open(one), open(other)];
@@ -213,7 +221,7 @@ export function testItems(test: Suite): void {
     t.true(await theirs.delete(key));
   });
 
-  test('a key is stored whole, or refused', async (t, { both, traits }) => {
+  test('a key is either stored completely or rejected', async (t, { both, traits }) => {
     const [mine, theirs] = both<number>();
     const tooLarge = { code: 'RINGLET_KEY_TOO_LARGE' };
     await t.throwsAsync(mine.set('k'.repeat(1025), 1), tooLarge);
@@ -238,7 +246,7 @@ export function testItems(test: Suite): void {
     t.deepEqual(await listOf(theirs.keys()), stored);
   });
 
-  test('a single copy has the last write after some time', async (t, { both }) => {
+  test('a single-replica read eventually returns the latest write', async (t, { both }) => {
     const [mine, theirs] = both<number>();
     await mine.set(['g', 'k'], 1);
     for (const copy of ['any', 'oldest'] as const) {
@@ -250,7 +258,7 @@ export function testItems(test: Suite): void {
     await t.throwsAsync(mine.get('k', { copy: 'new' as 'any' }), invalid);
   });
 
-  test('`coordinator` names a node, if there are any', async (t, { both, traits }) => {
+  test('`coordinator` must name a node if the store has nodes', async (t, { both, traits }) => {
     const [map] = both<number>();
     await map.set('k', 1, { coordinator: 'b' });
     t.is(await map.get('k', { coordinator: 'c' }), 1);
@@ -259,7 +267,11 @@ export function testItems(test: Suite): void {
     await t.throwsAsync(map.get('k', { coordinator: 'a', copy: 'any' }), invalid);
   });
 
-  test('maps are apart, and listed while they have an item', async (t, { one, other, name }) => {
+  test('maps are independent, and are listed while they contain an item', async (t, {
+    one,
+    other,
+    name,
+  }) => {
     const names = ['', '/0', '/0#1', 'A', 'a\né'].map((end) => name + end);
     const listed = async () => (await other.maps()).filter((found) => found.startsWith(name));
     await Promise.all(names.map((own) => one.map(own).set('k', own)));

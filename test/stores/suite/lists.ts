@@ -1,4 +1,4 @@
-/** Lists, counts and `clear`: groups, ranges and pages. */
+/** Tests scans, `count` and `clear` on groups, ranges and pages. */
 import type { ItemKey, ItemListOptions } from '../../../lib/index.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { HOUR_MS, invalid, keyAt, numbered, type Suite, upTo } from './fixture.ts';
@@ -6,7 +6,7 @@ import { HOUR_MS, invalid, keyAt, numbered, type Suite, upTo } from './fixture.t
 const withNumbers = <Key>(keys: readonly Key[]) => keys.map((key, index) => [key, index] as const);
 
 export function testLists(test: Suite): void {
-  test('the items of a group are listed by themselves, in order', async (t, { both }) => {
+  test('a scan of a group returns only its items, in order', async (t, { both }) => {
     const [mine, theirs] = both<number>();
     const groups = ['a\0', 'a\0b', 'ann', 'ann\0\x01x', 'anna', 'é'];
     const keysIn = (group: string, keys = ['\0', '1', '10', '2', '3']) =>
@@ -27,7 +27,7 @@ export function testLists(test: Suite): void {
     t.deepEqual(left, keysIn('ann', ['\0', '1', '10', '3']));
   });
 
-  test('bounds, `limit` and `reverse` go together', async (t, { both }) => {
+  test('bounds, `limit` and `reverse` can be combined', async (t, { both }) => {
     const [mine, theirs] = both<number>();
     await mine.setMany(withNumbers(['a', 'b', 'ba', 'bb', 'c']));
     const cases: [ItemListOptions, number[]][] = [
@@ -55,7 +55,7 @@ export function testLists(test: Suite): void {
     await t.throwsAsync(listOf(theirs.values({ limit: -1 })), invalid);
   });
 
-  test('keys of any bytes have the order of their bytes', async (t, { both }) => {
+  test('binary keys are sorted by their bytes', async (t, { both }) => {
     const [mine, theirs] = both<number>();
     const lists = [[0], [0, 0], [0, 1], [0, 255], [1], [127], [128], [255], [255, 0], [255, 255]];
     const keys = lists.map((list) => Uint8Array.from(list));
@@ -72,7 +72,7 @@ export function testLists(test: Suite): void {
     t.deepEqual(await values({ group, prefix: Uint8Array.of(255) }), [17, 18, 19]);
   });
 
-  test('a list goes on after the last key of another one, also amid a group', async (t, stores) => {
+  test('a scan can resume after the last key of another, even within a group', async (t, stores) => {
     const [mine, theirs] = stores.both<number>();
     const long = 'k'.repeat(511);
     const inGroup = (group: string): ItemKey[] => ['\0', long, 'x'].map((key) => [group, key]);
@@ -102,7 +102,7 @@ export function testLists(test: Suite): void {
     });
   });
 
-  test('items are listed with their versions and ends', async (t, { both }) => {
+  test('a scan returns the versions and expiry times of items', async (t, { both }) => {
     const [mine, theirs] = both<number>();
     const expiresMs = Date.now() + HOUR_MS;
     const versions = await Promise.all([mine.set('a', 1, { expiresMs }), mine.set(['a', 'x'], 2)]);
@@ -112,7 +112,7 @@ export function testLists(test: Suite): void {
     ]);
   });
 
-  test('a list goes over many pages, and past many deleted items', async (t, { both }) => {
+  test('a scan crosses many pages and many deleted items', async (t, { both }) => {
     const [mine, theirs] = both<number>();
     // In a group all lie in one partition, whose first page has 128.
     const group = 'g';
@@ -130,7 +130,9 @@ export function testLists(test: Suite): void {
     t.is(await theirs.count(), 5);
   });
 
-  test('a list has each item that stays, whatever is changed meanwhile', async (t, { both }) => {
+  test('a scan returns each item that exists throughout, despite concurrent changes', async (t, {
+    both,
+  }) => {
     const [mine, theirs] = both<number>();
     await mine.setMany(numbered(6));
     const found: ItemKey[] = [];
@@ -153,7 +155,7 @@ export function testLists(test: Suite): void {
     t.is(await mine.count(), 0);
   });
 
-  test('`clear` deletes nothing if the variable for a bound was not set', async (t, { both }) => {
+  test('`clear` deletes nothing if a bound is undefined', async (t, { both }) => {
     const [map] = both<number>();
     await map.set(['ann', '1'], 1);
     for (const options of [{ group: undefined }, { group: 'ann', prefix: undefined }]) {
@@ -162,7 +164,7 @@ export function testLists(test: Suite): void {
     t.is(await map.clear({ timeoutMs: undefined, signal: undefined }), 1);
   });
 
-  test('the name of a group is no option of a list', async (t, { both }) => {
+  test('the name of a group is not accepted in place of scan options', async (t, { both }) => {
     const [map] = both<number>();
     const group: object = 'ann' as never;
     const refused = { ...invalid, message: /options: got "ann", expected a plain/ };

@@ -1,4 +1,4 @@
-/** `setMany` and `getMany`. */
+/** Tests `setMany` and `getMany`. */
 import type { ItemKey } from '../../../lib/index.ts';
 import { HOUR_MS, invalid, keyAt, numbered, type Suite, upTo } from './fixture.ts';
 
@@ -21,7 +21,7 @@ export function testManyItems(test: Suite): void {
     t.deepEqual(await mine.getMany([]), []);
   });
 
-  test('of two entries of a key the later one stays', async (t, { both }) => {
+  test('the later of two entries with the same key wins', async (t, { both }) => {
     const [map] = both<number>();
     await map.set('a', 0);
     await map.setMany([...'abaab'].map((key, index) => [key, index] as const));
@@ -29,7 +29,7 @@ export function testManyItems(test: Suite): void {
     t.is(await map.get('b'), 4);
   });
 
-  test('an error names the entry, and ends the rest', async (t, { both }) => {
+  test('an error identifies the entry and stops the remaining writes', async (t, { both }) => {
     const [map] = both<unknown>();
     const cases: [string, readonly [string, unknown]][] = [
       ['RINGLET_VALUE_TYPE', ['b', () => {}]],
@@ -55,7 +55,7 @@ export function testManyItems(test: Suite): void {
     });
   });
 
-  test('an error of the store names the entry too', async (t, { both, traits }) => {
+  test('an error of the store also identifies the entry', async (t, { both, traits }) => {
     const [map] = both<unknown>({ indexes: { a: 'a' } });
     const unordered = map.setMany(Object.entries({ a: { a: 1 }, b: { a: {} } }));
     const error = await t.throwsAsync(unordered, { message: /^entries\[1\]: / });
@@ -67,7 +67,7 @@ export function testManyItems(test: Suite): void {
     await t.throwsAsync(map.getMany(['a', long]), tooLarge);
   });
 
-  test('`setMany` closes a generator that it does not read to its end', async (t, { both }) => {
+  test('`setMany` closes a generator that it does not exhaust', async (t, { both }) => {
     const [map] = both<unknown>();
     let isClosed = false;
     function* entries() {

@@ -1,6 +1,6 @@
 /**
- * One suite of promises for all stores of maps. A test file opens it with a fixture, whose two stores all tests share. What
- * a kind of store does otherwise is in `test/stores/exceptions.ts`.
+ * The conformance suite for all map stores. A test file opens it with a fixture, whose two stores
+ * all tests share. `test/stores/exceptions.ts` lists how each kind of store differs.
  */
 import test from 'ava';
 import type { Ability } from '../exceptions.ts';
@@ -17,7 +17,10 @@ import { testPages } from './pages.ts';
 import { testTransactions } from './transactions.ts';
 import { testWatches } from './watches.ts';
 
-/** Watches come while there are few items: each first one describes its table, for which Ringlet's server counts them all. */
+/**
+ * The watch tests run while there are few items. A store's first watch calls DescribeTable, for
+ * which Ringlet's server counts all items.
+ */
 const topics = [
   testItems,
   testWatches,

@@ -1,4 +1,4 @@
-/** Pagination of maps, groups, indexes and job queues with cursors. */
+/** Tests the pagination of maps, groups, indexes and job queues with cursors. */
 import fc from 'fast-check';
 import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import { allPages, checkPages, pageCase } from '../../helpers/cluster/page-cases.ts';
@@ -36,7 +36,7 @@ export function testPages(test: Suite): void {
     await t.throwsAsync(listOf(theirs.keys({ ...query, gt: [1, 'a', 'b'] })), invalid);
   });
 
-  test('a cursor of another listing, or a damaged one, is rejected', async (t, stores) => {
+  test('a cursor of another listing, or a corrupt one, is rejected', async (t, stores) => {
     const [map] = stores.both<{ a: number; b: number }>({ indexes: { a: 'a', b: 'b' } });
     await map.setMany(['x', 'y'].map((key) => [['g', key], { a: 1, b: 1 }]));
     const listings = [

@@ -1,4 +1,4 @@
-/** Several items in one step. */
+/** Tests atomic changes of several items. */
 import { string } from '../../../lib/index.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { invalid, itemsOf, keyAt, type Suite, upTo } from './fixture.ts';
@@ -92,7 +92,7 @@ export function testTransactions(test: Suite): void {
     },
   );
 
-  test('a transaction that only reads has its items as of one moment', async (t, stores) => {
+  test('a read-only transaction sees a consistent snapshot', async (t, stores) => {
     const [mine, theirs] = stores.both<number>();
     const keys = upTo(4).map(keyAt);
     // At each moment the numbers fall from the first item to the last, by one at most.
@@ -122,7 +122,7 @@ export function testTransactions(test: Suite): void {
     t.deepEqual(await listOf(theirs.values()), upTo(countMax));
   });
 
-  test('items of more than 4 MB together are read at once, and listed', async (t, stores) => {
+  test('items that total more than 4 MB can be read together and scanned', async (t, stores) => {
     const { one, other, traits } = stores;
     const [mine, theirs] = stores.both({ codec: string });
     const keys = upTo(11).map((index) => ['g', keyAt(index)] as const);
@@ -140,7 +140,7 @@ export function testTransactions(test: Suite): void {
     t.is(countIn(await listOf(theirs.values({ group: 'g', limit: 4 }))), 4);
   });
 
-  test('a transaction says what is wrong with its items or values', async (t, stores) => {
+  test('a transaction explains what is invalid about its items or values', async (t, stores) => {
     const { one, name } = stores;
     const [counts] = stores.both<number>();
     const two = itemsOf(counts, ['a', 'b']);

@@ -1,4 +1,7 @@
-/** Tests of `map.watch`. To show that nothing more was told, a test makes a last change and expects that one next. */
+/**
+ * Tests `map.watch`. To show that nothing else was reported, a test makes a final change and
+ * expects that change next.
+ */
 import { type ClusterMap, type ItemChanges, type ItemKey, string } from '../../../lib/index.ts';
 import { within } from '../../helpers/runner/ask-until.ts';
 import { HOUR_MS, invalid, itemsOf, keyAt, numbered, type Suite, upTo } from './fixture.ts';
@@ -33,7 +36,7 @@ async function untilBegun<T>(
 export function testWatches(suite: Suite): void {
   const test = suite.needing('watches');
 
-  test('changes of an item come in order, with what it was before', async (t, stores) => {
+  test('the changes of an item arrive in order, with the previous value', async (t, stores) => {
     const [mine, theirs] = stores.both<number>();
     await mine.set('a', 1);
     await using changes = mine.watch();
@@ -53,7 +56,10 @@ export function testWatches(suite: Suite): void {
     t.deepEqual(await nextOf(changes), last);
   });
 
-  test('a watch hears another store from its beginning on', async (t, { both, traits }) => {
+  test('a watch receives the changes of another store from its start', async (t, {
+    both,
+    traits,
+  }) => {
     const [mine, theirs] = both({ codec: string });
     for (const read of [() => mine.has('a'), () => mine.getMany(['b']), () => mine.count()]) {
       await theirs.set('a', 'old');
@@ -81,7 +87,7 @@ export function testWatches(suite: Suite): void {
     },
   );
 
-  test('a key, a group and a prefix are watched alone', async (t, { one, name }) => {
+  test('a watch can be restricted to a key, a group or a prefix', async (t, { one, name }) => {
     const map = one.map<number>(`${name}é/1`);
     const binary = Uint8Array.of(255, 0);
     const cases = [
@@ -115,7 +121,7 @@ export function testWatches(suite: Suite): void {
     t.throws(() => map.watch({ initial: 1 as never }), invalid);
   });
 
-  test('`initial` first tells of the items that exist', async (t, { both }) => {
+  test('`initial` first reports the existing items', async (t, { both }) => {
     const [mine, theirs] = both<number>();
     const keys: ItemKey[] = ['g', ['g', 'a'], ['g', 'deleted'], ['h', 'a']];
     await theirs.setMany(keys.map((key) => [key, 1] as const));
@@ -127,7 +133,7 @@ export function testWatches(suite: Suite): void {
     t.like(await nextOf(changes), { before: undefined, value: 2, isInitial: false });
   });
 
-  test('a reader that begins while others write misses no change', async (t, { both }) => {
+  test('a watch that starts during concurrent writes misses no change', async (t, { both }) => {
     const [mine, theirs] = both<number>();
     const [keyCount, last] = [4, 15];
     await theirs.setMany(numbered(keyCount).map(([key]) => [key, 0] as const));
@@ -155,7 +161,9 @@ export function testWatches(suite: Suite): void {
     t.is(readers.length, keyCount);
   });
 
-  test('a later watch is told nothing from before, and outlasts the first', async (t, { both }) => {
+  test('a later watch receives no earlier changes, and outlives the first watch', async (t, {
+    both,
+  }) => {
     const [mine, theirs] = both<number>();
     await using first = mine.watch();
     await mine.set('a', 1);
@@ -175,7 +183,7 @@ export function testWatches(suite: Suite): void {
     t.deepEqual(await told(third, 1), ['a 5>6']);
   });
 
-  test('`latestOnly` joins the changes that wait for a slow reader', async (t, { both }) => {
+  test('`latestOnly` coalesces the unread changes of a slow consumer', async (t, { both }) => {
     const [mine, theirs] = both<number>();
     await mine.set('a', 0);
     await using slow = mine.watch({ latestOnly: true });
@@ -190,7 +198,7 @@ export function testWatches(suite: Suite): void {
     t.deepEqual(await told(slow, 1), ['a 3>4']);
   });
 
-  test('an item that ends is told once to each watch', async (t, { both }) => {
+  test('each watch reports an expired item once', async (t, { both }) => {
     const [mine, theirs] = both<number>();
     await using own = mine.watch();
     await using others = theirs.watch();
@@ -204,7 +212,9 @@ export function testWatches(suite: Suite): void {
     for (const changes of [own, others]) t.deepEqual(await told(changes, 3), expected);
   });
 
-  test('the end of an item that is older than its watch is told', async (t, { both }) => {
+  test('a watch reports the expiry of an item that was written before the watch started', async (t, {
+    both,
+  }) => {
     const [mine, theirs] = both<number>();
     for (const initial of [false, true]) {
       // On a busy machine the item may end before the watch begins. Then the next one gets more time.
@@ -221,7 +231,9 @@ export function testWatches(suite: Suite): void {
     }
   });
 
-  test('a signal ends a watch with an error, and no other watch', async (t, { both }) => {
+  test('a signal aborts one watch with an error, and does not affect other watches', async (t, {
+    both,
+  }) => {
     const [map] = both<number>();
     const aborter = new AbortController();
     const { signal } = aborter;

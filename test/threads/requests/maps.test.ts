@@ -1,4 +1,7 @@
-/** Maps while nodes and processes fail or join. What they promise on every store is in `test/stores/`. */
+/**
+ * Tests maps while nodes and processes fail or join. `test/stores/` tests the guarantees that hold
+ * on every store.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
@@ -10,7 +13,7 @@ import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-test.serial('a bucket of the same name is something else', async (t) => {
+test.serial('a bucket and a map with the same name are independent', async (t) => {
   await using cluster = await Cluster.open({ nodes: 1, durability: 'memory' });
   await cluster.bucket('users').set('bob', new Uint8Array(1));
   t.is(await cluster.map('users').get('bob'), undefined);
@@ -32,7 +35,7 @@ test.serial('a cursor stays valid after a restart, and in later releases', async
   t.like(page, { items: [{ key: 'bob' }], cursor: null });
 });
 
-test.serial('only a bucket is advised to lower its quorum when nodes are down', async (t) => {
+test.serial("only a bucket's error advises lowering the quorum when nodes are down", async (t) => {
   await using cluster = await Cluster.open({ nodes: 3, threads: 0, durability: 'memory' });
   const [map, bucket] = [cluster.map('users'), cluster.bucket('users')];
   await cluster.node('b').kill();
@@ -49,43 +52,46 @@ test.serial('only a bucket is advised to lower its quorum when nodes are down', 
   await t.throwsAsync(put, { code, message: /or lower the write quorum `w`/ });
 });
 
-test.serial('a read after a write asks no node, unless a fault could meet it', async (t) => {
-  await using cluster = await Cluster.open({ nodes: 3, threads: 1, durability: 'memory' });
-  const users = cluster.map<number>('users');
-  const askedCount = async () => {
-    const nodes = (await cluster.stats()).flatMap((thread) => thread.nodes);
-    return nodes.reduce((sum, { counters }) => sum + counters.getCount, 0);
-  };
-  let value = 0;
-  const asksNodes = async (options = {}) => {
+test.serial(
+  'a read after a write is served from the cache, unless a fault could affect it',
+  async (t) => {
+    await using cluster = await Cluster.open({ nodes: 3, threads: 1, durability: 'memory' });
+    const users = cluster.map<number>('users');
+    const askedCount = async () => {
+      const nodes = (await cluster.stats()).flatMap((thread) => thread.nodes);
+      return nodes.reduce((sum, { counters }) => sum + counters.getCount, 0);
+    };
+    let value = 0;
+    const asksNodes = async (options = {}) => {
+      await users.set('ann', ++value);
+      const before = await askedCount();
+      t.is(await users.get('ann', options), value);
+      return (await askedCount()) > before;
+    };
+    // Nodes allow reads without a message soon after their start.
+    await askUntil(async () => !(await asksNodes()));
+    const { count } = cluster.latencies().get;
+    t.false(await asksNodes());
+    t.is(cluster.latencies().get.count, count + 1);
+    t.true(await asksNodes({ coordinator: 'a' }));
+
+    const unobserve = await cluster.network.observe({}, () => {});
+    t.true(await asksNodes());
+    await unobserve();
+
+    const owners = ['a', 'b'].map((id) => cluster.node(id));
     await users.set('ann', ++value);
-    const before = await askedCount();
-    t.is(await users.get('ann', options), value);
-    return (await askedCount()) > before;
-  };
-  // Nodes allow reads without a message soon after their start.
-  await askUntil(async () => !(await asksNodes()));
-  const { count } = cluster.latencies().get;
-  t.false(await asksNodes());
-  t.is(cluster.latencies().get.count, count + 1);
-  t.true(await asksNodes({ coordinator: 'a' }));
-
-  const unobserve = await cluster.network.observe({}, () => {});
-  t.true(await asksNodes());
-  await unobserve();
-
-  const owners = ['a', 'b'].map((id) => cluster.node(id));
-  await users.set('ann', ++value);
-  for (const node of owners) await node.pause();
-  await t.throwsAsync(users.get('ann', { timeoutMs: 50 }));
-  await owners[0]!.resume();
-  await owners[1]!.kill();
-  await owners[1]!.restart();
-  await askUntil(async () => !(await asksNodes()));
-});
+    for (const node of owners) await node.pause();
+    await t.throwsAsync(users.get('ann', { timeoutMs: 50 }));
+    await owners[0]!.resume();
+    await owners[1]!.kill();
+    await owners[1]!.restart();
+    await askUntil(async () => !(await asksNodes()));
+  },
+);
 
 test.serial(
-  'a single copy may be behind, and can be read when the others are gone [slow]',
+  'a single-replica read may be stale, and succeeds when the other replicas are down [slow]',
   async (t) => {
     const { cluster } = await openThreads(t, { nodes: 3, threads: 1 });
     const users = cluster.map<string>('users');
@@ -122,7 +128,7 @@ test.serial(
   },
 );
 
-test.serial('transactions of a killed process take effect as a whole [slow]', async (t) => {
+test.serial('the transactions of a killed process are applied atomically [slow]', async (t) => {
   const dataDir = temporaryFolder(t);
   const accountCount = 10;
   const child = fileURLToPath(new URL('../../helpers/crash/transfer-child.ts', import.meta.url));
@@ -166,7 +172,7 @@ test.serial('transactions of a killed process take effect as a whole [slow]', as
 });
 
 test.serial(
-  'a cluster that has begun with one node keeps its maps when it grows [slow]',
+  'a cluster that started with one node keeps its maps when it grows [slow]',
   async (t) => {
     const dataDir = temporaryFolder(t);
     const replication = { n: 3, r: 1, w: 1 };
@@ -194,7 +200,7 @@ test.serial(
 );
 
 test.serial(
-  'a job queue loses no job when its process is killed, and does none twice [slow]',
+  'a job queue neither loses nor repeats a job when its process is killed [slow]',
   async (t) => {
     const dataDir = temporaryFolder(t);
     const jobCount = 100;

@@ -1,4 +1,4 @@
-/** Maps of clients in other threads: everybody's changes take effect one after the other. */
+/** Tests the maps of clients in other threads, whose changes the sequencer serializes. */
 
 import { connect } from '../../../lib/index.ts';
 import { ClientWorker } from '../../helpers/cluster/client-worker.ts';
@@ -28,7 +28,7 @@ async function openWorker(t: Test, { host }: ThreadCluster): Promise<ClientWorke
   return worker;
 }
 
-test('threads that change the same items lose no change', async (t) => {
+test('threads that update the same items lose no update', async (t) => {
   const opened = await openThreads(t, options);
   const workers = await Promise.all([1, 2, 3].map(() => openWorker(t, opened)));
   const changes = workers.map((worker) => worker.send({ do: 'change', count: 50 }));
@@ -37,7 +37,7 @@ test('threads that change the same items lose no change', async (t) => {
   t.deepEqual(await readItems(opened.cluster), [200, -200, 200]);
 });
 
-test('a thread that dies while it decides holds nobody up', async (t) => {
+test('a thread that dies in its update callback does not block other threads', async (t) => {
   const opened = await openThreads(t, options);
   const [dying, other] = [await openWorker(t, opened), await openWorker(t, opened)];
   const gate = createGate();
@@ -51,7 +51,7 @@ test('a thread that dies while it decides holds nobody up', async (t) => {
   t.deepEqual(await readItems(opened.cluster), [40, -40, 40]);
 });
 
-test('a thread that decides for too long loses its turn, and writes nothing', async (t) => {
+test('a thread whose update callback takes too long loses the lock and writes nothing', async (t) => {
   const opened = await openThreads(t, options);
   // What comes before the first change of a cluster may take longer than this one has.
   await readItems(opened.cluster);
@@ -67,7 +67,7 @@ test('a thread that decides for too long loses its turn, and writes nothing', as
   t.deepEqual(await readItems(opened.cluster), [20, -20, 20]);
 });
 
-test("a change ends at its deadline although the cluster's thread is busy", async (t) => {
+test("a change fails at its deadline even if the cluster's thread is busy", async (t) => {
   const opened = await openThreads(t, options);
   await readItems(opened.cluster);
   const worker = await openWorker(t, opened);
@@ -78,7 +78,7 @@ test("a change ends at its deadline although the cluster's thread is busy", asyn
   t.deepEqual(await readItems(opened.cluster), [undefined, undefined, undefined]);
 });
 
-test('a thread that stood still does not carry out old writes over newer ones', async (t) => {
+test('a thread that was suspended does not apply old writes over newer ones', async (t) => {
   const threadEntry = new URL('../../helpers/cluster/stalling-thread.ts', import.meta.url).href;
   // The thread has only one of three nodes, so each key keeps a quorum and each delete succeeds.
   const { cluster, bucketAt } = await openThreads(t, { ...options, nodes: 3 }, { threadEntry });
@@ -107,7 +107,7 @@ test('a thread that stood still does not carry out old writes over newer ones', 
   t.deepEqual((await atStalled.get('given up', { r: 3 })).siblings, []);
 });
 
-test('who reads one item after the other never finds half of a transaction', async (t) => {
+test('sequential reads never see part of a transaction', async (t) => {
   const { cluster, host } = await openThreads(t, options);
   using client = await connect(await host.openClientPort());
   const [map, remote] = [cluster.map<number>('m'), client.map<number>('m')];
@@ -138,7 +138,7 @@ test('who reads one item after the other never finds half of a transaction', asy
   t.is(await remote.get('a'), 300);
 });
 
-test('a change ends when its signal is aborted or its client closes', async (t) => {
+test('a change fails when its signal is aborted or its client closes', async (t) => {
   const { cluster, host } = await openThreads(t, options);
   const client = await connect(await host.openClientPort());
   const [map, remote] = [cluster.map<number>('m'), client.map<number>('m')];
@@ -183,7 +183,7 @@ test('a client in another thread writes many items at once', async (t) => {
   client.close();
 });
 
-test('a client in another thread watches items, and slows nobody down when it does not read', async (t) => {
+test('a client in another thread watches items, and does not slow others down if it stops reading', async (t) => {
   const limits = { watchBytesMax: 100_000 };
   const { cluster, host } = await openThreads(t, { ...options, limits });
   const client = await connect(await host.openClientPort());

@@ -1,4 +1,7 @@
-/** The capacity units that each call consumes in a table, as the manual lists them, and the items that it leaves there. */
+/**
+ * Tests that each call consumes the capacity units that the manual lists, and which items it leaves
+ * in the table.
+ */
 import { PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb';
 import type { ExecutionContext } from 'ava';
 import { JobQueue, jobMetrics } from '../../../lib/adapters/jobs.ts';
@@ -185,7 +188,7 @@ const archive = JSON.parse(readText('test/threads/table/format-1.json')) as obje
 const fromText = (name: string, value: unknown) =>
   name === 'B' ? Buffer.from(value as string, 'base64') : value;
 
-test('a table of format 1 opens, and new items lie where its own do', async (t) => {
+test('a table of format 1 opens, and new items use the same keys as its existing items', async (t) => {
   const client = clientOf(server.url);
   await (await storeOn(server, 'archive')).close();
   for (const item of archive) {

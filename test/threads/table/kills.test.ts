@@ -1,10 +1,13 @@
-/** Maps in a table keep their promises while a process is killed and requests meet faults. `npm run verify -- table-kills` has more rounds. */
+/**
+ * Tests that maps in a table keep their guarantees while a process is killed and faults are
+ * injected into requests. `npm run table-kills` runs more rounds.
+ */
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { TableKills } from '../../helpers/table/table-kills.ts';
 
-test('changes of a table by several processes count once and in order, despite a kill and lost answers', async (t) => {
+test('changes by several processes are applied once and in order, despite a kill and lost responses', async (t) => {
   t.log(`RINGLET_SEED=${seed}`);
   await using kills = new TableKills('ringlet', new Prng(seed));
   const { problems, counts } = await kills.runRound(250);

@@ -1,4 +1,4 @@
-/** Answers of a table get lost, and requests come late, at the worst moments. */
+/** Tests lost responses and delayed requests of a table at the worst possible moments. */
 import { json } from 'node:stream/consumers';
 import { ScanCommand } from '@aws-sdk/client-dynamodb';
 import { askUntil, WAIT_MS_MAX } from '../../helpers/runner/ask-until.ts';
@@ -48,7 +48,7 @@ function holdBack(own: InterceptedClient, operation: string, meanwhile: () => Pr
 }
 
 for (const [name, server] of Object.entries(servers)) {
-  test(`${name}: a change whose answer got lost counts once, although others have followed`, async (t) => {
+  test(`${name}: a change whose response was lost is applied once, although other writes followed`, async (t) => {
     const { own, first, second } = await openBoth(server, 'counted');
     const [mine, theirs] = [first.map<number>('counts'), second.map<number>('counts')];
     await mine.set('k', 0);
@@ -61,7 +61,7 @@ for (const [name, server] of Object.entries(servers)) {
     t.is(await mine.get('k'), 9);
   });
 
-  test(`${name}: a write that arrives again after a delete does not bring its item back`, async (t) => {
+  test(`${name}: a duplicate write that arrives after a delete does not resurrect its item`, async (t) => {
     const { own, first, second } = await openBoth(server, 'repeated');
     await first.map('m').set('earlier', 0);
     let again!: () => Promise<Answer>;
@@ -75,7 +75,7 @@ for (const [name, server] of Object.entries(servers)) {
     t.false(await second.map('m').has('k'));
   });
 
-  test(`${name}: a write that is slower than the fill of a new index adds its entries itself`, async (t) => {
+  test(`${name}: a write that is slower than the backfill of a new index adds its own entries`, async (t) => {
     const { own, first, second } = await openBoth(server, 'slow');
     await first.map<Tea>('teas').set('sencha', { color: 'green' });
     const query = () => listOf(second.map<Tea>('teas', { indexes }).keys({ index: 'color' }));
@@ -85,7 +85,7 @@ for (const [name, server] of Object.entries(servers)) {
   });
 }
 
-test('a change is in doubt if so many others have followed that no trace of it is left', async (t) => {
+test('a change is in doubt if so many other writers followed that no trace of it remains', async (t) => {
   const { own, first } = await openBoth(servers.dynalite, 'crowded');
   const client = clientOf(servers.dynalite.url);
   const others = Array.from({ length: 32 }, () => storeOn(servers.dynalite, 'crowded', { client }));
@@ -105,7 +105,7 @@ test('a change is in doubt if so many others have followed that no trace of it i
   t.is(await map.get('k'), 66);
 });
 
-test('a transaction whose answer got lost counts once, also if the service has forgotten its token', async (t) => {
+test('a transaction whose response was lost is applied once, even after its token has expired', async (t) => {
   const { own, first, second } = await openBoth(servers.ringlet, 'tokens');
   const map = first.map<number>('m');
   const addBoth = () =>
@@ -137,7 +137,7 @@ test('a transaction whose answer got lost counts once, also if the service has f
   t.deepEqual([await map.getMany(['a', 'b']), count], [[4, 2], 2]);
 });
 
-test('without transactions a late delete of an entry leaves the one that another store has added', async (t) => {
+test('without transactions, a delayed delete keeps an index entry that another store has added', async (t) => {
   const { own, first, second } = await openBoth(servers.dynalite, 'entries');
   const [mine, theirs] = [first.map<Tea>('teas', { indexes }), second.map<Tea>('teas')];
   await mine.set('tea', { color: 'green' });
@@ -151,7 +151,7 @@ test('without transactions a late delete of an entry leaves the one that another
   t.is(Items.filter(({ p }) => p!.S!.includes('#')).length, 1);
 });
 
-test('without transactions a query leaves an entry whose item is still on its way', async (t) => {
+test('without transactions, a query keeps an index entry whose item write is still in flight', async (t) => {
   const { own, first, second } = await openBoth(servers.dynalite, 'coming');
   const map = first.map<Tea>('teas', { indexes });
   const query = () => listOf(second.map<Tea>('teas').keys({ index: 'color' }));
@@ -166,7 +166,7 @@ test('without transactions a query leaves an entry whose item is still on its wa
   t.deepEqual(await query(), ['earlier', 'tea']);
 });
 
-test('writes share the reads of their map, also if these take longer than they may be used', async (t) => {
+test("writes share a read of their map's record, even if it takes longer than the cache lease", async (t) => {
   const { own, first } = await openBoth(servers.dynalite, 'sluggish');
   let readCount = 0;
   own.intercept = async (operation, body, send) => {
@@ -180,7 +180,7 @@ test('writes share the reads of their map, also if these take longer than they m
   t.true(readCount < 20, `${readCount} reads`);
 });
 
-test('without transactions several items are still read as of one moment', async (t) => {
+test('without transactions, several items are still read as a consistent snapshot', async (t) => {
   const { own, first, second } = await openBoth(servers.dynalite, 'together');
   const [mine, theirs] = [first.map<number>('m'), second.map<number>('m')];
   await theirs.setMany([

@@ -1,4 +1,4 @@
-/** Programs that are built on maps run on a table. */
+/** Tests that applications which are built on maps run on a table. */
 import { execFile } from 'node:child_process';
 import path from 'node:path';
 import { promisify } from 'node:util';
@@ -14,7 +14,7 @@ import { startOwnServer, storeOn } from '../../helpers/table/table-servers.ts';
 const server = await startOwnServer();
 test.after.always(() => server[Symbol.asyncDispose]());
 
-test('the example for both stores prints on a table what it does on a folder, and ends [slow]', async (t) => {
+test('the example for both stores prints the same on a table as on a data directory, and exits [slow]', async (t) => {
   const env = {
     ...process.env,
     TABLE: 'anywhere',
@@ -28,7 +28,7 @@ test('the example for both stores prints on a table what it does on a folder, an
   t.is(stdout, '0 2\n2\n');
 });
 
-test('a limit, a shop and a cache are shared by the stores of a table [slow]', async (t) => {
+test('the stores of a table share a rate limit, a shop and a cache [slow]', async (t) => {
   const stores = [await storeOn(server, 'recipes'), await storeOn(server, 'recipes')];
   const { RateLimit } = await loadRecipe<typeof import('../../../examples/rate-limit.ts')>(
     t,
@@ -54,7 +54,7 @@ test('a limit, a shop and a cache are shared by the stores of a table [slow]', a
   t.deepEqual([await first!('k'), await second!('k')], [0, 0]);
 });
 
-test('`drain` waits for a job that another has added while it listed them [slow]', async (t) => {
+test('`drain` waits for a job that another store added during its scan [slow]', async (t) => {
   const own = new InterceptedClient(server.url);
   await using store = await storeOn(server, 'chain', {
     client: own.client,
@@ -86,7 +86,7 @@ test('`drain` waits for a job that another has added while it listed them [slow]
   await drained;
 });
 
-test('more jobs than a transaction takes are added at once, in their order', async (t) => {
+test('more jobs than fit into one transaction are added at once, in order', async (t) => {
   await using store = await storeOn(server, 'additions');
   const queue = new JobQueue<number>(store, 'steps');
   const tasks = Array.from({ length: 130 }, (_, at) => at);

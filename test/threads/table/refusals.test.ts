@@ -1,4 +1,4 @@
-/** A table that cannot be used, or cannot do something, gives an error that says what to do. */
+/** Tests that an unusable table or an unsupported operation causes an error with advice. */
 import { json } from 'node:stream/consumers';
 import { CreateTableCommand, DeleteTableCommand, PutItemCommand } from '@aws-sdk/client-dynamodb';
 import { JobQueue } from '../../../lib/adapters/jobs.ts';
@@ -41,7 +41,7 @@ function putItem(TableName: string, p: string, s: string, others = {}) {
   return client.send(new PutItemCommand({ TableName, Item }));
 }
 
-test('options that cannot be meant are refused', async (t) => {
+test('invalid options are rejected', async (t) => {
   const wrong = [
     { client: 'eu-west-1' },
     { table: 'a b' },
@@ -63,7 +63,7 @@ test('options that cannot be meant are refused', async (t) => {
   }
 });
 
-test('a table is made only on request, once, and keeps its settings', async (t) => {
+test('a table is created only on request, only once, and keeps its settings', async (t) => {
   const missing = { code: 'RINGLET_TABLE', message: /"made" does not exist.*`create: true`/ };
   await t.throwsAsync(openTable({ client, table: 'made' }), missing);
   const stores = await Promise.all(
@@ -130,7 +130,7 @@ test('a table opens with a warning if its TTL setting cannot be read', async (t)
   t.regex((await warned)[0].detail, /Rate exceeded/);
 });
 
-test('tables and items of other programs and later releases are left alone', async (t) => {
+test('tables and items of other applications and of later releases are not modified', async (t) => {
   const code = 'RINGLET_TABLE';
   await createTable('keyed', 'S');
   await t.throwsAsync(storeOn(server, 'keyed'), {
@@ -152,7 +152,7 @@ test('tables and items of other programs and later releases are left alone', asy
   await t.throwsAsync(store.map('m').count(), { code });
 });
 
-test('a table without a time to live is warned of, and one without a stream refuses watches', async (t) => {
+test('a table without TTL causes a warning, and one without a stream rejects watches', async (t) => {
   await createTable('bare', 'B');
   const warned = nextWarning(/"bare"/);
   await using store = await openTable({ client, table: 'bare' });
@@ -166,7 +166,7 @@ test('a table without a time to live is warned of, and one without a stream refu
   t.is(await queue.jobs.count(), 0, 'a job queue needs no stream');
 });
 
-test('refusals of the service end a call at once, or at its deadline if they may pass', async (t) => {
+test('a permanent error fails a call immediately, and a transient one at its deadline', async (t) => {
   const own = new InterceptedClient(server.url);
   await using store = await storeOn(server, 'refusing', { client: own.client });
   const map = store.map('m');
@@ -193,7 +193,7 @@ test('refusals of the service end a call at once, or at its deadline if they may
   t.is(await map.get('k'), 0);
 });
 
-test('a server that is gone, or silent, ends a call at its deadline', async (t) => {
+test('a call to a server that is down or unresponsive fails at its deadline', async (t) => {
   const gone = await startDynalite();
   await using store = await storeOn(gone, 'gone');
   await gone[Symbol.asyncDispose]();
@@ -224,7 +224,7 @@ test('a server that is gone, or silent, ends a call at its deadline', async (t) 
   t.like(await closed, { code: 'RINGLET_INTERRUPTED', definite: false });
 });
 
-test('a clock that is wrong by minutes is refused', async (t) => {
+test('a clock skew of minutes is rejected', async (t) => {
   const own = new InterceptedClient(server.url);
   await using store = await storeOn(server, 'clocks', { client: own.client });
   const getAt = (serverAheadMs: number) => {
@@ -242,7 +242,7 @@ test('a clock that is wrong by minutes is refused', async (t) => {
   });
 });
 
-test('what is beyond the limits of the service is refused with limit and size', async (t) => {
+test('a request beyond the limits of DynamoDB is rejected with the limit and its size', async (t) => {
   await using store = await storeOn(server, 'limits');
   const map = store.map('m'.repeat(64), { codec: bytes });
   const largest = new Uint8Array(398 * 1024);
@@ -268,7 +268,7 @@ test('what is beyond the limits of the service is refused with limit and size', 
   t.is(await map.count(), 1);
 });
 
-test('a new index is refused as long as an older item is too long for it', async (t) => {
+test('a new index is rejected while an existing item is too long for it', async (t) => {
   await using store = await storeOn(server, 'older');
   const key = 'k'.repeat(600);
   await store.map('m').set(key, { name: 'n'.repeat(500) });
@@ -278,7 +278,7 @@ test('a new index is refused as long as an older item is too long for it', async
   t.is(await map.count({ index: 'name' }), 1);
 });
 
-test('neither credentials that are being renewed nor an outdated item refuse a change', async (t) => {
+test('neither a credential refresh nor a stale cached item fails a change', async (t) => {
   const own = new InterceptedClient(server.url);
   await using store = await storeOn(server, 'renewed', { client: own.client });
   await using other = await storeOn(server, 'renewed');

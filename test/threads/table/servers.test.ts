@@ -1,4 +1,6 @@
-/** A store avoids what is unsafe on ScyllaDB, and warns of global tables. */
+/**
+ * Tests that a store avoids features that are unsafe on ScyllaDB, and warns about global tables.
+ */
 import { json } from 'node:stream/consumers';
 import { DescribeTimeToLiveCommand, PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb';
 import { askUntil } from '../../helpers/runner/ask-until.ts';

@@ -1,4 +1,7 @@
-/** Watches on a stream that behaves as the service's may: shards divide, lists come in pages, iterators expire. */
+/**
+ * Tests watches on a stream that behaves as DynamoDB's can: shards split, shard lists are
+ * paginated, and iterators expire.
+ */
 import { RingletError } from '../../../lib/core/errors.ts';
 import type { TableRequests } from '../../../lib/table/table-requests.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
@@ -50,7 +53,7 @@ function streamOf(shards: ReadonlyMap<string, Shard>, operation: string, body: s
   return { Records, NextShardIterator: `${id} ${Number(at) + 1}` };
 }
 
-test('the changes of an item come in order from shard to shard, until the place is lost [slow]', async (t) => {
+test('the changes of an item stay in order across shards, until the stream position is lost [slow]', async (t) => {
   const own = new InterceptedClient(server.url);
   await using store = await storeOn(server, 'shards', { client: own.client });
   const open: Shard = { parent: 'old', values: [2], hasEnded: false };
@@ -82,7 +85,7 @@ test('the changes of an item come in order from shard to shard, until the place 
   await t.throwsAsync(changes.next(), { code: 'RINGLET_WATCH_BEHIND' });
 });
 
-test('all watches of a store share one reader, which rests when they have ended [slow]', async (t) => {
+test('all watches of a store share one stream reader, which stops when they are closed [slow]', async (t) => {
   const own = new InterceptedClient(server.url);
   await using store = await storeOn(server, 'shared', { client: own.client });
   const map = store.map<number>('m');
@@ -98,7 +101,7 @@ test('all watches of a store share one reader, which rests when they have ended 
   t.false(own.operations.includes('GetRecords'));
 });
 
-test('a watch outlasts some looks at the stream that fail, and then says so [slow]', async (t) => {
+test('a watch survives a few failed polls of the stream, and then reports an error [slow]', async (t) => {
   await using store = await storeOn(server, 'failing');
   const requests = Reflect.get(store, 'requests') as TableRequests;
   const read = requests.read.bind(requests);
@@ -121,7 +124,7 @@ test('a watch outlasts some looks at the stream that fail, and then says so [slo
   await t.throwsAsync(changes.next(), { code: 'RINGLET_WATCH_BEHIND', message: /no network/ });
 });
 
-test('a write that the stream tells as a removal and a new item is one change', async (t) => {
+test('a write that the stream reports as a removal and an insert is one change', async (t) => {
   const own = new InterceptedClient(server.url);
   await using store = await storeOn(server, 'twofold', { client: own.client });
   const pages: object[][] = [];
@@ -147,7 +150,7 @@ test('a write that the stream tells as a removal and a new item is one change', 
   }
 });
 
-test('items that end together are deleted a few at a time, or the watch says why not [slow]', async (t) => {
+test('items that expire together are deleted a few at a time, or the watch reports the error [slow]', async (t) => {
   const own = new InterceptedClient(server.url);
   await using store = await storeOn(server, 'ending', { client: own.client });
   await using other = await storeOn(server, 'ending');

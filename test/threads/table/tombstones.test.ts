@@ -1,4 +1,7 @@
-/** The tombstones of a job queue leave the partitions that scans read, and still do their work. */
+/**
+ * Tests that a job queue's tombstones move out of the partitions that scans read, and still reject
+ * duplicate writes.
+ */
 import { PutItemCommand, ScanCommand } from '@aws-sdk/client-dynamodb';
 import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import type { ClusterMap, ItemOf, MapStore } from '../../../lib/index.ts';

@@ -1,4 +1,6 @@
-/** The changes that wait for a reader: the memory that they take, and what the reader gets of them. */
+/**
+ * Tests the queue of a watch's unread changes: its memory limit, coalescing, and the initial scan.
+ */
 import test from 'ava';
 import type { StoredChange } from '../../../lib/api/map/watch/change-feed.ts';
 import { ChangeQueue } from '../../../lib/api/map/watch/change-queue.ts';
@@ -27,9 +29,9 @@ function open(bytesMax: number, isLatestOnly = false) {
 }
 
 for (const isLatestOnly of [false, true]) {
-  const which = isLatestOnly ? 'the last changes' : 'all changes';
+  const which = isLatestOnly ? 'the latest changes' : 'all changes';
 
-  test(`a reader of ${which} has all its room again once it has taken them`, async (t) => {
+  test(`a consumer of ${which} has its full capacity again after it has read the queue`, async (t) => {
     const { queue, takeKeys } = open(2 * (EMPTY_BYTES + 100), isLatestOnly);
     for (let round = 0; round < 10; round++) {
       t.true(queue.hasRoom);
@@ -40,7 +42,7 @@ for (const isLatestOnly of [false, true]) {
     }
   });
 
-  test(`one byte more than a reader of ${which} has room for ends its watch, once`, async (t) => {
+  test(`exceeding the byte limit of a consumer of ${which} by one byte closes its watch once`, async (t) => {
     for (const tooLarge of [changeOf('a', 61, 40), changeOf('a', 60, 41), changeOf('ab', 60, 40)]) {
       const { queue, ends } = open(EMPTY_BYTES + 100, isLatestOnly);
       queue.add(tooLarge);
@@ -52,7 +54,7 @@ for (const isLatestOnly of [false, true]) {
   });
 }
 
-test('a change that replaces a waiting one takes its room, and keeps its value before', async (t) => {
+test('a coalesced change replaces the queued one and keeps its previous value', async (t) => {
   const { queue } = open(EMPTY_BYTES + 100, true);
   queue.add({ ...changeOf('a', 10, 40), isInitial: true });
   for (let round = 0; round < 10; round++) queue.add(changeOf('a', 60, 500));
@@ -62,7 +64,7 @@ test('a change that replaces a waiting one takes its room, and keeps its value b
   await t.throwsAsync(queue.take(), BEHIND);
 });
 
-test('an item that came and went is left out of the last changes', async (t) => {
+test('latestOnly omits an item that was created and then deleted', async (t) => {
   const { queue, takeKeys } = open(1000, true);
   for (const change of [changeOf('a', 1), changeOf('b', null, 1), changeOf('a', null, 1)]) {
     queue.add(change);
@@ -70,7 +72,7 @@ test('an item that came and went is left out of the last changes', async (t) => 
   t.deepEqual(await takeKeys(), ['b']);
 });
 
-test('a waiting change keeps no larger buffer alive', async (t) => {
+test('a queued change does not keep a larger buffer alive', async (t) => {
   const part = new Uint8Array(100_000).subarray(0, 10);
   const plain = changeOf('a', 0);
   for (const count of [1, 2]) {
@@ -95,7 +97,7 @@ function openList() {
   return { ...opened, watch, change };
 }
 
-test('a change during a list is told, left to the list, or read again, by its place', async (t) => {
+test('a change during the initial scan is reported, skipped or reread, depending on its position', async (t) => {
   const { watch, change, takeKeys } = openList();
   watch.list(changeOf('b', 1), false);
   change('earlier partition', 0);
@@ -118,7 +120,7 @@ test('a change during a list is told, left to the list, or read again, by its pl
   t.deepEqual(watch.endPartition(), ['a']);
 });
 
-test('a watch ends if more than 100,000 items have to be read again', async (t) => {
+test('a watch fails if more than 100,000 items have to be reread', async (t) => {
   const { queue, watch } = openList();
   const stored = changeOf('k', 1);
   const change = (index: number) =>

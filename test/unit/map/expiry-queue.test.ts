@@ -1,4 +1,4 @@
-/** The timer for the ends of watched items, under a clock that the test moves. */
+/** Tests the expiry queue of watched items under a virtual clock. */
 import test from 'ava';
 import { ExpiryQueue } from '../../../lib/api/map/watch/expiry-queue.ts';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
@@ -51,7 +51,7 @@ function open() {
   return { ends, note, runUntil, told, counts };
 }
 
-test('an item is due at the end that it was given last', (t) => {
+test('an item is due at its most recently scheduled expiry time', (t) => {
   const { note, runUntil, told } = open();
   for (const key of ['same', 'later', 'earlier', 'never', 'back']) note(key, 100);
   note('same', 100);
@@ -64,7 +64,7 @@ test('an item is due at the end that it was given last', (t) => {
   t.deepEqual(told, ['earlier at 50', 'same at 100', 'back at 200', 'later at 300']);
 });
 
-test('ends beyond the limit are asked for again, and each is due once and in time', (t) => {
+test('expiry times beyond the limit are reloaded, and each fires once and on time', (t) => {
   for (const count of [COUNT_MAX, COUNT_MAX + 1, 5 * COUNT_MAX]) {
     const { ends, note, runUntil, told, counts } = open();
     // 7 shares no factor with the counts, so each number comes once, and out of order.
@@ -90,7 +90,7 @@ test('ends beyond the limit are asked for again, and each is due once and in tim
   }
 });
 
-test('ends that are over, replaced or cleared leave their room to others', (t) => {
+test('expiry times that have fired, or were replaced or cleared, free their capacity', (t) => {
   const { ends, note, runUntil, told, counts } = open();
   const fill = (count: number, expiresMs: number) => {
     for (let index = 0; index < count; index++) note(`${expiresMs} ${index}`, expiresMs);
@@ -110,7 +110,7 @@ test('ends that are over, replaced or cleared leave their room to others', (t) =
   t.is(counts.forgotten, 0);
 });
 
-test('an item that was cleared is due if its end is noted again', (t) => {
+test('a cleared item becomes due if it is scheduled again', (t) => {
   const { ends, note, runUntil, told } = open();
   note('a', 100);
   ends.clear();
@@ -121,7 +121,7 @@ test('an item that was cleared is due if its end is noted again', (t) => {
   t.deepEqual(told, ['a at 100', 'a at 200']);
 });
 
-test('no timer for a distant end is longer than a minute', (t) => {
+test('the timer for a distant expiry time is at most one minute long', (t) => {
   const { note, runUntil, told, counts } = open();
   note('a', 3_600_000);
   runUntil(4_000_000);

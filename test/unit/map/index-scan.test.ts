@@ -1,4 +1,4 @@
-/** Lists by an index of which many entries are left over from earlier values of their items. */
+/** Tests queries on an index that has many stale entries. */
 import test from 'ava';
 import { keyAfterPrefix } from '../../../lib/api/bucket/scan.ts';
 import { entriesOf } from '../../../lib/api/map/index/entry-keys.ts';
@@ -18,7 +18,7 @@ const index = { name: 'age', id: 1, fields: ['age'], codec: codec.name, isWhole:
 const partition = 0 as PartitionId;
 const prefix = indexPrefix('people', index.id);
 
-test('a limit counts the items that are found, in both directions', async (t) => {
+test('a limit counts matching items and not stale entries, in both directions', async (t) => {
   const items = Array.from({ length: 40 }, (_, age) => ({ key: `p${age + 10}`, age }));
   // Each item has also been a year younger.
   const entries = items

@@ -1,4 +1,4 @@
-/** Records of transactions that a dead process has left. */
+/** Tests the recovery of intent records that a crashed process left behind. */
 import test from 'ava';
 import { IntentRecords } from '../../../lib/api/map/intent-records.ts';
 import type { FoundItem } from '../../../lib/api/map/item.ts';
@@ -12,7 +12,7 @@ const noWrites = Uint8Array.of(0);
 
 // A process may carry out half of it and die too. If one owner alone has the record, the next process may not find it.
 for (const isOnMajority of [true, false]) {
-  test(`a record that ${isOnMajority ? 'most owners have' : 'one owner has'} is ${isOnMajority ? 'carried out' : 'stored anew first'}`, (t) => {
+  test(`an intent that is on ${isOnMajority ? 'a majority' : 'one replica'} is ${isOnMajority ? 'replayed directly' : 'stored again first'}`, (t) => {
     const found: FoundItem = {
       value: noWrites,
       sequenceNumber: 7,

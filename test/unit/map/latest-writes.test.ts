@@ -1,4 +1,4 @@
-/** What a keeper remembers of the last writes, and what it forgets. */
+/** Tests the sequencer's cache of the latest writes, including eviction and invalidation. */
 import test from 'ava';
 import type { FoundItem } from '../../../lib/api/map/item.ts';
 import { LatestWrites } from '../../../lib/api/map/latest-writes.ts';
@@ -9,7 +9,7 @@ const write = (sequenceNumber: number, value: Uint8Array | null): FoundItem => (
 });
 const keyOf = (index: number) => `k${index}` as RecordKey;
 
-test('a write comes back once, with the bytes that it had', (t) => {
+test('a cached write can be taken once, with its original bytes', (t) => {
   const latest = new LatestWrites({ outageCount: 0 });
   const value = new Uint8Array([1, 2, 3]);
   latest.put(keyOf(1), write(5, value));
@@ -20,7 +20,7 @@ test('a write comes back once, with the bytes that it had', (t) => {
   t.is(latest.take(keyOf(1)), null);
 });
 
-test('readers find a write until the next change takes it, or a node goes down', (t) => {
+test('reads hit a cached write until the next change takes it or a node goes down', (t) => {
   const outages = { outageCount: 0 };
   const latest = new LatestWrites(outages);
   for (const index of [1, 2]) latest.put(keyOf(index), write(5, null));
@@ -31,7 +31,7 @@ test('readers find a write until the next change takes it, or a node goes down',
   t.is(latest.peek(keyOf(2)), null);
 });
 
-test('a reader that changes the bytes of a value changes them for nobody else', (t) => {
+test('a reader that mutates the bytes of a value does not affect other readers', (t) => {
   const latest = new LatestWrites({ outageCount: 0 });
   for (const length of [1, 5000]) {
     latest.put(keyOf(1), write(5, new Uint8Array(length)));
@@ -52,7 +52,7 @@ test('a long value is not copied, unless it is part of a larger buffer', (t) => 
   t.is(kept?.buffer.byteLength, part.length);
 });
 
-test('a key that is written again and again leaves room for others', (t) => {
+test('rewriting one key repeatedly does not evict other keys', (t) => {
   const latest = new LatestWrites({ outageCount: 0 });
   latest.put(keyOf(0), write(1, Uint8Array.of(1)));
   for (const length of [1024 * 1024, 7]) {
@@ -63,7 +63,7 @@ test('a key that is written again and again leaves room for others', (t) => {
   t.is(latest.take(keyOf(0))?.sequenceNumber, 1);
 });
 
-test('a later write has its own bytes and version, longer or shorter than those before', (t) => {
+test('a later write has its own bytes and version, whether it is longer or shorter', (t) => {
   const latest = new LatestWrites({ outageCount: 0 });
   const lengths = [3, 1, 3, 0, 5000, null, 2, 9000, 9, null, 4, 9];
   for (const [round, length] of lengths.entries()) {
@@ -87,7 +87,7 @@ test('a later write has its own bytes and version, longer or shorter than those 
   }
 });
 
-test('the oldest writes go when there is no more room', (t) => {
+test('the oldest writes are evicted when the cache is full', (t) => {
   const latest = new LatestWrites({ outageCount: 0 });
   const value = new Uint8Array(1024 * 1024).fill(1);
   for (let index = 0; index < 100; index++) latest.put(keyOf(index), write(index, value));
@@ -99,7 +99,7 @@ test('the oldest writes go when there is no more room', (t) => {
   t.is(latest.take(keyOf(0)), null, 'it is too large');
 });
 
-test('nothing is remembered after a node was down', (t) => {
+test('the cache is invalidated after a node was down', (t) => {
   const outages = { outageCount: 0 };
   const latest = new LatestWrites(outages);
   // So many that the first ones are in the older half.

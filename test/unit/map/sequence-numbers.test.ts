@@ -1,4 +1,4 @@
-/** Tickets of maps, whatever the clock says. */
+/** Tests that sequence numbers keep increasing, whatever the clock does. */
 import test from 'ava';
 import { type FoundItem, findItem, type ItemWrite } from '../../../lib/api/map/item.ts';
 import type { ItemRequests, TimedSettings } from '../../../lib/api/map/item-requests.ts';
@@ -8,7 +8,7 @@ import type { PartitionId } from '../../../lib/core/base/address.ts';
 
 const HOUR_MS = 3_600_000;
 
-test('no process gets a ticket of an earlier one, although its clock leapt and was set back', (t) => {
+test('a process never reuses the sequence numbers of an earlier one, even if the clock jumps', (t) => {
   const time = { nowMs: 0, wallMs: 1e12 };
   let stored: FoundItem = findItem(null, true);
   let isDown = false;
@@ -49,7 +49,7 @@ test('no process gets a ticket of an earlier one, although its clock leapt and w
   t.true(second.take(0) > last);
 });
 
-test('an owner that does not answer leaves the first write half of its time', (t) => {
+test("an unresponsive replica node uses up at most half of the first write's timeout", (t) => {
   const time = { nowMs: 100, wallMs: 1e12 };
   let storedMs = 0;
   const requests = {

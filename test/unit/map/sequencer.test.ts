@@ -1,4 +1,4 @@
-/** Changes of items: their order, their deadlines and their errors. */
+/** Tests the sequencer: the order of changes, their deadlines and their errors. */
 import test from 'ava';
 import type { RequestSettings } from '../../../lib/api/client/client.ts';
 import { headOf } from '../../../lib/api/map/item.ts';
@@ -27,7 +27,7 @@ type Fake = SequencerEnvironment['client'];
 const CHANGE_COUNT = 100;
 const ANSWER_MS = 100;
 
-test('however many changes wait for the first one, the nodes are asked a few times only', (t) => {
+test('any number of changes that wait for recovery cause only a few requests to the nodes', (t) => {
   const tasks: (() => void)[] = [];
   const time = {
     sleep: sleepOf((_ms, task) => tasks.push(task)),
@@ -147,21 +147,21 @@ class Fixture {
   }
 }
 
-test('the time of the first change also counts what an earlier process has left', (t) => {
+test('the timeout of the first change includes the time for recovery', (t) => {
   const fixture = new Fixture();
   t.is(fixture.failureOf(fixture.set()), null);
   t.true(fixture.time.nowMs > ANSWER_MS, 'the change had to wait');
   t.is(fixture.endMs, 1000);
 });
 
-test('the first changes wait for a program that is busy after it began them', (t) => {
+test('the first changes do not time out while the application blocks the event loop', (t) => {
   const fixture = new Fixture();
   const busyMs = 60_000;
   t.is(fixture.failureOf(fixture.set(), busyMs), null);
   t.is(fixture.endMs, busyMs + 1000);
 });
 
-test('what fails before the write of its caller began is definite', (t) => {
+test("a failure before the caller's own write is sent is definite", (t) => {
   const fixture = new Fixture();
   const { sequencer, location, settings } = fixture;
   fixture.isFailing = true;
@@ -180,7 +180,7 @@ test('what fails before the write of its caller began is definite', (t) => {
   t.is(fixture.failureOf(fixture.set()), null);
 });
 
-test('a reader gets an item that only some owners have once most of them have it', (t) => {
+test('a read writes an item back to a majority before it returns it', (t) => {
   const fixture = new Fixture();
   const { sequencer, location, settings } = fixture;
   const held = Uint8Array.of(7);

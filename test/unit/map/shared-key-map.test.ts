@@ -1,9 +1,9 @@
-/** A map whose keys other threads can look for. */
+/** Tests the map whose keys other threads can check through shared memory. */
 import test from 'ava';
 import { mayHaveKey, SharedKeyMap } from '../../../lib/api/map/shared-key-map.ts';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
 
-test('other threads find each key as long as it is there', (t) => {
+test('other threads see each key for as long as it is in the map', (t) => {
   const map = new SharedKeyMap<number>();
   const { counters } = map;
   const keys = Array.from({ length: 10_000 }, (_, index) => `key ${index}` as RecordKey);

@@ -1,4 +1,4 @@
-/** Reads of one copy: which nodes are asked. */
+/** Tests which nodes a single-replica read queries. */
 import test from 'ava';
 import type { RequestSettings } from '../../../lib/api/client/client.ts';
 import { SingleReplicaReads } from '../../../lib/api/map/single-replica-reads.ts';
@@ -9,7 +9,7 @@ import { defaultReplication } from '../../../lib/core/config/replication.ts';
 import { createRing, reviseRing } from '../../../lib/core/ring/ring.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';
 
-test('single copies are read from those that own them now', async (t) => {
+test('single-replica reads go to the replica nodes of the current ring', async (t) => {
   const members = equalMembers(4);
   const partitionCount = 16;
   const hashSeed = createHashSeed(1);

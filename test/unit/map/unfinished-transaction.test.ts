@@ -1,4 +1,4 @@
-/** A transaction that was given up in the middle, and those who then want its items. */
+/** Tests later access to the items of a transaction whose caller gave up midway. */
 import test from 'ava';
 import type { RequestSettings } from '../../../lib/api/client/client.ts';
 import { Sequencer, type SequencerEnvironment } from '../../../lib/api/map/sequencer.ts';
@@ -11,7 +11,7 @@ import { RingletError } from '../../../lib/core/errors.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
 import { membershipWith } from '../../helpers/protocol/ring-plan-fixture.ts';
 
-test('two who want its items at the same time finish it once', (t) => {
+test('two concurrent callers complete an unfinished transaction only once', (t) => {
   const tasks: (() => void)[] = [];
   const time = {
     nowMs: 0,

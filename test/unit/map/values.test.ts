@@ -1,6 +1,6 @@
 /**
- * A map takes a value when it is given one. What the application does to its buffer later has no effect, and
- * of several calls the last one stays.
+ * Tests that a map captures a value at the time of the call. Later changes to the application's
+ * buffer have no effect, and the last of several calls wins.
  */
 import test from 'ava';
 import { bytes } from '../../../lib/core/base/codecs.ts';
@@ -39,7 +39,7 @@ function overwrittenSoon(value: Uint8Array): Uint8Array {
 // Short values and long ones are kept in different ways until the next change.
 for (const length of [10, 10_000]) {
   for (const [name, write] of Object.entries(writes)) {
-    test(`${name}: ${length} bytes stay as they were given`, async (t) => {
+    test(`${name}: a value of ${length} bytes is stored as it was at the time of the call`, async (t) => {
       const fixture = open();
       const { cluster, map } = fixture;
       const given = new Uint8Array(length).fill(7);
@@ -60,7 +60,7 @@ for (const length of [10, 10_000]) {
   }
 }
 
-test('of several sets that are not awaited the last one stays, also when they are the first of all', async (t) => {
+test('the last of several unawaited sets wins, even if they are the first requests', async (t) => {
   const { cluster, map } = open();
   for (const first of [1, 4]) {
     const calls = [0, 1, 2].map((index) => map.set('k', Uint8Array.of(first + index)));

@@ -1,4 +1,7 @@
-/** A store limits its requests in flight, and each request releases its slot however it ends. */
+/**
+ * Tests that a store limits its requests in flight, and that each request releases its slot
+ * whatever its outcome.
+ */
 import { setImmediate } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
