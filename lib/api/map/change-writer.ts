@@ -96,12 +96,8 @@ export class ChangeWriter {
     context: FoundItem['context'],
     settings: TimedSettings,
   ): Steps<void> {
-    yield* this.options.requests.completeInDoubt(
-      written.location,
-      written.write,
-      context,
-      settings,
-    );
+    const { location, write } = written;
+    yield* this.options.requests.completeInDoubt(location, write, context, settings);
     this.options.changes.publish(written);
   }
 

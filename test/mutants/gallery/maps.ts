@@ -61,8 +61,13 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: sequencer,
+        replace: 'export class Sequencer {',
+        by: 'export class Sequencer {\n  private readonly firstReads: Record<string, FoundItem | null> = {};',
+      },
+      {
+        file: sequencer,
         replace: 'const latest = this.latest.peek(location.recordKey);',
-        by: 'const latest = ((this.recalled ??= {})[location.recordKey] ??= this.latest.peek(location.recordKey));',
+        by: 'const latest = (this.firstReads[location.recordKey] ??= this.latest.peek(location.recordKey));',
       },
     ],
     plan: { ...items, faults: ['pause'], loss: 0 },
@@ -75,8 +80,8 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: writer,
-        replace: 'written.write, context, settings);\n    this.options.changes.publish(written);',
-        by: 'written.write, context, settings);',
+        replace: 'write, context, settings);\n    this.options.changes.publish(written);',
+        by: 'write, context, settings);',
       },
     ],
     plan: items,
@@ -159,7 +164,7 @@ export const mapMutants: readonly Mutant[] = [
       {
         file: requests,
         replace:
-          '    if (found.sequenceNumber >= write.sequenceNumber) yield* this.writeBack(location, found, settings);\n    else yield*',
+          '    if (found.sequenceNumber >= write.sequenceNumber)\n      yield* this.writeBack(location, found, settings);\n    else yield*',
         by: '    yield*',
       },
     ],
