@@ -43,12 +43,12 @@ import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { RequestList } from '../../../lib/core/runtime/request-list.ts';
 import { mayMissSoleReplicas } from '../excluded-disk-reads.ts';
+import { LatencyQuantile } from '../latency-quantile.ts';
 import { abandon, quorumOutcome, ReplyState } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';
 import {
   awaitsOwner,
   isStalled,
-  LatencyQuantile,
   type RequestServices,
   rejectionReason,
   resendDelayMs,

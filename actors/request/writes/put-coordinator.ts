@@ -47,12 +47,12 @@ import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { RequestList } from '../../../lib/core/runtime/request-list.ts';
 import type { CoordinateResult } from '../../replica/replica.ts';
+import { LatencyQuantile } from '../latency-quantile.ts';
 import { abandon, markSent } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';
 import {
   countUp,
   isStalled,
-  LatencyQuantile,
   type RequestServices,
   rejectionReason,
   resendDelayMs,

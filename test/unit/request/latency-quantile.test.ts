@@ -1,6 +1,6 @@
 /** The running quantile that decides when a read is hedged. */
 import test from 'ava';
-import { LatencyQuantile } from '../../../actors/request/request-services.ts';
+import { LatencyQuantile } from '../../../actors/request/latency-quantile.ts';
 import { AssertionError } from '../../../lib/core/base/assert.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 
