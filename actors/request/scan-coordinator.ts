@@ -51,13 +51,8 @@ import {
   ReplyState,
   type Tally,
 } from './quorum.ts';
-import {
-  awaitsOwner,
-  isStalled,
-  type RequestServices,
-  rejectionReason,
-  unqueriedOwners,
-} from './request-services.ts';
+import { awaitsOwner, isStalled, rejectionReason } from './request-policy.ts';
+import { type RequestServices, unqueriedOwners } from './request-services.ts';
 
 interface ScanRequest {
   /** The ID of the requests to the replica nodes. It changes when the scan restarts. */

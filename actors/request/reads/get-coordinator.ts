@@ -46,14 +46,8 @@ import { mayMissSoleReplicas } from '../excluded-disk-reads.ts';
 import { LatencyQuantile } from '../latency-quantile.ts';
 import { abandon, quorumOutcome, ReplyState } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';
-import {
-  awaitsOwner,
-  isStalled,
-  type RequestServices,
-  rejectionReason,
-  resendDelayMs,
-  slotOf,
-} from '../request-services.ts';
+import { awaitsOwner, isStalled, rejectionReason, resendDelayMs } from '../request-policy.ts';
+import { type RequestServices, slotOf } from '../request-services.ts';
 import { CoalescedReads } from './coalesced-reads.ts';
 import { type CoordinatedGet, mayBeCollected, mergedOf, NO_FALLBACKS } from './coordinated-get.ts';
 import {

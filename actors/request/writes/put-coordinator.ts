@@ -50,14 +50,8 @@ import type { CoordinateResult } from '../../replica/replica.ts';
 import { LatencyQuantile } from '../latency-quantile.ts';
 import { abandon, markSent } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';
-import {
-  countUp,
-  isStalled,
-  type RequestServices,
-  rejectionReason,
-  resendDelayMs,
-  slotOf,
-} from '../request-services.ts';
+import { isStalled, rejectionReason, resendDelayMs } from '../request-policy.ts';
+import { countUp, type RequestServices, slotOf } from '../request-services.ts';
 import { addFallbackFor, type CoordinatedPut } from './coordinated-put.ts';
 import { adoptForwardedWrite } from './forwarded-write.ts';
 import {

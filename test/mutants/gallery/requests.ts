@@ -3,7 +3,7 @@ import { type Mutant, threeCopies, weakQuorums } from '../mutant.ts';
 
 const readTargets = 'actors/request/reads/read-targets.ts';
 const putCoordinator = 'actors/request/writes/put-coordinator.ts';
-const requestServices = 'actors/request/request-services.ts';
+const requestPolicy = 'actors/request/request-policy.ts';
 const requestIds = 'actors/replica/request-ids.ts';
 const putCore = 'actors/request/writes/put-core.ts';
 const mailbox = 'lib/core/runtime/mailbox.ts';
@@ -84,7 +84,7 @@ export const requestMutants: readonly Mutant[] = [
     checkers: ['I21'],
     changes: [
       {
-        file: requestServices,
+        file: requestPolicy,
         replace: 'return missing > 0 || primariesMissing > 0;',
         by: 'return false;',
       },

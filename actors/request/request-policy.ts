@@ -1,0 +1,109 @@
+/**
+ * The rules that the coordinators of reads, writes and scans share: when a request is rejected
+ * before it starts, when a message is resent, when a request counts as stalled, and how long a
+ * read waits for a replica node that has lost no data.
+ */
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import {
+  type ClientGet,
+  type ClientPut,
+  type ClientScan,
+  MessageKind,
+} from '../../lib/core/protocol/messages.ts';
+import type { Context } from '../../lib/core/runtime/actor.ts';
+import { ReplyState, type Tally } from './quorum.ts';
+import { countUp, nodeAt, type RequestNodes, type RequestServices } from './request-services.ts';
+
+/**
+ * Returns the reason to reject a request before anything is stored or sent, or `null` if it can
+ * start.
+ * @param needed The number of nodes that must reply.
+ * @param primariesNeeded How many of those must be replica nodes.
+ */
+export function rejectionReason(
+  context: Context,
+  { peers, ring, ownLoad, coordinatorCountMax }: RequestServices,
+  message: ClientGet | ClientPut | ClientScan,
+  owners: readonly ActorAddress[],
+  needed: number,
+  primariesNeeded: number,
+): 'overloaded' | 'unavailable' | null {
+  if (ownLoad.waitingCount >= coordinatorCountMax) return 'overloaded';
+  if (context.probe.buggify('coordinator: refuse as overloaded')) return 'overloaded';
+  const ownersUp = countUp(peers, owners);
+  if (ownersUp < primariesNeeded) return 'unavailable';
+  if (ownersUp >= needed) return null;
+  // Fallback nodes cannot serve a strict request, nor a scan, because none of them has the whole
+  // partition.
+  if (message.kind === MessageKind.ClientScan || message.isStrict) return 'unavailable';
+  const { partition, replicationFactor } = message;
+  const isWrite = message.kind === MessageKind.ClientPut;
+  const fallbacks = ring[isWrite ? 'fallbacks' : 'readFallbacks'](partition, replicationFactor);
+  return ownersUp + countUp(peers, fallbacks) < needed ? 'unavailable' : null;
+}
+
+/**
+ * True if too few nodes are responsive for a request's quorum, so another coordinator might do
+ * better.
+ * @param missingCount The number of replies that are needed in addition to the quorum.
+ */
+export function isStalled(
+  { peers }: RequestServices,
+  { nowMs }: Context,
+  nodes: RequestNodes,
+  tally: Tally,
+  missingCount = 0,
+): boolean {
+  let missing = tally.needed - tally.succeeded + missingCount;
+  let primariesMissing = tally.primariesNeeded - tally.primariesSucceeded;
+  for (let slot = 0; slot < tally.states.length; slot++) {
+    if (
+      tally.states[slot] !== ReplyState.inFlight ||
+      peers.isUnresponsive(nodeAt(nodes, slot), nowMs)
+    ) {
+      continue;
+    }
+    missing--;
+    if (slot < tally.primaryCount) primariesMissing--;
+  }
+  return missing > 0 || primariesMissing > 0;
+}
+
+/** The maximum time until a message is first resent to a node that has not replied. */
+const RESEND_MS_MAX = 1000;
+/**
+ * A message is resent after at most this fraction of the timeout, so that the node still has time
+ * to reply.
+ */
+const RESEND_FRACTION_MAX = 1 / 3;
+
+/** Returns the time without a reply after which a message is considered lost and is resent. */
+export function resendDelayMs({
+  timeoutMs,
+}: Pick<ClientGet | ClientPut | ClientScan, 'timeoutMs'>): number {
+  return Math.min(RESEND_MS_MAX, timeoutMs * RESEND_FRACTION_MAX);
+}
+
+interface WaitingRead {
+  readonly owners: readonly ActorAddress[];
+  readonly tally: Tally;
+  readonly startedMs: number;
+  readonly message: ClientGet | ClientScan;
+}
+
+/**
+ * True while a queried replica node may still reply. A read waits for it if the quorum includes
+ * nodes that have lost records, because it may have the only replica of a write that they
+ * acknowledged. The wait ends once a resent request should also have been answered.
+ */
+export function awaitsOwner(
+  { peers }: RequestServices,
+  { nowMs }: Context,
+  { owners, tally, startedMs, message }: WaitingRead,
+): boolean {
+  if (nowMs - startedMs >= 2 * resendDelayMs(message)) return false;
+  return owners.some(
+    (owner, slot) =>
+      tally.states[slot] === ReplyState.inFlight && !peers.isUnresponsive(owner, nowMs),
+  );
+}
