@@ -11,8 +11,9 @@ import {
   MessageKind,
 } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
+import { countUp, nodeAt, type RequestNodes } from './node-selection.ts';
 import { ReplyState, type Tally } from './quorum.ts';
-import { countUp, nodeAt, type RequestNodes, type RequestServices } from './request-services.ts';
+import type { RequestServices } from './request-services.ts';
 
 /**
  * Returns the reason to reject a request before anything is stored or sent, or `null` if it can

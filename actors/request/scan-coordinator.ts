@@ -41,6 +41,7 @@ import type { MembershipView } from '../../lib/core/ring/membership.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { mergePages, type OwnerPage, withoutDeleted } from '../replica/page-reader.ts';
 import { mayMissSoleReplicas } from './excluded-disk-reads.ts';
+import { unqueriedOwners } from './node-selection.ts';
 import {
   abandon,
   countReply,
@@ -52,7 +53,7 @@ import {
   type Tally,
 } from './quorum.ts';
 import { awaitsOwner, isStalled, rejectionReason } from './request-policy.ts';
-import { type RequestServices, unqueriedOwners } from './request-services.ts';
+import type { RequestServices } from './request-services.ts';
 
 interface ScanRequest {
   /** The ID of the requests to the replica nodes. It changes when the scan restarts. */

@@ -44,10 +44,11 @@ import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { RequestList } from '../../../lib/core/runtime/request-list.ts';
 import { mayMissSoleReplicas } from '../excluded-disk-reads.ts';
 import { LatencyQuantile } from '../latency-quantile.ts';
+import { slotOf } from '../node-selection.ts';
 import { abandon, quorumOutcome, ReplyState } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';
 import { awaitsOwner, isStalled, rejectionReason, resendDelayMs } from '../request-policy.ts';
-import { type RequestServices, slotOf } from '../request-services.ts';
+import type { RequestServices } from '../request-services.ts';
 import { CoalescedReads } from './coalesced-reads.ts';
 import { type CoordinatedGet, mayBeCollected, mergedOf, NO_FALLBACKS } from './coordinated-get.ts';
 import {

@@ -6,14 +6,10 @@ import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import type { RecordQuestion } from '../../../lib/core/protocol/messages.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { CORRUPT, type StoredRecord } from '../../../lib/core/store/contract.ts';
+import { nextFallback, nodeAt, unqueriedOwners } from '../node-selection.ts';
 import { markSent, quorumOutcome, ReplyState } from '../quorum.ts';
 import type { RequestBatches } from '../request-batches.ts';
-import {
-  nextFallback,
-  nodeAt,
-  type RequestServices,
-  unqueriedOwners,
-} from '../request-services.ts';
+import type { RequestServices } from '../request-services.ts';
 import { type CoordinatedGet, mayQueryFallback } from './coordinated-get.ts';
 import { addGetFailure, addReader, addRecord } from './get-core.ts';
 

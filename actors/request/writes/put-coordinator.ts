@@ -48,10 +48,11 @@ import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { RequestList } from '../../../lib/core/runtime/request-list.ts';
 import type { CoordinateResult } from '../../replica/replica.ts';
 import { LatencyQuantile } from '../latency-quantile.ts';
+import { countUp, slotOf } from '../node-selection.ts';
 import { abandon, markSent } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';
 import { isStalled, rejectionReason, resendDelayMs } from '../request-policy.ts';
-import { countUp, type RequestServices, slotOf } from '../request-services.ts';
+import type { RequestServices } from '../request-services.ts';
 import { addFallbackFor, type CoordinatedPut } from './coordinated-put.ts';
 import { adoptForwardedWrite } from './forwarded-write.ts';
 import {

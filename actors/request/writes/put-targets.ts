@@ -12,9 +12,10 @@ import type {
 } from '../../../lib/core/protocol/messages.ts';
 import type { RingDisks } from '../../../lib/core/ring/disks.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
+import { nextFallback, nodeAt } from '../node-selection.ts';
 import { ReplyState } from '../quorum.ts';
 import type { RequestBatches } from '../request-batches.ts';
-import { nextFallback, nodeAt, type RequestServices } from '../request-services.ts';
+import type { RequestServices } from '../request-services.ts';
 import { addFallbackFor, type CoordinatedPut } from './coordinated-put.ts';
 import { hasFallbackInFlight, isSafe, ownerOf } from './put-core.ts';
 import { preferEmptyDisks } from './second-disk.ts';

@@ -13,8 +13,8 @@ import type { CopyStatus } from '../../../lib/core/protocol/messages.ts';
 import type { RingDisks } from '../../../lib/core/ring/disks.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { CONFIRMED_DOWN_MS, type FailureDetector } from '../../replica/failure-detector.ts';
+import { nodeAt } from '../node-selection.ts';
 import { ReplyState } from '../quorum.ts';
-import { nodeAt } from '../request-services.ts';
 import type { CoordinatedPut } from './coordinated-put.ts';
 import { ownerOf } from './put-core.ts';
 

@@ -1,0 +1,81 @@
+/**
+ * Chooses the nodes that a coordinator contacts, and maps them to the slots of the request's quorum
+ * tally. Healthy nodes are preferred to slow ones.
+ *
+ * Invariant: no request is sent to a node that the failure detector considers down. Writes to a
+ * second disk are the exception (see `writes/second-disk.ts`).
+ */
+import type { ActorAddress } from '../../lib/core/base/address.ts';
+import type { FailureDetector } from '../replica/failure-detector.ts';
+import { ReplyState, type Tally } from './quorum.ts';
+import type { RequestServices } from './request-services.ts';
+
+/** The nodes of a request, in the order of their slots in its quorum tally. */
+export interface RequestNodes {
+  readonly owners: readonly ActorAddress[];
+  /** The fallback nodes that were contacted. */
+  readonly fallbacks: readonly ActorAddress[];
+}
+
+/** Returns how many of these nodes are not marked down. */
+export function countUp(peers: FailureDetector, nodes: readonly ActorAddress[]): number {
+  let count = 0;
+  for (let index = 0; index < nodes.length; index++) if (!peers.isDown(nodes[index]!)) count++;
+  return count;
+}
+
+/**
+ * Returns the replica nodes to query next: the healthy ones that were not queried yet, or else the
+ * slow ones.
+ */
+export function unqueriedOwners(
+  { self, peers }: RequestServices,
+  owners: readonly ActorAddress[],
+  { states }: Tally,
+): readonly ActorAddress[] {
+  const up: ActorAddress[] = [];
+  const slow: ActorAddress[] = [];
+  for (let owner = 0; owner < owners.length; owner++) {
+    const node = owners[owner]!;
+    if (states[owner] !== ReplyState.unsent || node === self) continue;
+    const health = peers.healthOf(node);
+    if (health === 'up') up.push(node);
+    else if (health === 'slow') slow.push(node);
+  }
+  return up.length > 0 ? up : slow;
+}
+
+/**
+ * Returns the first unused fallback node that is healthy, or else the first slow one, or `null` if
+ * all are down.
+ */
+export function nextFallback(
+  peers: FailureDetector,
+  fallbacks: readonly ActorAddress[],
+  used: readonly ActorAddress[],
+): ActorAddress | null {
+  let slow: ActorAddress | null = null;
+  for (const node of fallbacks) {
+    if (used.includes(node)) continue;
+    const health = peers.healthOf(node);
+    if (health === 'up') return node;
+    if (health === 'slow') slow ??= node;
+  }
+  return slow;
+}
+
+/** Returns the node in a slot of a request's quorum tally. */
+export function nodeAt({ owners, fallbacks }: RequestNodes, slot: number): ActorAddress {
+  return slot < owners.length ? owners[slot]! : fallbacks[slot - owners.length]!;
+}
+
+/**
+ * Returns a node's slot in a request's quorum tally, or -1 if the request does not involve the
+ * node.
+ */
+export function slotOf({ owners, fallbacks }: RequestNodes, node: ActorAddress): number {
+  const owner = owners.indexOf(node);
+  if (owner >= 0) return owner;
+  const fallback = fallbacks.indexOf(node);
+  return fallback < 0 ? -1 : owners.length + fallback;
+}
