@@ -55,6 +55,7 @@ import { isStalled, rejectionReason, resendDelayMs } from '../request-policy.ts'
 import type { RequestServices } from '../request-services.ts';
 import { addFallbackFor, type CoordinatedPut } from './coordinated-put.ts';
 import { adoptForwardedWrite } from './forwarded-write.ts';
+import { FullNodes } from './full-nodes.ts';
 import {
   addAcknowledgement,
   createPutCore,
@@ -66,7 +67,7 @@ import {
   putStatus,
 } from './put-core.ts';
 import { PutTargets, type ReplicaBatches } from './put-targets.ts';
-import { FullNodes, secondDiskOf } from './second-disk.ts';
+import { secondDiskOf } from './second-disk.ts';
 
 /**
  * If a replica node has not replied within this multiple of the recent p95 response time, clamped

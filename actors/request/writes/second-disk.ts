@@ -9,10 +9,9 @@
  * unresponsive or overloaded.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
-import type { CopyStatus } from '../../../lib/core/protocol/messages.ts';
 import type { RingDisks } from '../../../lib/core/ring/disks.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
-import { CONFIRMED_DOWN_MS, type FailureDetector } from '../../replica/failure-detector.ts';
+import type { FailureDetector } from '../../replica/failure-detector.ts';
 import { nodeAt } from '../node-selection.ts';
 import { ReplyState } from '../quorum.ts';
 import type { CoordinatedPut } from './coordinated-put.ts';
@@ -63,21 +62,4 @@ export function preferEmptyDisks(
   );
   const isEmpty = (node: ActorAddress) => holders.every((holder) => disks.areApart(holder, node));
   return [...fallbacks.filter(isEmpty), ...fallbacks.filter((node) => !isEmpty(node))];
-}
-
-/** Tracks since when each node has been rejecting writes because its disk is full. */
-export class FullNodes {
-  private readonly sinceMs = new Map<ActorAddress, number>();
-
-  /**
-   * Records a node's reply to a replicated write.
-   * @returns `true` if the node's disk has been full for long enough that the host knows
-   */
-  onResponse(node: ActorAddress, status: CopyStatus, nowMs: number): boolean {
-    if (status === 'stored' && this.sinceMs.size > 0) this.sinceMs.delete(node);
-    if (status !== 'disk-full') return false;
-    const sinceMs = this.sinceMs.get(node) ?? nowMs;
-    this.sinceMs.set(node, sinceMs);
-    return nowMs - sinceMs >= CONFIRMED_DOWN_MS;
-  }
 }
