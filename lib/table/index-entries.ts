@@ -66,7 +66,7 @@ export class IndexEntries {
       ...record,
       value: NO_BYTES,
       writers: NO_BYTES,
-      followsEnd: false,
+      replacesExpired: false,
       isGuarded: false,
       writtenMs,
     };

@@ -241,7 +241,7 @@ export class TableItems {
     const replacesExpired = before.value !== null && before.expiresMs <= wallMs;
     const record = {
       ...this.options.records.next(before, value, etag),
-      followsEnd: replacesExpired,
+      replacesExpired,
     };
     return { ...item, record, indexer: next.indexer };
   }
