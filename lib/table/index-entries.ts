@@ -140,13 +140,17 @@ export class IndexEntries {
    * Writes an index entry with a new etag. It never shortens the entry's expiry, because this
    * writer may have read an outdated item.
    */
-  private async put({ location, before }: FoundRecord, endMs: number, call: Call): Promise<void> {
+  private async put(
+    { location, before }: FoundRecord,
+    expiresMs: number,
+    call: Call,
+  ): Promise<void> {
     const { records } = this;
     for (let found: TableRecord | null = before; found !== null; ) {
       const record = {
         etag: records.newEtag(),
         value: NO_BYTES,
-        expiresMs: Math.max(endMs, found.expiresMs),
+        expiresMs: Math.max(expiresMs, found.expiresMs),
         writers: NO_BYTES,
         writtenMs: Math.ceil(hostTime.wallMs),
       };

@@ -235,9 +235,11 @@ export class TableItems {
 
   private writeOf(item: FoundRecord, next: NewValue, etag: number, wallMs: number): IndexedWrite {
     const { before } = item;
-    const endMs = Math.ceil(Math.min(next.expiresMs, wallMs + next.ttlMs));
-    const isGone = next.value === null || endMs <= wallMs;
-    const value = isGone ? { value: null, expiresMs: 0 } : { value: next.value, expiresMs: endMs };
+    const expiryMs = Math.ceil(Math.min(next.expiresMs, wallMs + next.ttlMs));
+    const isGone = next.value === null || expiryMs <= wallMs;
+    const value = isGone
+      ? { value: null, expiresMs: 0 }
+      : { value: next.value, expiresMs: expiryMs };
     const replacesExpired = before.value !== null && before.expiresMs <= wallMs;
     const record = {
       ...this.options.records.next(before, value, etag),
@@ -280,12 +282,12 @@ export class TableItems {
     const added = each.flatMap((changes) => changes.added);
     const removed = each.flatMap((changes) => changes.removed);
     const hasEntries = added.length + removed.length > 0;
-    const whole = { writes, checks, added, removed };
+    const transaction = { writes, checks, added, removed };
     let isStored: boolean;
-    if (hasEntries && records.hasTransactions && isWithinLimits(whole)) {
-      isStored = await records.transact(whole, call);
+    if (hasEntries && records.hasTransactions && isWithinLimits(transaction)) {
+      isStored = await records.transact(transaction, call);
     } else {
-      const removeEntries = hasEntries ? await entries.addSeparately(whole, call) : null;
+      const removeEntries = hasEntries ? await entries.addSeparately(transaction, call) : null;
       for (const [at, { location }] of writes.entries()) {
         const { recordKey } = location;
         const own = each[at]!.added.map((entry) => entry.location);

@@ -378,8 +378,3 @@ function bytesOf({ writes, added }: Transaction): number {
 function nameOf({ p, s }: Attributes): string {
   return `${p!.S!.length} ${p!.S}${binaryStringOf(s!.B!)}`;
 }
-
-// The last write of each store that has written a record, kept in that record. By it a store knows a write whose
-// answer got lost, also if others have written since. The ticket alone does not tell that.
-//
-// Each has four bytes for the store and eight for the ticket, and the newest comes first.

@@ -8,7 +8,7 @@
  * Other maps do not pay that price, and keep their tombstones in place.
  *
  * Invariants:
- * 1. A tombstone is removed from its place only after it is in the archive.
+ * 1. A tombstone is removed from its partition only after it is in the archive.
  * 2. An archived tombstone is replaced only by a later one. A guard that has failed therefore never
  *    holds again while a request can still be in flight.
  * 3. A tombstone is archived only if its item was created with a guard, and only after all writers

@@ -108,7 +108,7 @@ async function whileRunning<T>(cluster: SimulatedCluster, promise: Promise<T>): 
   return ended;
 }
 
-/** The surroundings of a keeper, for tests that begin several. */
+/** Returns a sequencer's environment, for tests that start several sequencers. */
 function environmentOf(cluster: SimulatedCluster): ClusterEnvironment {
   return Reflect.get(cluster.bucket('b'), 'environment') as ClusterEnvironment;
 }

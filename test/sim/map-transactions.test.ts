@@ -143,7 +143,7 @@ const endings: Record<string, (process: Process) => Promise<unknown>> = {
     // Otherwise its own intent would delete them again.
     await write('e', 'f', 2);
   },
-  'a delete after a refused transaction': async ({ state, map, write }) => {
+  'a delete after a rejected transaction': async ({ state, map, write }) => {
     state.refusalCount = 2;
     await Promise.allSettled([write('e', 'f', 2), write('g', 'h', 2)]);
     await Promise.all([map.delete('a'), map.delete('c')]);

@@ -364,8 +364,8 @@ export class ClusterMap<T> {
       const entry = withEntry ? this.entryOf(key, item!) : null;
       // Without `withEntry`, no second argument is passed, so a default parameter of the callback
       // applies.
-      const answer = entry === null ? change(this.decode(key, item!)) : change(entry.value, entry);
-      const decided = refusePromise('update', answer);
+      const result = entry === null ? change(this.decode(key, item!)) : change(entry.value, entry);
+      const decided = refusePromise('update', result);
       const { value, expiry } = splitExpiry(decided, given);
       if (value === undefined) throw nothingReturned();
       changed = value;

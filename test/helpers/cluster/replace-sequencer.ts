@@ -1,4 +1,4 @@
-/** Gives a simulated cluster a keeper of items that a test can look into and slow down. */
+/** Gives a simulated cluster a sequencer that a test can inspect and slow down. */
 
 import type { Client } from '../../../lib/api/client/client.ts';
 import type { MapEnvironment } from '../../../lib/api/map/map-environment.ts';
@@ -10,7 +10,7 @@ import type { SimulatedCluster } from '../../../lib/simulator.ts';
 type Delay = (key: RecordKey) => number;
 
 /**
- * Replaces the keeper, as a new process does. Maps that are opened afterwards use the new one.
+ * Replaces the sequencer, as a process restart does. Maps that are opened afterwards use the new one.
  *
  * @param limits Replace those of the cluster.
  */

@@ -59,7 +59,7 @@ test('any number of changes that wait for recovery cause only a few requests to 
   t.true(askCount < 10, `asked ${askCount} times`);
 });
 
-/** A keeper of one item, whose nodes answer after {@link ANSWER_MS}. */
+/** A sequencer with one item, whose nodes respond after {@link ANSWER_MS}. */
 class Fixture {
   readonly time = {
     nowMs: 0,
