@@ -5,10 +5,10 @@
  * that can be carried out twice.
  */
 
-import { createHmac, hash } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { backoffMs, type JitteredBackoff } from '../core/base/backoff.ts';
 import { isThrottling } from '../core/base/transient.ts';
+import { type Credentials, signedHeaders } from './request-signing.ts';
 
 /** The backoff between retries of a request. */
 const BACKOFF: JitteredBackoff = { firstMs: 25, maxMs: 5000, jitter: 0.5 };
@@ -176,46 +176,4 @@ function errorOf(text: string, status: number): ApiError {
       'the response is not in the format of the DynamoDB API',
     );
   }
-}
-
-// Signs requests as all services of AWS want them: signature version 4. Servers on one's own machine mostly take any.
-
-interface Credentials {
-  readonly keyId: string;
-  readonly secret: string;
-  /** Temporary credentials have one. */
-  readonly sessionToken?: string | undefined;
-}
-
-interface SignedRequest {
-  /** A POST to the root of a host. */
-  readonly url: URL;
-  readonly headers: Readonly<Record<string, string>>;
-  readonly body: string;
-}
-
-/** Returns the headers with those that sign the request. The names of the given ones are in small letters. */
-export function signedHeaders(
-  { url, headers, body }: SignedRequest,
-  { keyId, secret, sessionToken }: Credentials,
-  region: string,
-  date = new Date(),
-): Record<string, string> {
-  const time = date.toISOString().replace(/[-:]|\.\d+/g, '');
-  const scope = [time.slice(0, 8), region, 'dynamodb', 'aws4_request'];
-  const sent: Record<string, string> = { ...headers, 'x-amz-date': time };
-  if (sessionToken !== undefined) sent['x-amz-security-token'] = sessionToken;
-  // `fetch` sends the host by itself.
-  const signed = Object.entries({ ...sent, host: url.host }).sort(([a], [b]) => (a < b ? -1 : 1));
-  const names = signed.map(([name]) => name).join(';');
-  const lines = signed.map(([name, value]) => `${name}:${value.trim()}\n`).join('');
-  const canonical = ['POST', '/', '', lines, names, hash('sha256', body)].join('\n');
-  const text = ['AWS4-HMAC-SHA256', time, scope.join('/'), hash('sha256', canonical)].join('\n');
-  const key = scope.reduce<string | Buffer>(
-    (key, part) => createHmac('sha256', key).update(part).digest(),
-    `AWS4${secret}`,
-  );
-  const signature = createHmac('sha256', key).update(text).digest('hex');
-  const authorization = `AWS4-HMAC-SHA256 Credential=${keyId}/${scope.join('/')}, SignedHeaders=${names}, Signature=${signature}`;
-  return { ...sent, authorization };
 }

@@ -4,9 +4,10 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { DynamoDBClient, ListTablesCommand } from '@aws-sdk/client-dynamodb';
 import test from 'ava';
-import { endpointOf, signedHeaders } from '../../../lib/move/api-client.ts';
+import { endpointOf } from '../../../lib/move/api-client.ts';
 import { writeImportFiles } from '../../../lib/move/import-files.ts';
 import { canonicalText, type Item, showKey } from '../../../lib/move/items.ts';
+import { signedHeaders } from '../../../lib/move/request-signing.ts';
 import {
   creationOf,
   definitionDifferences,
