@@ -9,21 +9,15 @@
  */
 
 import { keyTextsOf } from '../api/map/internal.ts';
-import { equalBytes } from '../core/base/bytes.ts';
 import { formatItemKey } from '../core/base/json-form.ts';
 import type { ItemKey } from '../core/base/key.ts';
 import { inParallel, partsOf } from '../core/base/parallel.ts';
 import { isTransient } from '../core/base/transient.ts';
 import { type ErrorCode, isRingletError, problemOf } from '../core/errors.ts';
-import {
-  bytes,
-  type ClusterMap,
-  type ItemChanges,
-  type ListedItem,
-  type MapStore,
-} from '../index.ts';
+import { bytes, type ItemChanges, type MapStore } from '../index.ts';
 import type { Difference, Sides } from './comparison.ts';
 import { copyIndexes } from './copy-indexes.ts';
+import { type ByteItem, type ByteMap, type ItemPair, isEqual, listPairs } from './item-pairs.ts';
 import type { OwnItems } from './own-items.ts';
 import { RefusedMoveError } from './table-move.ts';
 
@@ -303,41 +297,4 @@ async function readItem(map: ByteMap, key: ItemKey): Promise<ByteItem | null> {
     if (isRingletError(error, 'RINGLET_KEY_TOO_LARGE')) return null;
     throw error;
   }
-}
-
-// Walks through a map of two stores at once, in the order of its keys, so that neither has to be in memory.
-
-type ByteMap = ClusterMap<Uint8Array>;
-type ByteItem = ListedItem<Uint8Array>;
-
-/** The items of a key in the source and in the target; `null` where there is none. */
-interface ItemPair extends Sides<ByteItem | null> {
-  readonly key: ItemKey;
-  /** See `keyTextsOf`. */
-  readonly text: string;
-}
-
-/** @throws {RingletError} as `map.items` */
-async function* listPairs(maps: Sides<ByteMap>): AsyncGenerator<ItemPair, void, void> {
-  const textOf = keyTextsOf(maps.from);
-  const lists = { from: maps.from.items(), to: maps.to.items() };
-  const next = async (side: keyof Sides<unknown>) => {
-    const { value: item } = await lists[side].next();
-    return item ? { item, text: textOf(item.key) } : null;
-  };
-  let [from, to] = await Promise.all([next('from'), next('to')]);
-  while (from !== null || to !== null) {
-    const first = from === null || (to !== null && to.text < from.text) ? to! : from;
-    const { text } = first;
-    const [isHere, isThere] = [from?.text === text, to?.text === text];
-    const { key } = first.item;
-    yield { key, text, from: isHere ? from!.item : null, to: isThere ? to!.item : null };
-    if (isHere) from = await next('from');
-    if (isThere) to = await next('to');
-  }
-}
-
-function isEqual({ from, to }: ItemPair): boolean {
-  if (from === null || to === null) return from === to;
-  return from.expiresMs === to.expiresMs && equalBytes(from.value, to.value);
 }
