@@ -10,6 +10,7 @@ import { createFaultsPanel } from './faults/faults-panel.ts';
 import { createJobsPanel } from './jobs/jobs-panel.ts';
 import { createKeysPanel } from './keys/keys-panel.ts';
 import { createNodeTiles } from './node-tiles.ts';
+import { createPanels } from './panels.ts';
 import { createRequestPanel } from './requests/panel.ts';
 import { createLegend } from './ring/legend.ts';
 import { type ChooseNodes, stateOf } from './ring/node-mark.ts';
@@ -158,53 +159,6 @@ function createLoadButton(place: HTMLElement, { call }: ViewSource) {
       isOn = hasLoad === true;
       setAttribute(button, 'aria-pressed', String(isOn));
       setText(button, isOn ? 'Stop load' : 'Start load');
-    },
-  };
-}
-
-// The panels beside the ring, of which one is shown. A panel is made when it is first shown, so that the page asks the cluster
-// for nothing that nobody looks at. The address names it (`#keys`), which makes a link to it.
-
-interface PanelKind {
-  /** Names it in the address. */
-  readonly id: string;
-  readonly title: string;
-  /** Hidden unless it leads. */
-  readonly isOptional?: boolean;
-  /** Fills it. Called once. */
-  readonly create: (place: HTMLElement) => void;
-}
-
-/** The first panel is shown if the address names none, or the first of those that lead. */
-function createPanels(kinds: readonly PanelKind[]) {
-  const links = kinds.map(({ id, title }) => html('a', { href: `#${id}` }, title));
-  for (const [index, { isOptional = false }] of kinds.entries()) links[index]!.hidden = isOptional;
-  const places = kinds.map(({ id }) => byId(`panel-${id}`));
-  const made = new Set<number>();
-  let first = 0;
-  byId('panels').append(...links);
-  const show = (): void => {
-    const named = kinds.findIndex(
-      ({ id }, index) => `#${id}` === location.hash && !links[index]!.hidden,
-    );
-    const shown = named < 0 ? first : named;
-    for (const [index, place] of places.entries()) {
-      place.hidden = index !== shown;
-      setAttribute(links[index]!, 'aria-current', String(index === shown));
-    }
-    if (!made.has(shown)) kinds[shown]!.create(places[shown]!);
-    made.add(shown);
-  };
-  addEventListener('hashchange', show);
-  show();
-  return {
-    /** Puts these panels before the others, also optional ones. */
-    lead(ids: readonly string[]): void {
-      const indexes = ids.map((id) => kinds.findIndex((kind) => kind.id === id));
-      for (const index of indexes) links[index]!.hidden = false;
-      byId('panels').prepend(...indexes.map((index) => links[index]!));
-      first = indexes[0]!;
-      show();
     },
   };
 }
