@@ -1,6 +1,5 @@
 /** A simulated cluster in the browser, whose time passes as fast as that of the clock on the wall. */
 import { nodeAddress, splitRecordKey } from '../../../core/base/address.ts';
-import { json } from '../../../core/base/json.ts';
 import { storedKeys } from '../../../sim/internal.ts';
 import { SimulatedCluster, type TraceOptions } from '../../../simulator.ts';
 import { type CallTarget, createCalls } from '../../calls.ts';
@@ -10,10 +9,9 @@ import {
   type WatchedNode,
   type WatchedThread,
 } from '../../cluster-watch.ts';
-import { openShop } from '../../customers.ts';
 import { Journal } from '../../journal.ts';
-import type { RequestMetric } from '../../request-window.ts';
 import type { ViewSource } from '../../view.ts';
+import { Load } from './simulated-load.ts';
 
 const VIEW_MS = 400;
 const STEP_MS = 20;
@@ -144,57 +142,4 @@ function targetOf(cluster: SimulatedCluster): CallTarget {
         return work();
       }, options),
   };
-}
-
-/** In seconds. */
-const bounds = [0.5, 1, 2, 3, 5, 7, 10, 15, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000].map(
-  (ms) => ms / 1000,
-);
-
-/** The load of the simulated cluster. Its requests are counted as a cluster on threads counts those of its application. */
-class Load {
-  private readonly cluster: SimulatedCluster;
-  private readonly counts = bounds.map(() => 0);
-  private count = 0;
-  private failedCount = 0;
-
-  /** @param cluster Its clients from the second on are the customers'. */
-  constructor(cluster: SimulatedCluster) {
-    this.cluster = cluster;
-    const { clients } = cluster.world;
-    const codec = json<string[]>();
-    openShop({
-      clock: cluster,
-      cartsOf: (customer) =>
-        cluster.client(1 + (customer % (clients.length - 1))).bucket('carts', { codec }),
-      isStopped: () => false,
-      ask: (request) => this.measure(request),
-    });
-  }
-
-  /** @returns `null` if the request failed */
-  private async measure<T>(request: () => Promise<T>): Promise<T | null> {
-    const startMs = this.cluster.nowMs;
-    try {
-      return await request();
-    } catch {
-      this.failedCount++;
-      return null;
-    } finally {
-      const seconds = (this.cluster.nowMs - startMs) / 1000;
-      this.count++;
-      for (const [index, bound] of bounds.entries()) {
-        if (seconds <= bound) this.counts[index]!++;
-      }
-    }
-  }
-
-  get metrics(): RequestMetric[] {
-    const buckets = bounds.map((bound, index) => ({ bound, count: this.counts[index]! }));
-    const { count, failedCount } = this;
-    return [
-      { name: 'request_duration_seconds', type: 'histogram', samples: [{ buckets, count }] },
-      { name: 'requests_failed_total', type: 'counter', samples: [{ value: failedCount }] },
-    ];
-  }
 }

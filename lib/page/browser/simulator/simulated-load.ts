@@ -1,0 +1,59 @@
+/** Header. */
+
+import { json } from '../../../core/base/json.ts';
+import type { SimulatedCluster } from '../../../simulator.ts';
+import { openShop } from '../../customers.ts';
+import type { RequestMetric } from '../../request-window.ts';
+
+/** In seconds. */
+const bounds = [0.5, 1, 2, 3, 5, 7, 10, 15, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000].map(
+  (ms) => ms / 1000,
+);
+
+/** The load of the simulated cluster. Its requests are counted as a cluster on threads counts those of its application. */
+export class Load {
+  private readonly cluster: SimulatedCluster;
+  private readonly counts = bounds.map(() => 0);
+  private count = 0;
+  private failedCount = 0;
+
+  /** @param cluster Its clients from the second on are the customers'. */
+  constructor(cluster: SimulatedCluster) {
+    this.cluster = cluster;
+    const { clients } = cluster.world;
+    const codec = json<string[]>();
+    openShop({
+      clock: cluster,
+      cartsOf: (customer) =>
+        cluster.client(1 + (customer % (clients.length - 1))).bucket('carts', { codec }),
+      isStopped: () => false,
+      ask: (request) => this.measure(request),
+    });
+  }
+
+  /** @returns `null` if the request failed */
+  private async measure<T>(request: () => Promise<T>): Promise<T | null> {
+    const startMs = this.cluster.nowMs;
+    try {
+      return await request();
+    } catch {
+      this.failedCount++;
+      return null;
+    } finally {
+      const seconds = (this.cluster.nowMs - startMs) / 1000;
+      this.count++;
+      for (const [index, bound] of bounds.entries()) {
+        if (seconds <= bound) this.counts[index]!++;
+      }
+    }
+  }
+
+  get metrics(): RequestMetric[] {
+    const buckets = bounds.map((bound, index) => ({ bound, count: this.counts[index]! }));
+    const { count, failedCount } = this;
+    return [
+      { name: 'request_duration_seconds', type: 'histogram', samples: [{ buckets, count }] },
+      { name: 'requests_failed_total', type: 'counter', samples: [{ value: failedCount }] },
+    ];
+  }
+}
