@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import type { Ability } from '../exceptions.ts';
-import { testEnds } from './ends.ts';
+import { testExpiry } from './expiry.ts';
 import type { Declare, Fixture, Stores } from './fixture.ts';
 import { testIndexChanges } from './index-changes.ts';
 import { testIndexes } from './indexes.ts';
@@ -26,7 +26,7 @@ const topics = [
   testWatches,
   testInterruptions,
   testJobs,
-  testEnds,
+  testExpiry,
   testLists,
   testManyItems,
   testIndexes,

@@ -4,7 +4,7 @@ import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { listOf } from '../../helpers/runner/list-of.ts';
 import { HOUR_MS, invalid, itemsOf, type Suite } from './fixture.ts';
 
-export function testEnds(test: Suite): void {
+export function testExpiry(test: Suite): void {
   test('an expired item behaves like one that never existed', async (t, { other, both }) => {
     const [mine, theirs] = both<number>();
     const keys = ['add', 'delete', 'update', 'version'];
