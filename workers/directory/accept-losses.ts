@@ -57,7 +57,7 @@ export async function acceptLosses(name: string, acceptance: Acceptance): Promis
   const options = { shape: cluster, asked: [], clusterId: cluster.clusterId };
   const exitedOwners = await awaitOwnerExits(name, options);
   const directory = openDataDirectory(name, options, { exitedOwners });
-  const { directories, progressRegistry } = directory;
+  const { directories, progressTracker } = directory;
   try {
     if (directories.cluster.revision !== cluster.revision) {
       throw directoryError(
@@ -74,7 +74,7 @@ export async function acceptLosses(name: string, acceptance: Acceptance): Promis
     for (const [id, folder] of moves) await moveNode(directory, id, folder);
     for (const id of lost) {
       await directories.recreateDirectoryOf(id, moves.has(id));
-      progressRegistry.forget(id);
+      progressTracker.forget(id);
       if (foreign.includes(id)) directory.setAside(id);
       // Without its high-water mark, a store cannot detect the loss and opens with its remaining
       // data.

@@ -30,7 +30,7 @@ import {
 import { TEMPORARY_PREFIX } from './held-directory.ts';
 import { type HoldOptions, holdCluster } from './hold-cluster.ts';
 import type { ShapeOptions } from './matching-cluster.ts';
-import { ProgressRegistry } from './progress-registry.ts';
+import { ProgressTracker } from './progress-tracker.ts';
 
 /** A data directory that this process has opened and locked. */
 export interface DataDirectory {
@@ -45,7 +45,7 @@ export interface DataDirectory {
   /** Identifies the current boot of the machine (see {@link readBootId}). */
   readonly bootId: string;
   readonly directories: ClusterDirectories;
-  readonly progressRegistry: ProgressRegistry;
+  readonly progressTracker: ProgressTracker;
   /** Returns the paths of a node's files. @throws {RingletError} RINGLET_NODE_ID */
   filesOf(nodeId: string): StoreFiles;
   /**
@@ -120,7 +120,7 @@ function directoryOf(
 ): DataDirectory {
   const { clusterId, seed, partitions, nodes, replicationFactor } = cluster;
   const { members, nextAddress, membership } = cluster;
-  const progressRegistry = new ProgressRegistry(directories, isTemporary);
+  const progressTracker = new ProgressTracker(directories, isTemporary);
   return {
     path: home.path,
     clusterId,
@@ -129,17 +129,17 @@ function directoryOf(
     isNew,
     bootId: readBootId(),
     directories,
-    progressRegistry,
+    progressTracker,
     filesOf: (nodeId) => storeFilesIn(directories.pathOf(nodeId), nodeId),
     saveMembers: (present) => directories.change(present),
     createBackupDirectory: (name) => createBackupDirectory(name, () => asCopy(directories.cluster)),
     removeFiles(nodeId) {
       checkNodeId(nodeId);
-      progressRegistry.forget(nodeId);
+      progressTracker.forget(nodeId);
       if (directories.isUsable(nodeId)) removeFiles(directories.pathOf(nodeId), nodeId);
     },
     setAside(nodeId) {
-      progressRegistry.forget(nodeId);
+      progressTracker.forget(nodeId);
       if (directories.isUsable(nodeId)) setAsideFiles(directories.pathOf(nodeId), nodeId);
     },
     close: () => directories.close(),

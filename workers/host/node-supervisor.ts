@@ -127,7 +127,7 @@ export class NodeSupervisor {
     node.lastState = state;
     // While the cluster is opening, the progress of all nodes is saved later in a single write.
     if (phase.current === 'open') {
-      const isFirst = directory.progressRegistry.of(node.id) === null;
+      const isFirst = directory.progressTracker.of(node.id) === null;
       this.saveProgress([node]);
       if (isFirst) await directory.directories.saved();
       this.checkLife(node, life);
@@ -160,7 +160,7 @@ export class NodeSupervisor {
   saveProgress(nodes: readonly HostedNode[] = this.runningNodes): void {
     const { config, directory } = this.options;
     if (config.durability === 'memory') return;
-    directory.progressRegistry.update(
+    directory.progressTracker.update(
       nodes.map(({ id, lastState }) => ({ id, progress: lastState!.progress })),
     );
   }
@@ -186,7 +186,7 @@ export class NodeSupervisor {
       address,
       id,
       ...directory.filesOf(id),
-      note: directory.progressRegistry.of(id),
+      note: directory.progressTracker.of(id),
       durability: config.durability,
       writesDirectly: false,
       ...storeSettings,

@@ -27,7 +27,7 @@ interface NodeProgress {
  * Records in `cluster.json` which nodes have started. With several directories it also records each
  * node's latest commit, so that the other directories reveal when one was rolled back as a whole.
  */
-export class ProgressRegistry {
+export class ProgressTracker {
   private readonly directories: ClusterDirectories;
   private readonly isTemporary: boolean;
 
