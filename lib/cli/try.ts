@@ -19,8 +19,8 @@ import type { ProgramOptions } from '../try/program-runs.ts';
 import { NO_SETTINGS, readSettings } from '../try/project-settings.ts';
 import {
   lineOfFinding,
+  linesOfBaseline,
   linesOfEnd,
-  linesOfFirst,
   NAMED_COUNT_MAX,
   nameOfFault,
 } from '../try/report.ts';
@@ -44,7 +44,7 @@ export interface TryArguments {
 const MIXED_COUNT = 3;
 
 /** The longest first run, and the shortest time that each later one may take. */
-const FIRST_TIMEOUT_MS = 3_600_000;
+const BASELINE_TIMEOUT_MS = 3_600_000;
 /** After this time a first run may hang. */
 const HINT_MS = 60_000;
 const LATER_TIMEOUT_MS = 60_000;
@@ -82,26 +82,26 @@ export async function tryCommand(
   const program: ProgramOptions = {
     ...{ command, root, seed, port, redisPort, folder, signal, clusters },
     settings: port === null ? readSettings(root) : NO_SETTINGS,
-    timeoutMs: timeoutMs ?? FIRST_TIMEOUT_MS,
+    timeoutMs: timeoutMs ?? BASELINE_TIMEOUT_MS,
     missesEarlierCalls: only !== null,
   };
   const runs = new TrialRuns(program, onFinding);
-  const laterMs = (durationMs: number) =>
+  const laterTimeoutMs = (durationMs: number) =>
     timeoutMs ?? Math.max(LATER_TIMEOUT_MS, SLOWDOWN_MAX * durationMs);
-  const first = await withHint(output, folder, () => runs.rehearse(laterMs));
-  checkFirst(first, port === null);
-  for (const line of linesOfFirst(command, first, folder)) output.say(line);
+  const baseline = await withHint(output, folder, () => runs.runBaseline(laterTimeoutMs));
+  checkBaseline(baseline, port === null);
+  for (const line of linesOfBaseline(command, baseline, folder)) output.say(line);
   const plans = wanted.flatMap((plan) => narrow(plan, (fault) => runs.couldMeet(fault)) ?? []);
   const tried: Tried[] = [];
   for (const plan of plans) tried.push(await runs.try(plan));
-  for (const line of linesOfEnd(wanted, tried, stories, only !== null, first.asked))
+  for (const line of linesOfEnd(wanted, tried, stories, only !== null, baseline.asked))
     output.say(line);
   const findings = tried.flatMap((one) => one.findings);
   output.result({
     command,
     folder,
-    requestCount: first.met.requestCount,
-    failedBefore: first.failed,
+    requestCount: baseline.met.requestCount,
+    failedBefore: baseline.failed,
     findings: findings.map((finding, index) => {
       const { suspect, error, tests, withFault, without } = finding;
       const { place, request } = suspect;
@@ -109,7 +109,7 @@ export async function tryCommand(
       return { fault, place, request, error, tests, withFault, without, story: stories[index] };
     }),
     unexplained: tried.flatMap(unexplainedIn),
-    runs: describeRuns(wanted, tried, first, (plan, kind) =>
+    runs: describeRuns(wanted, tried, baseline, (plan, kind) =>
       repetition(command, given, plan, kind),
     ),
   });
@@ -159,7 +159,7 @@ const NO_REQUEST =
 const NOT_BEGUN = /not found|not recognized as|missing script|no test specified/i;
 
 /** @param isFree The command has chosen the port. @throws {InputError} if later runs would say nothing */
-function checkFirst(run: Run, isFree: boolean): void {
+function checkBaseline(run: Run, isFree: boolean): void {
   const { outcome, signal, failed, lastLines, output, met, logFile, port } = run;
   const isAsked = met.requestCount > 0;
   const isTaken = isFree && port !== DYNAMO_PORT;

@@ -9,11 +9,11 @@ import type { Tried } from './trial-runs.ts';
 export function describeRuns(
   wanted: readonly Plan[],
   tried: readonly Tried[],
-  rehearsal: Run,
+  baseline: Run,
   repeat: (plan: Plan, only?: string) => string,
 ) {
-  const met = { requestCount: rehearsal.met.requestCount, counts: {}, last: [] };
-  const run: Run = { ...rehearsal, outcome: 'passed', met, asked: [] };
+  const met = { requestCount: baseline.met.requestCount, counts: {}, last: [] };
+  const run: Run = { ...baseline, outcome: 'passed', met, asked: [] };
   return wanted.flatMap((plan) => {
     const kinds = plan.isByRequest ? plan.kinds : [null];
     return kinds.map((kind) => {

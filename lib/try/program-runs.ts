@@ -47,8 +47,8 @@ export class ProgramRuns {
     this.options = options;
   }
 
-  /** Runs the tests without faults, and learns how the program asks. @param laterMs How long each later run may take. */
-  async rehearse(laterMs: (durationMs: number) => number): Promise<Run> {
+  /** Runs the tests without faults, and learns how the program asks. @param laterTimeoutMs How long each later run may take. */
+  async runBaseline(laterTimeoutMs: (durationMs: number) => number): Promise<Run> {
     const faults = Object.keys(usualFaults) as FaultName[];
     const start = () => {
       const trial = { ...this.trialOf(faults, null), isRehearsal: true };
@@ -71,7 +71,7 @@ export class ProgramRuns {
     this.wrappers = wrappersIn(run.asked);
     this.meetsTests = run.asked.every(({ isByTest }) => isByTest);
     this.canShareTime = run.asked.every(({ isKnown }) => isKnown);
-    this.options = { ...this.options, timeoutMs: laterMs(run.durationMs) };
+    this.options = { ...this.options, timeoutMs: laterTimeoutMs(run.durationMs) };
     return run;
   }
 

@@ -32,7 +32,7 @@ export function nameOfFault({ plan, suspect }: Finding): string {
   return plan.kinds.find(({ fault }) => fault === suspect.fault)?.name ?? plan.name;
 }
 
-export function linesOfFirst(command: readonly string[], run: Run, folder: string): string[] {
+export function linesOfBaseline(command: readonly string[], run: Run, folder: string): string[] {
   const { durationMs, met, failed } = run;
   const seconds = (durationMs / 1000).toFixed(1);
   const requests = plural(met.requestCount, 'request');

@@ -51,7 +51,7 @@ const STEP_COUNT_MAX = 40;
 export class TrialRuns {
   private readonly program: ProgramRuns;
   private readonly onFinding: (finding: Finding) => void;
-  private rehearsal: Run | null = null;
+  private baseline: Run | null = null;
   /** Those of the present plan. */
   private findings: Finding[] = [];
   private metCounts: Partial<Record<FaultName, number>> = {};
@@ -62,10 +62,10 @@ export class TrialRuns {
     this.onFinding = onFinding;
   }
 
-  /** Runs the tests without faults. @param laterMs Decides how long each later run may take. */
-  async rehearse(laterMs: (durationMs: number) => number): Promise<Run> {
-    this.rehearsal = await this.program.rehearse(laterMs);
-    return this.rehearsal;
+  /** Runs the tests without faults. @param laterTimeoutMs Decides how long each later run may take. */
+  async runBaseline(laterTimeoutMs: (durationMs: number) => number): Promise<Run> {
+    this.baseline = await this.program.runBaseline(laterTimeoutMs);
+    return this.baseline;
   }
 
   /** Whether any request could meet a fault. */
@@ -75,7 +75,7 @@ export class TrialRuns {
 
   /** What the requests of tests could meet that pass without faults. */
   private get able(): readonly Asked[] {
-    const { asked, failed } = this.rehearsal!;
+    const { asked, failed } = this.baseline!;
     return asked.filter(
       ({ test }) => test === '' || !failed.some((name) => isSameTest(test, name)),
     );
@@ -84,7 +84,7 @@ export class TrialRuns {
   async try(plan: Plan): Promise<Tried> {
     const files = this.filesOf(plan);
     const run = await this.program.run(plan, { name: plan.name, only: null, files });
-    const before = new Set(failedIn(this.rehearsal!));
+    const before = new Set(failedIn(this.baseline!));
     const failed = failedIn(run).filter((name) => !before.has(name));
     const searched = plan.isByRequest ? failed.slice(0, SEARCHED_COUNT_MAX) : failed;
     const { findings, metCounts } = this;
@@ -169,7 +169,7 @@ export class TrialRuns {
     };
     if (program.canShareTime) {
       const ended = await Promise.all(rounds.map((round, index) => start(round, index)));
-      const known = [...failedIn(first), ...failedIn(this.rehearsal!)];
+      const known = [...failedIn(first), ...failedIn(this.baseline!)];
       const isDisturbed = ended.some((run) => failedIn(run).some((test) => !known.includes(test)));
       if (!isDisturbed) return ended;
       // They may have wanted the same port, or the same file.
