@@ -161,20 +161,20 @@ const NOT_BEGUN = /not found|not recognized as|missing script|no test specified/
 /** @param isFree The command has chosen the port. @throws {InputError} if later runs would say nothing */
 function checkBaseline(run: Run, isFree: boolean): void {
   const { outcome, signal, failed, lastLines, output, met, logFile, port } = run;
-  const isAsked = met.requestCount > 0;
+  const hasRequests = met.requestCount > 0;
   const isTaken = isFree && port !== DYNAMO_PORT;
   const noRequest = isTaken
     ? `${NO_REQUEST} The usual DynamoDB port, ${DYNAMO_PORT}, is in use by another process.`
     : NO_REQUEST;
   // Without its server most programs fail, but not before they begin.
   const advice =
-    isAsked || NOT_BEGUN.test(lastLines.join('\n'))
+    hasRequests || NOT_BEGUN.test(lastLines.join('\n'))
       ? 'Make the command pass on its own first.'
       : noRequest;
   // Some commands end with an error after all tests have passed.
   const isNamed = failed.length > 0 || tellsOfPasses(output);
   const isComplete = outcome === 'failed' && signal === null && isNamed;
-  const isUsable = outcome === 'passed' || (isComplete && isAsked);
+  const isUsable = outcome === 'passed' || (isComplete && hasRequests);
   if (!isUsable) {
     const ended = signal === null ? 'failed' : `were killed by ${signal}`;
     const what = outcome === 'timeout' ? 'timed out' : ended;
@@ -182,7 +182,7 @@ function checkBaseline(run: Run, isFree: boolean): void {
     const reason = named === '' ? ' and printed nothing' : `: ${named} (full output in ${logFile})`;
     throw new InputError(`The tests ${what} before any fault was injected${reason}. ${advice}`);
   }
-  if (!isAsked) throw new InputError(noRequest);
+  if (!hasRequests) throw new InputError(noRequest);
 }
 
 /** The command that runs only this plan. @param only Some of its faults. */

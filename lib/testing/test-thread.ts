@@ -10,7 +10,7 @@ import {
   openServed,
   type ServedCluster,
 } from '../serve/own-cluster.ts';
-import { NOTHING, writeReport } from '../try/trial/met-reports.ts';
+import { EMPTY_REPORT, writeReport } from '../try/trial/server-reports.ts';
 import { Trial } from '../try/trial/trial.ts';
 import type { TestAddresses, TestCall, TestCallResult, TestThreadData } from './test-calls.ts';
 
@@ -20,17 +20,18 @@ const SHARED_BYTES = 4 * 1024 * 1024;
 const { answers, isAnswered, tried } = workerData as TestThreadData;
 const trial = tried === null ? null : new Trial(tried.trial);
 /** Names the notes of what requests met, which begin anew when faults are set. */
-let noteCount = 0;
+let faultLogCount = 0;
 /** Names the reports of what was asked for, each with what is new. */
-let askedCount = 0;
+let requestReportCount = 0;
 
 /** Tells `ringlet try` what requests have met, if it has started the tests. */
 function report(server: ServedCluster): void {
   if (tried === null) return;
   try {
-    writeReport(tried, noteCount, { ...NOTHING, met: server.faultsMet() });
+    writeReport(tried, faultLogCount, { ...EMPTY_REPORT, met: server.faultsMet() });
     const { asked, events } = trial!.report();
-    if (asked.length > 0) writeReport(tried, --askedCount, { ...NOTHING, asked, events });
+    if (asked.length > 0)
+      writeReport(tried, --requestReportCount, { ...EMPTY_REPORT, asked, events });
   } catch (error) {
     // Failing here would skip the reset after a test, and `ringlet try` would blame the test.
     process.emitWarning(`The report for \`ringlet try\` is incomplete: ${messageOf(error)}`);
@@ -44,7 +45,7 @@ async function setFaults(server: ServedCluster, faults: FaultOptions = {}): Prom
   const all = isOwn ? faults : (tried?.faults ?? {});
   await server.setFaults(all);
   // To heal begins no new notes.
-  if (Object.keys(all).length > 0) noteCount++;
+  if (Object.keys(all).length > 0) faultLogCount++;
 }
 
 function tellAnswer(): void {

@@ -6,7 +6,7 @@
  * 1. A cause was seen alone: the test fails when nothing else goes wrong.
  * 2. A cause is confirmed by {@link RUN_COUNT} runs with it, and as many without it.
  */
-import { type Asked, keyOf, type Suspect, type TestSuspect } from './trial/trial.ts';
+import { keyOf, type RecordedRequest, type Suspect, type TestSuspect } from './trial/trial.ts';
 
 /** Runs with a fault, and runs without it, until a cause is confirmed. */
 export const RUN_COUNT = 3;
@@ -41,7 +41,7 @@ type Probes = readonly [readonly Suspect[], readonly Suspect[]];
 interface Case {
   readonly tests: readonly string[];
   /** The names by which its requests know the test; {@link EVERY_TEST} if they know none. */
-  readonly askedIn: readonly string[];
+  readonly recordedAs: readonly string[];
   /** Suspects that are not judged yet, in groups that are tried as a whole, the likeliest first. */
   open: readonly (readonly Suspect[])[];
   /** Those that were found here. */
@@ -71,16 +71,16 @@ export class CauseSearch {
    */
   constructor(
     failed: readonly string[],
-    met: readonly Asked[],
-    able: readonly Asked[],
+    met: readonly RecordedRequest[],
+    able: readonly RecordedRequest[],
     isLikely: (test: string, suspect: Suspect) => boolean,
   ) {
     const all = [...met, ...able].filter((one) => Object.keys(one.met).length > 0);
     this.metFirst = new Set(suspectsOf(met).map(keyOf));
     const caseOf = (
       tests: readonly string[],
-      own: readonly Asked[],
-      askedIn: readonly string[],
+      own: readonly RecordedRequest[],
+      recordedAs: readonly string[],
     ) => {
       const suspects = suspectsOf(own);
       const likely = suspects.find((one) => tests.some((test) => isLikely(test, one)));
@@ -88,7 +88,7 @@ export class CauseSearch {
       const others = suspects.filter((one) => one !== first);
       return {
         tests,
-        askedIn,
+        askedIn: recordedAs,
         open: [first === undefined ? [] : [first], others].filter(({ length }) => length > 0),
         causes: [],
         // It passed without faults.
@@ -116,13 +116,13 @@ export class CauseSearch {
       return probes === null ? [] : [[one, probes] as const];
     });
     // Suspects that all tests meet would disturb the search for others.
-    const named = probed.filter(([{ askedIn }]) => askedIn !== EVERY_TEST);
+    const named = probed.filter(([{ recordedAs }]) => recordedAs !== EVERY_TEST);
     this.present = new Map(named.length > 0 ? named : probed);
     if (this.present.size === 0) return null;
     return [0, 1].map((index) => ({
       tests: [...this.present.keys()].flatMap(({ tests }) => tests),
-      only: [...this.present].flatMap(([{ askedIn }, probes]) =>
-        askedIn.flatMap((test) => probes[index]!.map((suspect) => ({ ...suspect, test }))),
+      only: [...this.present].flatMap(([{ recordedAs }, probes]) =>
+        recordedAs.flatMap((test) => probes[index]!.map((suspect) => ({ ...suspect, test }))),
       ),
     }));
   }
@@ -192,9 +192,9 @@ function count(tally: Tally, failed: readonly string[]): void {
 }
 
 /** The faults that requests have met, the last one first: what a test does not bear often ends it. */
-function suspectsOf(asked: readonly Asked[]): Suspect[] {
+function suspectsOf(recorded: readonly RecordedRequest[]): Suspect[] {
   const suspects = new Map<string, Suspect>();
-  for (const { request, place, met } of asked.toSorted((a, b) => b.timeMs - a.timeMs)) {
+  for (const { request, place, met } of recorded.toSorted((a, b) => b.timeMs - a.timeMs)) {
     for (const fault of Object.keys(met) as (keyof typeof met)[]) {
       const suspect = { fault, request, place };
       suspects.set(keyOf(suspect), suspects.get(keyOf(suspect)) ?? suspect);
@@ -208,10 +208,10 @@ function suspectsOf(asked: readonly Asked[]): Suspect[] {
 
 /** Whether the first test of a cause met its fault and no other. */
 export function hasMetAlone(
-  asked: readonly Asked[],
+  recorded: readonly RecordedRequest[],
   { suspect, tests: [first = WHOLE_RUN] }: Pick<Cause, 'suspect' | 'tests'>,
 ): boolean {
-  const own = asked.filter(({ test }) => first === WHOLE_RUN || isPartOf(test, first));
+  const own = recorded.filter(({ test }) => first === WHOLE_RUN || isPartOf(test, first));
   const met = new Set(suspectsOf(own).map(keyOf));
   return met.size === 1 && met.has(keyOf(suspect));
 }
@@ -220,17 +220,17 @@ export function hasMetAlone(
  * Whether a request belongs to a test, or to a group of it. Runners join the names of groups and tests in ways of their
  * own when they print them, and some leave out the groups.
  */
-export function isPartOf(askedIn: string, printed: string): boolean {
+export function isPartOf(recordedAs: string, printed: string): boolean {
   // Outside of tests a request may belong to any.
-  if (askedIn === '') return true;
-  const [asked, shown] = [` ${wordsOf(askedIn)} `, ` ${wordsOf(printed)} `];
-  return shown.includes(asked) || asked.includes(shown);
+  if (recordedAs === '') return true;
+  const [recorded, shown] = [` ${wordsOf(recordedAs)} `, ` ${wordsOf(printed)} `];
+  return shown.includes(recorded) || recorded.includes(shown);
 }
 
 /** Whether a test has the name by which a request knows it. */
-export function isSameTest(askedIn: string, printed: string): boolean {
-  const [asked, shown] = [` ${wordsOf(askedIn)}`, ` ${wordsOf(printed)}`];
-  return shown.endsWith(asked) || asked.endsWith(shown);
+export function isSameTest(recordedAs: string, printed: string): boolean {
+  const [recorded, shown] = [` ${wordsOf(recordedAs)}`, ` ${wordsOf(printed)}`];
+  return shown.endsWith(recorded) || recorded.endsWith(shown);
 }
 
 function wordsOf(name: string): string {

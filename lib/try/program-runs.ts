@@ -6,9 +6,9 @@ import { InputError } from '../terminal/exit.ts';
 import { type Plan, usualFaults } from './plans.ts';
 import { type Run, type RunOptions, runPlan } from './run.ts';
 import {
-  type Asked,
   isInTest,
   lineOf,
+  type RecordedRequest,
   type TestSuspect,
   type TrialOptions,
 } from './trial/trial.ts';
@@ -123,9 +123,9 @@ export class ProgramRuns {
 }
 
 /** Lines that send different requests, such as the one of a function that all others use. */
-function wrappersIn(asked: readonly Asked[]): string[] {
+function wrappersIn(recorded: readonly RecordedRequest[]): string[] {
   const requests = new Map<string, Set<string>>();
-  for (const { places, request } of asked) {
+  for (const { places, request } of recorded) {
     const lines = places.map(lineOf);
     // The line next to the test has nobody else to name.
     for (const [index, line] of lines.entries()) {

@@ -7,7 +7,7 @@ import { formatCommand } from './command-line.ts';
 import { metCountOf, resultOf, unexplainedIn } from './described-runs.ts';
 import { MIXED, type Plan } from './plans.ts';
 import type { Run } from './run.ts';
-import type { Asked } from './trial/trial.ts';
+import type { RecordedRequest } from './trial/trial.ts';
 import type { Finding, Tried } from './trial-runs.ts';
 
 /** Tests that are named. */
@@ -57,14 +57,14 @@ export function lineOfFinding(finding: Finding): string {
 /**
  * @param wanted Also those that were not tried, because no request could meet their faults.
  * @param missesEarlierCalls See `TrialOptions`.
- * @param asked The requests of the baseline run.
+ * @param recorded The requests of the baseline run.
  */
 export function linesOfEnd(
   wanted: readonly Plan[],
   tried: readonly Tried[],
   stories: readonly string[],
   missesEarlierCalls: boolean,
-  asked: readonly Pick<Asked, 'request'>[],
+  recorded: readonly Pick<RecordedRequest, 'request'>[],
 ): string[] {
   const [story] = stories;
   const files = stories.length === 1 ? story : `${path.dirname(story ?? '')}/*.md`;
@@ -74,7 +74,7 @@ export function linesOfEnd(
     ...(story === undefined
       ? []
       : [`${stories.length === 1 ? 'Bug report' : 'Bug reports'}: ${files}`]),
-    ...linesOfMet(wanted, tried, missesEarlierCalls, asked),
+    ...linesOfMet(wanted, tried, missesEarlierCalls, recorded),
     ...(tried.length > 0 && tried.every(({ failed }) => failed.length === 0)
       ? ['No test failed because of an injected fault.']
       : []),
@@ -110,7 +110,7 @@ function linesOfMet(
   wanted: readonly Plan[],
   tried: readonly Tried[],
   missesEarlierCalls: boolean,
-  asked: readonly Pick<Asked, 'request'>[],
+  recorded: readonly Pick<RecordedRequest, 'request'>[],
 ): string[] {
   const counts = wanted.flatMap((plan) =>
     (plan.isByRequest ? plan.kinds : [null]).map((kind) => {
@@ -122,7 +122,7 @@ function linesOfMet(
   const unmet = counts.filter(({ count }) => count === 0);
   const old = unmet
     .map(({ name }) => name)
-    .filter((name) => asked.some(({ request }) => oldReads[name]?.test(request)));
+    .filter((name) => recorded.some(({ request }) => oldReads[name]?.test(request)));
   const told = met.map(({ name, count }) => `${name} (${formatCount(count)})`).join(', ');
   return [
     ...(met.length > 0 ? [`Faults injected (number of requests): ${told}.`] : []),

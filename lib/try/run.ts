@@ -16,7 +16,7 @@ import { listen } from '../terminal/listen.ts';
 import { launchOf, quoteForSh } from './command-line.ts';
 import { failedTests, lastLines } from './failed-tests.ts';
 import type { ProjectSettings } from './project-settings.ts';
-import { addReports, type MetReport, readReports } from './trial/met-reports.ts';
+import { addReports, readReports, type ServerReport } from './trial/server-reports.ts';
 import { Trial, type TrialOptions } from './trial/trial.ts';
 import { writeTried } from './trial/tried-tests.ts';
 
@@ -44,7 +44,7 @@ export interface RunPlan {
   readonly files: readonly string[] | null;
 }
 
-export interface Run extends MetReport {
+export interface Run extends ServerReport {
   /** `timeout`: it was ended. */
   readonly outcome: 'passed' | 'failed' | 'timeout';
   /** The signal that ended the command, such as `SIGKILL`; `null` if none did. */

@@ -6,7 +6,7 @@ import type { FaultName } from '../serve/fault-options.ts';
 import { isSameTest } from './causes.ts';
 import { MIXED, type Plan, planNames } from './plans.ts';
 import { firstOf, nameOfFault } from './report.ts';
-import type { TriedEvent } from './trial/trial.ts';
+import type { RequestEvent } from './trial/trial.ts';
 import type { Finding } from './trial-runs.ts';
 
 /** Requests that are told before the first one that met the fault, and from there on. */
@@ -105,7 +105,7 @@ function explanationOf({ plan, suspect: { fault, request } }: Finding): Explanat
   return isRedis(request) ? redisExplanation : (explanations[fault] ?? mixedExplanation(plan));
 }
 
-function eventsOf({ suspect, tests }: Finding, events: readonly TriedEvent[]): string[] {
+function eventsOf({ suspect, tests }: Finding, events: readonly RequestEvent[]): string[] {
   const own = events.filter(({ test }) => test === '' || isSameTest(test, tests[0] ?? ''));
   const start = own.findIndex(({ faults }) => faults.includes(suspect.fault));
   if (start === -1) return [];
@@ -122,7 +122,7 @@ const outcomes: Readonly<Partial<Record<string, string>>> = {
   indexLagMs: 'returned stale data, because the index did not have the latest write yet',
 };
 
-function lineOf(event: TriedEvent): string {
+function lineOf(event: RequestEvent): string {
   const { request, about, place, isByTest, isAgain, faults } = event;
   const [operation] = request.split(' ', 1);
   const who = isByTest ? 'Test code: ' : place && `\`${place}\`: `;
@@ -131,7 +131,7 @@ function lineOf(event: TriedEvent): string {
   return `${who}${operation} \`${shorten(about, ABOUT_LENGTH_MAX)}\`${again}: ${outcomeOf(event)}${mark}`;
 }
 
-function outcomeOf({ request, faults: [fault], outcome }: TriedEvent): string {
+function outcomeOf({ request, faults: [fault], outcome }: RequestEvent): string {
   if (fault === 'lostAnswers' && isRedis(request)) {
     return 'applied, but the connection closed before the response arrived';
   }

@@ -18,7 +18,7 @@ import { reasonOf } from './failed-tests.ts';
 import { type Plan, usualFaults } from './plans.ts';
 import { type ProgramOptions, ProgramRuns } from './program-runs.ts';
 import type { Run } from './run.ts';
-import { type Asked, keyOf, type Suspect } from './trial/trial.ts';
+import { keyOf, type RecordedRequest, type Suspect } from './trial/trial.ts';
 
 /** A cause, and what was printed when it was last met alone. */
 export interface Finding extends Cause {
@@ -74,7 +74,7 @@ export class TrialRuns {
   }
 
   /** What the requests of tests could meet that pass without faults. */
-  private get able(): readonly Asked[] {
+  private get able(): readonly RecordedRequest[] {
     const { asked, failed } = this.baseline!;
     return asked.filter(
       ({ test }) => test === '' || !failed.some((name) => isSameTest(test, name)),
@@ -216,14 +216,18 @@ export class TrialRuns {
     );
   }
 
-  private filesWith(asked: readonly Asked[], tests: readonly string[]): readonly string[] | null {
+  private filesWith(
+    asked: readonly RecordedRequest[],
+    tests: readonly string[],
+  ): readonly string[] | null {
     if (tests.includes(WHOLE_RUN)) return null;
-    const isOwn = ({ test }: Asked) => test !== '' && tests.some((name) => isPartOf(test, name));
+    const isOwn = ({ test }: RecordedRequest) =>
+      test !== '' && tests.some((name) => isPartOf(test, name));
     return filesIn(asked.filter(isOwn));
   }
 }
 
-function filesIn(asked: readonly Asked[]): readonly string[] | null {
+function filesIn(asked: readonly RecordedRequest[]): readonly string[] | null {
   const files = [...new Set(asked.map(({ file }) => file))];
   return files.length === 0 || files.includes('') ? null : files;
 }

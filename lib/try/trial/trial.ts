@@ -55,7 +55,7 @@ export interface TrialOptions {
 }
 
 /** Requests of one kind from one place in one test. */
-export interface Asked extends Omit<Suspect, 'fault'> {
+export interface RecordedRequest extends Omit<Suspect, 'fault'> {
   readonly test: string;
   readonly file: string;
   /** All lines of the project that led to the request, the innermost first. */
@@ -72,7 +72,7 @@ export interface Asked extends Omit<Suspect, 'fault'> {
 }
 
 /** A request, as it went in a run that only some of them may fail in. */
-export interface TriedEvent {
+export interface RequestEvent {
   readonly request: string;
   readonly about: string;
   readonly place: string;
@@ -86,8 +86,8 @@ export interface TriedEvent {
 }
 
 export interface TrialReport {
-  readonly asked: readonly Asked[];
-  readonly events: readonly TriedEvent[];
+  readonly asked: readonly RecordedRequest[];
+  readonly events: readonly RequestEvent[];
 }
 
 /**
@@ -105,7 +105,7 @@ const EVENT_COUNT_MAX = 1000;
 const RANDOM = /[0-9a-f-]{16,}|\d{6,}/gi;
 
 /** Further requests of a kind that is not known are not told apart. */
-const ASKED_COUNT_MAX = 20_000;
+const RECORDED_COUNT_MAX = 20_000;
 
 /** Folders of tests and of what they use, anywhere in a project. */
 const TEST_FOLDER =
@@ -128,8 +128,8 @@ export class Trial implements FaultSelector {
   isPaused = false;
   /** The members of `only` by name. */
   private readonly wanted: ReadonlySet<string>;
-  private readonly asked = new Map<string, Asked>();
-  private readonly events: TriedEvent[] = [];
+  private readonly requests = new Map<string, RecordedRequest>();
+  private readonly events: RequestEvent[] = [];
   /** Requests that SDKs may send again. */
   private readonly sent = new Set<string>();
   /** Where each request came from when it was sent last. */
@@ -155,7 +155,7 @@ export class Trial implements FaultSelector {
   };
 
   /** Whether {@link TrialOptions.only} has a request with this fault. */
-  private isWanted(fault: FaultName, { request, place, test }: Asked): boolean {
+  private isWanted(fault: FaultName, { request, place, test }: RecordedRequest): boolean {
     const isThere = (from: string) => {
       const key = keyOf({ fault, request, place: from });
       return ['', test].some((name) => this.wanted.has(JSON.stringify([key, name])));
@@ -166,9 +166,9 @@ export class Trial implements FaultSelector {
 
   /** The requests since the last report. */
   report(): TrialReport {
-    const asked = [...this.asked.values()];
-    this.asked.clear();
-    return { asked, events: this.events.splice(0) };
+    const recorded = [...this.requests.values()];
+    this.requests.clear();
+    return { asked: recorded, events: this.events.splice(0) };
   }
 
   begin(operation: string, about: string, given: Sender | null, timeMs: number): TriedRequest {
@@ -178,10 +178,10 @@ export class Trial implements FaultSelector {
     const request = `${operation} ${about.split(' ', 1)[0]!.replace(RANDOM, '*')}`;
     const { test = '', file = '' } = sender?.caller ?? {};
     const name = JSON.stringify([request, places, test, file]);
-    let asked = this.asked.get(name);
-    if (asked === undefined) {
+    let recorded = this.requests.get(name);
+    if (recorded === undefined) {
       const relative = file === '' ? '' : this.relative(file);
-      asked = {
+      recorded = {
         request,
         place,
         places,
@@ -194,23 +194,27 @@ export class Trial implements FaultSelector {
         about,
         timeMs,
       };
-      if (this.asked.size < ASKED_COUNT_MAX) this.asked.set(name, asked);
+      if (this.requests.size < RECORDED_COUNT_MAX) this.requests.set(name, recorded);
     }
-    asked.count++;
+    recorded.count++;
     const invocation = sender?.invocation ?? '';
     const isAgain = this.sent.has(invocation);
-    if (invocation !== '' && this.sent.size < ASKED_COUNT_MAX) this.sent.add(invocation);
-    return this.follow(asked, { about, timeMs, isAgain }, this.callOf(sender));
+    if (invocation !== '' && this.sent.size < RECORDED_COUNT_MAX) this.sent.add(invocation);
+    return this.follow(recorded, { about, timeMs, isAgain }, this.callOf(sender));
   }
 
   /** @param call The call of the program that the request belongs to: see {@link callOf}. */
   private follow(
-    asked: Asked,
-    { about, timeMs, isAgain }: Pick<Asked, 'about' | 'timeMs'> & Pick<TriedEvent, 'isAgain'>,
+    recorded: RecordedRequest,
+    {
+      about,
+      timeMs,
+      isAgain,
+    }: Pick<RecordedRequest, 'about' | 'timeMs'> & Pick<RequestEvent, 'isAgain'>,
     call: string | null,
   ): TriedRequest {
     const { faults: possible, only, isRehearsal, missesEarlierCalls } = this.options;
-    const { request, place, test, isByTest } = asked;
+    const { request, place, test, isByTest } = recorded;
     const faults: FaultName[] = [];
     return {
       mayMeet: (fault) => {
@@ -218,13 +222,13 @@ export class Trial implements FaultSelector {
         const hidden = hiddenByLoss[request.split(' ', 1)[0]!];
         if (fault === 'lostAnswers' && hidden !== undefined && possible.includes(hidden))
           return false;
-        return only === null || this.isWanted(fault, asked);
+        return only === null || this.isWanted(fault, recorded);
       },
       meet: (fault) => {
         faults.push(fault);
-        asked.met[fault] = (asked.met[fault] ?? 0) + 1;
-        asked.about = about;
-        asked.timeMs = timeMs;
+        recorded.met[fault] = (recorded.met[fault] ?? 0) + 1;
+        recorded.about = about;
+        recorded.timeMs = timeMs;
         return !isRehearsal;
       },
       mayMiss: (writer) => {
@@ -247,7 +251,7 @@ export class Trial implements FaultSelector {
       return { ...sender, caller: { ...caller, places, calledCount: places.length } };
     }
     this.lastPlaces.set(name, caller.places);
-    if (this.lastPlaces.size > ASKED_COUNT_MAX) {
+    if (this.lastPlaces.size > RECORDED_COUNT_MAX) {
       this.lastPlaces.delete(this.lastPlaces.keys().next().value!);
     }
     return sender;

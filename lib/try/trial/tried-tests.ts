@@ -18,7 +18,7 @@ export interface TriedTests {
 }
 
 export interface OpenedTests extends TriedTests {
-  /** Gets files of JSON from the server of each process that has one: see `met-reports.ts`. */
+  /** Gets files of JSON from the server of each process that has one: see `server-reports.ts`. */
   readonly folder: string;
 }
 

@@ -12,10 +12,10 @@ import {
   RUN_COUNT,
   WHOLE_RUN,
 } from '../../../lib/try/causes.ts';
-import { type Asked, keyOf, type Suspect } from '../../../lib/try/trial/trial.ts';
+import { keyOf, type RecordedRequest, type Suspect } from '../../../lib/try/trial/trial.ts';
 import '../../helpers/runner/same-cases.ts';
 
-const askedIn = (name: string, suspects: readonly Suspect[]): Asked[] =>
+const askedIn = (name: string, suspects: readonly Suspect[]): RecordedRequest[] =>
   suspects.map(({ fault, request, place }, index) => ({
     request,
     place,

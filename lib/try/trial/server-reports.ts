@@ -11,40 +11,40 @@ import type { FaultName, FaultsMet } from '../../serve/fault-options.ts';
 import type { TrialReport } from './trial.ts';
 import type { OpenedTests } from './tried-tests.ts';
 
-export interface MetReport extends TrialReport {
+export interface ServerReport extends TrialReport {
   readonly met: FaultsMet;
 }
 
-const NOTHING_MET: FaultsMet = { requestCount: 0, counts: {}, last: [] };
-export const NOTHING: MetReport = { met: NOTHING_MET, asked: [], events: [] };
+const NO_FAULTS: FaultsMet = { requestCount: 0, counts: {}, last: [] };
+export const EMPTY_REPORT: ServerReport = { met: NO_FAULTS, asked: [], events: [] };
 
 /** A file without it may have been written in part. */
 const ENDING = '.json';
 
 /** @param part What the server of this thread has told of the same part before is replaced. */
-export function writeReport({ folder }: OpenedTests, part: number, report: MetReport): void {
+export function writeReport({ folder }: OpenedTests, part: number, report: ServerReport): void {
   const file = path.join(folder, `${process.pid}-${threadId}-${part}`);
   fs.writeFileSync(file, JSON.stringify(report));
   renameFile(file, `${file}${ENDING}`);
 }
 
 /** The sum of what all servers have told. */
-export function readReports(folder: string): MetReport {
+export function readReports(folder: string): ServerReport {
   const names = fs.readdirSync(folder).filter((name) => name.endsWith(ENDING));
   return names
-    .map((name) => JSON.parse(fs.readFileSync(path.join(folder, name), 'utf8')) as MetReport)
-    .reduce(addReports, NOTHING);
+    .map((name) => JSON.parse(fs.readFileSync(path.join(folder, name), 'utf8')) as ServerReport)
+    .reduce(addReports, EMPTY_REPORT);
 }
 
-export function addReports(a: MetReport, b: MetReport): MetReport {
+export function addReports(a: ServerReport, b: ServerReport): ServerReport {
   return {
-    met: addMet(a.met, b.met),
+    met: addFaults(a.met, b.met),
     asked: [...a.asked, ...b.asked],
     events: [...a.events, ...b.events],
   };
 }
 
-function addMet(a: FaultsMet, b: FaultsMet): FaultsMet {
+function addFaults(a: FaultsMet, b: FaultsMet): FaultsMet {
   const counts: Partial<Record<FaultName, number>> = { ...a.counts };
   for (const [name, count] of Object.entries(b.counts) as [FaultName, number][]) {
     counts[name] = (counts[name] ?? 0) + count;
