@@ -91,7 +91,7 @@ export async function tryCommand(
   const baseline = await withHint(output, folder, () => runs.runBaseline(laterTimeoutMs));
   checkBaseline(baseline, port === null);
   for (const line of linesOfBaseline(command, baseline, folder)) output.say(line);
-  const plans = wanted.flatMap((plan) => narrow(plan, (fault) => runs.couldMeet(fault)) ?? []);
+  const plans = wanted.flatMap((plan) => narrow(plan, (fault) => runs.isInjectable(fault)) ?? []);
   const tried: Tried[] = [];
   for (const plan of plans) tried.push(await runs.try(plan));
   for (const line of linesOfEnd(wanted, tried, stories, only !== null, baseline.asked))

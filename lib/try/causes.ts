@@ -61,22 +61,22 @@ export class CauseSearch {
   readonly causes: Cause[] = [];
   private readonly cases: readonly Case[];
   /** The suspects that were met when the tests failed first. */
-  private readonly metFirst: ReadonlySet<string>;
+  private readonly injectedFirst: ReadonlySet<string>;
   private present = new Map<Case, Probes>();
 
   /**
    * @param met What requests met in the run in which the tests failed.
-   * @param able What they could meet if no earlier fault ended their test.
+   * @param injectable What they could meet if no earlier fault ended their test.
    * @param isLikely Whether the output of a failed test speaks of a place.
    */
   constructor(
     failed: readonly string[],
     met: readonly RecordedRequest[],
-    able: readonly RecordedRequest[],
+    injectable: readonly RecordedRequest[],
     isLikely: (test: string, suspect: Suspect) => boolean,
   ) {
-    const all = [...met, ...able].filter((one) => Object.keys(one.met).length > 0);
-    this.metFirst = new Set(suspectsOf(met).map(keyOf));
+    const all = [...met, ...injectable].filter((one) => Object.keys(one.met).length > 0);
+    this.injectedFirst = new Set(suspectsOf(met).map(keyOf));
     const caseOf = (
       tests: readonly string[],
       own: readonly RecordedRequest[],
@@ -165,7 +165,7 @@ export class CauseSearch {
       known.tests.push(...tests.filter((test) => !known.tests.includes(test)));
       return;
     }
-    const runs = this.metFirst.has(keyOf(suspect)) ? 2 : 1;
+    const runs = this.injectedFirst.has(keyOf(suspect)) ? 2 : 1;
     const withFault = { runs, failed: runs };
     const cause = { suspect, tests: [...tests], withFault, without: one.without };
     this.causes.push(cause);
@@ -207,7 +207,7 @@ function suspectsOf(recorded: readonly RecordedRequest[]): Suspect[] {
 }
 
 /** Whether the first test of a cause met its fault and no other. */
-export function hasMetAlone(
+export function wasOnlyFault(
   recorded: readonly RecordedRequest[],
   { suspect, tests: [first = WHOLE_RUN] }: Pick<Cause, 'suspect' | 'tests'>,
 ): boolean {

@@ -17,8 +17,8 @@ export function describeRuns(
   return wanted.flatMap((plan) => {
     const kinds = plan.isByRequest ? plan.kinds : [null];
     return kinds.map((kind) => {
-      const unmet = { plan, run, failed: [], searched: [], findings: [], metCounts: {} };
-      const result = resultOf(tried, plan, kind) ?? unmet;
+      const untested = { plan, run, failed: [], searched: [], findings: [], injectedCounts: {} };
+      const result = resultOf(tried, plan, kind) ?? untested;
       return { ...describeKind(result, kind), repeat: repeat(plan, kind?.name) };
     });
   });
@@ -32,7 +32,7 @@ function describeKind(result: Tried, kind: FaultKind | null) {
   const isFound = (test: string) => found.some(({ tests }) => tests.includes(test));
   const own = isAlone ? failed : failed.filter(isFound);
   const faults = faultsOf(plan, kind);
-  const metBy = run.asked.filter((one) => faults.some((fault) => one.met[fault] !== undefined));
+  const affected = run.asked.filter((one) => faults.some((fault) => one.met[fault] !== undefined));
   const isTimeout = run.outcome === 'timeout';
   return {
     fault: plan.name.startsWith(MIXED) ? MIXED : (kind?.name ?? plan.name),
@@ -41,9 +41,9 @@ function describeKind(result: Tried, kind: FaultKind | null) {
     outcome: isAlone || isTimeout ? run.outcome : own.length > 0 ? 'failed' : 'passed',
     failed: own.filter((name) => name !== WHOLE_RUN),
     lastLines: run.lastLines,
-    metCount: metCountOf(result, kind),
+    metCount: injectedCountOf(result, kind),
     met: run.met.counts,
-    requests: [...new Set(metBy.map(({ request }) => request))],
+    requests: [...new Set(affected.map(({ request }) => request))],
     durationMs: round(run.durationMs, 0),
     logFile: run.logFile,
   };
@@ -54,8 +54,11 @@ function faultsOf(plan: Plan, kind: FaultKind | null) {
 }
 
 /** How many requests met a fault. */
-export function metCountOf({ plan, run, metCounts }: Tried, kind: FaultKind | null): number {
-  const total = faultsOf(plan, kind).reduce((sum, fault) => sum + (metCounts[fault] ?? 0), 0);
+export function injectedCountOf(
+  { plan, run, injectedCounts }: Tried,
+  kind: FaultKind | null,
+): number {
+  const total = faultsOf(plan, kind).reduce((sum, fault) => sum + (injectedCounts[fault] ?? 0), 0);
   // In a run with several faults a request may meet two of them, and counts for each.
   return Math.min(total, run.met.requestCount);
 }

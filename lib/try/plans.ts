@@ -24,7 +24,7 @@ export interface Plan {
  * The SDK waits a quarter of a second on average after a request was refused as one too many. If all were, tests would take
  * too long for their runner.
  */
-const THROTTLED_SHARE = 0.2;
+const THROTTLED_RATE = 0.2;
 
 /** Shares are as large as a program must bear: whoever tries again comes to an end. */
 const kinds: readonly FaultKind[] = [
@@ -35,7 +35,7 @@ const kinds: readonly FaultKind[] = [
   { name: 'late-indexes', fault: 'indexLagMs', options: { indexLagMs: 1000 } },
   { name: 'stale-reads', fault: 'staleReads', options: { staleReads: 1 } },
   { name: 'slow-tables', fault: 'tableLagMs', options: { tableLagMs: 500 } },
-  { name: 'throttling', fault: 'throttled', options: { throttled: THROTTLED_SHARE } },
+  { name: 'throttling', fault: 'throttled', options: { throttled: THROTTLED_RATE } },
   { name: 'late-expiry', fault: 'expiryLagMs', options: { expiryLagMs: 48 * 3_600_000 } },
   { name: 'dead-node', fault: 'killed', options: { killed: ['b'] } },
   { name: 'slow-links', fault: 'latencyMs', options: { latencyMs: 10 } },
@@ -64,9 +64,9 @@ export const usualFaults: FaultOptions = optionsOf(
 );
 
 /** A plan with those of its faults that requests can meet; `null` if there are none. */
-export function narrow(plan: Plan, canBeMet: (fault: FaultName) => boolean): Plan | null {
+export function narrow(plan: Plan, isInjectable: (fault: FaultName) => boolean): Plan | null {
   if (!plan.isByRequest) return plan;
-  const left = plan.kinds.filter(({ fault }) => !(fault in usualFaults) || canBeMet(fault));
+  const left = plan.kinds.filter(({ fault }) => !(fault in usualFaults) || isInjectable(fault));
   if (left.length === 0) return null;
   if (left.length === plan.kinds.length) return plan;
   const names = left.map(({ name }) => name);
@@ -98,13 +98,13 @@ function optionsOf(chosen: readonly FaultKind[]): FaultOptions {
 
 function mix(seed: number): Plan {
   const random = new Prng(seed).split(MIXED);
-  const share = () => random.pick([0, 0.2, 0.5]);
+  const rate = () => random.pick([0, 0.2, 0.5]);
   const faults = {
-    staleReads: share(),
-    throttled: Math.min(share(), THROTTLED_SHARE),
-    lostAnswers: share(),
-    partialBatches: share(),
-    conflicts: share(),
+    staleReads: rate(),
+    throttled: Math.min(rate(), THROTTLED_RATE),
+    lostAnswers: rate(),
+    partialBatches: rate(),
+    conflicts: rate(),
     retriesSucceed: true,
     indexLagMs: random.pick([0, 200, 1000]),
     latencyMs: random.pick([0, 2]),

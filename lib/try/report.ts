@@ -4,7 +4,7 @@ import { shorten } from '../core/base/check.ts';
 import { formatCount, plural } from '../terminal/output.ts';
 import { WHOLE_RUN } from './causes.ts';
 import { formatCommand } from './command-line.ts';
-import { metCountOf, resultOf, unexplainedIn } from './described-runs.ts';
+import { injectedCountOf, resultOf, unexplainedIn } from './described-runs.ts';
 import { MIXED, type Plan } from './plans.ts';
 import type { Run } from './run.ts';
 import type { RecordedRequest } from './trial/trial.ts';
@@ -18,7 +18,7 @@ export const NAMED_COUNT_MAX = 5;
  * request on an index is named like `Query orders/byState`, and `read` is a Redis read. The name of
  * a PartiQL request does not show what it reads.
  */
-const oldReads: Readonly<Record<string, RegExp>> = {
+const staleReadFaults: Readonly<Record<string, RegExp>> = {
   'late-indexes': /^(?:(?:Query|Scan) \S+\/|(?:Batch)?ExecuteStatement )/,
   'stale-reads': /^(?:(?:Batch)?(?:GetItem|ExecuteStatement)|Query|Scan|read) /,
 };
@@ -74,7 +74,7 @@ export function linesOfEnd(
     ...(story === undefined
       ? []
       : [`${stories.length === 1 ? 'Bug report' : 'Bug reports'}: ${files}`]),
-    ...linesOfMet(wanted, tried, missesEarlierCalls, recorded),
+    ...linesOfInjected(wanted, tried, missesEarlierCalls, recorded),
     ...(tried.length > 0 && tried.every(({ failed }) => failed.length === 0)
       ? ['No test failed because of an injected fault.']
       : []),
@@ -106,7 +106,7 @@ function linesOfUnexplained(result: Tried): string[] {
 }
 
 /** Which faults requests have met, and which they could not meet: the tests say nothing of those. */
-function linesOfMet(
+function linesOfInjected(
   wanted: readonly Plan[],
   tried: readonly Tried[],
   missesEarlierCalls: boolean,
@@ -115,20 +115,20 @@ function linesOfMet(
   const counts = wanted.flatMap((plan) =>
     (plan.isByRequest ? plan.kinds : [null]).map((kind) => {
       const result = resultOf(tried, plan, kind);
-      return { name: kind?.name ?? plan.name, count: result ? metCountOf(result, kind) : 0 };
+      return { name: kind?.name ?? plan.name, count: result ? injectedCountOf(result, kind) : 0 };
     }),
   );
   const met = counts.filter(({ count }) => count > 0);
-  const unmet = counts.filter(({ count }) => count === 0);
-  const old = unmet
+  const untested = counts.filter(({ count }) => count === 0);
+  const old = untested
     .map(({ name }) => name)
-    .filter((name) => recorded.some(({ request }) => oldReads[name]?.test(request)));
+    .filter((name) => recorded.some(({ request }) => staleReadFaults[name]?.test(request)));
   const told = met.map(({ name, count }) => `${name} (${formatCount(count)})`).join(', ');
   return [
     ...(met.length > 0 ? [`Faults injected (number of requests): ${told}.`] : []),
-    ...(unmet.length > 0
+    ...(untested.length > 0
       ? [
-          `Faults not tested, because they applied to no request: ${unmet.map(({ name }) => name).join(', ')}.`,
+          `Faults not tested, because they applied to no request: ${untested.map(({ name }) => name).join(', ')}.`,
         ]
       : []),
     ...(old.length > 0 && !missesEarlierCalls

@@ -124,7 +124,7 @@ export async function runPlan(plan: RunPlan, options: RunOptions): Promise<Run> 
   const durationMs = performance.now() - startMs;
   const own = { met: server.faultsMet(), ...trial.report() };
   const { met, asked, events } = addReports(own, readReports(reports));
-  noteFaults(met, path.join(folder, `${name}.faults`));
+  writeFaultLog(met, path.join(folder, `${name}.faults`));
   const output = readEnd(logFile);
   const failed = failedTests(output);
   // Tests that end their process can hide that others have failed.
@@ -249,7 +249,7 @@ function readEnd(file: string): string {
 }
 
 /** Writes a line for each fault that a request met. */
-function noteFaults({ last }: FaultsMet, file: string): void {
+function writeFaultLog({ last }: FaultsMet, file: string): void {
   const lines = last.map(({ timeMs, fault, operation, about }) => {
     const time = new Date(timeMs).toISOString().slice(11, -1);
     return `${time} ${fault} ${operation} ${about}\n`;

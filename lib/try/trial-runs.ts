@@ -6,13 +6,13 @@ import type { FaultName, FaultsMet } from '../serve/fault-options.ts';
 import {
   type Cause,
   CauseSearch,
-  hasMetAlone,
   isConfirmed,
   isPartOf,
   isSameTest,
   type Round,
   RUN_COUNT,
   WHOLE_RUN,
+  wasOnlyFault,
 } from './causes.ts';
 import { reasonOf } from './failed-tests.ts';
 import { type Plan, usualFaults } from './plans.ts';
@@ -39,7 +39,7 @@ export interface Tried {
   readonly searched: readonly string[];
   readonly findings: readonly Finding[];
   /** How many requests met each fault, in the run in which most did: one that ends a test hides others. */
-  readonly metCounts: FaultsMet['counts'];
+  readonly injectedCounts: FaultsMet['counts'];
 }
 
 /** Tests whose causes are looked for. More fail only if all do, and for the same reasons. */
@@ -54,7 +54,7 @@ export class TrialRuns {
   private baseline: Run | null = null;
   /** Those of the present plan. */
   private findings: Finding[] = [];
-  private metCounts: Partial<Record<FaultName, number>> = {};
+  private injectedCounts: Partial<Record<FaultName, number>> = {};
 
   /** @param onFinding Called as soon as a cause is confirmed. */
   constructor(options: ProgramOptions, onFinding: (finding: Finding) => void) {
@@ -69,12 +69,12 @@ export class TrialRuns {
   }
 
   /** Whether any request could meet a fault. */
-  couldMeet(fault: FaultName): boolean {
-    return this.program.meetsTests || this.able.some(({ met }) => met[fault] !== undefined);
+  isInjectable(fault: FaultName): boolean {
+    return this.program.meetsTests || this.injectable.some(({ met }) => met[fault] !== undefined);
   }
 
   /** What the requests of tests could meet that pass without faults. */
-  private get able(): readonly RecordedRequest[] {
+  private get injectable(): readonly RecordedRequest[] {
     const { asked, failed } = this.baseline!;
     return asked.filter(
       ({ test }) => test === '' || !failed.some((name) => isSameTest(test, name)),
@@ -87,9 +87,9 @@ export class TrialRuns {
     const before = new Set(failedIn(this.baseline!));
     const failed = failedIn(run).filter((name) => !before.has(name));
     const searched = plan.isByRequest ? failed.slice(0, SEARCHED_COUNT_MAX) : failed;
-    const { findings, metCounts } = this;
-    const tried: Tried = { plan, run, failed, searched, findings, metCounts };
-    countMet(this.metCounts, run);
+    const { findings, injectedCounts } = this;
+    const tried: Tried = { plan, run, failed, searched, findings, injectedCounts };
+    countInjected(this.injectedCounts, run);
     if (failed.length > 0 && !plan.isByRequest) await this.repeatWhole(plan, run, failed);
     else if (
       failed.length > 0 &&
@@ -101,7 +101,7 @@ export class TrialRuns {
       return this.try(plan);
     }
     this.findings = [];
-    this.metCounts = {};
+    this.injectedCounts = {};
     return tried;
   }
 
@@ -109,17 +109,17 @@ export class TrialRuns {
   private async search(plan: Plan, first: Run, tests: readonly string[]): Promise<boolean> {
     const isLikely = (test: string, { place }: Suspect) =>
       place !== '' && reasonOf(first.output, test).text.includes(place);
-    const search = new CauseSearch(tests, first.asked, this.able, isLikely);
+    const search = new CauseSearch(tests, first.asked, this.injectable, isLikely);
     const runs = new Map<string, Run>();
     for (let step = 1; step <= STEP_COUNT_MAX; step++) {
       const rounds = search.next();
       if (rounds === null) break;
       const ended = await this.runRounds(plan, step, rounds, first);
-      for (const run of ended) countMet(this.metCounts, run);
+      for (const run of ended) countInjected(this.injectedCounts, run);
       search.note(ended.map((run) => new Set(failedIn(run))));
       for (const cause of search.causes) {
         const alone = ended.find(
-          (run) => failedIn(run).includes(cause.tests[0]!) && hasMetAlone(run.asked, cause),
+          (run) => failedIn(run).includes(cause.tests[0]!) && wasOnlyFault(run.asked, cause),
         );
         if (alone !== undefined) runs.set(keyOf(cause.suspect), alone);
         if (isConfirmed(cause)) {
@@ -212,7 +212,7 @@ export class TrialRuns {
     if (!isByRequest || this.program.meetsTests) return null;
     if (kinds.some(({ fault }) => !(fault in usualFaults))) return null;
     return filesIn(
-      this.able.filter(({ met }) => kinds.some(({ fault }) => met[fault] !== undefined)),
+      this.injectable.filter(({ met }) => kinds.some(({ fault }) => met[fault] !== undefined)),
     );
   }
 
@@ -232,7 +232,7 @@ function filesIn(asked: readonly RecordedRequest[]): readonly string[] | null {
   return files.length === 0 || files.includes('') ? null : files;
 }
 
-function countMet(counts: Partial<Record<FaultName, number>>, { met }: Run): void {
+function countInjected(counts: Partial<Record<FaultName, number>>, { met }: Run): void {
   for (const [fault, count] of Object.entries(met.counts) as [FaultName, number][]) {
     counts[fault] = Math.max(count, counts[fault] ?? 0);
   }

@@ -6,11 +6,11 @@ import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import {
   CauseSearch,
-  hasMetAlone,
   isPartOf,
   isSameTest,
   RUN_COUNT,
   WHOLE_RUN,
+  wasOnlyFault,
 } from '../../../lib/try/causes.ts';
 import { keyOf, type RecordedRequest, type Suspect } from '../../../lib/try/trial/trial.ts';
 import '../../helpers/runner/same-cases.ts';
@@ -125,8 +125,8 @@ test('a fault at one call site counts as a single fault even if it affects sever
   const [first, other] = [suspectAt(1), suspectAt(2)];
   const asked = askedIn('saves', [first, { ...first, request: 'PutItem orders' }]);
   const cause = { suspect: first, tests: ['saves'] };
-  t.true(hasMetAlone([...asked, ...askedIn('loads', [other])], cause));
-  t.false(hasMetAlone([...asked, ...askedIn('saves', [other])], cause));
-  t.false(hasMetAlone(asked, { ...cause, suspect: other }));
-  t.true(hasMetAlone(asked, { ...cause, tests: [WHOLE_RUN] }));
+  t.true(wasOnlyFault([...asked, ...askedIn('loads', [other])], cause));
+  t.false(wasOnlyFault([...asked, ...askedIn('saves', [other])], cause));
+  t.false(wasOnlyFault(asked, { ...cause, suspect: other }));
+  t.true(wasOnlyFault(asked, { ...cause, tests: [WHOLE_RUN] }));
 });
