@@ -1,6 +1,6 @@
 /** The runs of `ringlet try` as JSON: an entry for each fault, also if several shared a run. */
 import { round } from '../terminal/output.ts';
-import { WHOLE_RUN } from './causes.ts';
+import { WHOLE_RUN } from './cause-search.ts';
 import { type FaultKind, MIXED, type Plan } from './plans.ts';
 import type { Run } from './run.ts';
 import type { Tried } from './trial-runs.ts';

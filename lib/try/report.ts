@@ -2,7 +2,7 @@
 import path from 'node:path';
 import { shorten } from '../core/base/check.ts';
 import { formatCount, plural } from '../terminal/output.ts';
-import { WHOLE_RUN } from './causes.ts';
+import { WHOLE_RUN } from './cause-search.ts';
 import { formatCommand } from './command-line.ts';
 import { injectedCountOf, resultOf, unexplainedIn } from './described-runs.ts';
 import { MIXED, type Plan } from './plans.ts';

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { shorten } from '../core/base/check.ts';
 import type { FaultName } from '../serve/fault-options.ts';
-import { isSameTest } from './causes.ts';
+import { isSameTest } from './cause-search.ts';
 import { MIXED, type Plan, planNames } from './plans.ts';
 import { firstOf, nameOfFault } from './report.ts';
 import type { RequestEvent } from './trial/trial.ts';

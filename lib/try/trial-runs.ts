@@ -13,7 +13,7 @@ import {
   RUN_COUNT,
   WHOLE_RUN,
   wasOnlyFault,
-} from './causes.ts';
+} from './cause-search.ts';
 import { reasonOf } from './failed-tests.ts';
 import { type Plan, usualFaults } from './plans.ts';
 import { type ProgramOptions, ProgramRuns } from './program-runs.ts';
@@ -116,7 +116,7 @@ export class TrialRuns {
       if (rounds === null) break;
       const ended = await this.runRounds(plan, step, rounds, first);
       for (const run of ended) countInjected(this.injectedCounts, run);
-      search.note(ended.map((run) => new Set(failedIn(run))));
+      search.record(ended.map((run) => new Set(failedIn(run))));
       for (const cause of search.causes) {
         const alone = ended.find(
           (run) => failedIn(run).includes(cause.tests[0]!) && wasOnlyFault(run.asked, cause),

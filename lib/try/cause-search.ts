@@ -43,7 +43,7 @@ interface Case {
   /** The names by which its requests know the test; {@link EVERY_TEST} if they know none. */
   readonly recordedAs: readonly string[];
   /** Suspects that are not judged yet, in groups that are tried as a whole, the likeliest first. */
-  open: readonly (readonly Suspect[])[];
+  candidates: readonly (readonly Suspect[])[];
   /** Those that were found here. */
   readonly causes: Cause[];
   /** Runs in which it met none of its causes. */
@@ -53,8 +53,8 @@ interface Case {
 const EVERY_TEST: readonly string[] = [''];
 
 export function isConfirmed({ withFault, without }: Cause): boolean {
-  const isSure = withFault.failed === withFault.runs && without.failed === 0;
-  return isSure && withFault.runs >= RUN_COUNT && without.runs >= RUN_COUNT;
+  const isDeterministic = withFault.failed === withFault.runs && without.failed === 0;
+  return isDeterministic && withFault.runs >= RUN_COUNT && without.runs >= RUN_COUNT;
 }
 
 export class CauseSearch {
@@ -62,7 +62,7 @@ export class CauseSearch {
   private readonly cases: readonly Case[];
   /** The suspects that were met when the tests failed first. */
   private readonly injectedFirst: ReadonlySet<string>;
-  private present = new Map<Case, Probes>();
+  private currentProbes = new Map<Case, Probes>();
 
   /**
    * @param met What requests met in the run in which the tests failed.
@@ -117,46 +117,46 @@ export class CauseSearch {
     });
     // Suspects that all tests meet would disturb the search for others.
     const named = probed.filter(([{ recordedAs }]) => recordedAs !== EVERY_TEST);
-    this.present = new Map(named.length > 0 ? named : probed);
-    if (this.present.size === 0) return null;
+    this.currentProbes = new Map(named.length > 0 ? named : probed);
+    if (this.currentProbes.size === 0) return null;
     return [0, 1].map((index) => ({
-      tests: [...this.present.keys()].flatMap(({ tests }) => tests),
-      only: [...this.present].flatMap(([{ recordedAs }, probes]) =>
+      tests: [...this.currentProbes.keys()].flatMap(({ tests }) => tests),
+      only: [...this.currentProbes].flatMap(([{ recordedAs }, probes]) =>
         recordedAs.flatMap((test) => probes[index]!.map((suspect) => ({ ...suspect, test }))),
       ),
     }));
   }
 
-  private probesOf({ open, causes, without }: Case): Probes | null {
-    if (open.length > 0) return [open[0]!, open[1] ?? []];
+  private probesOf({ candidates, causes, without }: Case): Probes | null {
+    if (candidates.length > 0) return [candidates[0]!, candidates[1] ?? []];
     const next = causes.find(({ withFault }) => withFault.runs < RUN_COUNT);
     if (next !== undefined) return [[next.suspect], []];
     return causes.length > 0 && without.runs < RUN_COUNT ? [[], []] : null;
   }
 
   /** @param failed The tests that failed in each of the runs that {@link next} has asked for. */
-  note(failed: readonly ReadonlySet<string>[]): void {
-    for (const [one, probes] of this.present) {
-      const isSearch = one.open.length > 0;
+  record(failed: readonly ReadonlySet<string>[]): void {
+    for (const [one, probes] of this.currentProbes) {
+      const isSearch = one.candidates.length > 0;
       for (const [index, suspects] of probes.entries()) {
         const tests = one.tests.filter((test) => failed[index]!.has(test));
         if (suspects.length === 0) count(one.without, tests);
-        else if (isSearch) this.judge(one, suspects, tests);
+        else if (isSearch) this.evaluate(one, suspects, tests);
         else count(this.causeOf(suspects[0]!)!.withFault, tests);
       }
     }
   }
 
   /** @param tests Those that failed while they met nothing but the suspects. */
-  private judge(one: Case, suspects: readonly Suspect[], tests: readonly string[]): void {
-    one.open = one.open.filter((group) => group !== suspects);
+  private evaluate(one: Case, suspects: readonly Suspect[], tests: readonly string[]): void {
+    one.candidates = one.candidates.filter((group) => group !== suspects);
     if (tests.length === 0) {
       // None of them is a cause, so this was a run without any.
       one.without.runs++;
       return;
     }
     if (suspects.length > 1) {
-      one.open = [...this.parted(suspects), ...one.open];
+      one.candidates = [...this.split(suspects), ...one.candidates];
       return;
     }
     const [suspect] = suspects as [Suspect];
@@ -173,7 +173,7 @@ export class CauseSearch {
   }
 
   /** Divides a group. Suspects that explain another test are the likeliest, and are tried alone. */
-  private parted(suspects: readonly Suspect[]): readonly (readonly Suspect[])[] {
+  private split(suspects: readonly Suspect[]): readonly (readonly Suspect[])[] {
     const known = suspects.filter((suspect) => this.causeOf(suspect) !== undefined);
     const others = suspects.filter((suspect) => !known.includes(suspect));
     if (known.length > 0) return [...known.map((one) => [one]), others].filter((one) => one.length);

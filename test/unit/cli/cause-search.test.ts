@@ -11,7 +11,7 @@ import {
   RUN_COUNT,
   WHOLE_RUN,
   wasOnlyFault,
-} from '../../../lib/try/causes.ts';
+} from '../../../lib/try/cause-search.ts';
 import { keyOf, type RecordedRequest, type Suspect } from '../../../lib/try/trial/trial.ts';
 import '../../helpers/runner/same-cases.ts';
 
@@ -49,7 +49,7 @@ function search(
   let stepCount = 0;
   for (let rounds = found.next(); rounds !== null; rounds = found.next()) {
     stepCount++;
-    found.note(
+    found.record(
       rounds.map(({ only }) => {
         const isMet = (name: string, line: number) =>
           only.some(
@@ -99,7 +99,7 @@ test('the cause of a test with one bug is confirmed in two steps, however many o
 test('no cause is confirmed for a flaky test', (t) => {
   const found = new CauseSearch(['a'], askedIn('a', [suspectAt(1), suspectAt(2)]), [], () => false);
   for (let rounds = found.next(); rounds !== null; rounds = found.next()) {
-    found.note(rounds.map(() => new Set()));
+    found.record(rounds.map(() => new Set()));
   }
   t.deepEqual(found.causes, []);
 });
