@@ -12,10 +12,10 @@ import { asInput, ExitStatus, InputError } from '../terminal/exit.ts';
 import type { Output } from '../terminal/output.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 import { formatCommand } from '../try/command-line.ts';
-import { describeRuns, hasEndedBadly, unexplainedIn } from '../try/described-runs.ts';
-import { tellsOfPasses } from '../try/failed-tests.ts';
+import { reportsPasses } from '../try/failed-tests.ts';
+import { describeRuns, hasEndedBadly, unexplainedIn } from '../try/json-report.ts';
+import { type Finding, type PlanResult, PlanRunner } from '../try/plan-runner.ts';
 import { MIXED, narrow, type Plan, planNames, plansOf } from '../try/plans.ts';
-import type { ProgramOptions } from '../try/program-runs.ts';
 import { NO_SETTINGS, readSettings } from '../try/project-settings.ts';
 import {
   lineOfFinding,
@@ -26,7 +26,7 @@ import {
 } from '../try/report.ts';
 import { type Run, RunClusters } from '../try/run.ts';
 import { removeStories, writeStory } from '../try/story.ts';
-import { type Finding, TrialRuns, type Tried } from '../try/trial-runs.ts';
+import type { SuiteOptions } from '../try/suite-runner.ts';
 
 /** The options, as commander parses them. */
 export interface TryArguments {
@@ -75,28 +75,28 @@ export async function tryCommand(
   await using clusters = new RunClusters(seed);
   const stories: string[] = [];
   const onFinding = (finding: Finding) => {
-    const repeat = repetition(command, given, finding.plan, nameOfFault(finding));
+    const repeat = reproductionCommand(command, given, finding.plan, nameOfFault(finding));
     stories.push(writeStory(finding, { folder, number: stories.length + 1, repeat }));
     output.say(lineOfFinding(finding));
   };
-  const program: ProgramOptions = {
+  const program: SuiteOptions = {
     ...{ command, root, seed, port, redisPort, folder, signal, clusters },
     settings: port === null ? readSettings(root) : NO_SETTINGS,
     timeoutMs: timeoutMs ?? BASELINE_TIMEOUT_MS,
     missesEarlierCalls: only !== null,
   };
-  const runs = new TrialRuns(program, onFinding);
+  const runs = new PlanRunner(program, onFinding);
   const laterTimeoutMs = (durationMs: number) =>
     timeoutMs ?? Math.max(LATER_TIMEOUT_MS, SLOWDOWN_MAX * durationMs);
   const baseline = await withHint(output, folder, () => runs.runBaseline(laterTimeoutMs));
   checkBaseline(baseline, port === null);
   for (const line of linesOfBaseline(command, baseline, folder)) output.say(line);
   const plans = wanted.flatMap((plan) => narrow(plan, (fault) => runs.isInjectable(fault)) ?? []);
-  const tried: Tried[] = [];
-  for (const plan of plans) tried.push(await runs.try(plan));
-  for (const line of linesOfEnd(wanted, tried, stories, only !== null, baseline.asked))
+  const results: PlanResult[] = [];
+  for (const plan of plans) results.push(await runs.run(plan));
+  for (const line of linesOfEnd(wanted, results, stories, only !== null, baseline.asked))
     output.say(line);
-  const findings = tried.flatMap((one) => one.findings);
+  const findings = results.flatMap((one) => one.findings);
   output.result({
     command,
     folder,
@@ -108,12 +108,12 @@ export async function tryCommand(
       const fault = nameOfFault(finding);
       return { fault, place, request, error, tests, withFault, without, story: stories[index] };
     }),
-    unexplained: tried.flatMap(unexplainedIn),
-    runs: describeRuns(wanted, tried, baseline, (plan, kind) =>
-      repetition(command, given, plan, kind),
+    unexplained: results.flatMap(unexplainedIn),
+    runs: describeRuns(wanted, results, baseline, (plan, kind) =>
+      reproductionCommand(command, given, plan, kind),
     ),
   });
-  return findings.length > 0 || tried.some(hasEndedBadly) ? ExitStatus.Failed : ExitStatus.Ok;
+  return findings.length > 0 || results.some(hasEndedBadly) ? ExitStatus.Failed : ExitStatus.Ok;
 }
 
 async function withHint(output: Output, folder: string, work: () => Promise<Run>): Promise<Run> {
@@ -172,7 +172,7 @@ function checkBaseline(run: Run, isFree: boolean): void {
       ? 'Make the command pass on its own first.'
       : noRequest;
   // Some commands end with an error after all tests have passed.
-  const isNamed = failed.length > 0 || tellsOfPasses(output);
+  const isNamed = failed.length > 0 || reportsPasses(output);
   const isComplete = outcome === 'failed' && signal === null && isNamed;
   const isUsable = outcome === 'passed' || (isComplete && hasRequests);
   if (!isUsable) {
@@ -186,7 +186,7 @@ function checkBaseline(run: Run, isFree: boolean): void {
 }
 
 /** The command that runs only this plan. @param only Some of its faults. */
-function repetition(
+function reproductionCommand(
   command: readonly string[],
   { port, redisPort }: TryArguments,
   { name, kinds, seed }: Plan,

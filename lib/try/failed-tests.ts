@@ -61,7 +61,7 @@ export function failedTests(output: string): string[] {
 const PASSED = /\b[1-9]\d* (?:passed|passing)\b|^(?:#|ℹ) pass [1-9]|^ok\s/m;
 
 /** Whether a runner says that tests have passed. */
-export function tellsOfPasses(output: string): boolean {
+export function reportsPasses(output: string): boolean {
   return PASSED.test(stripVTControlCharacters(output));
 }
 

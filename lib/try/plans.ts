@@ -42,7 +42,7 @@ const kinds: readonly FaultKind[] = [
 ];
 
 /** The kinds that share a run. All others are tried on request, each alone. */
-const usual: readonly string[] = [
+const defaultNames: readonly string[] = [
   'partial-batches',
   'conflicts',
   'lost-answers',
@@ -53,20 +53,20 @@ const usual: readonly string[] = [
 /** Names the files of their run, unless it has one kind alone. */
 const USUAL = 'usual';
 
-const whole: readonly string[] = ['dead-node', 'slow-links', 'late-expiry'];
+const clusterWideNames: readonly string[] = ['dead-node', 'slow-links', 'late-expiry'];
 
 export const MIXED = 'mixed';
 export const planNames: readonly string[] = [...kinds.map(({ name }) => name), MIXED];
 
 /** The usual faults together. While none takes place, it is noted which requests could meet them. */
-export const usualFaults: FaultOptions = optionsOf(
-  kinds.filter(({ name }) => usual.includes(name)),
+export const defaultFaults: FaultOptions = optionsOf(
+  kinds.filter(({ name }) => defaultNames.includes(name)),
 );
 
 /** A plan with those of its faults that requests can meet; `null` if there are none. */
 export function narrow(plan: Plan, isInjectable: (fault: FaultName) => boolean): Plan | null {
   if (!plan.isByRequest) return plan;
-  const left = plan.kinds.filter(({ fault }) => !(fault in usualFaults) || isInjectable(fault));
+  const left = plan.kinds.filter(({ fault }) => !(fault in defaultFaults) || isInjectable(fault));
   if (left.length === 0) return null;
   if (left.length === plan.kinds.length) return plan;
   const names = left.map(({ name }) => name);
@@ -76,9 +76,9 @@ export function narrow(plan: Plan, isInjectable: (fault: FaultName) => boolean):
 /** @param only Names, or `null` for the usual ones. @param mixedCount Runs with several faults, each from a seed of its own. */
 export function plansOf(only: readonly string[] | null, seed: number, mixedCount: number): Plan[] {
   const isWanted = (name: string) => only === null || only.includes(name);
-  const shared = planOf(usual.filter(isWanted), seed);
+  const shared = planOf(defaultNames.filter(isWanted), seed);
   const alone = kinds
-    .filter(({ name }) => only?.includes(name) && !usual.includes(name))
+    .filter(({ name }) => only?.includes(name) && !defaultNames.includes(name))
     .map(({ name }) => planOf([name], seed));
   const mixed = Array.from({ length: mixedCount }, (_, index) => mix(seed + index));
   const all = [shared, ...alone, ...(only === null || only.includes(MIXED) ? mixed : [])];
@@ -88,7 +88,7 @@ export function plansOf(only: readonly string[] | null, seed: number, mixedCount
 function planOf(members: readonly string[], seed: number): Plan {
   const name = members.length === 1 ? members[0]! : USUAL;
   const chosen = kinds.filter((kind) => members.includes(kind.name));
-  const isByRequest = !members.some((member) => whole.includes(member));
+  const isByRequest = !members.some((member) => clusterWideNames.includes(member));
   return { name, kinds: chosen, faults: optionsOf(chosen), seed, isByRequest };
 }
 

@@ -4,11 +4,11 @@ import { shorten } from '../core/base/check.ts';
 import { formatCount, plural } from '../terminal/output.ts';
 import { WHOLE_RUN } from './cause-search.ts';
 import { formatCommand } from './command-line.ts';
-import { injectedCountOf, resultOf, unexplainedIn } from './described-runs.ts';
+import { injectedCountOf, resultOf, unexplainedIn } from './json-report.ts';
+import type { Finding, PlanResult } from './plan-runner.ts';
 import { MIXED, type Plan } from './plans.ts';
 import type { Run } from './run.ts';
 import type { RecordedRequest } from './trial/trial.ts';
-import type { Finding, Tried } from './trial-runs.ts';
 
 /** Tests that are named. */
 export const NAMED_COUNT_MAX = 5;
@@ -61,7 +61,7 @@ export function lineOfFinding(finding: Finding): string {
  */
 export function linesOfEnd(
   wanted: readonly Plan[],
-  tried: readonly Tried[],
+  results: readonly PlanResult[],
   stories: readonly string[],
   missesEarlierCalls: boolean,
   recorded: readonly Pick<RecordedRequest, 'request'>[],
@@ -70,18 +70,18 @@ export function linesOfEnd(
   const files = stories.length === 1 ? story : `${path.dirname(story ?? '')}/*.md`;
   return [
     ...(story === undefined ? [] : ['']),
-    ...tried.flatMap(linesOfUnexplained),
+    ...results.flatMap(linesOfUnexplained),
     ...(story === undefined
       ? []
       : [`${stories.length === 1 ? 'Bug report' : 'Bug reports'}: ${files}`]),
-    ...linesOfInjected(wanted, tried, missesEarlierCalls, recorded),
-    ...(tried.length > 0 && tried.every(({ failed }) => failed.length === 0)
+    ...linesOfInjected(wanted, results, missesEarlierCalls, recorded),
+    ...(results.length > 0 && results.every(({ failed }) => failed.length === 0)
       ? ['No test failed because of an injected fault.']
       : []),
   ];
 }
 
-function linesOfUnexplained(result: Tried): string[] {
+function linesOfUnexplained(result: PlanResult): string[] {
   const { outcome, logFile } = result.run;
   const unexplained = unexplainedIn(result);
   const otherCount = result.failed.length - result.searched.length;
@@ -108,13 +108,13 @@ function linesOfUnexplained(result: Tried): string[] {
 /** Which faults requests have met, and which they could not meet: the tests say nothing of those. */
 function linesOfInjected(
   wanted: readonly Plan[],
-  tried: readonly Tried[],
+  results: readonly PlanResult[],
   missesEarlierCalls: boolean,
   recorded: readonly Pick<RecordedRequest, 'request'>[],
 ): string[] {
   const counts = wanted.flatMap((plan) =>
     (plan.isByRequest ? plan.kinds : [null]).map((kind) => {
-      const result = resultOf(tried, plan, kind);
+      const result = resultOf(results, plan, kind);
       return { name: kind?.name ?? plan.name, count: result ? injectedCountOf(result, kind) : 0 };
     }),
   );

@@ -171,11 +171,11 @@ async function runCommand(
   logFile: string,
 ): Promise<number | null> {
   const child = startCommand(command, env, logFile);
-  const end = () => endAll(child);
+  const end = () => killProcessTree(child);
   signal.addEventListener('abort', end);
-  let isLate = false;
+  let hasTimedOut = false;
   const timer = setTimeout(() => {
-    isLate = true;
+    hasTimedOut = true;
     end();
   }, timeoutMs);
   try {
@@ -183,7 +183,7 @@ async function runCommand(
       child.on('error', (error) => reject(startError(command, error)));
       child.on('exit', (status, name) => {
         const signalled = SIGNALLED + os.constants.signals[name ?? 'SIGKILL'];
-        resolve(isLate ? null : (status ?? signalled));
+        resolve(hasTimedOut ? null : (status ?? signalled));
       });
     });
   } finally {
@@ -202,7 +202,7 @@ function startCommand(
   const { file, args, options } = launchOf(command, env);
   const log = fs.openSync(logFile, 'w');
   try {
-    // A process group lets `endAll` reach the processes that a test runner starts.
+    // A process group lets `killProcessTree` reach the processes that a test runner starts.
     const detached = process.platform !== 'win32';
     return spawn(file, args, { ...options, stdio: ['ignore', log, log], detached });
   } catch (error) {
@@ -218,7 +218,7 @@ function startError([program]: readonly string[], error: unknown): InputError {
 }
 
 /** Kills the command and the processes that it has started. */
-function endAll(child: ChildProcess): void {
+function killProcessTree(child: ChildProcess): void {
   const { pid } = child;
   if (pid === undefined) return;
   if (process.platform === 'win32') {

@@ -4,10 +4,10 @@ import path from 'node:path';
 import { shorten } from '../core/base/check.ts';
 import type { FaultName } from '../serve/fault-options.ts';
 import { isSameTest } from './cause-search.ts';
+import type { Finding } from './plan-runner.ts';
 import { MIXED, type Plan, planNames } from './plans.ts';
 import { firstOf, nameOfFault } from './report.ts';
 import type { RequestEvent } from './trial/trial.ts';
-import type { Finding } from './trial-runs.ts';
 
 /** Requests that are told before the first one that met the fault, and from there on. */
 const BEFORE_COUNT_MAX = 3;

@@ -15,9 +15,9 @@ import {
   wasOnlyFault,
 } from './cause-search.ts';
 import { reasonOf } from './failed-tests.ts';
-import { type Plan, usualFaults } from './plans.ts';
-import { type ProgramOptions, ProgramRuns } from './program-runs.ts';
+import { defaultFaults, type Plan } from './plans.ts';
 import type { Run } from './run.ts';
+import { type SuiteOptions, SuiteRunner } from './suite-runner.ts';
 import { keyOf, type RecordedRequest, type Suspect } from './trial/trial.ts';
 
 /** A cause, and what was printed when it was last met alone. */
@@ -29,7 +29,7 @@ export interface Finding extends Cause {
 }
 
 /** What a plan has shown. */
-export interface Tried {
+export interface PlanResult {
   readonly plan: Plan;
   /** The run in which all requests could meet its faults. */
   readonly run: Run;
@@ -48,8 +48,8 @@ const SEARCHED_COUNT_MAX = 200;
 /** No search takes so many steps, unless tests fail by chance. */
 const STEP_COUNT_MAX = 40;
 
-export class TrialRuns {
-  private readonly program: ProgramRuns;
+export class PlanRunner {
+  private readonly suite: SuiteRunner;
   private readonly onFinding: (finding: Finding) => void;
   private baseline: Run | null = null;
   /** Those of the present plan. */
@@ -57,20 +57,20 @@ export class TrialRuns {
   private injectedCounts: Partial<Record<FaultName, number>> = {};
 
   /** @param onFinding Called as soon as a cause is confirmed. */
-  constructor(options: ProgramOptions, onFinding: (finding: Finding) => void) {
-    this.program = new ProgramRuns(options);
+  constructor(options: SuiteOptions, onFinding: (finding: Finding) => void) {
+    this.suite = new SuiteRunner(options);
     this.onFinding = onFinding;
   }
 
   /** Runs the tests without faults. @param laterTimeoutMs Decides how long each later run may take. */
   async runBaseline(laterTimeoutMs: (durationMs: number) => number): Promise<Run> {
-    this.baseline = await this.program.runBaseline(laterTimeoutMs);
+    this.baseline = await this.suite.runBaseline(laterTimeoutMs);
     return this.baseline;
   }
 
   /** Whether any request could meet a fault. */
   isInjectable(fault: FaultName): boolean {
-    return this.program.meetsTests || this.injectable.some(({ met }) => met[fault] !== undefined);
+    return this.suite.meetsTests || this.injectable.some(({ met }) => met[fault] !== undefined);
   }
 
   /** What the requests of tests could meet that pass without faults. */
@@ -81,28 +81,28 @@ export class TrialRuns {
     );
   }
 
-  async try(plan: Plan): Promise<Tried> {
+  async run(plan: Plan): Promise<PlanResult> {
     const files = this.filesOf(plan);
-    const run = await this.program.run(plan, { name: plan.name, only: null, files });
+    const run = await this.suite.run(plan, { name: plan.name, only: null, files });
     const before = new Set(failedIn(this.baseline!));
     const failed = failedIn(run).filter((name) => !before.has(name));
     const searched = plan.isByRequest ? failed.slice(0, SEARCHED_COUNT_MAX) : failed;
     const { findings, injectedCounts } = this;
-    const tried: Tried = { plan, run, failed, searched, findings, injectedCounts };
+    const result: PlanResult = { plan, run, failed, searched, findings, injectedCounts };
     countInjected(this.injectedCounts, run);
-    if (failed.length > 0 && !plan.isByRequest) await this.repeatWhole(plan, run, failed);
+    if (failed.length > 0 && !plan.isByRequest) await this.confirmClusterWide(plan, run, failed);
     else if (
       failed.length > 0 &&
       !(await this.search(plan, run, searched)) &&
-      this.program.canSelect
+      this.suite.canSelect
     ) {
       // The tests of other files have prepared something for them.
-      this.program.canSelect = false;
-      return this.try(plan);
+      this.suite.canSelect = false;
+      return this.run(plan);
     }
     this.findings = [];
     this.injectedCounts = {};
-    return tried;
+    return result;
   }
 
   /** Runs the tests again until it is known which requests make them fail. @returns false if they need others to pass */
@@ -158,22 +158,18 @@ export class TrialRuns {
     rounds: readonly Round[],
     first: Run,
   ): Promise<readonly Run[]> {
-    const { program } = this;
+    const { suite } = this;
     const start = ({ only, tests }: Round, index: number, hasPorts = index === 0) => {
       const files = this.filesWith(first.asked, tests);
-      return program.run(
-        plan,
-        { name: `${plan.name}-${step}${'ab'[index]}`, only, files },
-        hasPorts,
-      );
+      return suite.run(plan, { name: `${plan.name}-${step}${'ab'[index]}`, only, files }, hasPorts);
     };
-    if (program.canShareTime) {
+    if (suite.canRunInParallel) {
       const ended = await Promise.all(rounds.map((round, index) => start(round, index)));
       const known = [...failedIn(first), ...failedIn(this.baseline!)];
       const isDisturbed = ended.some((run) => failedIn(run).some((test) => !known.includes(test)));
       if (!isDisturbed) return ended;
       // They may have wanted the same port, or the same file.
-      program.canShareTime = false;
+      suite.canRunInParallel = false;
     }
     const ended: Run[] = [];
     for (const [index, round] of rounds.entries()) ended.push(await start(round, index, true));
@@ -181,12 +177,16 @@ export class TrialRuns {
   }
 
   /** For faults that no single request meets: with all of them, and without any. */
-  private async repeatWhole(plan: Plan, first: Run, failed: readonly string[]): Promise<void> {
+  private async confirmClusterWide(
+    plan: Plan,
+    first: Run,
+    failed: readonly string[],
+  ): Promise<void> {
     let [tests, last] = [failed, first];
     for (let count = 1; count < RUN_COUNT; count++) {
       for (const only of [null, []]) {
         const name = `${plan.name}-${only === null ? 'with' : 'without'}-${count}`;
-        const run = await this.program.run(plan, { name, only, files: null });
+        const run = await this.suite.run(plan, { name, only, files: null });
         if (only === null) last = run;
         tests = tests.filter((test) => failedIn(run).includes(test) === (only === null));
       }
@@ -209,8 +209,8 @@ export class TrialRuns {
 
   /** The files whose tests could meet the faults of a plan; `null` for all. */
   private filesOf({ kinds, isByRequest }: Plan): readonly string[] | null {
-    if (!isByRequest || this.program.meetsTests) return null;
-    if (kinds.some(({ fault }) => !(fault in usualFaults))) return null;
+    if (!isByRequest || this.suite.meetsTests) return null;
+    if (kinds.some(({ fault }) => !(fault in defaultFaults))) return null;
     return filesIn(
       this.injectable.filter(({ met }) => kinds.some(({ fault }) => met[fault] !== undefined)),
     );

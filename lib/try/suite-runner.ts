@@ -3,7 +3,7 @@ import path from 'node:path';
 import type { FaultName } from '../serve/fault-options.ts';
 import { DYNAMO_PORT } from '../serve/ports.ts';
 import { InputError } from '../terminal/exit.ts';
-import { type Plan, usualFaults } from './plans.ts';
+import { defaultFaults, type Plan } from './plans.ts';
 import { type Run, type RunOptions, runPlan } from './run.ts';
 import {
   isInTest,
@@ -13,7 +13,7 @@ import {
   type TrialOptions,
 } from './trial/trial.ts';
 
-export interface ProgramOptions extends RunOptions {
+export interface SuiteOptions extends RunOptions {
   /** The folder of the project. */
   readonly root: string;
   readonly seed: number;
@@ -22,7 +22,7 @@ export interface ProgramOptions extends RunOptions {
 }
 
 /** A part of a plan, or all of it. */
-export interface Part {
+export interface RunScope {
   /** Names its files. */
   readonly name: string;
   /** The requests that meet faults; `null` for all that can. */
@@ -33,28 +33,28 @@ export interface Part {
 
 const PORT_IN_USE = /EADDRINUSE|address already in use|port is already allocated/i;
 
-export class ProgramRuns {
-  private options: ProgramOptions;
+export class SuiteRunner {
+  private options: SuiteOptions;
   private wrappers: readonly string[] = [];
   /** The tests ask the server themselves, and there is no program between. */
   meetsTests = false;
   /** Two runs may take place at a time. Programs that only know a port need it for themselves. */
-  canShareTime = false;
+  canRunInParallel = false;
   /** The runner runs some files alone, and their tests need no others. */
   canSelect = true;
 
-  constructor(options: ProgramOptions) {
+  constructor(options: SuiteOptions) {
     this.options = options;
   }
 
   /** Runs the tests without faults, and learns how the program asks. @param laterTimeoutMs How long each later run may take. */
   async runBaseline(laterTimeoutMs: (durationMs: number) => number): Promise<Run> {
-    const faults = Object.keys(usualFaults) as FaultName[];
+    const faults = Object.keys(defaultFaults) as FaultName[];
     const start = () => {
       const trial = { ...this.trialOf(faults, null), isRehearsal: true };
       const plan = {
         name: 'none',
-        faults: usualFaults,
+        faults: defaultFaults,
         seed: this.options.seed,
         trial,
         files: null,
@@ -70,13 +70,13 @@ export class ProgramRuns {
     }
     this.wrappers = wrappersIn(run.asked);
     this.meetsTests = run.asked.every(({ isByTest }) => isByTest);
-    this.canShareTime = run.asked.every(({ isKnown }) => isKnown);
+    this.canRunInParallel = run.asked.every(({ isKnown }) => isKnown);
     this.options = { ...this.options, timeoutMs: laterTimeoutMs(run.durationMs) };
     return run;
   }
 
   /** @param hasPorts Of two runs at a time only one has them. */
-  async run(plan: Plan, { name, only, files }: Part, hasPorts = true): Promise<Run> {
+  async run(plan: Plan, { name, only, files }: RunScope, hasPorts = true): Promise<Run> {
     const { options } = this;
     // Such faults have no single request that could be spared.
     const isWithout = !plan.isByRequest && only?.length === 0;
@@ -85,7 +85,7 @@ export class ProgramRuns {
       name,
       trial: this.trialOf(faults, only),
       seed: plan.seed,
-      faults: { ...usualFaults, ...(isWithout ? {} : plan.faults) },
+      faults: { ...defaultFaults, ...(isWithout ? {} : plan.faults) },
       files: this.canSelect && files !== null ? this.absolute(files) : null,
     };
     const ports = hasPorts ? {} : { port: 0, redisPort: 0 };

@@ -1,14 +1,14 @@
 /** The runs of `ringlet try` as JSON: an entry for each fault, also if several shared a run. */
 import { round } from '../terminal/output.ts';
 import { WHOLE_RUN } from './cause-search.ts';
+import type { PlanResult } from './plan-runner.ts';
 import { type FaultKind, MIXED, type Plan } from './plans.ts';
 import type { Run } from './run.ts';
-import type { Tried } from './trial-runs.ts';
 
 /** @param wanted Also those that were not tried, because no request could meet their faults. */
 export function describeRuns(
   wanted: readonly Plan[],
-  tried: readonly Tried[],
+  results: readonly PlanResult[],
   baseline: Run,
   repeat: (plan: Plan, only?: string) => string,
 ) {
@@ -18,14 +18,14 @@ export function describeRuns(
     const kinds = plan.isByRequest ? plan.kinds : [null];
     return kinds.map((kind) => {
       const untested = { plan, run, failed: [], searched: [], findings: [], injectedCounts: {} };
-      const result = resultOf(tried, plan, kind) ?? untested;
+      const result = resultOf(results, plan, kind) ?? untested;
       return { ...describeKind(result, kind), repeat: repeat(plan, kind?.name) };
     });
   });
 }
 
 /** @param kind `null`: all faults of the plan together. */
-function describeKind(result: Tried, kind: FaultKind | null) {
+function describeKind(result: PlanResult, kind: FaultKind | null) {
   const { plan, run, failed, findings } = result;
   const isAlone = kind === null || plan.kinds.length === 1;
   const found = findings.filter(({ suspect }) => isAlone || suspect.fault === kind.fault);
@@ -55,7 +55,7 @@ function faultsOf(plan: Plan, kind: FaultKind | null) {
 
 /** How many requests met a fault. */
 export function injectedCountOf(
-  { plan, run, injectedCounts }: Tried,
+  { plan, run, injectedCounts }: PlanResult,
   kind: FaultKind | null,
 ): number {
   const total = faultsOf(plan, kind).reduce((sum, fault) => sum + (injectedCounts[fault] ?? 0), 0);
@@ -65,20 +65,20 @@ export function injectedCountOf(
 
 /** A plan may have been tried without those of its faults that no request could meet. */
 export function resultOf(
-  tried: readonly Tried[],
+  results: readonly PlanResult[],
   plan: Plan,
   kind: FaultKind | null,
-): Tried | undefined {
-  if (kind === null) return tried.find((one) => one.plan === plan);
-  return tried.find((one) => one.plan.isByRequest && one.plan.kinds.includes(kind));
+): PlanResult | undefined {
+  if (kind === null) return results.find((one) => one.plan === plan);
+  return results.find((one) => one.plan.isByRequest && one.plan.kinds.includes(kind));
 }
 
 /** Tests that failed once, and not each time again with one of the faults. */
-export function unexplainedIn({ searched, findings }: Tried): string[] {
+export function unexplainedIn({ searched, findings }: PlanResult): string[] {
   return searched.filter((test) => !findings.some(({ tests }) => tests.includes(test)));
 }
 
 /** Something is wrong, although nobody knows with which line. */
-export function hasEndedBadly(result: Tried): boolean {
+export function hasEndedBadly(result: PlanResult): boolean {
   return unexplainedIn(result).includes(WHOLE_RUN);
 }
