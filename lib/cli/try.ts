@@ -11,6 +11,7 @@ import { DYNAMO_PORT } from '../serve/ports.ts';
 import { asInput, ExitStatus, InputError } from '../terminal/exit.ts';
 import type { Output } from '../terminal/output.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
+import { removeBugReports, writeBugReport } from '../try/bug-report.ts';
 import { formatCommand } from '../try/command-line.ts';
 import { reportsPasses } from '../try/failed-tests.ts';
 import { describeRuns, hasEndedBadly, unexplainedIn } from '../try/json-report.ts';
@@ -25,7 +26,6 @@ import {
   nameOfFault,
 } from '../try/report.ts';
 import { type Run, RunClusters } from '../try/run.ts';
-import { removeStories, writeStory } from '../try/story.ts';
 import type { SuiteOptions } from '../try/suite-runner.ts';
 
 /** The options, as commander parses them. */
@@ -73,10 +73,10 @@ export async function tryCommand(
   const timeoutMs = timeout === undefined ? null : timeout * 1000;
   const root = process.cwd();
   await using clusters = new RunClusters(seed);
-  const stories: string[] = [];
+  const bugReports: string[] = [];
   const onFinding = (finding: Finding) => {
     const repeat = reproductionCommand(command, given, finding.plan, nameOfFault(finding));
-    stories.push(writeStory(finding, { folder, number: stories.length + 1, repeat }));
+    bugReports.push(writeBugReport(finding, { folder, number: bugReports.length + 1, repeat }));
     output.say(lineOfFinding(finding));
   };
   const program: SuiteOptions = {
@@ -94,7 +94,7 @@ export async function tryCommand(
   const plans = wanted.flatMap((plan) => narrow(plan, (fault) => runs.isInjectable(fault)) ?? []);
   const results: PlanResult[] = [];
   for (const plan of plans) results.push(await runs.run(plan));
-  for (const line of linesOfEnd(wanted, results, stories, only !== null, baseline.asked))
+  for (const line of linesOfEnd(wanted, results, bugReports, only !== null, baseline.asked))
     output.say(line);
   const findings = results.flatMap((one) => one.findings);
   output.result({
@@ -106,7 +106,7 @@ export async function tryCommand(
       const { suspect, error, tests, withFault, without } = finding;
       const { place, request } = suspect;
       const fault = nameOfFault(finding);
-      return { fault, place, request, error, tests, withFault, without, story: stories[index] };
+      return { fault, place, request, error, tests, withFault, without, story: bugReports[index] };
     }),
     unexplained: results.flatMap(unexplainedIn),
     runs: describeRuns(wanted, results, baseline, (plan, kind) =>
@@ -145,7 +145,7 @@ function openFolder(given: string | undefined): string {
     `Cannot create the log directory ${quote(folder)}`,
     () => {
       fs.mkdirSync(folder, { recursive: true });
-      removeStories(folder);
+      removeBugReports(folder);
     },
     'Pass a writable directory with --logs.',
   );

@@ -62,18 +62,18 @@ export function lineOfFinding(finding: Finding): string {
 export function linesOfEnd(
   wanted: readonly Plan[],
   results: readonly PlanResult[],
-  stories: readonly string[],
+  bugReports: readonly string[],
   missesEarlierCalls: boolean,
   recorded: readonly Pick<RecordedRequest, 'request'>[],
 ): string[] {
-  const [story] = stories;
-  const files = stories.length === 1 ? story : `${path.dirname(story ?? '')}/*.md`;
+  const [bugReport] = bugReports;
+  const files = bugReports.length === 1 ? bugReport : `${path.dirname(bugReport ?? '')}/*.md`;
   return [
-    ...(story === undefined ? [] : ['']),
+    ...(bugReport === undefined ? [] : ['']),
     ...results.flatMap(linesOfUnexplained),
-    ...(story === undefined
+    ...(bugReport === undefined
       ? []
-      : [`${stories.length === 1 ? 'Bug report' : 'Bug reports'}: ${files}`]),
+      : [`${bugReports.length === 1 ? 'Bug report' : 'Bug reports'}: ${files}`]),
     ...linesOfInjected(wanted, results, missesEarlierCalls, recorded),
     ...(results.length > 0 && results.every(({ failed }) => failed.length === 0)
       ? ['No test failed because of an injected fault.']

@@ -16,9 +16,9 @@ const TEXT_LINE_COUNT_MAX = 25;
 /** A batch names all of its items. */
 const ABOUT_LENGTH_MAX = 200;
 
-const STORY = new RegExp(`^\\d+-(?:${planNames.join('|')})(?:-\\d+)?\\.md$`);
+const REPORT_FILE = new RegExp(`^\\d+-(?:${planNames.join('|')})(?:-\\d+)?\\.md$`);
 
-export interface StoryOptions {
+export interface BugReportOptions {
   readonly folder: string;
   readonly number: number;
   /** The command that shows it again. */
@@ -26,19 +26,22 @@ export interface StoryOptions {
 }
 
 /** An earlier run may have left some in the same folder. */
-export function removeStories(folder: string): void {
-  const names = fs.readdirSync(folder).filter((name) => STORY.test(name));
+export function removeBugReports(folder: string): void {
+  const names = fs.readdirSync(folder).filter((name) => REPORT_FILE.test(name));
   for (const name of names) fs.rmSync(path.join(folder, name));
 }
 
 /** @returns the file */
-export function writeStory(finding: Finding, { folder, number, repeat }: StoryOptions): string {
+export function writeBugReport(
+  finding: Finding,
+  { folder, number, repeat }: BugReportOptions,
+): string {
   const file = path.join(folder, `${number}-${nameOfFault(finding)}.md`);
-  fs.writeFileSync(file, storyOf(finding, repeat));
+  fs.writeFileSync(file, bugReportOf(finding, repeat));
   return file;
 }
 
-export function storyOf(finding: Finding, repeat: string): string {
+export function bugReportOf(finding: Finding, repeat: string): string {
   const { condition, what, page, fix } = explanationOf(finding);
   const events = eventsOf(finding, finding.run.events);
   const link = page === undefined ? '' : ` See ${page}`;
