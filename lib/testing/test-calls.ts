@@ -2,7 +2,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { ErrorCode } from '../core/errors.ts';
 import type { FaultOptions, FaultsMet } from '../serve/fault-options.ts';
-import type { OpenedTests } from '../try/trial/tried-tests.ts';
+import type { LoadedRunConfig } from '../try/trial/run-config.ts';
 
 export interface TestThreadData {
   /** Gets {@link TestAddresses}, or a text that says why there are none. */
@@ -10,7 +10,7 @@ export interface TestThreadData {
   /** The program sleeps on this number (`Atomics.wait`) until it is 1: then there is an answer, or a report. */
   readonly isAnswered: Int32Array<SharedArrayBuffer>;
   /** `null` for tests that run by themselves. */
-  readonly tried: OpenedTests | null;
+  readonly runConfig: LoadedRunConfig | null;
 }
 
 export interface TestAddresses {

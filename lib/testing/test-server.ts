@@ -19,7 +19,7 @@ import {
 import { isRingletError, RingletError } from '../core/errors.ts';
 import type { FaultOptions, FaultsMet } from '../serve/fault-options.ts';
 import { leadClients } from '../serve/test-environment.ts';
-import { readTried } from '../try/trial/tried-tests.ts';
+import { readRunConfig } from '../try/trial/run-config.ts';
 import type { TestAddresses, TestCall, TestCallResult, TestThreadData } from './test-calls.ts';
 
 /**
@@ -91,10 +91,10 @@ class TestServer {
   constructor() {
     const { port1, port2 } = new MessageChannel();
     const isAnswered = new Int32Array(new SharedArrayBuffer(4));
-    const tried = readTried(process.env);
+    const runConfig = readRunConfig(process.env);
     const file = fileURLToPath(new URL('./test-thread.ts', import.meta.url));
     this.worker = new Worker(file, {
-      workerData: { answers: port2, isAnswered, tried } satisfies TestThreadData,
+      workerData: { answers: port2, isAnswered, runConfig } satisfies TestThreadData,
       transferList: [port2],
       // With the options of this process, the thread could load this module too.
       execArgv: [],
@@ -121,7 +121,7 @@ class TestServer {
       }
     };
     this.report = () => {
-      if (tried === null || this.worker.threadId === -1) return;
+      if (runConfig === null || this.worker.threadId === -1) return;
       Atomics.store(isAnswered, 0, 0);
       this.worker.postMessage({ name: 'report' } satisfies TestCall);
       Atomics.wait(isAnswered, 0, 0, REPORT_MS_MAX);

@@ -17,8 +17,8 @@ import type { TestAddresses, TestCall, TestCallResult, TestThreadData } from './
 /** Each page of this memory takes time when it is first used, and tests have few items. */
 const SHARED_BYTES = 4 * 1024 * 1024;
 
-const { answers, isAnswered, tried } = workerData as TestThreadData;
-const trial = tried === null ? null : new Trial(tried.trial);
+const { answers, isAnswered, runConfig } = workerData as TestThreadData;
+const trial = runConfig === null ? null : new Trial(runConfig.trial);
 /** Names the notes of what requests met, which begin anew when faults are set. */
 let faultLogCount = 0;
 /** Names the reports of what was asked for, each with what is new. */
@@ -26,12 +26,12 @@ let requestReportCount = 0;
 
 /** Tells `ringlet try` what requests have met, if it has started the tests. */
 function report(server: ServedCluster): void {
-  if (tried === null) return;
+  if (runConfig === null) return;
   try {
-    writeReport(tried, faultLogCount, { ...EMPTY_REPORT, met: server.faultsMet() });
+    writeReport(runConfig, faultLogCount, { ...EMPTY_REPORT, met: server.faultsMet() });
     const { asked, events } = trial!.report();
     if (asked.length > 0)
-      writeReport(tried, --requestReportCount, { ...EMPTY_REPORT, asked, events });
+      writeReport(runConfig, --requestReportCount, { ...EMPTY_REPORT, asked, events });
   } catch (error) {
     // Failing here would skip the reset after a test, and `ringlet try` would blame the test.
     process.emitWarning(`The report for \`ringlet try\` is incomplete: ${messageOf(error)}`);
@@ -42,7 +42,7 @@ function report(server: ServedCluster): void {
 async function setFaults(server: ServedCluster, faults: FaultOptions = {}): Promise<void> {
   const isOwn = Object.keys(faults).length > 0;
   if (trial !== null) trial.isPaused = isOwn;
-  const all = isOwn ? faults : (tried?.faults ?? {});
+  const all = isOwn ? faults : (runConfig?.faults ?? {});
   await server.setFaults(all);
   // To heal begins no new notes.
   if (Object.keys(all).length > 0) faultLogCount++;
@@ -82,7 +82,7 @@ async function answer(): Promise<TestAddresses | string> {
       seed: 1,
       sharedBytesMax: SHARED_BYTES,
     });
-    const given = tried === null ? {} : { seed: tried.seed, faults: tried.faults };
+    const given = runConfig === null ? {} : { seed: runConfig.seed, faults: runConfig.faults };
     const server = await openServed(cluster, { port: 0, ...given }, trial);
     parentPort!.on('message', (call: TestCall) => run(server, call));
     return { url: server.url, redisUrl: server.redisUrl, dataDir: cluster.dataDir };

@@ -16,9 +16,9 @@ import { listen } from '../terminal/listen.ts';
 import { launchOf, quoteForSh } from './command-line.ts';
 import { failedTests, lastLines } from './failed-tests.ts';
 import type { ProjectSettings } from './project-settings.ts';
+import { writeRunConfig } from './trial/run-config.ts';
 import { addReports, readReports, type ServerReport } from './trial/server-reports.ts';
 import { Trial, type TrialOptions } from './trial/trial.ts';
-import { writeTried } from './trial/tried-tests.ts';
 
 export interface RunOptions {
   /** The program and its arguments; a single text is for the shell. */
@@ -115,8 +115,8 @@ export async function runPlan(plan: RunPlan, options: RunOptions): Promise<Run> 
     settings.ports.filter((one) => one !== ownPort),
     ownPort,
   );
-  const tried = writeTried(reports, { faults, seed, trial: trialOptions, files });
-  const env = environmentOf(server, tried, reports, settings.variables);
+  const runVariables = writeRunConfig(reports, { faults, seed, trial: trialOptions, files });
+  const env = environmentOf(server, runVariables, reports, settings.variables);
   const startMs = performance.now();
   const status = await runCommand(options, env, logFile);
   const endedBy = signalOf(status);

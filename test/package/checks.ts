@@ -136,7 +136,7 @@ export const runnerChecks: readonly PackageCheck[] = [
   runnerCheck('Vitest', 'npx', '--no', 'vitest', '--', 'run', '--root=runners/vitest'),
   {
     title: 'npx ringlet try records the requests of a Vitest run',
-    advice: 'Check lib/try/trial/tried-tests.ts.',
+    advice: 'Check lib/try/trial/run-config.ts.',
     check: async (run) => {
       const tests = ['npx', '--no', 'vitest', '--', 'run', '--root=runners/vitest'];
       const options = ['--only=slow-links', '--json', '--', ...tests];

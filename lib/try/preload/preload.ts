@@ -20,7 +20,7 @@ import vm from 'node:vm';
 import { threadId } from 'node:worker_threads';
 import { ADDRESS_HEADER, CALLER_HEADER, type Caller, writeCaller } from '../../serve/sender.ts';
 import { markedServers } from '../../serve/test-environment.ts';
-import { readTried } from '../trial/tried-tests.ts';
+import { readRunConfig } from '../trial/run-config.ts';
 import { followTests, presentTest, type Realm } from './present-test.ts';
 import { tellRedis } from './redis-callers.ts';
 
@@ -275,10 +275,10 @@ function ledFetch(ask: typeof fetch): typeof fetch {
   };
 }
 
-const tried = readTried(process.env);
-if (tried !== null) {
+const runConfig = readRunConfig(process.env);
+if (runConfig !== null) {
   const [, program = ''] = process.argv;
-  selectTests(program, tried.files);
+  selectTests(program, runConfig.files);
   followTests(program);
   rememberCallers(presentPlaces);
   followCalls(http.Server as unknown as { readonly prototype: { emit: Emit } });

@@ -8,8 +8,8 @@ import path from 'node:path';
 import { threadId } from 'node:worker_threads';
 import { renameFile } from '../../../workers/system/rename-file.ts';
 import type { FaultName, FaultsMet } from '../../serve/fault-options.ts';
+import type { LoadedRunConfig } from './run-config.ts';
 import type { TrialReport } from './trial.ts';
-import type { OpenedTests } from './tried-tests.ts';
 
 export interface ServerReport extends TrialReport {
   readonly met: FaultsMet;
@@ -22,7 +22,7 @@ export const EMPTY_REPORT: ServerReport = { met: NO_FAULTS, asked: [], events: [
 const ENDING = '.json';
 
 /** @param part What the server of this thread has told of the same part before is replaced. */
-export function writeReport({ folder }: OpenedTests, part: number, report: ServerReport): void {
+export function writeReport({ folder }: LoadedRunConfig, part: number, report: ServerReport): void {
   const file = path.join(folder, `${process.pid}-${threadId}-${part}`);
   fs.writeFileSync(file, JSON.stringify(report));
   renameFile(file, `${file}${ENDING}`);

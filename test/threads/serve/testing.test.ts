@@ -9,7 +9,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { writeTried } from '../../../lib/try/trial/tried-tests.ts';
+import { writeRunConfig } from '../../../lib/try/trial/run-config.ts';
 
 /** A process that waits for ever is ended. It covers the start, which takes long on a busy machine. */
 const END_MS_MAX = 120_000;
@@ -63,7 +63,7 @@ test('the server is reset even if its report for ringlet try cannot be written [
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'testing-'));
   t.teardown(() => fs.rmSync(folder, { recursive: true, force: true }));
   const trial = { faults: [] } as never;
-  const variables = writeTried(folder, { faults: {}, seed: 1, trial, files: null });
+  const variables = writeRunConfig(folder, { faults: {}, seed: 1, trial, files: null });
   const program = `
     import fs from 'node:fs';
     import { server } from ${JSON.stringify(entry)};

@@ -8,7 +8,7 @@ import type { TrialOptions } from './trial.ts';
 const VARIABLE = 'RINGLET_TRY';
 const FILE = 'tried';
 
-export interface TriedTests {
+export interface RunConfig {
   /** What requests may meet in all tests that set no faults themselves. */
   readonly faults: FaultOptions;
   readonly seed: number;
@@ -17,24 +17,29 @@ export interface TriedTests {
   readonly files: readonly string[] | null;
 }
 
-export interface OpenedTests extends TriedTests {
+export interface LoadedRunConfig extends RunConfig {
   /** Gets files of JSON from the server of each process that has one: see `server-reports.ts`. */
   readonly folder: string;
 }
 
 /** @returns the variables that lead to it */
-export function writeTried(folder: string, tried: TriedTests): Readonly<Record<string, string>> {
-  fs.writeFileSync(path.join(folder, FILE), JSON.stringify(tried));
+export function writeRunConfig(
+  folder: string,
+  runConfig: RunConfig,
+): Readonly<Record<string, string>> {
+  fs.writeFileSync(path.join(folder, FILE), JSON.stringify(runConfig));
   return { [VARIABLE]: folder };
 }
 
 /** `null` for tests that run by themselves, also if a process has outlived the run that started it. */
-export function readTried(env: Readonly<Record<string, string | undefined>>): OpenedTests | null {
+export function readRunConfig(
+  env: Readonly<Record<string, string | undefined>>,
+): LoadedRunConfig | null {
   const { [VARIABLE]: folder } = env;
   if (!folder) return null;
   try {
     const text = fs.readFileSync(path.join(folder, FILE), 'utf8');
-    return { ...(JSON.parse(text) as TriedTests), folder };
+    return { ...(JSON.parse(text) as RunConfig), folder };
   } catch {
     return null;
   }
