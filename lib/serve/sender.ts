@@ -57,7 +57,8 @@ export function readCaller(text: string): Caller | null {
     const { places, calledCount, test, file, call } = JSON.parse(
       decodeURIComponent(text),
     ) as Partial<Caller>;
-    const isList = Array.isArray(places) && places.every((place) => typeof place === 'string');
+    const isList =
+      Array.isArray(places) && places.every((callSite) => typeof callSite === 'string');
     const isNamed = [test, file, call].every((one) => typeof one === 'string');
     if (!isList || !isNamed || typeof calledCount !== 'number') return null;
     return { places, calledCount, test: test!, file: file!, call: call! };

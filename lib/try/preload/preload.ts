@@ -33,7 +33,7 @@ import { tellRedis } from './redis-callers.ts';
 const callers = new AsyncLocalStorage<readonly string[]>();
 
 /** The lines that called the SDK for the present request. */
-function callingPlaces(): readonly string[] {
+function sdkCallSites(): readonly string[] {
   return callers.getStore() ?? [];
 }
 
@@ -119,19 +119,19 @@ function selectTests(program: string, files: readonly string[] | null): void {
 /** Deep enough for programs with many layers. */
 const STACK_DEPTH = 200;
 /** The lines that are told of a request. */
-const PLACE_COUNT_MAX = 12;
+const CALL_SITE_COUNT_MAX = 12;
 
 const FOREIGN = /[\\/](?:node_modules|\.yarn|\.pnp\.[cm]?js)(?:[\\/]|$)/;
 /** `at name (place)` or `at place`. Folders may have brackets in their names. */
 const NAMED =
   /^\s*at (?!async (?:file:|[\\/]|[A-Za-z]:[\\/])|file:|[\\/]|[A-Za-z]:[\\/]).*? \((.+)\)$/;
 const PLAIN = /^\s*at (?:async )?(.+)$/;
-const PLACE = /^((?:file:\/\/)?(?:[\\/]|[A-Za-z]:[\\/]).*):(\d+:\d+)$/;
+const CALL_SITE = /^((?:file:\/\/)?(?:[\\/]|[A-Za-z]:[\\/]).*):(\d+:\d+)$/;
 
 /** Such as `/srv/shop/cart.ts:12:5`; `null` for a line without a file. */
-export function placeIn(line: string): string | null {
+export function callSiteIn(line: string): string | null {
   const found = NAMED.exec(line)?.[1] ?? PLAIN.exec(line)?.[1] ?? '';
-  const [, file, position] = PLACE.exec(found) ?? [];
+  const [, file, position] = CALL_SITE.exec(found) ?? [];
   if (file === undefined) return null;
   try {
     return `${file.startsWith('file:') ? fileURLToPath(file) : file}:${position}`;
@@ -149,14 +149,14 @@ function readStack(): string[] {
 }
 
 /** All modules that are loaded into a program are in the folder of this one. */
-const ownFolder = (placeIn(readStack()[1] ?? '') ?? '').replace(/[^\\/]*$/, '');
+const ownFolder = (callSiteIn(readStack()[1] ?? '') ?? '').replace(/[^\\/]*$/, '');
 
 /** The lines of the project that have led here, the innermost first. */
-function presentPlaces(): string[] {
+function currentCallSites(): string[] {
   return readStack()
-    .flatMap((line) => placeIn(line) ?? [])
-    .filter((place) => !place.startsWith(ownFolder) && !FOREIGN.test(place))
-    .slice(0, PLACE_COUNT_MAX);
+    .flatMap((line) => callSiteIn(line) ?? [])
+    .filter((callSite) => !callSite.startsWith(ownFolder) && !FOREIGN.test(callSite))
+    .slice(0, CALL_SITE_COUNT_MAX);
 }
 
 type Ask = (...given: unknown[]) => ClientRequest;
@@ -171,9 +171,9 @@ const calls = new AsyncLocalStorage<string>();
 let callCount = 0;
 
 function presentCaller(realm: Realm): Caller {
-  const called = callingPlaces();
+  const called = sdkCallSites();
   return {
-    places: [...called, ...presentPlaces()],
+    places: [...called, ...currentCallSites()],
     calledCount: called.length,
     ...presentTest(realm),
     call: calls.getStore() ?? '',
@@ -280,7 +280,7 @@ if (runConfig !== null) {
   const [, program = ''] = process.argv;
   selectTests(program, runConfig.files);
   followTests(program);
-  rememberCallers(presentPlaces);
+  rememberCallers(currentCallSites);
   followCalls(http.Server as unknown as { readonly prototype: { emit: Emit } });
   const askPlainly = http.request as Ask;
   const askSafely = https.request as Ask;

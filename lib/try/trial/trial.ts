@@ -25,7 +25,7 @@ export function keyOf({ fault, request, place }: Suspect): string {
   return JSON.stringify([fault, place === '' ? request : request.split(' ', 1)[0], place]);
 }
 
-const ANY_PLACE = '*';
+const ANY_CALL_SITE = '*';
 
 /** A suspect in one test alone. */
 export interface TestSuspect extends Suspect {
@@ -133,14 +133,14 @@ export class Trial implements FaultSelector {
   /** Requests that SDKs may send again. */
   private readonly sent = new Set<string>();
   /** Where each request came from when it was sent last. */
-  private readonly lastPlaces = new Map<string, readonly string[]>();
+  private readonly lastCallSites = new Map<string, readonly string[]>();
 
   constructor(options: TrialOptions) {
     this.options = options;
     this.wanted = new Set(
       options.only?.flatMap((one) => [
         JSON.stringify([keyOf(one), one.test]),
-        JSON.stringify([keyOf({ ...one, place: ANY_PLACE }), one.test]),
+        JSON.stringify([keyOf({ ...one, place: ANY_CALL_SITE }), one.test]),
       ]),
     );
   }
@@ -161,7 +161,7 @@ export class Trial implements FaultSelector {
       return ['', test].some((name) => this.wanted.has(JSON.stringify([key, name])));
     };
     // Clients keep requests until they are connected, and nobody knows any more who has sent them.
-    return isThere(place) || (place === '' && isThere(ANY_PLACE));
+    return isThere(place) || (place === '' && isThere(ANY_CALL_SITE));
   }
 
   /** The requests since the last report. */
@@ -172,9 +172,9 @@ export class Trial implements FaultSelector {
   }
 
   begin(operation: string, about: string, given: Sender | null, timeMs: number): TriedRequest {
-    const sender = this.withPlaces(`${operation} ${about}`, given);
+    const sender = this.withCallSites(`${operation} ${about}`, given);
     const { places, isByTest } = this.originOf(sender);
-    const place = isByTest ? '' : placeOf(places, this.options);
+    const place = isByTest ? '' : callSiteOf(places, this.options);
     const request = `${operation} ${about.split(' ', 1)[0]!.replace(RANDOM, '*')}`;
     const { test = '', file = '' } = sender?.caller ?? {};
     const name = JSON.stringify([request, places, test, file]);
@@ -243,16 +243,16 @@ export class Trial implements FaultSelector {
   }
 
   /** Clients that send a request again do it by themselves, and no line of the program leads there. */
-  private withPlaces(name: string, sender: Sender | null): Sender | null {
+  private withCallSites(name: string, sender: Sender | null): Sender | null {
     if (sender?.caller == null) return sender;
     const { caller } = sender;
     if (caller.places.length === 0) {
-      const places = this.lastPlaces.get(name) ?? [];
+      const places = this.lastCallSites.get(name) ?? [];
       return { ...sender, caller: { ...caller, places, calledCount: places.length } };
     }
-    this.lastPlaces.set(name, caller.places);
-    if (this.lastPlaces.size > RECORDED_COUNT_MAX) {
-      this.lastPlaces.delete(this.lastPlaces.keys().next().value!);
+    this.lastCallSites.set(name, caller.places);
+    if (this.lastCallSites.size > RECORDED_COUNT_MAX) {
+      this.lastCallSites.delete(this.lastCallSites.keys().next().value!);
     }
     return sender;
   }
@@ -290,7 +290,7 @@ export class Trial implements FaultSelector {
 }
 
 /** The line that a request is said to come from; '' if none is known. @param places All that led to it, the innermost first. */
-function placeOf(
+function callSiteOf(
   places: readonly string[],
   { wrappers, meetsTests }: Pick<TrialOptions, 'wrappers' | 'meetsTests'>,
 ): string {

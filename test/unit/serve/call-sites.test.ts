@@ -1,6 +1,6 @@
 /** Parsing call sites from the lines of Node.js stack traces. */
 import test from 'ava';
-import { placeIn } from '../../../lib/try/preload/preload.ts';
+import { callSiteIn } from '../../../lib/try/preload/preload.ts';
 
 const lines: Readonly<Record<string, string | null>> = {
   '    at addToCart (/srv/shop/src/cart.ts:12:5)': '/srv/shop/src/cart.ts:12:5',
@@ -23,5 +23,5 @@ const lines: Readonly<Record<string, string | null>> = {
 };
 
 for (const [line, place] of Object.entries(lines)) {
-  test(line.trim(), (t) => t.is(placeIn(line), place));
+  test(line.trim(), (t) => t.is(callSiteIn(line), place));
 }
