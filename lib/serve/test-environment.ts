@@ -75,7 +75,7 @@ interface Addresses {
  * @param thread A name for the thread that has the server, without spaces.
  * @returns the variables that somebody else has set
  */
-export function leadClients(
+export function redirectClients(
   env: Environment,
   { url, redisUrl }: Addresses,
   thread: string,

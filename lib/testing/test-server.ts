@@ -18,7 +18,7 @@ import {
 } from 'node:worker_threads';
 import { isRingletError, RingletError } from '../core/errors.ts';
 import type { FaultOptions, FaultsMet } from '../serve/fault-options.ts';
-import { leadClients } from '../serve/test-environment.ts';
+import { redirectClients } from '../serve/test-environment.ts';
 import { readRunConfig } from '../try/trial/run-config.ts';
 import type { TestAddresses, TestCall, TestCallResult, TestThreadData } from './test-calls.ts';
 
@@ -236,7 +236,7 @@ function ignoreClosed(error: unknown): void {
 }
 
 const { env } = process;
-const given = leadClients(env, server, `${process.pid}.${threadId}`);
+const given = redirectClients(env, server, `${process.pid}.${threadId}`);
 /** Jest loads this module for each test file, but Node.js's own modules once. */
 const SAID = 'ringlet/testing: said where tests go';
 if (given.length > 0 && getEnvironmentData(SAID) === undefined) {

@@ -10,7 +10,7 @@ import type { FaultOptions, FaultsMet } from '../serve/fault-options.ts';
 import { Forwarding } from '../serve/forwarding.ts';
 import { openOwnCluster } from '../serve/own-cluster.ts';
 import { DYNAMO_PORT } from '../serve/ports.ts';
-import { clearAddresses, leadClients, TRY_MARK } from '../serve/test-environment.ts';
+import { clearAddresses, redirectClients, TRY_MARK } from '../serve/test-environment.ts';
 import { type InputError, inputErrorOf } from '../terminal/exit.ts';
 import { listen } from '../terminal/listen.ts';
 import { launchOf, quoteForSh } from './command-line.ts';
@@ -295,7 +295,7 @@ function environmentOf(
 ): Environment {
   const env: Environment = { ...process.env };
   clearAddresses(env);
-  leadClients(env, server, TRY_MARK);
+  redirectClients(env, server, TRY_MARK);
   for (const name of names) env[name] = server.url;
   // Python's clients would ask a proxy for this machine too.
   for (const name of ['NO_PROXY', 'no_proxy'])
@@ -306,7 +306,7 @@ function environmentOf(
   const option = preloadOption(env, folder);
   env.NODE_OPTIONS = joined(env.NODE_OPTIONS, ' ', `${option[0]} ${quoted(option[1])}`);
   if (process.platform !== 'win32') {
-    const first = writeStarter(folder, option);
+    const first = writeNodeShim(folder, option);
     env.PATH = joined(first, path.delimiter, env.PATH ?? '');
   }
   return env;
@@ -342,7 +342,7 @@ function preloadOption(env: Environment, folder: string): [flag: string, value: 
  *
  * @returns its folder
  */
-function writeStarter(folder: string, option: readonly string[]): string {
+function writeNodeShim(folder: string, option: readonly string[]): string {
   const own = `${folder}.bin`;
   fs.mkdirSync(own, { recursive: true });
   const script = `#!/bin/sh

@@ -21,8 +21,8 @@ import { threadId } from 'node:worker_threads';
 import { ADDRESS_HEADER, CALLER_HEADER, type Caller, writeCaller } from '../../serve/sender.ts';
 import { markedServers } from '../../serve/test-environment.ts';
 import { readRunConfig } from '../trial/run-config.ts';
-import { followTests, presentTest, type Realm } from './present-test.ts';
-import { tellRedis } from './redis-callers.ts';
+import { currentTest, type Realm, trackTests } from './current-test.ts';
+import { hookRedis } from './redis-callers.ts';
 
 // Remembers which lines have called an SDK. Where a program is compiled to older JavaScript, nothing else tells, as soon as
 // the SDK has waited for something: only for `await` itself does Node.js know who waits.
@@ -42,7 +42,7 @@ const NAME = 'ringlet.try';
 
 type Method = (this: unknown, ...given: unknown[]) => unknown;
 
-const parts = [
+const sdkModules = [
   {
     file: /[\\/]@(?:smithy|aws-sdk)[\\/](?:smithy-client|core)[\\/]dist-cjs[\\/](?:submodules[\\/]client[\\/])?index\.js$/,
     owner: 'module.exports.Client',
@@ -51,26 +51,26 @@ const parts = [
   { file: /[\\/]aws-sdk[\\/]lib[\\/]request\.js$/, owner: 'AWS.Request', method: 'runTo' },
 ] as const;
 
-/** @param present Finds the lines that have led to a call. */
-function rememberCallers(present: () => readonly string[]): void {
+/** @param capture Finds the lines that have led to a call. */
+function hookSdks(capture: () => readonly string[]): void {
   const remember = (owner: { readonly prototype: Record<string, Method> }, method: string) => {
     const { [method]: call } = owner.prototype;
     if (call === undefined) return;
     owner.prototype[method] = function (...given) {
-      return callers.run(present(), () => call.apply(this, given));
+      return callers.run(capture(), () => call.apply(this, given));
     };
   };
   Object.defineProperty(http, Symbol.for(NAME), { value: remember });
   const prototype = module.prototype as unknown as { _compile: Method };
   const { _compile: compile } = prototype;
   prototype._compile = function (code, file, ...rest) {
-    const end = additionTo(file);
+    const end = hookCodeFor(file);
     return compile.call(this, end === '' ? code : `${code}${end}`, file, ...rest);
   };
   const { Script } = vm;
   vm.Script = class extends Script {
     constructor(code: string, options?: vm.ScriptOptions | string) {
-      const end = additionTo(typeof options === 'object' ? options.filename : options);
+      const end = hookCodeFor(typeof options === 'object' ? options.filename : options);
       // Jest has put the module into a function already.
       super(end === '' ? code : code.replace(/\}\}\);?\s*$/, (last) => `${end}${last}`), options);
     }
@@ -78,8 +78,8 @@ function rememberCallers(present: () => readonly string[]): void {
 }
 
 /** The code that follows a module of an SDK; '' for all others. */
-function additionTo(file: unknown): string {
-  const part = parts.find((one) => typeof file === 'string' && one.file.test(file));
+function hookCodeFor(file: unknown): string {
+  const part = sdkModules.find((one) => typeof file === 'string' && one.file.test(file));
   if (part === undefined) return '';
   const { owner, method } = part;
   // A test may have replaced the module.
@@ -159,7 +159,7 @@ function currentCallSites(): string[] {
     .slice(0, CALL_SITE_COUNT_MAX);
 }
 
-type Ask = (...given: unknown[]) => ClientRequest;
+type RequestFunction = (...given: unknown[]) => ClientRequest;
 type Headers = Record<string, unknown>;
 type Options = Omit<RequestOptions, 'headers'> & { readonly headers: Headers };
 
@@ -170,19 +170,19 @@ const TARGET = /^DynamoDB(?:Streams)?_/;
 const calls = new AsyncLocalStorage<string>();
 let callCount = 0;
 
-function presentCaller(realm: Realm): Caller {
+function currentCaller(realm: Realm): Caller {
   const called = sdkCallSites();
   return {
     places: [...called, ...currentCallSites()],
     calledCount: called.length,
-    ...presentTest(realm),
+    ...currentTest(realm),
     call: calls.getStore() ?? '',
   };
 }
 
 type Emit = (this: unknown, event: string, ...given: unknown[]) => boolean;
 
-function followCalls({ prototype }: { readonly prototype: { emit: Emit } }): void {
+function trackIncomingRequests({ prototype }: { readonly prototype: { emit: Emit } }): void {
   const { emit } = prototype;
   prototype.emit = function (event, ...given) {
     if (event !== 'request') return emit.call(this, event, ...given);
@@ -213,7 +213,7 @@ function hasHeaders(given: unknown): given is Options {
 }
 
 /** A library that plays the server itself, as msw does. */
-function isPlayed({ agent }: Options): boolean {
+function isMocked({ agent }: Options): boolean {
   return typeof agent === 'object' && /^Mock/.test(agent.constructor.name);
 }
 
@@ -225,7 +225,7 @@ const [first = ''] = markedServers(process.env);
  *
  * @param address Where it would go, if that is another server.
  */
-function leadingTo(
+function redirectOf(
   realm: Realm,
   headers: Headers,
   address: string,
@@ -233,42 +233,47 @@ function leadingTo(
   // Jest's tests have an environment of their own, which may lack what this process has.
   const [server = first] = markedServers(realm.process?.env ?? process.env);
   const url = new URL(server);
-  const led: Headers = { ...headers, [CALLER_HEADER]: writeCaller(presentCaller(realm)) };
+  const redirected: Headers = { ...headers, [CALLER_HEADER]: writeCaller(currentCaller(realm)) };
   const isLocal = LOOPBACK.some((host) => address === `${host}:${url.port}`);
-  if (!isLocal) led[ADDRESS_HEADER] = address;
-  for (const name of Object.keys(led)) if (name.toLowerCase() === 'host') led[name] = url.host;
-  return { url, headers: led };
+  if (!isLocal) redirected[ADDRESS_HEADER] = address;
+  for (const name of Object.keys(redirected))
+    if (name.toLowerCase() === 'host') redirected[name] = url.host;
+  return { url, headers: redirected };
 }
 
 /** Replaces `request` of `node:http` or `node:https`. */
-function led(ask: Ask, askPlainly: Ask): Ask {
+function led(original: RequestFunction, httpRequest: RequestFunction): RequestFunction {
   return function request(this: unknown, ...given) {
     const options = given.find(hasHeaders);
-    const isLed =
+    const isRedirected =
       options !== undefined &&
       !Array.isArray(options.headers) &&
       isForDynamo(options.headers) &&
-      !isPlayed(options);
-    if (!isLed) return ask.apply(this, given);
+      !isMocked(options);
+    if (!isRedirected) return original.apply(this, given);
     const address = `${options.hostname ?? options.host}:${options.port ?? ''}`;
-    const { url, headers } = leadingTo(realmOf(options), options.headers, address);
-    const isThere = ask === askPlainly && headers[ADDRESS_HEADER] === undefined;
+    const { url, headers } = redirectOf(realmOf(options), options.headers, address);
+    const isAtServer = original === httpRequest && headers[ADDRESS_HEADER] === undefined;
     const { hostname, port } = url;
     const target = { protocol: 'http:', host: hostname, hostname, port, agent: http.globalAgent };
     const callback = given.filter((one) => typeof one === 'function');
-    return askPlainly.call(http, { ...options, ...(isThere ? {} : target), headers }, ...callback);
+    return httpRequest.call(
+      http,
+      { ...options, ...(isAtServer ? {} : target), headers },
+      ...callback,
+    );
   };
 }
 
 /** The same for clients that use `fetch`. */
-function ledFetch(ask: typeof fetch): typeof fetch {
+function redirectingFetch(original: typeof fetch): typeof fetch {
   return (input, init) => {
     const given = Object.fromEntries(new Headers(init?.headers ?? (input as Request).headers));
-    if (!isForDynamo(given)) return ask(input, init);
+    if (!isForDynamo(given)) return original(input, init);
     const { host } = new URL(typeof input === 'object' && 'url' in input ? input.url : input);
-    const { url, headers } = leadingTo(globalThis as Realm, given, host);
+    const { url, headers } = redirectOf(globalThis as Realm, given, host);
     const { host: _, ...others } = headers as Record<string, string>;
-    return ask(typeof input === 'object' && 'url' in input ? new Request(url, input) : url, {
+    return original(typeof input === 'object' && 'url' in input ? new Request(url, input) : url, {
       ...init,
       headers: others,
     });
@@ -279,17 +284,17 @@ const runConfig = readRunConfig(process.env);
 if (runConfig !== null) {
   const [, program = ''] = process.argv;
   selectTests(program, runConfig.files);
-  followTests(program);
-  rememberCallers(currentCallSites);
-  followCalls(http.Server as unknown as { readonly prototype: { emit: Emit } });
-  const askPlainly = http.request as Ask;
-  const askSafely = https.request as Ask;
-  http.request = led(askPlainly, askPlainly) as typeof http.request;
-  https.request = led(askSafely, askPlainly) as typeof https.request;
-  if (globalThis.fetch !== undefined) globalThis.fetch = ledFetch(globalThis.fetch);
-  tellRedis(
+  trackTests(program);
+  hookSdks(currentCallSites);
+  trackIncomingRequests(http.Server as unknown as { readonly prototype: { emit: Emit } });
+  const httpRequest = http.request as RequestFunction;
+  const httpsRequest = https.request as RequestFunction;
+  http.request = led(httpRequest, httpRequest) as typeof http.request;
+  https.request = led(httpsRequest, httpRequest) as typeof https.request;
+  if (globalThis.fetch !== undefined) globalThis.fetch = redirectingFetch(globalThis.fetch);
+  hookRedis(
     () => Number(new URL(markedServers(process.env)[1] ?? 'redis://none').port) || null,
-    () => presentCaller(globalThis as Realm),
+    () => currentCaller(globalThis as Realm),
   );
   module.syncBuiltinESMExports();
 }

@@ -18,13 +18,13 @@ function startsCommand(bytes: unknown): boolean {
 type Write = (this: net.Socket, ...given: unknown[]) => boolean;
 
 /** @param portOf The port of the server that shall be told; `null` for none. */
-export function tellRedis(portOf: () => number | null, present: () => Caller): void {
+export function hookRedis(portOf: () => number | null, capture: () => Caller): void {
   const { prototype } = net.Socket as unknown as { prototype: { write: Write } };
   const { write } = prototype;
   prototype.write = function (...given) {
     const [bytes] = given;
     if (startsCommand(bytes) && this.remotePort !== undefined && this.remotePort === portOf()) {
-      const caller = writeCaller(present());
+      const caller = writeCaller(capture());
       const words = [CALLER_COMMAND, caller].map((word) => `$${word.length}\r\n${word}\r\n`);
       write.call(this, `*2\r\n${words.join('')}`);
     }

@@ -1,7 +1,7 @@
 /** The endpoints and credentials that the clients of a test find in the environment. */
 import os from 'node:os';
 import test from 'ava';
-import { leadClients } from '../../../lib/serve/test-environment.ts';
+import { redirectClients } from '../../../lib/serve/test-environment.ts';
 
 const server = { url: 'http://127.0.0.1:1', redisUrl: 'redis://127.0.0.1:2' };
 const led = {
@@ -37,7 +37,7 @@ test('clients find the test server, and only dummy credentials', (t) => {
     REDIS_URL: '',
   };
   const region = { AWS_REGION: 'eu-west-1', AWS_DEFAULT_REGION: 'eu-west-1' };
-  t.deepEqual(leadClients(env, server, '1.0'), []);
+  t.deepEqual(redirectClients(env, server, '1.0'), []);
   t.deepEqual(env as object, { ...led, HOME: '/users/ann', ...region });
 });
 
@@ -48,22 +48,22 @@ test('an endpoint that was already set is kept, along with its credentials', (t)
     AWS_PROFILE: 'staging',
   };
   const env: Record<string, string> = { ...given };
-  t.deepEqual(leadClients(env, server, '1.0'), ['AWS_ENDPOINT_URL_DYNAMODB']);
+  t.deepEqual(redirectClients(env, server, '1.0'), ['AWS_ENDPOINT_URL_DYNAMODB']);
   t.like(env, { ...given, REDIS_URL: server.redisUrl });
   t.is(env.AWS_ENDPOINT_URL_DYNAMODB_STREAMS, given.AWS_ENDPOINT_URL_DYNAMODB);
   const cache = { REDIS_URL: 'redis://cache' };
-  t.deepEqual(leadClients(cache, server, '1.0'), ['REDIS_URL']);
+  t.deepEqual(redirectClients(cache, server, '1.0'), ['REDIS_URL']);
   t.like(cache, { ...led, ...cache });
 });
 
 test('a child process of a test uses the same server as the test', (t) => {
   const env: Record<string, string> = {};
-  leadClients(env, server, '1.0');
+  redirectClients(env, server, '1.0');
   const before = { ...env };
   const other = { url: 'http://127.0.0.1:4', redisUrl: 'redis://127.0.0.1:5' };
-  t.deepEqual(leadClients(env, other, '2.0'), []);
+  t.deepEqual(redirectClients(env, other, '2.0'), []);
   t.deepEqual(env, before);
   // The same thread has a new server, and what it has set before is of the old one.
-  t.deepEqual(leadClients(env, other, '1.0'), []);
+  t.deepEqual(redirectClients(env, other, '1.0'), []);
   t.like(env, { AWS_ENDPOINT_URL_DYNAMODB: other.url, REDIS_URL: other.redisUrl });
 });

@@ -1,7 +1,7 @@
 /** Finds out which test runs now, for the runners of Node.js. */
 import module from 'node:module';
 
-export interface PresentTest {
+export interface CurrentTest {
   /** The names of its groups and its own, with spaces between. '' if none runs, or the runner is not known. */
   readonly test: string;
   /** '' if it is not known. */
@@ -31,15 +31,15 @@ interface Runnable {
 }
 
 /** Of Mocha or `node:test`, which tell when a test begins. */
-let followed: PresentTest = { test: '', file: '' };
+let tracked: CurrentTest = { test: '', file: '' };
 
-export function presentTest({ __vitest_worker__: vitest, [JEST_STATE]: jest }: Realm): PresentTest {
+export function currentTest({ __vitest_worker__: vitest, [JEST_STATE]: jest }: Realm): CurrentTest {
   if (vitest !== undefined) {
     const { current, filepath = '' } = vitest;
     return { test: namesOf(current).join(' '), file: current?.file?.filepath ?? filepath };
   }
   const { currentTestName: test = '', testPath: file = '' } = jest?.state ?? {};
-  return file === '' ? followed : { test, file };
+  return file === '' ? tracked : { test, file };
 }
 
 function namesOf(task: VitestTask | undefined): string[] {
@@ -53,16 +53,16 @@ const FIRST = 'RINGLET_TRY_TEST';
 /** With options for Node.js it starts its second file. */
 const MOCHA = /[\\/](?:_?mocha(?:\.c?js)?|mocha[\\/]lib[\\/]cli[\\/]cli\.js)$/;
 
-export function followTests(program: string): void {
+export function trackTests(program: string): void {
   const { env } = process;
   if (MOCHA.test(program)) {
-    followMocha();
+    trackMocha();
   } else if (env.NODE_TEST_CONTEXT !== undefined && env[FIRST] === undefined) {
     env[FIRST] = String(process.pid);
     // An `import` of it would make each program report like a test. Older releases than 20.16 cannot do this.
     process.getBuiltinModule?.('node:test').beforeEach((context) => {
       const { name, fullName = name } = context as { name: string; fullName?: string };
-      followed = { test: fullName.replaceAll(' > ', ' '), file: program };
+      tracked = { test: fullName.replaceAll(' > ', ' '), file: program };
     });
   }
 }
@@ -71,7 +71,7 @@ interface ModuleLoader {
   _load(request: string, ...rest: unknown[]): unknown;
 }
 
-function followMocha(): void {
+function trackMocha(): void {
   const loader = module as unknown as ModuleLoader;
   const { _load: load } = loader;
   loader._load = function (request, ...rest) {
@@ -85,7 +85,7 @@ function followMocha(): void {
     const { run } = prototype;
     prototype.run = function (...given) {
       const test = this.type === 'test' ? this : this.ctx?.currentTest;
-      followed = { test: test?.fullTitle() ?? '', file: test?.file ?? this.file ?? '' };
+      tracked = { test: test?.fullTitle() ?? '', file: test?.file ?? this.file ?? '' };
       return run.apply(this, given);
     };
     return loaded;
