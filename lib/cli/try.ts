@@ -68,7 +68,7 @@ export async function tryCommand(
     throw new InputError(
       `--only ${MIXED} with --mixed 0 selects no runs. Set --mixed to 1 or more, or omit it.`,
     );
-  const folder = openFolder(given.logs);
+  const directory = openDirectory(given.logs);
   const { redisPort, port = null } = given;
   const timeoutMs = timeout === undefined ? null : timeout * 1000;
   const root = process.cwd();
@@ -76,11 +76,11 @@ export async function tryCommand(
   const bugReports: string[] = [];
   const onFinding = (finding: Finding) => {
     const repeat = reproductionCommand(command, given, finding.plan, nameOfFault(finding));
-    bugReports.push(writeBugReport(finding, { folder, number: bugReports.length + 1, repeat }));
+    bugReports.push(writeBugReport(finding, { directory, number: bugReports.length + 1, repeat }));
     output.say(lineOfFinding(finding));
   };
   const program: SuiteOptions = {
-    ...{ command, root, seed, port, redisPort, folder, signal, clusters },
+    ...{ command, root, seed, port, redisPort, directory, signal, clusters },
     settings: port === null ? readSettings(root) : NO_SETTINGS,
     timeoutMs: timeoutMs ?? BASELINE_TIMEOUT_MS,
     missesEarlierCalls: only !== null,
@@ -88,9 +88,9 @@ export async function tryCommand(
   const runs = new PlanRunner(program, onFinding);
   const laterTimeoutMs = (durationMs: number) =>
     timeoutMs ?? Math.max(LATER_TIMEOUT_MS, SLOWDOWN_MAX * durationMs);
-  const baseline = await withHint(output, folder, () => runs.runBaseline(laterTimeoutMs));
+  const baseline = await withHint(output, directory, () => runs.runBaseline(laterTimeoutMs));
   checkBaseline(baseline, port === null);
-  for (const line of linesOfBaseline(command, baseline, folder)) output.say(line);
+  for (const line of linesOfBaseline(command, baseline, directory)) output.say(line);
   const plans = wanted.flatMap((plan) => narrow(plan, (fault) => runs.isInjectable(fault)) ?? []);
   const results: PlanResult[] = [];
   for (const plan of plans) results.push(await runs.run(plan));
@@ -99,14 +99,23 @@ export async function tryCommand(
   const findings = results.flatMap((one) => one.findings);
   output.result({
     command,
-    folder,
+    folder: directory,
     requestCount: baseline.met.requestCount,
     failedBefore: baseline.failed,
     findings: findings.map((finding, index) => {
       const { suspect, error, tests, withFault, without } = finding;
-      const { place, request } = suspect;
+      const { place: parent, request } = suspect;
       const fault = nameOfFault(finding);
-      return { fault, place, request, error, tests, withFault, without, story: bugReports[index] };
+      return {
+        fault,
+        place: parent,
+        request,
+        error,
+        tests,
+        withFault,
+        without,
+        story: bugReports[index],
+      };
     }),
     unexplained: results.flatMap(unexplainedIn),
     runs: describeRuns(wanted, results, baseline, (plan, kind) =>
@@ -116,9 +125,9 @@ export async function tryCommand(
   return findings.length > 0 || results.some(hasEndedBadly) ? ExitStatus.Failed : ExitStatus.Ok;
 }
 
-async function withHint(output: Output, folder: string, work: () => Promise<Run>): Promise<Run> {
+async function withHint(output: Output, directory: string, work: () => Promise<Run>): Promise<Run> {
   const hint = setTimeout(() => {
-    const file = path.join(folder, 'none.log');
+    const file = path.join(directory, 'none.log');
     output.say(
       `The baseline run (without faults) has not finished yet. Its output is in ${file}. If the tests hang, stop them with Ctrl-C or set --timeout.`,
     );
@@ -130,26 +139,26 @@ async function withHint(output: Output, folder: string, work: () => Promise<Run>
   }
 }
 
-function openFolder(given: string | undefined): string {
+function openDirectory(given: string | undefined): string {
   if (given === undefined) {
-    const place = os.tmpdir();
+    const parent = os.tmpdir();
     return asInput(
-      `Cannot create a log directory in ${quote(place)}`,
-      () => fs.mkdtempSync(path.join(place, 'ringlet-try-')),
+      `Cannot create a log directory in ${quote(parent)}`,
+      () => fs.mkdtempSync(path.join(parent, 'ringlet-try-')),
       'Pass a writable directory with --logs, or set TMPDIR.',
     );
   }
   // Tests may run in other folders.
-  const folder = path.resolve(given);
+  const directory = path.resolve(given);
   asInput(
-    `Cannot create the log directory ${quote(folder)}`,
+    `Cannot create the log directory ${quote(directory)}`,
     () => {
-      fs.mkdirSync(folder, { recursive: true });
-      removeBugReports(folder);
+      fs.mkdirSync(directory, { recursive: true });
+      removeBugReports(directory);
     },
     'Pass a writable directory with --logs.',
   );
-  return folder;
+  return directory;
 }
 
 const NO_REQUEST =

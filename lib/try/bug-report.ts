@@ -19,24 +19,24 @@ const ABOUT_LENGTH_MAX = 200;
 const REPORT_FILE = new RegExp(`^\\d+-(?:${planNames.join('|')})(?:-\\d+)?\\.md$`);
 
 export interface BugReportOptions {
-  readonly folder: string;
+  readonly directory: string;
   readonly number: number;
   /** The command that shows it again. */
   readonly repeat: string;
 }
 
 /** An earlier run may have left some in the same folder. */
-export function removeBugReports(folder: string): void {
-  const names = fs.readdirSync(folder).filter((name) => REPORT_FILE.test(name));
-  for (const name of names) fs.rmSync(path.join(folder, name));
+export function removeBugReports(directory: string): void {
+  const names = fs.readdirSync(directory).filter((name) => REPORT_FILE.test(name));
+  for (const name of names) fs.rmSync(path.join(directory, name));
 }
 
 /** @returns the file */
 export function writeBugReport(
   finding: Finding,
-  { folder, number, repeat }: BugReportOptions,
+  { directory, number, repeat }: BugReportOptions,
 ): string {
-  const file = path.join(folder, `${number}-${nameOfFault(finding)}.md`);
+  const file = path.join(directory, `${number}-${nameOfFault(finding)}.md`);
   fs.writeFileSync(file, bugReportOf(finding, repeat));
   return file;
 }

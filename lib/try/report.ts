@@ -32,14 +32,14 @@ export function nameOfFault({ plan, suspect }: Finding): string {
   return plan.kinds.find(({ fault }) => fault === suspect.fault)?.name ?? plan.name;
 }
 
-export function linesOfBaseline(command: readonly string[], run: Run, folder: string): string[] {
+export function linesOfBaseline(command: readonly string[], run: Run, directory: string): string[] {
   const { durationMs, met, failed } = run;
   const seconds = (durationMs / 1000).toFixed(1);
   const requests = plural(met.requestCount, 'request');
   const fails = `without faults and ${failed.length === 1 ? 'is' : 'are'} ignored:`;
   return [
     `Baseline run without faults: ${formatCommand(command)} (${seconds} s, ${requests})`,
-    `Logs: ${folder}`,
+    `Logs: ${directory}`,
     ...(failed.length === 0 ? [] : [`${plural(failed.length, 'test')} failed ${fails}`]),
     ...firstOf(failed),
     '',

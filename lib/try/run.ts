@@ -29,7 +29,7 @@ export interface RunOptions {
   readonly settings: ProjectSettings;
   readonly timeoutMs: number;
   /** Gets the output of each run, and what its requests met. */
-  readonly folder: string;
+  readonly directory: string;
   readonly signal: AbortSignal;
   readonly clusters: RunClusters;
 }
@@ -97,11 +97,11 @@ export class RunClusters {
 
 /** @throws {InputError} if a port is in use, or the command cannot be started */
 export async function runPlan(plan: RunPlan, options: RunOptions): Promise<Run> {
-  const { port, redisPort, folder, signal, clusters, settings } = options;
+  const { port, redisPort, directory, signal, clusters, settings } = options;
   const { name, faults, seed, trial: trialOptions, files } = plan;
-  const logFile = path.join(folder, `${name}.log`);
+  const logFile = path.join(directory, `${name}.log`);
   // Hidden, because people only look for the other files.
-  const reports = fs.mkdtempSync(path.join(folder, `.${name}-`));
+  const reports = fs.mkdtempSync(path.join(directory, `.${name}-`));
   using _removal = { [Symbol.dispose]: () => removeReports(reports) };
   const trial = new Trial(trialOptions);
   await using cluster = await clusters.take();
@@ -124,7 +124,7 @@ export async function runPlan(plan: RunPlan, options: RunOptions): Promise<Run> 
   const durationMs = performance.now() - startMs;
   const own = { met: server.faultsMet(), ...trial.report() };
   const { met, asked, events } = addReports(own, readReports(reports));
-  writeFaultLog(met, path.join(folder, `${name}.faults`));
+  writeFaultLog(met, path.join(directory, `${name}.faults`));
   const output = readEnd(logFile);
   const failed = failedTests(output);
   // Tests that end their process can hide that others have failed.
@@ -268,15 +268,15 @@ interface Addresses {
 }
 
 /** Has a module that Python loads first. */
-const PYTHON_FOLDER = fileURLToPath(new URL('./preload/python', import.meta.url));
+const PYTHON_DIRECTORY = fileURLToPath(new URL('./preload/python', import.meta.url));
 
 /**
  * Lets tools run tests that they have run before with the same files, and keep no result of runs with faults. A daemon
  * would hand on the environment of this run to later ones.
  */
-const withoutCaches = (folder: string) => ({
+const withoutCaches = (directory: string) => ({
   TURBO_FORCE: 'true',
-  TURBO_CACHE_DIR: path.join(folder, 'turbo'),
+  TURBO_CACHE_DIR: path.join(directory, 'turbo'),
   TURBO_REMOTE_CACHE_READ_ONLY: 'true',
   NX_SKIP_NX_CACHE: 'true',
   NX_DAEMON: 'false',
@@ -284,13 +284,13 @@ const withoutCaches = (folder: string) => ({
 
 /**
  * @param given What the processes shall know, besides the addresses.
- * @param folder That of the run.
+ * @param directory That of the run.
  * @param names Further variables that have the address of DynamoDB's API in this project.
  */
 function environmentOf(
   server: Addresses,
   given: Readonly<Record<string, string>>,
-  folder: string,
+  directory: string,
   names: readonly string[],
 ): Environment {
   const env: Environment = { ...process.env };
@@ -300,13 +300,13 @@ function environmentOf(
   // Python's clients would ask a proxy for this machine too.
   for (const name of ['NO_PROXY', 'no_proxy'])
     env[name] = joined(process.env[name], ',', '127.0.0.1,localhost');
-  env.PYTHONPATH = joined(PYTHON_FOLDER, path.delimiter, env.PYTHONPATH ?? '');
+  env.PYTHONPATH = joined(PYTHON_DIRECTORY, path.delimiter, env.PYTHONPATH ?? '');
   env.GOFLAGS = joined(env.GOFLAGS, ' ', '-count=1');
-  Object.assign(env, withoutCaches(folder), given);
-  const option = preloadOption(env, folder);
+  Object.assign(env, withoutCaches(directory), given);
+  const option = preloadOption(env, directory);
   env.NODE_OPTIONS = joined(env.NODE_OPTIONS, ' ', `${option[0]} ${quoted(option[1])}`);
   if (process.platform !== 'win32') {
-    const first = writeNodeShim(folder, option);
+    const first = writeNodeShim(directory, option);
     env.PATH = joined(first, path.delimiter, env.PATH ?? '');
   }
   return env;
@@ -322,13 +322,13 @@ function joined(first: string | undefined, separator: string, second: string): s
  *
  * Sources run only in releases of Node.js that read TypeScript. In the package there is a single file for all releases.
  */
-function preloadOption(env: Environment, folder: string): [flag: string, value: string] {
+function preloadOption(env: Environment, directory: string): [flag: string, value: string] {
   const isSource = import.meta.url.endsWith('.ts');
   const name = isSource ? './preload/preload.ts' : './preload/preload.cjs';
   const preload = new URL(name, import.meta.url);
   const changed = Object.entries(env).filter(([one, value]) => process.env[one] !== value);
   const restore = `if (!process.env.RINGLET_TRY) Object.assign(process.env, ${JSON.stringify(Object.fromEntries(changed))});`;
-  const file = `${folder}.${isSource ? 'mjs' : 'cjs'}`;
+  const file = `${directory}.${isSource ? 'mjs' : 'cjs'}`;
   const load = isSource
     ? `await import(${JSON.stringify(preload.href)});`
     : `require(${JSON.stringify(fileURLToPath(preload))});`;
@@ -342,12 +342,12 @@ function preloadOption(env: Environment, folder: string): [flag: string, value: 
  *
  * @returns its folder
  */
-function writeNodeShim(folder: string, option: readonly string[]): string {
-  const own = `${folder}.bin`;
+function writeNodeShim(directory: string, option: readonly string[]): string {
+  const own = `${directory}.bin`;
   fs.mkdirSync(own, { recursive: true });
   const script = `#!/bin/sh
 case "$NODE_OPTIONS" in
-  *${path.basename(folder)}*) ;;
+  *${path.basename(directory)}*) ;;
   *) set -- ${option.map(quoteForSh).join(' ')} "$@" ;;
 esac
 IFS=:

@@ -149,13 +149,13 @@ function readStack(): string[] {
 }
 
 /** All modules that are loaded into a program are in the folder of this one. */
-const ownFolder = (callSiteIn(readStack()[1] ?? '') ?? '').replace(/[^\\/]*$/, '');
+const ownDirectory = (callSiteIn(readStack()[1] ?? '') ?? '').replace(/[^\\/]*$/, '');
 
 /** The lines of the project that have led here, the innermost first. */
 function currentCallSites(): string[] {
   return readStack()
     .flatMap((line) => callSiteIn(line) ?? [])
-    .filter((callSite) => !callSite.startsWith(ownFolder) && !FOREIGN.test(callSite))
+    .filter((callSite) => !callSite.startsWith(ownDirectory) && !FOREIGN.test(callSite))
     .slice(0, CALL_SITE_COUNT_MAX);
 }
 

@@ -19,27 +19,27 @@ export interface RunConfig {
 
 export interface LoadedRunConfig extends RunConfig {
   /** Gets files of JSON from the server of each process that has one: see `server-reports.ts`. */
-  readonly folder: string;
+  readonly directory: string;
 }
 
 /** @returns the variables that lead to it */
 export function writeRunConfig(
-  folder: string,
+  directory: string,
   runConfig: RunConfig,
 ): Readonly<Record<string, string>> {
-  fs.writeFileSync(path.join(folder, FILE), JSON.stringify(runConfig));
-  return { [VARIABLE]: folder };
+  fs.writeFileSync(path.join(directory, FILE), JSON.stringify(runConfig));
+  return { [VARIABLE]: directory };
 }
 
 /** `null` for tests that run by themselves, also if a process has outlived the run that started it. */
 export function readRunConfig(
   env: Readonly<Record<string, string | undefined>>,
 ): LoadedRunConfig | null {
-  const { [VARIABLE]: folder } = env;
-  if (!folder) return null;
+  const { [VARIABLE]: directory } = env;
+  if (!directory) return null;
   try {
-    const text = fs.readFileSync(path.join(folder, FILE), 'utf8');
-    return { ...(JSON.parse(text) as RunConfig), folder };
+    const text = fs.readFileSync(path.join(directory, FILE), 'utf8');
+    return { ...(JSON.parse(text) as RunConfig), directory };
   } catch {
     return null;
   }

@@ -22,17 +22,21 @@ export const EMPTY_REPORT: ServerReport = { met: NO_FAULTS, asked: [], events: [
 const ENDING = '.json';
 
 /** @param part What the server of this thread has told of the same part before is replaced. */
-export function writeReport({ folder }: LoadedRunConfig, part: number, report: ServerReport): void {
-  const file = path.join(folder, `${process.pid}-${threadId}-${part}`);
+export function writeReport(
+  { directory }: LoadedRunConfig,
+  part: number,
+  report: ServerReport,
+): void {
+  const file = path.join(directory, `${process.pid}-${threadId}-${part}`);
   fs.writeFileSync(file, JSON.stringify(report));
   renameFile(file, `${file}${ENDING}`);
 }
 
 /** The sum of what all servers have told. */
-export function readReports(folder: string): ServerReport {
-  const names = fs.readdirSync(folder).filter((name) => name.endsWith(ENDING));
+export function readReports(directory: string): ServerReport {
+  const names = fs.readdirSync(directory).filter((name) => name.endsWith(ENDING));
   return names
-    .map((name) => JSON.parse(fs.readFileSync(path.join(folder, name), 'utf8')) as ServerReport)
+    .map((name) => JSON.parse(fs.readFileSync(path.join(directory, name), 'utf8')) as ServerReport)
     .reduce(addReports, EMPTY_REPORT);
 }
 

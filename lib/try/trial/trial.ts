@@ -108,10 +108,10 @@ const RANDOM = /[0-9a-f-]{16,}|\d{6,}/gi;
 const RECORDED_COUNT_MAX = 20_000;
 
 /** Folders of tests and of what they use, anywhere in a project. */
-const TEST_FOLDER =
+const TEST_DIRECTORY =
   /(?:^|\/)(?:__\w+__|specs?|e2e|test(?:s|ing)?(?:[-_]?(?:utils?|helpers?|support|data|lib|kit|fixtures?|setup|common))?)\//i;
 /** Folders that only mean that at the top. */
-const TOP_FOLDER = /^(?:support|scripts|seeds?|fixtures?|mocks?)\//i;
+const TOP_DIRECTORY = /^(?:support|scripts|seeds?|fixtures?|mocks?)\//i;
 const TEST_FILE =
   /[._-](?:tests?|specs?|e2e)\.[cm]?(?:[jt]sx?|py|go)$|^(?:conftest|test_\w+)\.py$|^(?:jest|vitest)[.-]/i;
 
@@ -119,7 +119,7 @@ const TEST_FILE =
 export function isInTest(place: string): boolean {
   const file = place.replace(/(?::\d+)+$/, '');
   const name = path.posix.basename(file);
-  return TEST_FOLDER.test(file) || TOP_FOLDER.test(file) || TEST_FILE.test(name);
+  return TEST_DIRECTORY.test(file) || TOP_DIRECTORY.test(file) || TEST_FILE.test(name);
 }
 
 export class Trial implements FaultSelector {
