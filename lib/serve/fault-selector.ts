@@ -14,15 +14,15 @@ export interface FaultSelector {
   /** Returns the table namespace for the address that a client was configured with. */
   readonly spaceOf: (address: string) => string;
   /** Records a request, and returns the object that selects its faults. */
-  begin(operation: string, about: string, sender: Sender | null, timeMs: number): TriedRequest;
+  begin(operation: string, about: string, sender: Sender | null, timeMs: number): RequestSelection;
   /** Returns true if test code sent the request, rather than the application under test. */
   isByTest(sender: Sender | null): boolean;
 }
 
 /** Selects and records the faults of one request. */
-export interface TriedRequest {
+export interface RequestSelection {
   /** Returns true if this fault may be injected into the request. */
-  mayMeet(fault: FaultName): boolean;
+  mayInject(fault: FaultName): boolean;
   /** Records the fault. Returns false in a baseline run, in which it must not be injected. */
   meet(fault: FaultName): boolean;
   /** Returns true if a stale read may miss the writes of this sender. */

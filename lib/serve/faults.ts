@@ -34,14 +34,14 @@ export interface FaultDraws {
   /** Single requests may meet faults. Otherwise nobody has to {@link begin} them. */
   readonly isOn: boolean;
   /** Counts all requests. */
-  readonly notes: Pick<FaultNotes, 'requestCount'>;
+  readonly log: Pick<FaultLog, 'requestCount'>;
   /**
    * @param operation Such as `GetItem`.
    * @param about The item, or what else the request is about.
    */
   begin(operation: string, about: string, sender?: Sender | null): DrawnRequest;
   /** Whether a change of a table comes from somebody who may meet faults. */
-  mayMeet(fault: FaultName, sender: Sender | null): boolean;
+  mayInject(fault: FaultName, sender: Sender | null): boolean;
 }
 
 /** A request that may meet faults. */
@@ -61,7 +61,7 @@ export interface DrawnRequest {
    */
   meet(fault: FaultName): boolean;
   /** Whether it may meet a fault that is not drawn. */
-  mayMeet(fault: FaultName): boolean;
+  mayInject(fault: FaultName): boolean;
   /** Whether a read that is old may miss this change. */
   mayMiss(change: { readonly writer: Sender | null }): boolean;
   /**
@@ -78,7 +78,7 @@ export const undisturbed: DrawnRequest = {
   draw: () => false,
   toss: () => false,
   meet: () => false,
-  mayMeet: () => false,
+  mayInject: () => false,
   mayMiss: () => false,
   isTried: false,
   end: () => {},
@@ -87,9 +87,9 @@ export const undisturbed: DrawnRequest = {
 export const noFaults: FaultDraws = {
   options: {},
   isOn: false,
-  notes: { requestCount: 0 },
+  log: { requestCount: 0 },
   begin: () => undisturbed,
-  mayMeet: () => false,
+  mayInject: () => false,
 };
 
 /** The part of a cluster that faults use. */
@@ -112,10 +112,10 @@ const BURST_SECONDS_MAX = 300;
 const EXPIRY_LAG_MS_MAX = 7 * 24 * 3_600_000;
 
 /** Faults after which SDKs send the same request again. */
-const sentAgain: ReadonlySet<DrawnFault> = new Set(['lostAnswers', 'throttled']);
+const retriedBySdk: ReadonlySet<DrawnFault> = new Set(['lostAnswers', 'throttled']);
 
 /** Faults that do not fail a request, and count only if they turn out to have an effect. */
-const metLater: ReadonlySet<DrawnFault> = new Set([
+const countedOnEffect: ReadonlySet<DrawnFault> = new Set([
   'staleReads',
   'smallPages',
   'partialTransactions',
@@ -124,24 +124,24 @@ const metLater: ReadonlySet<DrawnFault> = new Set([
 export class Faults implements FaultDraws {
   private readonly cluster: FaultyCluster;
   private readonly seed: number;
-  private draws: ShareDraws;
+  private sampler: FaultSampler;
   /** Requests, and parts of them, that met a fault: see {@link FaultOptions.retriesSucceed}. */
-  private readonly spared = new SparedRequests();
-  private readonly given: FaultSelector | null;
+  private readonly exemptions = new RetryExemptions();
+  private readonly selector: FaultSelector | null;
   options: FaultOptions = {};
   isOn = false;
-  notes = new FaultNotes();
-  /** The faults that {@link notes} are about. */
-  private noted: FaultOptions = {};
+  log = new FaultLog();
+  /** The faults that {@link log} are about. */
+  private loggedFaults: FaultOptions = {};
   /** Nodes that were killed here, and not by the program itself. */
   private readonly killed = new Set<string>();
   private changing: Promise<void> = Promise.resolve();
 
-  constructor(cluster: FaultyCluster, seed: number, trial: FaultSelector | null = null) {
-    this.given = trial;
+  constructor(cluster: FaultyCluster, seed: number, selector: FaultSelector | null = null) {
+    this.selector = selector;
     this.cluster = cluster;
     this.seed = seed;
-    this.draws = new ShareDraws(seed);
+    this.sampler = new FaultSampler(seed);
   }
 
   /**
@@ -150,87 +150,89 @@ export class Faults implements FaultDraws {
    * @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_INVALID, RINGLET_FAULT_SPEC
    */
   set(options: FaultOptions = {}): Promise<void> {
-    const given = readOptions('fault', options, faultNames);
-    for (const name of drawnFaults) checkNumber(name, given[name] ?? 0, 0, 1);
-    checkNumber('latencyMs', given.latencyMs ?? 0, 0, LATENCY_MS_MAX);
-    checkNumber('indexLagMs', given.indexLagMs ?? 0, 0, LATENCY_MS_MAX);
-    checkNumber('tableLagMs', given.tableLagMs ?? 0, 0, LATENCY_MS_MAX);
-    checkNumber('expiryLagMs', given.expiryLagMs ?? 0, 0, EXPIRY_LAG_MS_MAX);
-    checkNumber('burstSeconds', given.burstSeconds ?? 0, 0, BURST_SECONDS_MAX);
-    checkBoolean('retriesSucceed', given.retriesSucceed ?? false);
+    const selector = readOptions('fault', options, faultNames);
+    for (const name of drawnFaults) checkNumber(name, selector[name] ?? 0, 0, 1);
+    checkNumber('latencyMs', selector.latencyMs ?? 0, 0, LATENCY_MS_MAX);
+    checkNumber('indexLagMs', selector.indexLagMs ?? 0, 0, LATENCY_MS_MAX);
+    checkNumber('tableLagMs', selector.tableLagMs ?? 0, 0, LATENCY_MS_MAX);
+    checkNumber('expiryLagMs', selector.expiryLagMs ?? 0, 0, EXPIRY_LAG_MS_MAX);
+    checkNumber('burstSeconds', selector.burstSeconds ?? 0, 0, BURST_SECONDS_MAX);
+    checkBoolean('retriesSucceed', selector.retriesSucceed ?? false);
     for (const name of ['killed', 'cutOff'] as const) {
-      const nodes = given[name] ?? [];
+      const nodes = selector[name] ?? [];
       if (!Array.isArray(nodes)) throw invalidOption(name, nodes, 'an array of node ids');
     }
-    const changed = this.changing.then(() => this.apply(given));
+    const changed = this.changing.then(() => this.apply(selector));
     this.changing = changed.catch(() => {});
     return changed;
   }
 
   begin(operation: string, about: string, sender: Sender | null = null): DrawnRequest {
     const name = `${operation} ${about}`;
-    const { spared, trial } = this;
-    const isSpared = spared.take(name, sender);
-    const tried = trial?.begin(operation, about, sender, hostTime.wallMs) ?? null;
+    const { exemptions, activeSelector: selector } = this;
+    const isExempt = exemptions.take(name, sender);
+    const selection = selector?.begin(operation, about, sender, hostTime.wallMs) ?? null;
     const met = new Map<FaultName, boolean>();
     const meet = (fault: FaultName) => {
       // A request counts once, however many of its parts met the fault.
       if (!met.has(fault)) {
-        met.set(fault, tried?.meet(fault) ?? true);
-        this.notes.add(fault, operation, about);
+        met.set(fault, selection?.meet(fault) ?? true);
+        this.log.add(fault, operation, about);
       }
       return met.get(fault)!;
     };
     return {
       draw: (kind, part) => {
-        const { [kind]: share = 0, retriesSucceed } = this.options;
-        if (share === 0 || tried?.mayMeet(kind) === false) return false;
+        const { [kind]: rate = 0, retriesSucceed } = this.options;
+        if (rate === 0 || selection?.mayInject(kind) === false) return false;
         const drawn = part === undefined ? name : `${operation} ${part}`;
-        if (metLater.has(kind)) return this.draws.next(`${kind} ${drawn}`, share);
-        const isWaiting = sentAgain.has(kind) && spared.isFull;
-        if (part === undefined ? isSpared || isWaiting : spared.take(drawn)) return false;
-        if (!this.draws.next(`${kind} ${drawn}`, share)) return false;
+        if (countedOnEffect.has(kind)) return this.sampler.next(`${kind} ${drawn}`, rate);
+        const isWaiting = retriedBySdk.has(kind) && exemptions.isFull;
+        if (part === undefined ? isExempt || isWaiting : exemptions.take(drawn)) return false;
+        if (!this.sampler.next(`${kind} ${drawn}`, rate)) return false;
         if (!meet(kind)) return false;
-        if (retriesSucceed) spared.add(drawn, sentAgain.has(kind) ? sender : null);
+        if (retriesSucceed) exemptions.add(drawn, retriedBySdk.has(kind) ? sender : null);
         return true;
       },
-      toss: () => this.draws.next(`toss ${name}`, 0.5),
+      toss: () => this.sampler.next(`toss ${name}`, 0.5),
       meet,
-      mayMeet: (fault) => tried?.mayMeet(fault) ?? true,
-      mayMiss: ({ writer }) => tried?.mayMiss(writer) ?? true,
-      isTried: tried !== null,
+      mayInject: (fault) => selection?.mayInject(fault) ?? true,
+      mayMiss: ({ writer }) => selection?.mayMiss(writer) ?? true,
+      isTried: selection !== null,
       end: (outcome) => {
-        tried?.end(outcome);
+        selection?.end(outcome);
         // Its first attempt may be in its way. Whoever begins anew, as with a lock, must come to an end too.
-        if (isSpared && outcome !== 'ok') spared.add(name);
+        if (isExempt && outcome !== 'ok') exemptions.add(name);
       },
     };
   }
 
-  mayMeet(fault: FaultName, sender: Sender | null): boolean {
-    const { trial } = this;
-    return trial === null || (trial.options.faults.includes(fault) && !trial.isByTest(sender));
+  mayInject(fault: FaultName, sender: Sender | null): boolean {
+    const { activeSelector: selector } = this;
+    return (
+      selector === null || (selector.options.faults.includes(fault) && !selector.isByTest(sender))
+    );
   }
 
   /** The program that is being tried; `null` outside of `ringlet try`. */
-  private get trial(): FaultSelector | null {
-    return this.given?.isPaused ? null : this.given;
+  private get activeSelector(): FaultSelector | null {
+    return this.selector?.isPaused ? null : this.selector;
   }
 
   /** What requests met since the last time that any faults were set, or since the start. */
   get met(): FaultsMet {
-    return this.notes.read(this.noted);
+    return this.log.read(this.loggedFaults);
   }
 
-  private async apply(given: FaultOptions): Promise<void> {
+  private async apply(selector: FaultOptions): Promise<void> {
     const { network } = this.cluster;
-    const { killed = [], cutOff = [], latencyMs = 0, staleReads = 0 } = given;
+    const { killed = [], cutOff = [], latencyMs = 0, staleReads = 0 } = selector;
     for (const id of [...killed, ...cutOff]) this.cluster.node(id);
     await network.heal();
     await network.setDefault(latencyMs === 0 ? null : { latencyMs });
     const groups = [...new Set(cutOff)].map((id) => [id]);
     if (groups.length > 0) await network.partition(groups);
-    if (staleReads > 0) await this.delayCopies();
+    if (staleReads > 0) await this.delayReplication();
     for (const id of this.killed) {
       if (killed.includes(id)) continue;
       if (!this.cluster.node(id).isUp) await this.cluster.node(id).restart();
@@ -241,22 +243,22 @@ export class Faults implements FaultDraws {
       await this.cluster.node(id).kill();
       this.killed.add(id);
     }
-    this.options = given;
+    this.options = selector;
     const perRequest = [...drawnFaults, 'indexLagMs', 'tableLagMs'] as const;
-    this.isOn = given.burstSeconds !== undefined || perRequest.some((name) => given[name]);
-    this.draws = new ShareDraws(this.seed);
-    this.spared.clear();
+    this.isOn = selector.burstSeconds !== undefined || perRequest.some((name) => selector[name]);
+    this.sampler = new FaultSampler(this.seed);
+    this.exemptions.clear();
     // After a test has ended and all is healed, people may still ask what it met.
-    if (Object.keys(given).length === 0) return;
-    this.notes = new FaultNotes();
-    this.noted = given;
+    if (Object.keys(selector).length === 0) return;
+    this.log = new FaultLog();
+    this.loggedFaults = selector;
   }
 
   /**
    * Makes copies late that each node sends to the next one. So every write still reaches two of three
    * nodes at once. Nodes do not compare their copies meanwhile, which would bring some earlier.
    */
-  private async delayCopies(): Promise<void> {
+  private async delayReplication(): Promise<void> {
     const { nodeIds, network } = this.cluster;
     const verdict = { type: 'delay', delayMs: STALE_MS } as const;
     for (const [index, from] of nodeIds.entries()) {
@@ -271,28 +273,29 @@ export class Faults implements FaultDraws {
 }
 
 /** The rows that were used last. An older one begins anew. */
-const ROW_COUNT_MAX = 10_000;
+const SEQUENCE_COUNT_MAX = 10_000;
 
 /**
  * Draws which requests meet a fault, from a seed. Each row of requests has draws of its own: those for the same
  * item and operation. So what one test does changes nothing for another that runs beside it.
  */
-class ShareDraws {
+class FaultSampler {
   private readonly random: Prng;
-  private readonly rows = new Map<string, Row>();
+  private readonly sequences = new Map<string, DrawSequence>();
 
   constructor(seed: number) {
     this.random = new Prng(seed);
   }
 
-  /** @param share The same for all draws of a row. */
-  next(row: string, share: number): boolean {
-    const draws = this.rows.get(row) ?? new Row(this.random.split(row), share);
+  /** @param rate The same for all draws of a row. */
+  next(key: string, rate: number): boolean {
+    const sampler = this.sequences.get(key) ?? new DrawSequence(this.random.split(key), rate);
     // The last row of a `Map` is the one that was set last.
-    this.rows.delete(row);
-    this.rows.set(row, draws);
-    if (this.rows.size > ROW_COUNT_MAX) this.rows.delete(this.rows.keys().next().value!);
-    return draws.next();
+    this.sequences.delete(key);
+    this.sequences.set(key, sampler);
+    if (this.sequences.size > SEQUENCE_COUNT_MAX)
+      this.sequences.delete(this.sequences.keys().next().value!);
+    return sampler.next();
   }
 }
 
@@ -302,22 +305,22 @@ const GROUP_SIZE = 5;
  * Draws in shuffled groups of five, each of which has its share of faults. So a test that sends a request a few
  * times meets about as many as its share says.
  */
-class Row {
+class DrawSequence {
   private readonly random: Prng;
-  private readonly share: number;
+  private readonly rate: number;
   private group: boolean[] = [];
   /** The part of a fault that earlier groups left over, since a group has whole ones. */
   private remainder: number;
 
-  constructor(random: Prng, share: number) {
+  constructor(random: Prng, rate: number) {
     this.random = random;
-    this.share = share;
+    this.rate = rate;
     this.remainder = random.float();
   }
 
   next(): boolean {
     if (this.group.length === 0) {
-      const due = this.remainder + this.share * GROUP_SIZE;
+      const due = this.remainder + this.rate * GROUP_SIZE;
       const count = Math.floor(due);
       this.remainder = due - count;
       const inOrder = Array.from({ length: GROUP_SIZE }, (_, index) => index < count);
@@ -341,7 +344,7 @@ const AWAITED_MS = 10_000;
  * Requests that met a fault and go through when they come again, for `retriesSucceed`. SDKs name each request, so one that
  * comes again is known among others for the same item. Until then the next request for the item is spared too.
  */
-class SparedRequests {
+class RetryExemptions {
   private readonly names = new Set<string>();
   /** Requests whose second attempt has not come yet, with the time of the first. */
   private readonly awaited = new Map<string, number>();
@@ -390,10 +393,10 @@ const LAST_COUNT_MAX = 1000;
 const SHOWN_LENGTH_MAX = 300;
 
 /** Faults that no single request has. */
-const lasting = ['killed', 'cutOff', 'latencyMs', 'expiryLagMs'] as const;
+const clusterWide = ['killed', 'cutOff', 'latencyMs', 'expiryLagMs'] as const;
 
 /** Counts the faults that requests have met since faults were set, and keeps the last ones. */
-export class FaultNotes {
+export class FaultLog {
   requestCount = 0;
   private readonly counts = new Map<FaultName, number>();
   private last: MetFault[] = [];
@@ -408,7 +411,7 @@ export class FaultNotes {
   /** @param options The faults since these notes began. */
   read(options: FaultOptions): FaultsMet {
     const { requestCount } = this;
-    const met = lasting.filter((name) => {
+    const met = clusterWide.filter((name) => {
       const given = options[name];
       return typeof given === 'number' ? given > 0 : given !== undefined && given.length > 0;
     });

@@ -59,13 +59,13 @@ const serveOptionNames = {
 } as const;
 
 /**
- * @param trial Decides which requests meet faults, if a program is being tried.
+ * @param selector Decides which requests meet faults, if a program is being tried.
  * @throws as `serve`
  */
 export async function openServed(
   cluster: Cluster,
   options: ServeOptions,
-  trial: FaultSelector | null,
+  selector: FaultSelector | null,
 ): Promise<ServedCluster> {
   const given = readOptions('serve option', options, serveOptionNames);
   const { port = DYNAMO_PORT, host, seed = 1 } = given;
@@ -75,7 +75,7 @@ export async function openServed(
   const like = checkOneOf('like', given.like ?? 'dynamodb', ['dynamodb', 'alternator']);
   const reads = checkOneOf('redisReads', given.redisReads ?? 'last', ['last', 'any']);
   const check = like === 'alternator' ? checkAlternatorSupport : undefined;
-  const faults = new Faults(cluster, seed, trial);
+  const faults = new Faults(cluster, seed, selector);
   // Without the option the cluster keeps what its program has done to links and nodes.
   if (given.faults !== undefined) await faults.set(given.faults);
   const served = Promise.withResolvers<ServedCluster>();
@@ -84,7 +84,7 @@ export async function openServed(
   try {
     dynamo = await DynamoServer.open(cluster, {
       ...{ port, host, faults, check, control },
-      spaceOf: trial?.spaceOf,
+      spaceOf: selector?.spaceOf,
     });
     const listen = (at: number) => RedisServer.listen(cluster, { port: at, host, reads, faults });
     const redis = await listen(redisPort).catch((error: NodeJS.ErrnoException) => {
@@ -110,13 +110,13 @@ export class ServedCluster {
   readonly redisUrl: string;
   private readonly dynamo: DynamoServer;
   private readonly redis: RedisServer;
-  private readonly present: Faults;
+  private readonly injector: Faults;
 
   /** For internal use. Use {@link serve} instead. */
   constructor(dynamo: DynamoServer, redis: RedisServer, faults: Faults) {
     this.dynamo = dynamo;
     this.redis = redis;
-    this.present = faults;
+    this.injector = faults;
     this.url = dynamo.url;
     this.redisUrl = redis.url;
   }
@@ -129,12 +129,12 @@ export class ServedCluster {
    * @example await server.setFaults({ lostAnswers: 0.1, killed: ['c'] });
    */
   async setFaults(faults: FaultOptions = {}): Promise<void> {
-    await this.present.set(faults);
+    await this.injector.set(faults);
   }
 
   /** The faults that are currently set. */
   get faults(): FaultOptions {
-    return this.present.options;
+    return this.injector.options;
   }
 
   /**
@@ -144,7 +144,7 @@ export class ServedCluster {
    * @example console.log(server.faultsMet().counts.staleReads);
    */
   faultsMet(): FaultsMet {
-    return this.present.met;
+    return this.injector.met;
   }
 
   /**

@@ -36,7 +36,7 @@ export interface RequestContext {
 
 export interface RequestFaults
   extends Pick<FaultDraws, 'options'>,
-    Pick<DrawnRequest, 'draw' | 'toss' | 'meet' | 'mayMeet' | 'isTried'> {
+    Pick<DrawnRequest, 'draw' | 'toss' | 'meet' | 'mayInject' | 'isTried'> {
   /** The request's charge against the token buckets. It is absent if throughput is not limited. */
   readonly charge?: CapacityCharge;
   /** A long read stops early if this client disconnects. */
@@ -128,7 +128,7 @@ async function execute(
     draw: (fault, part) => recordDecision(request.draw(fault, part)),
     toss: request.toss,
     meet: (fault) => recordDecision(request.meet(fault)),
-    mayMeet: (fault) => recordDecision(request.mayMeet(fault)),
+    mayInject: (fault) => recordDecision(request.mayInject(fault)),
     ...(request.isTried && {
       reportRetryEffect: (isObservable: boolean) => {
         isRetryObservable = isObservable;
@@ -152,7 +152,13 @@ async function execute(
   const missed = lags.flatMap((lag) => [...lag.missed]);
   if (missed.length === 0) return response;
   const next = () => decisions.shift() ?? false;
-  const repeated = { ...given, draw: next, meet: next, mayMeet: next, openLag: faultFree.openLag };
+  const repeated = {
+    ...given,
+    draw: next,
+    meet: next,
+    mayInject: next,
+    openLag: faultFree.openLag,
+  };
   // If the replay fails because too few nodes are up, the first result is assumed to be current.
   const current = await perform(repeated).catch(() => response);
   if (isDeepStrictEqual(current, response)) return response;
@@ -173,7 +179,7 @@ async function injectRejections(
   request: DrawnRequest,
 ): Promise<void> {
   const isCreating = tables.some((name) => catalog.isCreating(name));
-  if (isCreating && request.mayMeet('tableLagMs') && request.meet('tableLagMs')) throw notFound();
+  if (isCreating && request.mayInject('tableLagMs') && request.meet('tableLagMs')) throw notFound();
   if (request.draw('throttled')) {
     const reasonFor = async (name: string) => {
       // An on-demand table has no provisioned throughput, but each of its partitions has a limit.
@@ -207,13 +213,13 @@ async function isNew({ record, items }: Table, request: NamedRequest): Promise<b
  * @param isIndex True for a global index, to which `indexLagMs` applies.
  */
 export function chooseConsistency(
-  { options, draw, mayMeet, openLag }: RequestFaults,
+  { options, draw, mayInject, openLag }: RequestFaults,
   isConsistent: boolean | undefined,
   isIndex = false,
 ): ReadConsistency {
   if (isConsistent) return STRONGLY_CONSISTENT;
   const { staleReads, indexLagMs = 0 } = options;
-  const indexMs = isIndex && indexLagMs > 0 && mayMeet('indexLagMs') ? indexLagMs : 0;
+  const indexMs = isIndex && indexLagMs > 0 && mayInject('indexLagMs') ? indexLagMs : 0;
   const ms = Math.max(indexMs, draw('staleReads') ? STALE_MS : 0);
   if (ms > 0) return { copy: undefined, lag: openLag(ms) };
   // With `staleReads`, only the randomly selected reads may be stale, so all others are strongly

@@ -133,7 +133,7 @@ const operations: Readonly<Record<string, Operation>> = {
   CreateTable: async (catalog, given, { faults, sender }) => {
     const request = readRequest(tableRequests.createTable, given);
     const response = await tables.createTable(catalog, request);
-    if (faults.mayMeet('tableLagMs', sender)) catalog.delayActivation(request.TableName);
+    if (faults.mayInject('tableLagMs', sender)) catalog.delayActivation(request.TableName);
     return response;
   },
   DescribeTable: onTables(tableRequests.namedTable, tables.describeTable),
@@ -279,7 +279,7 @@ export class DynamoService {
     { address = '', client, sender = null }: RequestSource = {},
   ): Promise<object> {
     const { faults } = this;
-    faults.notes.requestCount++;
+    faults.log.requestCount++;
     try {
       const context = { operation: name, faults, client, sender };
       const handle = await operations[name]!(this.catalog, given, context, address);

@@ -317,7 +317,7 @@ export class Connection {
 
   private isReplyLost({ isWrite, keys }: Task, name: string, [, word]: readonly Buffer[]): boolean {
     const { faults } = this.server;
-    faults.notes.requestCount++;
+    faults.log.requestCount++;
     if (!isWrite || !faults.isOn) return false;
     // The fault is named after the first key, because a script's first argument is its source.
     const about = keys?.[0] === undefined ? word : keyIn(keys[0]);

@@ -8,7 +8,7 @@
  */
 import path from 'node:path';
 import type { FaultName } from '../../serve/fault-options.ts';
-import type { FaultSelector, TriedRequest } from '../../serve/fault-selector.ts';
+import type { FaultSelector, RequestSelection } from '../../serve/fault-selector.ts';
 import type { Sender } from '../../serve/sender.ts';
 
 /** A fault at one place of the program. */
@@ -171,7 +171,7 @@ export class Trial implements FaultSelector {
     return { asked: recorded, events: this.events.splice(0) };
   }
 
-  begin(operation: string, about: string, given: Sender | null, timeMs: number): TriedRequest {
+  begin(operation: string, about: string, given: Sender | null, timeMs: number): RequestSelection {
     const sender = this.withCallSites(`${operation} ${about}`, given);
     const { places, isByTest } = this.originOf(sender);
     const place = isByTest ? '' : callSiteOf(places, this.options);
@@ -212,12 +212,12 @@ export class Trial implements FaultSelector {
       isAgain,
     }: Pick<RecordedRequest, 'about' | 'timeMs'> & Pick<RequestEvent, 'isAgain'>,
     call: string | null,
-  ): TriedRequest {
+  ): RequestSelection {
     const { faults: possible, only, isRehearsal, missesEarlierCalls } = this.options;
     const { request, place, test, isByTest } = recorded;
     const faults: FaultName[] = [];
     return {
-      mayMeet: (fault) => {
+      mayInject: (fault) => {
         if (isByTest || !possible.includes(fault)) return false;
         const hidden = hiddenByLoss[request.split(' ', 1)[0]!];
         if (fault === 'lostAnswers' && hidden !== undefined && possible.includes(hidden))

@@ -430,9 +430,9 @@ test('statements meet faults, each of a batch by itself', async (t) => {
   const faults = {
     options: {},
     isOn: true,
-    notes: { requestCount: 0 },
+    log: { requestCount: 0 },
     begin,
-    mayMeet: () => true,
+    mayInject: () => true,
   };
   const faulty = await DynamoServer.open(cluster, { port: 0, faults });
   const hasty = open(faulty.url);

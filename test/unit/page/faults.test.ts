@@ -7,16 +7,16 @@ import {
   type FaultyServer,
 } from '../../../lib/page/faults/fault-calls.ts';
 import type { FaultOptions } from '../../../lib/serve/fault-options.ts';
-import { FaultNotes } from '../../../lib/serve/faults.ts';
+import { FaultLog } from '../../../lib/serve/faults.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 
 class Server implements FaultyServer {
-  notes = new FaultNotes();
+  notes = new FaultLog();
   faults: FaultOptions = {};
 
   async setFaults(faults: FaultOptions): Promise<void> {
     this.faults = faults;
-    this.notes = new FaultNotes();
+    this.notes = new FaultLog();
   }
 
   faultsMet() {

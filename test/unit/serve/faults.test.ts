@@ -97,7 +97,7 @@ test('with retriesSucceed, the retry of a failed request succeeds', async (t) =>
 test('injected faults are counted and listed, also after faults are turned off', async (t) => {
   const faults = new Faults(cluster, 1);
   await faults.set({ throttled: 1, staleReads: 1, latencyMs: 5 });
-  faults.notes.requestCount += 3;
+  faults.log.requestCount += 3;
   const request = faults.begin('GetItem', 'x'.repeat(400));
   t.true(request.draw('throttled'));
   // It may have found the last value all the same.

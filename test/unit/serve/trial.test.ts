@@ -66,14 +66,14 @@ test('test files are recognized by their paths', (t) => {
 test('requests from test code get no faults, unless there is no application code', (t) => {
   const byTest = senderAt(['cart.test.ts:7:3']);
   const byProgram = senderAt(['src/cart.ts:4:9', 'cart.test.ts:7:3']);
-  const mayMeet = (trial: Trial, sender: Sender | null) =>
-    trial.begin('PutItem', 'carts {}', sender, 0).mayMeet('lostAnswers');
+  const mayInject = (trial: Trial, sender: Sender | null) =>
+    trial.begin('PutItem', 'carts {}', sender, 0).mayInject('lostAnswers');
   const trial = new Trial(options);
-  t.deepEqual([mayMeet(trial, byTest), mayMeet(trial, byProgram)], [false, true]);
-  t.true(mayMeet(trial, null), 'nobody knows');
+  t.deepEqual([mayInject(trial, byTest), mayInject(trial, byProgram)], [false, true]);
+  t.true(mayInject(trial, null), 'nobody knows');
   const byTool = senderAt([], { test: '' });
-  t.false(mayMeet(new Trial(options), byTool), 'it prepares the tables');
-  t.true(mayMeet(new Trial({ ...options, meetsTests: true }), byTest));
+  t.false(mayInject(new Trial(options), byTool), 'it prepares the tables');
+  t.true(mayInject(new Trial({ ...options, meetsTests: true }), byTest));
 });
 
 test('a request is attributed to the innermost call site that is not a wrapper', (t) => {
@@ -124,7 +124,9 @@ test('faults are injected only into the selected requests', (t) => {
   const wanted = { request: 'PutItem carts', place: 'src/cart.ts:4', test: 'orders' } as const;
   const trial = new Trial({ ...options, only: [{ fault: 'lostAnswers', ...wanted }] });
   const may = (operation: string, place: string, fault: 'lostAnswers' | 'staleReads', more = {}) =>
-    trial.begin(operation, 'carts {}', senderAt([place, 'a.test.ts:1:1'], more), 0).mayMeet(fault);
+    trial
+      .begin(operation, 'carts {}', senderAt([place, 'a.test.ts:1:1'], more), 0)
+      .mayInject(fault);
   t.true(may('PutItem', 'src/cart.ts:4:9', 'lostAnswers'));
   t.false(may('PutItem', 'src/cart.ts:4:9', 'staleReads'));
   t.false(may('PutItem', 'src/cart.ts:5:9', 'lostAnswers'));
