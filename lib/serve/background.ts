@@ -4,7 +4,7 @@ import { untilAborted } from '../core/base/until-aborted.ts';
 import { isRingletError } from '../core/errors.ts';
 
 /** Does something that may fail, since the next attempt may find the nodes up again. @returns false if the cluster is closed */
-export async function attempt(work: () => Promise<void>): Promise<boolean> {
+export async function tryOnce(work: () => Promise<void>): Promise<boolean> {
   try {
     await work();
   } catch (error) {
@@ -15,25 +15,25 @@ export async function attempt(work: () => Promise<void>): Promise<boolean> {
 }
 
 /** Sleeps, at most until the signal aborts. The process may end meanwhile. */
-export function pause(durationMs: number, signal: AbortSignal): Promise<void> {
+export function sleepUnlessAborted(durationMs: number, signal: AbortSignal): Promise<void> {
   return untilAborted(hostTime.sleep(durationMs, true), signal).catch(() => {});
 }
 
 /**
  * Does the same again and again, until the signal aborts or the cluster is closed.
  *
- * @param pauseMs The shortest pause between two times.
+ * @param intervalMs The shortest pause between two times.
  * @param factor After long work the pause is this many times as long.
  */
-export async function repeat(
+export async function runPeriodically(
   work: () => Promise<void>,
-  pauseMs: number,
+  intervalMs: number,
   factor: number,
   signal: AbortSignal,
 ): Promise<void> {
   while (!signal.aborted) {
     const startMs = hostTime.wallMs;
-    if (!(await attempt(work))) return;
-    await pause(Math.max(pauseMs, factor * (hostTime.wallMs - startMs)), signal);
+    if (!(await tryOnce(work))) return;
+    await sleepUnlessAborted(Math.max(intervalMs, factor * (hostTime.wallMs - startMs)), signal);
   }
 }

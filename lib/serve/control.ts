@@ -36,7 +36,7 @@ const bodyProblems = {
   'cut off': 'The connection closed before the request body was complete.',
 } as const;
 
-class Refusal extends Error {
+class ControlError extends Error {
   readonly status: number;
 
   constructor(status: number, message: string) {
@@ -50,18 +50,18 @@ export function createControl(controlled: Promise<Controlled>) {
   const bodies = new RequestBodies();
   return async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     try {
-      send(response, 200, await answerTo(await controlled, request, response, bodies));
+      send(response, 200, await respondTo(await controlled, request, response, bodies));
     } catch (error) {
       const isInput = isRingletError(error) && INPUT_CODE.test(error.code);
-      const status = error instanceof Refusal ? error.status : isInput ? 400 : 500;
+      const status = error instanceof ControlError ? error.status : isInput ? 400 : 500;
       request.resume();
       send(response, status, { error: messageOf(error) });
     }
   };
 }
 
-/** @throws {Refusal} */
-async function answerTo(
+/** @throws {ControlError} */
+async function respondTo(
   controlled: Controlled,
   request: IncomingMessage,
   response: ServerResponse,
@@ -69,7 +69,7 @@ async function answerTo(
 ): Promise<object> {
   const { method, url, headers } = request;
   if (headers.origin !== undefined)
-    throw new Refusal(
+    throw new ControlError(
       403,
       'Requests from web pages (with an Origin header) cannot control the server. Send the request from a test or a command-line client.',
     );
@@ -80,10 +80,10 @@ async function answerTo(
       return controlled.faultsMet();
     case 'PUT /ringlet/faults': {
       if (!JSON_TYPE.test(headers['content-type'] ?? '')) {
-        throw new Refusal(415, 'The Content-Type header must be application/json.');
+        throw new ControlError(415, 'The Content-Type header must be application/json.');
       }
       const body = await bodies.read(request, response);
-      if (typeof body === 'string') throw new Refusal(413, bodyProblems[body]);
+      if (typeof body === 'string') throw new ControlError(413, bodyProblems[body]);
       await controlled.setFaults(parseJson(body));
       return controlled.faults;
     }
@@ -92,7 +92,7 @@ async function answerTo(
       return {};
     default: {
       const known = 'GET or PUT /ringlet/faults, GET /ringlet/faults/met, DELETE /ringlet/items';
-      throw new Refusal(404, `Unknown control request. The valid requests are: ${known}.`);
+      throw new ControlError(404, `Unknown control request. The valid requests are: ${known}.`);
     }
   }
 }
@@ -101,7 +101,7 @@ function parseJson(body: Buffer): FaultOptions {
   try {
     return JSON.parse(body.toString());
   } catch (error) {
-    throw new Refusal(400, `The request body is not valid JSON: ${messageOf(error)}`);
+    throw new ControlError(400, `The request body is not valid JSON: ${messageOf(error)}`);
   }
 }
 

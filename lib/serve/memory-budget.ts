@@ -48,13 +48,13 @@ export class MemoryBudget {
   /** Counts what connections hold, more or less than before. @returns false if that is too much */
   change(bytes: number): boolean {
     this.held += bytes;
-    if (bytes <= 0) this.beginWaiting();
+    if (bytes <= 0) this.resumeWaiting();
     return bytes <= 0 || this.held <= this.bytesMax;
   }
 
   /**
-   * Takes room for values that are to be read, or waits for it. {@link giveBack} must follow, and before
-   * it {@link saw} for each value.
+   * Takes room for values that are to be read, or waits for it. {@link release} must follow, and before
+   * it {@link observeSize} for each value.
    *
    * @param valueBytes The size of each value, if that is known.
    * @returns the bytes that were taken
@@ -66,9 +66,9 @@ export class MemoryBudget {
   }
 
   /** @param bytes As {@link reserve} has returned them. */
-  giveBack(bytes: number): void {
+  release(bytes: number): void {
     this.reading -= bytes;
-    this.beginWaiting();
+    this.resumeWaiting();
   }
 
   /** Tells whether this many values may be too large to be read at once. */
@@ -77,7 +77,7 @@ export class MemoryBudget {
   }
 
   /** Learns the size of a value that was read. */
-  saw(bytes: number): void {
+  observeSize(bytes: number): void {
     this.expected = Math.max(bytes, this.expected * (1 - 1 / REMEMBERED_COUNT));
   }
 
@@ -90,7 +90,7 @@ export class MemoryBudget {
     return bytes;
   }
 
-  private beginWaiting(): void {
+  private resumeWaiting(): void {
     while (this.waiting.length > 0) {
       const { count, valueBytes, begin } = this.waiting[0]!;
       const bytes = this.take(count, valueBytes);

@@ -6,9 +6,9 @@ import type { LoadedRunConfig } from '../try/trial/run-config.ts';
 
 export interface TestThreadData {
   /** Gets {@link TestAddresses}, or a text that says why there are none. */
-  readonly answers: MessagePort;
+  readonly responses: MessagePort;
   /** The program sleeps on this number (`Atomics.wait`) until it is 1: then there is an answer, or a report. */
-  readonly isAnswered: Int32Array<SharedArrayBuffer>;
+  readonly hasResponded: Int32Array<SharedArrayBuffer>;
   /** `null` for tests that run by themselves. */
   readonly runConfig: LoadedRunConfig | null;
 }

@@ -90,29 +90,29 @@ class TestServer {
 
   constructor() {
     const { port1, port2 } = new MessageChannel();
-    const isAnswered = new Int32Array(new SharedArrayBuffer(4));
+    const hasResponded = new Int32Array(new SharedArrayBuffer(4));
     const runConfig = readRunConfig(process.env);
     const file = fileURLToPath(new URL('./test-thread.ts', import.meta.url));
     this.worker = new Worker(file, {
-      workerData: { answers: port2, isAnswered, runConfig } satisfies TestThreadData,
+      workerData: { responses: port2, hasResponded, runConfig } satisfies TestThreadData,
       transferList: [port2],
       // With the options of this process, the thread could load this module too.
       execArgv: [],
       env: { ...process.env, NODE_OPTIONS: '' },
     });
     this.worker.unref();
-    Atomics.wait(isAnswered, 0, 0, START_MS_MAX);
-    const answer = receiveMessageOnPort(port1)?.message as TestAddresses | string | undefined;
+    Atomics.wait(hasResponded, 0, 0, START_MS_MAX);
+    const response = receiveMessageOnPort(port1)?.message as TestAddresses | string | undefined;
     port1.close();
-    if (typeof answer !== 'object') {
+    if (typeof response !== 'object') {
       const reason =
-        answer ??
+        response ??
         `It timed out after ${START_MS_MAX / 1000} s. If the machine is overloaded, run fewer test processes in parallel.`;
       throw new Error(`ringlet/testing: the test server did not start. ${reason}`);
     }
-    this.url = answer.url;
-    this.redisUrl = answer.redisUrl;
-    const { dataDir } = answer;
+    this.url = response.url;
+    this.redisUrl = response.redisUrl;
+    const { dataDir } = response;
     this.removeFiles = () => {
       try {
         fs.rmSync(dataDir, { recursive: true, force: true, maxRetries: 3, retryDelay: 10 });
@@ -122,9 +122,9 @@ class TestServer {
     };
     this.report = () => {
       if (runConfig === null || this.worker.threadId === -1) return;
-      Atomics.store(isAnswered, 0, 0);
+      Atomics.store(hasResponded, 0, 0);
       this.worker.postMessage({ name: 'report' } satisfies TestCall);
-      Atomics.wait(isAnswered, 0, 0, REPORT_MS_MAX);
+      Atomics.wait(hasResponded, 0, 0, REPORT_MS_MAX);
     };
     process.once('exit', this.report);
     process.once('exit', this.removeFiles);

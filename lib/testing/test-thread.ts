@@ -17,7 +17,7 @@ import type { TestAddresses, TestCall, TestCallResult, TestThreadData } from './
 /** Each page of this memory takes time when it is first used, and tests have few items. */
 const SHARED_BYTES = 4 * 1024 * 1024;
 
-const { answers, isAnswered, runConfig } = workerData as TestThreadData;
+const { responses, hasResponded, runConfig } = workerData as TestThreadData;
 const trial = runConfig === null ? null : new Trial(runConfig.trial);
 /** Names the notes of what requests met, which begin anew when faults are set. */
 let faultLogCount = 0;
@@ -48,15 +48,15 @@ async function setFaults(server: ServedCluster, faults: FaultOptions = {}): Prom
   if (Object.keys(all).length > 0) faultLogCount++;
 }
 
-function tellAnswer(): void {
-  Atomics.store(isAnswered, 0, 1);
-  Atomics.notify(isAnswered, 0);
+function notifyResponded(): void {
+  Atomics.store(hasResponded, 0, 1);
+  Atomics.notify(hasResponded, 0);
 }
 
 async function run(server: ServedCluster, { name, faults, port }: TestCall): Promise<void> {
   if (name === 'report') {
     report(server);
-    tellAnswer();
+    notifyResponded();
     return;
   }
   try {
@@ -75,7 +75,7 @@ async function run(server: ServedCluster, { name, faults, port }: TestCall): Pro
   }
 }
 
-async function answer(): Promise<TestAddresses | string> {
+async function start(): Promise<TestAddresses | string> {
   try {
     const cluster = await openOwnCluster({
       isInMemory: true,
@@ -91,5 +91,5 @@ async function answer(): Promise<TestAddresses | string> {
   }
 }
 
-answers.postMessage(await answer());
-tellAnswer();
+responses.postMessage(await start());
+notifyResponded();

@@ -89,7 +89,7 @@ export async function handleRequest(
         text = textOf(await service.handle(name, given, source));
       }
     } finally {
-      memory.giveBack(reservedBytes);
+      memory.release(reservedBytes);
     }
     if (!memory.hold(text.length)) {
       if (isRead(name, given)) throw memoryLimitError();

@@ -4,7 +4,7 @@
  */
 
 import { setTimeout } from '../../../workers/system/host-time.ts';
-import { attempt } from '../background.ts';
+import { tryOnce } from '../background.ts';
 import { type FaultDraws, lagsOf } from '../faults.ts';
 import type { Sender } from '../sender.ts';
 import { toDynamoError } from './errors.ts';
@@ -259,7 +259,7 @@ export class DynamoService {
     // An earlier process may have left items of deleted tables behind.
     setTimeout(() => this.clearNow(), START_DELAY_MS).unref();
     // Errors are ignored here, because they recur when a request uses the table.
-    void attempt(() => this.catalog.open());
+    void tryOnce(() => this.catalog.open());
   }
 
   /**
@@ -330,6 +330,6 @@ export class DynamoService {
    * rest.
    */
   private clearDropped(): Promise<unknown> {
-    return attempt(() => this.catalog.clearDropped(this.closing.signal));
+    return tryOnce(() => this.catalog.clearDropped(this.closing.signal));
   }
 }

@@ -3,7 +3,7 @@
  * overwritten or expires. They are removed right after such a change, and a periodic sweep finds
  * those left by expiry or by a process that exited.
  */
-import { attempt, repeat } from '../background.ts';
+import { runPeriodically, tryOnce } from '../background.ts';
 import type { Databases } from './databases.ts';
 import { layoutOf, PART_COUNT_MAX } from './hash-fields.ts';
 import type { Snapshot } from './items.ts';
@@ -33,7 +33,7 @@ export class HashSweep {
 
   /** Sweeps periodically until the signal aborts. */
   work(signal: AbortSignal): Promise<void> {
-    return repeat(() => this.sweep(), PAUSE_MS, PAUSE_FACTOR, signal);
+    return runPeriodically(() => this.sweep(), PAUSE_MS, PAUSE_FACTOR, signal);
   }
 
   /** Queues orphaned hashes for removal in the background. */
@@ -45,7 +45,7 @@ export class HashSweep {
   private async removeDropped(): Promise<void> {
     this.isRemoving = true;
     for (const id of this.dropped) {
-      await attempt(() => this.remove(id));
+      await tryOnce(() => this.remove(id));
       this.dropped.delete(id);
     }
     this.isRemoving = false;

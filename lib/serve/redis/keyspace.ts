@@ -184,11 +184,11 @@ export class Keyspace {
       caller.throwIfDisconnected();
       const value = await this.databases.get(name, options);
       const length = value?.bytes.length ?? 0;
-      this.memory.saw(length);
+      this.memory.observeSize(length);
       caller.hold(length);
       return value;
     } finally {
-      this.memory.giveBack(reservedBytes);
+      this.memory.release(reservedBytes);
     }
   }
 
@@ -282,7 +282,7 @@ export class Keyspace {
         if (!(error instanceof MissingItems)) throw error;
         needed = [...new Set([...names, ...error.names])];
       } finally {
-        this.memory.giveBack(reservedBytes);
+        this.memory.release(reservedBytes);
       }
     }
   }
@@ -322,7 +322,7 @@ export class Keyspace {
         const values = new Map<string, StoredValue | undefined>();
         for (const [index, name] of names.entries()) {
           const bytes = encoded[index];
-          this.memory.saw(bytes?.length ?? 0);
+          this.memory.observeSize(bytes?.length ?? 0);
           const value = bytes && decodeValue(bytes, entries[index]!.expiresMs);
           values.set(name, value);
         }
@@ -379,7 +379,7 @@ export class Keyspace {
     try {
       return await this.databases.count(database);
     } finally {
-      this.memory.giveBack(reservedBytes);
+      this.memory.release(reservedBytes);
     }
   }
 
@@ -404,7 +404,7 @@ export class Keyspace {
         yield item;
       }
     } finally {
-      this.memory.giveBack(reservedBytes);
+      this.memory.release(reservedBytes);
     }
   }
 

@@ -5,7 +5,7 @@
 
 import test from 'ava';
 import { RingletError } from '../../../lib/core/errors.ts';
-import { pause, repeat } from '../../../lib/serve/background.ts';
+import { runPeriodically, sleepUnlessAborted } from '../../../lib/serve/background.ts';
 import { ChangeLog } from '../../../lib/serve/dynamo/changes/change-log.ts';
 import { sweepExpired } from '../../../lib/serve/dynamo/changes/expiry-sweep.ts';
 import { RecentChanges } from '../../../lib/serve/dynamo/changes/recent-changes.ts';
@@ -258,15 +258,17 @@ test('work in the background is tried again until the cluster is closed', async 
     const error = ends.shift();
     if (error) throw error;
   };
-  await within(repeat(work, 0, 0, noSignal), () => ends);
+  await within(runPeriodically(work, 0, 0, noSignal), () => ends);
   t.deepEqual(ends, [null]);
 });
 
 test('a pause ends at once when its work is stopped', async (t) => {
   const stopping = new AbortController();
-  const waiting = pause(600_000, stopping.signal);
+  const waiting = sleepUnlessAborted(600_000, stopping.signal);
   stopping.abort();
-  await t.notThrowsAsync(atOnce(Promise.all([waiting, pause(600_000, stopping.signal)])));
+  await t.notThrowsAsync(
+    atOnce(Promise.all([waiting, sleepUnlessAborted(600_000, stopping.signal)])),
+  );
 });
 
 test('items are looked through for their ends again after a failure', async (t) => {

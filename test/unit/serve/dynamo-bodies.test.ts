@@ -66,7 +66,7 @@ test('requests begin while there is room for what they may read, in their order'
     else void room.then(() => begun.push(name));
   };
   const end = async (size: number) => {
-    memory.giveBack(size);
+    memory.release(size);
     await null;
   };
   begin('a', 60);
@@ -141,7 +141,7 @@ test('a request that fails or is rejected releases the memory that it reserved',
   const { ask } = openService(memory);
   const checkFree = () => {
     t.is(memory.reserve(1, 100), 100);
-    memory.giveBack(100);
+    memory.release(100);
   };
   t.is((await ask('Scan', {})).status, 500);
   checkFree();

@@ -19,11 +19,11 @@ function openReads(budget: MemoryBudget) {
     const reservedBytes = await budget.reserve(count);
     begunCount++;
     await new Promise<void>((end) => ends.push(end));
-    budget.giveBack(reservedBytes);
+    budget.release(reservedBytes);
   };
   /** Ends the oldest, of so many bytes. */
   const endOne = async (bytes: number) => {
-    budget.saw(bytes);
+    budget.observeSize(bytes);
     ends.shift()!();
     await new Promise(setImmediate);
   };

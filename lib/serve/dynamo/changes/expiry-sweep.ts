@@ -4,7 +4,7 @@
  * as a TTL deletion.
  */
 import { hostTime } from '../../../../workers/system/host-time.ts';
-import { pause, repeat } from '../../background.ts';
+import { runPeriodically, sleepUnlessAborted } from '../../background.ts';
 import { keyOfItem } from '../tables/key-schema.ts';
 import { changeItems, type TableItems } from '../tables/table-items.ts';
 import type { TableRecord } from '../tables/table-record.ts';
@@ -51,6 +51,6 @@ export async function sweepExpired(
       await changeItems([{ items, key: keyOfItem(record.keys, item), decide, isExpiry: true }]);
     }
   };
-  await pause(PAUSE_MS, signal);
-  await repeat(sweep, PAUSE_MS, PAUSE_FACTOR, signal);
+  await sleepUnlessAborted(PAUSE_MS, signal);
+  await runPeriodically(sweep, PAUSE_MS, PAUSE_FACTOR, signal);
 }

@@ -13,7 +13,7 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import type { ClusterMap } from '../../../index.ts';
-import { attempt, repeat } from '../../background.ts';
+import { runPeriodically, tryOnce } from '../../background.ts';
 import { DynamoError, invalidParameter } from '../errors.ts';
 import type {
   CreateBackup,
@@ -128,7 +128,7 @@ export async function createBackup(
       return { ...begun, status: 'AVAILABLE', itemCount, bytes };
     });
   } catch (error) {
-    await attempt(() => remove(catalog, begun));
+    await tryOnce(() => remove(catalog, begun));
     throw error;
   }
   // The response says CREATING, so applications must wait for the backup as they do with DynamoDB.
@@ -348,8 +348,8 @@ async function abandon(catalog: Catalog, table: Pick<TableRecord, 'id' | 'name'>
     await catalog.drop(table);
     dropped.abort();
   };
-  await attempt(drop);
-  void repeat(drop, RETRY_MS, 0, dropped.signal);
+  await tryOnce(drop);
+  void runPeriodically(drop, RETRY_MS, 0, dropped.signal);
 }
 
 /**

@@ -3,7 +3,7 @@
  * demand by a scan and cached until the next write, so they add no cost to writes.
  */
 import { hostTime } from '../../../../workers/system/host-time.ts';
-import { attempt } from '../../background.ts';
+import { tryOnce } from '../../background.ts';
 import { itemSize } from '../values/item-size.ts';
 import { entryKeyOf, projected } from './secondary-index.ts';
 import type { TableItems } from './table-items.ts';
@@ -67,7 +67,7 @@ export class ItemCounts {
     const isFirst = this.writeCount < 0;
     if (isFirst) this.last = counts;
     // The scan fails if nodes are down. The next request then starts a new one.
-    await attempt(async () => {
+    await tryOnce(async () => {
       for await (const item of items.all()) {
         add(counts.get('')!, itemSize(item));
         for (const index of record.indexes) {

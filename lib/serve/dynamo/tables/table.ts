@@ -3,7 +3,7 @@
  * the TTL sweep, and waiting for index backfills.
  */
 
-import { attempt, pause } from '../../background.ts';
+import { sleepUnlessAborted, tryOnce } from '../../background.ts';
 import { CHANGE_TTL_MS, type Change, ChangeLog } from '../changes/change-log.ts';
 import { sweepExpired } from '../changes/expiry-sweep.ts';
 import type { Sequence } from '../changes/sequence.ts';
@@ -84,14 +84,14 @@ export class Table {
     const next = () => this.record.indexes.find(({ isFilling }) => isFilling);
     for (let index = next(); index !== undefined && !signal.aborted; index = next()) {
       const { id } = index;
-      const isOpen = await attempt(async () => {
+      const isOpen = await tryOnce(async () => {
         // An index query with limit 0 returns nothing, but waits until the index is built.
         for await (const _ of this.items.byIndex({ index: id, limit: 0 }));
         await this.environment.onBackfilled(this.record, { id });
       });
       if (!isOpen) break;
       // If the index is still backfilling, nodes may be down, so the next attempt is delayed.
-      if (next()?.id === id) await pause(RETRY_MS, signal);
+      if (next()?.id === id) await sleepUnlessAborted(RETRY_MS, signal);
     }
     // There must be no `await` between the last check of the indexes and this line, or a new index
     // could be missed.
