@@ -88,8 +88,8 @@ export class CauseSearch {
       const others = suspects.filter((one) => one !== first);
       return {
         tests,
-        askedIn: recordedAs,
-        open: [first === undefined ? [] : [first], others].filter(({ length }) => length > 0),
+        recordedAs,
+        candidates: [first === undefined ? [] : [first], others].filter(({ length }) => length > 0),
         causes: [],
         // It passed without faults.
         without: { runs: 1, failed: 0 },
