@@ -24,7 +24,7 @@ export interface RequestSelection {
   /** Returns true if this fault may be injected into the request. */
   mayInject(fault: FaultName): boolean;
   /** Records the fault. Returns false in a baseline run, in which it must not be injected. */
-  meet(fault: FaultName): boolean;
+  inject(fault: FaultName): boolean;
   /** Returns true if a stale read may miss the writes of this sender. */
   mayMiss(writer: Sender | null): boolean;
   /** Records the result of the request. */

@@ -59,7 +59,7 @@ export interface DrawnRequest {
    *
    * @returns false if the fault shall not take place
    */
-  meet(fault: FaultName): boolean;
+  inject(fault: FaultName): boolean;
   /** Whether it may meet a fault that is not drawn. */
   mayInject(fault: FaultName): boolean;
   /** Whether a read that is old may miss this change. */
@@ -77,7 +77,7 @@ export interface DrawnRequest {
 export const undisturbed: DrawnRequest = {
   draw: () => false,
   toss: () => false,
-  meet: () => false,
+  inject: () => false,
   mayInject: () => false,
   mayMiss: () => false,
   isTried: false,
@@ -173,10 +173,10 @@ export class Faults implements FaultDraws {
     const isExempt = exemptions.take(name, sender);
     const selection = selector?.begin(operation, about, sender, hostTime.wallMs) ?? null;
     const met = new Map<FaultName, boolean>();
-    const meet = (fault: FaultName) => {
+    const inject = (fault: FaultName) => {
       // A request counts once, however many of its parts met the fault.
       if (!met.has(fault)) {
-        met.set(fault, selection?.meet(fault) ?? true);
+        met.set(fault, selection?.inject(fault) ?? true);
         this.log.add(fault, operation, about);
       }
       return met.get(fault)!;
@@ -190,12 +190,12 @@ export class Faults implements FaultDraws {
         const isWaiting = retriedBySdk.has(kind) && exemptions.isFull;
         if (part === undefined ? isExempt || isWaiting : exemptions.take(drawn)) return false;
         if (!this.sampler.next(`${kind} ${drawn}`, rate)) return false;
-        if (!meet(kind)) return false;
+        if (!inject(kind)) return false;
         if (retriesSucceed) exemptions.add(drawn, retriedBySdk.has(kind) ? sender : null);
         return true;
       },
       toss: () => this.sampler.next(`toss ${name}`, 0.5),
-      meet,
+      inject,
       mayInject: (fault) => selection?.mayInject(fault) ?? true,
       mayMiss: ({ writer }) => selection?.mayMiss(writer) ?? true,
       isTried: selection !== null,

@@ -36,7 +36,7 @@ export interface RequestContext {
 
 export interface RequestFaults
   extends Pick<FaultDraws, 'options'>,
-    Pick<DrawnRequest, 'draw' | 'toss' | 'meet' | 'mayInject' | 'isTried'> {
+    Pick<DrawnRequest, 'draw' | 'toss' | 'inject' | 'mayInject' | 'isTried'> {
   /** The request's charge against the token buckets. It is absent if throughput is not limited. */
   readonly charge?: CapacityCharge;
   /** A long read stops early if this client disconnects. */
@@ -127,7 +127,7 @@ async function execute(
   const given: RequestFaults = {
     draw: (fault, part) => recordDecision(request.draw(fault, part)),
     toss: request.toss,
-    meet: (fault) => recordDecision(request.meet(fault)),
+    inject: (fault) => recordDecision(request.inject(fault)),
     mayInject: (fault) => recordDecision(request.mayInject(fault)),
     ...(request.isTried && {
       reportRetryEffect: (isObservable: boolean) => {
@@ -155,7 +155,7 @@ async function execute(
   const repeated = {
     ...given,
     draw: next,
-    meet: next,
+    inject: next,
     mayInject: next,
     openLag: faultFree.openLag,
   };
@@ -163,7 +163,7 @@ async function execute(
   const current = await perform(repeated).catch(() => response);
   if (isDeepStrictEqual(current, response)) return response;
   const isLate = target.index != null && Boolean(options.indexLagMs);
-  const isMet = request.meet(isLate ? 'indexLagMs' : 'staleReads');
+  const isMet = request.inject(isLate ? 'indexLagMs' : 'staleReads');
   if (request.isTried) for (const lag of lags) lag.catchUp();
   return isMet ? response : current;
 }
@@ -179,7 +179,8 @@ async function injectRejections(
   request: DrawnRequest,
 ): Promise<void> {
   const isCreating = tables.some((name) => catalog.isCreating(name));
-  if (isCreating && request.mayInject('tableLagMs') && request.meet('tableLagMs')) throw notFound();
+  if (isCreating && request.mayInject('tableLagMs') && request.inject('tableLagMs'))
+    throw notFound();
   if (request.draw('throttled')) {
     const reasonFor = async (name: string) => {
       // An on-demand table has no provisioned throughput, but each of its partitions has a limit.
@@ -242,7 +243,7 @@ async function reserveCapacity(
   for (const name of tables) {
     const reason = charge.reserve(await catalog.table(name), index);
     if (reason === null) continue;
-    request.meet('burstSeconds');
+    request.inject('burstSeconds');
     throw throttled([reason]);
   }
 }

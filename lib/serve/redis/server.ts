@@ -131,8 +131,8 @@ export class RedisServer {
 
 function chooseReplica(faults: FaultDraws, names: readonly string[]): ReplicaChoice {
   const keys = () => names.map((name) => keyIn(name).toString()).join(' ');
-  const { draw, meet } = faults.isOn ? faults.begin('read', keys()) : undisturbed;
-  if (draw('staleReads')) return { copy: 'oldest', onStale: () => meet('staleReads') };
+  const { draw, inject } = faults.isOn ? faults.begin('read', keys()) : undisturbed;
+  if (draw('staleReads')) return { copy: 'oldest', onStale: () => inject('staleReads') };
   // With `staleReads`, replicas lag deliberately, so reads that were not selected for the fault
   // must be linearizable.
   return faults.options.staleReads ? linearizableRead : { ...linearizableRead, copy: 'any' };

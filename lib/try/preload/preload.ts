@@ -242,7 +242,10 @@ function redirectOf(
 }
 
 /** Replaces `request` of `node:http` or `node:https`. */
-function led(original: RequestFunction, httpRequest: RequestFunction): RequestFunction {
+function redirectingRequest(
+  original: RequestFunction,
+  httpRequest: RequestFunction,
+): RequestFunction {
   return function request(this: unknown, ...given) {
     const options = given.find(hasHeaders);
     const isRedirected =
@@ -289,8 +292,8 @@ if (runConfig !== null) {
   trackIncomingRequests(http.Server as unknown as { readonly prototype: { emit: Emit } });
   const httpRequest = http.request as RequestFunction;
   const httpsRequest = https.request as RequestFunction;
-  http.request = led(httpRequest, httpRequest) as typeof http.request;
-  https.request = led(httpsRequest, httpRequest) as typeof https.request;
+  http.request = redirectingRequest(httpRequest, httpRequest) as typeof http.request;
+  https.request = redirectingRequest(httpsRequest, httpRequest) as typeof https.request;
   if (globalThis.fetch !== undefined) globalThis.fetch = redirectingFetch(globalThis.fetch);
   hookRedis(
     () => Number(new URL(markedServers(process.env)[1] ?? 'redis://none').port) || null,

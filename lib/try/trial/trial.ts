@@ -224,7 +224,7 @@ export class Trial implements FaultSelector {
           return false;
         return only === null || this.isWanted(fault, recorded);
       },
-      meet: (fault) => {
+      inject: (fault) => {
         faults.push(fault);
         recorded.met[fault] = (recorded.met[fault] ?? 0) + 1;
         recorded.about = about;

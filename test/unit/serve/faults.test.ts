@@ -103,7 +103,8 @@ test('injected faults are counted and listed, also after faults are turned off',
   // It may have found the last value all the same.
   t.true(request.draw('staleReads'));
   t.deepEqual(faults.met.counts, { latencyMs: 3, throttled: 1 });
-  for (let index = 0; index < 3000; index++) faults.begin('GetItem', `${index}`).meet('staleReads');
+  for (let index = 0; index < 3000; index++)
+    faults.begin('GetItem', `${index}`).inject('staleReads');
   await faults.set();
   const { requestCount, counts, last } = faults.met;
   t.deepEqual([requestCount, counts], [3, { latencyMs: 3, throttled: 1, staleReads: 3000 }]);

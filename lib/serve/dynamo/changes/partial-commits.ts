@@ -33,12 +33,12 @@ interface NewVersion {
 export async function commitInParts(
   changes: readonly ItemChange[],
   check: () => void,
-  faults: Pick<RequestFaults, 'meet' | 'toss'>,
+  faults: Pick<RequestFaults, 'inject' | 'toss'>,
   commit: () => Promise<void>,
 ): Promise<void> {
   const versions = await newVersionsOf(changes);
   check();
-  if (versions.length < 2 || !faults.meet('partialTransactions')) return commit();
+  if (versions.length < 2 || !faults.inject('partialTransactions')) return commit();
   const uncommitted = someOf(versions, faults.toss);
   for (const { change, item } of uncommitted)
     change.items.uncommitted.set(nameOfKey(change.key), { item });

@@ -275,7 +275,7 @@ async function readPage(
   let previous: Item | null = null;
   let last: Item | null = null;
   for await (const item of items) {
-    if (isSmall && previous !== null && faults.meet('smallPages')) {
+    if (isSmall && previous !== null && faults.inject('smallPages')) {
       last = previous;
       break;
     }
