@@ -3,7 +3,7 @@
  * of threads and data folders, and no application does. Nothing here is promised to stay.
  */
 export { isBlank, problemOfLine } from '../lib/api/cluster/import.ts';
-export { spaceNames } from '../lib/core/store/place.ts';
+export { spaceNames } from '../lib/core/store/keyspace-id.ts';
 export { acceptLosses } from './directory/accept-losses.ts';
 export { probeCluster } from './directory/cluster-search.ts';
 export { checkMounted } from './directory/directory-layout.ts';

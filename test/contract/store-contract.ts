@@ -11,7 +11,7 @@ import {
   type RecordKey,
 } from '../../lib/core/base/address.ts';
 import type { PartitionStore, RecordSpace, StoreEntry } from '../../lib/core/store/contract.ts';
-import { type SpaceName, spaceNames } from '../../lib/core/store/place.ts';
+import { type SpaceName, spaceNames } from '../../lib/core/store/keyspace-id.ts';
 import { bytesOf, keyOf, partitionId, spaceOf, textOf } from '../helpers/store/store-fixture.ts';
 import '../helpers/runner/same-cases.ts';
 

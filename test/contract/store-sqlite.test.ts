@@ -7,7 +7,7 @@ import test from 'ava';
 import Database from 'better-sqlite3';
 import type { Durability } from '../../lib/core/config/durability.ts';
 import { defaultLimits } from '../../lib/core/config/limits.ts';
-import type { SpaceName } from '../../lib/core/store/place.ts';
+import type { SpaceName } from '../../lib/core/store/keyspace-id.ts';
 import { openNodeStore } from '../../workers/store/open-store.ts';
 import { PackedRows } from '../../workers/store/packed-rows.ts';
 import { tableNames } from '../../workers/store/row-order.ts';

@@ -12,9 +12,14 @@ import { type PartitionId, type RecordKey, splitRecordKey } from '../../lib/core
 import { MalformedError } from '../../lib/core/base/bytes.ts';
 import { describeNames } from '../../lib/core/base/key.ts';
 import { decodeVersionSet, expiryOf, siblingCount } from '../../lib/core/clock/version-set.ts';
+import {
+  keyspaceIdOf,
+  partitionOfKeyspace,
+  type SpaceName,
+  spaceOf,
+} from '../../lib/core/store/keyspace-id.ts';
 import { isRemoval } from '../../lib/core/store/layers.ts';
 import { ObjectBuffer } from '../../lib/core/store/object-buffer.ts';
-import { partitionOfPlace, placeOf, type SpaceName, spaceOf } from '../../lib/core/store/place.ts';
 import { OrderedTables } from '../store/ordered-tables.ts';
 import { checkPages } from '../store/store-file.ts';
 import type { JournalRow } from '../wal/commit-log.ts';
@@ -145,15 +150,15 @@ async function readSpace(
     const { partition, record } = row;
     // A record that the write-ahead log replaces may be partly overwritten in the table, which is
     // not corruption.
-    if (buffer.get(placeOf(space, partition as PartitionId), key) !== null) continue;
+    if (buffer.get(keyspaceIdOf(space, partition as PartitionId), key) !== null) continue;
     if (record === null) tally.addCorrupt(partition, key);
     else tally.add(partition, key, record);
   }
-  for (const place of buffer.places().filter((candidate) => spaceOf(candidate) === space)) {
+  for (const place of buffer.keyspaceIds().filter((candidate) => spaceOf(candidate) === space)) {
     for (const key of buffer.sortedKeys(place)) {
       if (++tally.journalCount % SLICE_COUNT === 0) await yieldToEventLoop(signal);
       const record = buffer.get(place, key)!;
-      if (!isRemoval(record)) tally.add(partitionOfPlace(place), key, record);
+      if (!isRemoval(record)) tally.add(partitionOfKeyspace(place), key, record);
     }
   }
   return tally.content();

@@ -20,6 +20,7 @@ import { diskOf } from '../../lib/core/ring/disks.ts';
 import { preferenceList } from '../../lib/core/ring/preference-lists.ts';
 import { createMembers } from '../../lib/core/ring/ring.ts';
 import { isSameBoot } from '../../lib/core/store/boot.ts';
+import { spaceNames } from '../../lib/core/store/keyspace-id.ts';
 import {
   type HighWaterMark,
   judgeFound,
@@ -28,7 +29,6 @@ import {
   refuseLoss,
   type StoreNote,
 } from '../../lib/core/store/opening.ts';
-import { spaceNames } from '../../lib/core/store/place.ts';
 import { type ClusterFile, findSpare, progressEntryOf, ringOf } from '../directory/cluster-file.ts';
 import {
   type FoundCluster,

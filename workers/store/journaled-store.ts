@@ -32,7 +32,8 @@ import {
   type StoreEntry,
   type StoreStats,
 } from '../../lib/core/store/contract.ts';
-import { PlacedStore } from '../../lib/core/store/keyspace-store.ts';
+import type { KeyspaceId, SpaceName } from '../../lib/core/store/keyspace-id.ts';
+import { KeyspaceStore } from '../../lib/core/store/keyspace-store.ts';
 import {
   isRemoval,
   type Layer,
@@ -41,7 +42,6 @@ import {
   REMOVAL,
 } from '../../lib/core/store/layers.ts';
 import type { OpenReport } from '../../lib/core/store/opening.ts';
-import type { Place, SpaceName } from '../../lib/core/store/place.ts';
 import { performance } from '../system/host-time.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
 import type { CommitLog } from '../wal/commit-log.ts';
@@ -73,7 +73,7 @@ interface StoreParts {
   readonly tellProgress: () => void;
 }
 
-export class JournaledStore extends PlacedStore implements NodeStore {
+export class JournaledStore extends KeyspaceStore implements NodeStore {
   readonly openReport: OpenReport;
   private readonly options: NodeStoreOptions;
   /** A commit is durable when it is synced. Otherwise it is at once. */
@@ -150,9 +150,9 @@ export class JournaledStore extends PlacedStore implements NodeStore {
 
   /**
    * In `records` a place is the number of a partition, so callers pass a partition: see
-   * `lib/core/store/place.ts`.
+   * `lib/core/store/keyspace-id.ts`.
    */
-  put(place: Place, key: RecordKey, record: Uint8Array): boolean {
+  put(place: KeyspaceId, key: RecordKey, record: Uint8Array): boolean {
     assert(this.state === 'open', 'a failed or closed store takes no puts');
     assert(!isRemoval(record), 'no record is empty');
     if (this.isReadOnly) return false;
@@ -164,7 +164,7 @@ export class JournaledStore extends PlacedStore implements NodeStore {
     return true;
   }
 
-  remove(place: Place, key: RecordKey): boolean {
+  remove(place: KeyspaceId, key: RecordKey): boolean {
     assert(this.state === 'open', 'a failed or closed store removes nothing');
     if (this.isReadOnly) return false;
     if (!this.has(place, key)) return true;
@@ -245,7 +245,7 @@ export class JournaledStore extends PlacedStore implements NodeStore {
 
   // ---------------------------------------------------------------------------------- reading
 
-  get(place: Place, key: RecordKey): StoredRecord {
+  get(place: KeyspaceId, key: RecordKey): StoredRecord {
     this.getCount++;
     const buffered = this.getBuffered(place, key);
     if (buffered !== null) return isRemoval(buffered) ? null : buffered;
@@ -259,17 +259,22 @@ export class JournaledStore extends PlacedStore implements NodeStore {
     }
   }
 
-  private getBuffered(place: Place, key: RecordKey): Uint8Array | null {
+  private getBuffered(place: KeyspaceId, key: RecordKey): Uint8Array | null {
     return this.current.get(place, key) ?? this.writer.old?.buffer.get(place, key) ?? null;
   }
 
-  private has(place: Place, key: RecordKey): boolean {
+  private has(place: KeyspaceId, key: RecordKey): boolean {
     const buffered = this.getBuffered(place, key);
     if (buffered !== null) return !isRemoval(buffered);
     return this.attempt('read', () => this.tables.has(place, key));
   }
 
-  entries(place: Place, after: RecordKey | null, countMax: number, order?: KeyOrder): StoreEntry[] {
+  entries(
+    place: KeyspaceId,
+    after: RecordKey | null,
+    countMax: number,
+    order?: KeyOrder,
+  ): StoreEntry[] {
     if (this.isStarting) this.tellProgress();
     const found = this.attempt('read', () =>
       layeredEntries(this.layers(), place, after, countMax, order),

@@ -10,8 +10,8 @@
  * run or in the ordered table. Both change in one transaction.
  */
 import type Database from 'better-sqlite3';
+import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
 import { isRemoval } from '../../lib/core/store/layers.ts';
-import type { Place } from '../../lib/core/store/place.ts';
 import type { LogRecord } from '../wal/log-file.ts';
 import { isLarge, sealRecord } from './sealed-record.ts';
 
@@ -45,7 +45,7 @@ export class LargeRecords {
   }
 
   /** The sealed record; `undefined` if there is none. */
-  get(place: Place, keyBytes: Uint8Array): Buffer | undefined {
+  get(place: KeyspaceId, keyBytes: Uint8Array): Buffer | undefined {
     return this.statements?.select.get(place, keyBytes) as Buffer | undefined;
   }
 

@@ -11,17 +11,17 @@
 import type Database from 'better-sqlite3';
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { CORRUPT, type StoredRecord, type StoreEntry } from '../../lib/core/store/contract.ts';
-import { isRemoval, type Layer, mergedPage, REMOVAL } from '../../lib/core/store/layers.ts';
 import {
   bySpace,
+  type KeyspaceId,
+  keyspaceIdOf,
   PARTITION_COUNT_MAX,
-  type Place,
-  partitionOfPlace,
-  placeOf,
+  partitionOfKeyspace,
   type SpaceName,
   spaceNames,
   spaceOf,
-} from '../../lib/core/store/place.ts';
+} from '../../lib/core/store/keyspace-id.ts';
+import { isRemoval, type Layer, mergedPage, REMOVAL } from '../../lib/core/store/layers.ts';
 import type { LogRecord } from '../wal/log-file.ts';
 import { LargeRecords } from './large-records.ts';
 import type { SealedRow } from './packed-rows.ts';
@@ -90,7 +90,7 @@ export class OrderedTables implements Layer {
    * The long records in ordered tables, as files of format 1 have them. They are noted here when
    * they are read.
    */
-  private readonly misplaced = new Map<string, { place: Place; key: RecordKey }>();
+  private readonly misplaced = new Map<string, { place: KeyspaceId; key: RecordKey }>();
   private readonly statements: Readonly<Record<SpaceName, TableStatements>>;
   /** Ordered tables without rows. Those of large stores stay empty, and need not be searched. */
   private readonly emptyTables = new Set<SpaceName>();
@@ -111,7 +111,7 @@ export class OrderedTables implements Layer {
     }
   }
 
-  get(place: Place, key: RecordKey): StoredRecord {
+  get(place: KeyspaceId, key: RecordKey): StoredRecord {
     const keyBytes = Buffer.from(key, 'latin1');
     if (this.runs.runs.length > 0) {
       const recent = this.runs.get(place, keyBytes, key);
@@ -123,7 +123,7 @@ export class OrderedTables implements Layer {
     }
     const space = spaceOf(place);
     if (this.emptyTables.has(space)) return null;
-    const sealed = this.statements[space].select.get(partitionOfPlace(place), keyBytes);
+    const sealed = this.statements[space].select.get(partitionOfKeyspace(place), keyBytes);
     if (sealed !== undefined) return this.unseal(place, keyBytes, sealed as Buffer);
     // Where all rows are in order, nothing can have misled the search.
     return this.order.sound.has(space) ? null : this.absent(place, keyBytes);
@@ -133,32 +133,37 @@ export class OrderedTables implements Layer {
    * Decides what it means that a key was not found. A damaged row beside its position may be the
    * wanted one, or may have misled the search.
    */
-  private absent(place: Place, keyBytes: Buffer): null | typeof CORRUPT {
+  private absent(place: KeyspaceId, keyBytes: Buffer): null | typeof CORRUPT {
     const space = spaceOf(place);
     for (const [partition, key, sealed] of this.order.around(
       space,
-      partitionOfPlace(place),
+      partitionOfKeyspace(place),
       keyBytes,
     )) {
       if (sealed === null) continue;
       if (!isPossible(partition)) return CORRUPT;
-      if (unsealRecord(placeOf(space, partition), key, sealed) === null) return CORRUPT;
+      if (unsealRecord(keyspaceIdOf(space, partition), key, sealed) === null) return CORRUPT;
     }
     return null;
   }
 
   /** True if there is a row for the key, even a damaged one. */
-  has(place: Place, key: RecordKey): boolean {
+  has(place: KeyspaceId, key: RecordKey): boolean {
     const keyBytes = Buffer.from(key, 'latin1');
     const recent = this.runs.get(place, keyBytes, key);
     if (recent !== null) return recent === CORRUPT || !isRemovalSealed(place, keyBytes, recent);
     if (this.hasListedDamage && this.runs.runs.some((run) => run.search(place, keyBytes) !== null))
       return true;
     const { find } = this.statements[spaceOf(place)];
-    return find.get(partitionOfPlace(place), keyBytes) !== undefined;
+    return find.get(partitionOfKeyspace(place), keyBytes) !== undefined;
   }
 
-  entries(place: Place, after: RecordKey | null, countMax: number, order?: KeyOrder): StoreEntry[] {
+  entries(
+    place: KeyspaceId,
+    after: RecordKey | null,
+    countMax: number,
+    order?: KeyOrder,
+  ): StoreEntry[] {
     const { runs } = this.runs;
     const layers = this.emptyTables.has(spaceOf(place)) ? runs : [...runs, this.rest];
     const entries =
@@ -173,7 +178,7 @@ export class OrderedTables implements Layer {
   }
 
   private sealedEntries(
-    place: Place,
+    place: KeyspaceId,
     after: RecordKey | null,
     countMax: number,
     order: KeyOrder = 'ascending',
@@ -183,15 +188,15 @@ export class OrderedTables implements Layer {
     const afterBytes = after === null ? null : Buffer.from(after, 'latin1');
     const rows = (
       afterBytes === null
-        ? selectFirst.all(partitionOfPlace(place), countMax)
-        : selectAfter.all(partitionOfPlace(place), afterBytes, countMax)
+        ? selectFirst.all(partitionOfKeyspace(place), countMax)
+        : selectAfter.all(partitionOfKeyspace(place), afterBytes, countMax)
     ) as Row[];
     checkOrder(order === 'ascending' ? rows : rows.toReversed());
     if (!this.order.sound.has(space)) {
       // A damaged row may have made the listing begin or end too early, so the rows at both ends
       // are checked.
       for (const key of [afterBytes ?? NO_KEY, rows.at(-1)?.[0] ?? NO_KEY]) {
-        this.order.around(space, partitionOfPlace(place), key);
+        this.order.around(space, partitionOfKeyspace(place), key);
       }
     }
     return rows.map(([key, sealed]) => ({
@@ -217,7 +222,7 @@ export class OrderedTables implements Layer {
     else {
       const sealed = isLong ? sealPointer(place, keyBytes) : sealRecord(place, keyBytes, record);
       this.emptyTables.delete(spaceOf(place));
-      this.statements[spaceOf(place)].upsert.run(partitionOfPlace(place), keyBytes, sealed);
+      this.statements[spaceOf(place)].upsert.run(partitionOfKeyspace(place), keyBytes, sealed);
     }
   }
 
@@ -226,9 +231,9 @@ export class OrderedTables implements Layer {
     this.remove(place, Buffer.from(key, 'latin1'));
   }
 
-  private remove(place: Place, keyBytes: Buffer): void {
-    this.order.onRemove(spaceOf(place), partitionOfPlace(place), keyBytes);
-    this.statements[spaceOf(place)].remove.run(partitionOfPlace(place), keyBytes);
+  private remove(place: KeyspaceId, keyBytes: Buffer): void {
+    this.order.onRemove(spaceOf(place), partitionOfKeyspace(place), keyBytes);
+    this.statements[spaceOf(place)].remove.run(partitionOfKeyspace(place), keyBytes);
   }
 
   /**
@@ -259,24 +264,24 @@ export class OrderedTables implements Layer {
         yield { partition, key, record: null };
         continue;
       }
-      const place = placeOf(space, partition);
+      const place = keyspaceIdOf(space, partition);
       if (this.runs.get(place, key, key.toString('latin1') as RecordKey) !== null) continue;
       yield { partition, key, record: this.find(place, key, sealed) };
     }
     for (const run of this.runs.runs) {
-      const cursor = new RunCursor(run, placeOf(space, 0 as PartitionId), NO_KEY);
+      const cursor = new RunCursor(run, keyspaceIdOf(space, 0 as PartitionId), NO_KEY);
       for (; cursor.row !== null && spaceOf(cursor.row.place) === space; cursor.next()) {
         const { place, key, sealed } = cursor.row;
         const keyBytes = Buffer.from(key, 'latin1');
         if (this.runs.isReplaced(run, place, keyBytes, key)) continue;
         const record = this.find(place, keyBytes, sealed);
         if (record !== null && isRemoval(record)) continue;
-        yield { partition: partitionOfPlace(place), key: keyBytes, record };
+        yield { partition: partitionOfKeyspace(place), key: keyBytes, record };
       }
     }
   }
 
-  private unseal(place: Place, key: Buffer, sealed: Uint8Array): Uint8Array | typeof CORRUPT {
+  private unseal(place: KeyspaceId, key: Buffer, sealed: Uint8Array): Uint8Array | typeof CORRUPT {
     const record = this.find(place, key, sealed);
     if (record === null) return CORRUPT;
     if (
@@ -290,7 +295,7 @@ export class OrderedTables implements Layer {
   }
 
   /** The record in a row; `null` if it is damaged, and a `REMOVAL` if a run says that it is gone. */
-  private find(place: Place, key: Buffer, sealed: Uint8Array): Uint8Array | null {
+  private find(place: KeyspaceId, key: Buffer, sealed: Uint8Array): Uint8Array | null {
     const record = unsealRecord(place, key, sealed);
     if (record === null) return isRemovalSealed(place, key, sealed) ? REMOVAL : null;
     if (!isRemoval(record)) return record;
@@ -299,7 +304,7 @@ export class OrderedTables implements Layer {
     return found === null || isRemoval(found) ? null : found;
   }
 
-  private noteMisplaced(place: Place, keyBytes: Buffer): void {
+  private noteMisplaced(place: KeyspaceId, keyBytes: Buffer): void {
     if (this.misplaced.size >= MISPLACED_COUNT_MAX) return;
     this.hasMisplaced = true;
     const key = keyBytes.toString('latin1') as RecordKey;

@@ -15,7 +15,7 @@
 import { crc32 } from 'node:zlib';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { firstIndexWhere } from '../../lib/core/base/search.ts';
-import type { Place } from '../../lib/core/store/place.ts';
+import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
 import { isRemovalSealed, unsealRecord } from './sealed-record.ts';
 
 const COUNT = 4;
@@ -26,7 +26,7 @@ const ROW_HEAD_BYTES = 2 * NUMBER_BYTES;
 
 /** A row of a table: a record with its checksum. */
 export interface SealedRow {
-  readonly place: Place;
+  readonly place: KeyspaceId;
   readonly key: RecordKey;
   readonly sealed: Uint8Array;
 }
@@ -47,7 +47,7 @@ export class RowPacker {
   }
 
   /** @returns `false` if there is no room for the row */
-  add(place: Place, key: Uint8Array, sealed: Uint8Array): boolean {
+  add(place: KeyspaceId, key: Uint8Array, sealed: Uint8Array): boolean {
     const start = this.end;
     const end = start + ROW_HEAD_BYTES + key.length + sealed.length;
     const needed = end + END_BYTES * (this.count + 1);
@@ -101,7 +101,7 @@ export class PackedRows {
   }
 
   /** The first row that does not come before this position; `count` if there is none. */
-  find(place: Place, key: Uint8Array): number {
+  find(place: KeyspaceId, key: Uint8Array): number {
     return firstIndexWhere(this.count, (index) => this.compare(index, place, key) >= 0);
   }
 
@@ -109,7 +109,7 @@ export class PackedRows {
    * True if a damaged row may have misled {@link find}, or may be the row that it did not find. Looks only at the rows that
    * it has compared: the two beside the result are among them, and no row is between these.
    */
-  hasMisled(place: Place, key: Uint8Array): boolean {
+  hasMisled(place: KeyspaceId, key: Uint8Array): boolean {
     let hasDamage = false;
     firstIndexWhere(this.count, (index) => {
       hasDamage ||= this.isDamaged(index);
@@ -119,7 +119,7 @@ export class PackedRows {
   }
 
   /** Negative if the row comes before this position, 0 if it is there. */
-  compare(index: number, place: Place, key: Uint8Array): number {
+  compare(index: number, place: KeyspaceId, key: Uint8Array): number {
     const { bytes } = this;
     const start = this.startOf(index);
     const difference = uint24(bytes, start) - place;
@@ -135,8 +135,8 @@ export class PackedRows {
     return length - key.length;
   }
 
-  placeAt(index: number): Place {
-    return uint24(this.bytes, this.startOf(index)) as Place;
+  placeAt(index: number): KeyspaceId {
+    return uint24(this.bytes, this.startOf(index)) as KeyspaceId;
   }
 
   keyAt(index: number): RecordKey {

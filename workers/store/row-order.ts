@@ -10,7 +10,7 @@
  * neighbours is compared.
  */
 import type Database from 'better-sqlite3';
-import { bySpace, type SpaceName, spaceNames } from '../../lib/core/store/place.ts';
+import { bySpace, type SpaceName, spaceNames } from '../../lib/core/store/keyspace-id.ts';
 import { DisorderError } from './store-errors.ts';
 
 /** The names of the ordered tables in a store's file. */

@@ -3,7 +3,7 @@
  *
  * Invariant: two merges never have a run in common.
  */
-import { PLACE_COUNT } from '../../lib/core/store/place.ts';
+import { KEYSPACE_COUNT } from '../../lib/core/store/keyspace-id.ts';
 import type { OrderedTables } from './ordered-tables.ts';
 import type { SealedRow } from './packed-rows.ts';
 import { type Run, RunCursor } from './run.ts';
@@ -101,7 +101,7 @@ export class RunMerge {
       }
       if (first === null) break;
       // A row with an impossible place is damaged, and no read finds it.
-      if (first.place < PLACE_COUNT) rows.push(first);
+      if (first.place < KEYSPACE_COUNT) rows.push(first);
       for (const cursor of this.cursors) {
         if (cursor.row?.key !== first.key || cursor.row.place !== first.place) continue;
         cursor.next();

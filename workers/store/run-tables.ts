@@ -21,7 +21,7 @@
 import type Database from 'better-sqlite3';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import type { CORRUPT } from '../../lib/core/store/contract.ts';
-import type { Place } from '../../lib/core/store/place.ts';
+import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
 import { hashOf, type JournalBuffer } from '../wal/journal-buffer.ts';
 import { BlockFile } from './block-file.ts';
 import { BlockList } from './block-list.ts';
@@ -122,7 +122,7 @@ export class RunTables {
 
   /** The sealed record in the newest of these runs that has the key; `null` if none has it. */
   get(
-    place: Place,
+    place: KeyspaceId,
     keyBytes: Uint8Array,
     key: RecordKey,
     runs = this.runs,
@@ -137,7 +137,7 @@ export class RunTables {
   }
 
   /** True if a newer run has the key too. */
-  isReplaced(run: Run, place: Place, keyBytes: Uint8Array, key: RecordKey): boolean {
+  isReplaced(run: Run, place: KeyspaceId, keyBytes: Uint8Array, key: RecordKey): boolean {
     const newer = this.runs.slice(0, this.runs.indexOf(run));
     return this.get(place, keyBytes, key, newer) !== null;
   }

@@ -3,7 +3,7 @@
  * then its blocks do not count, and all that is in them is elsewhere too.
  */
 import type { RecordKey } from '../../lib/core/base/address.ts';
-import type { Place } from '../../lib/core/store/place.ts';
+import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
 import { hashOf } from '../wal/journal-buffer.ts';
 import { drawSalt } from '../wal/log-file.ts';
 import { BLOCK_BYTES } from './block-file.ts';
@@ -22,7 +22,7 @@ const START_BYTES = 16;
 const NOTHING = new Uint8Array(0);
 
 interface RowName {
-  readonly place: Place;
+  readonly place: KeyspaceId;
   readonly key: RecordKey;
 }
 

@@ -8,14 +8,14 @@
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { CORRUPT, type StoreEntry } from '../../lib/core/store/contract.ts';
-import type { Layer } from '../../lib/core/store/layers.ts';
 import {
+  type KeyspaceId,
+  keyspaceIdOf,
   PARTITION_COUNT_MAX,
-  type Place,
-  partitionOfPlace,
-  placeOf,
+  partitionOfKeyspace,
   type SpaceName,
-} from '../../lib/core/store/place.ts';
+} from '../../lib/core/store/keyspace-id.ts';
+import type { Layer } from '../../lib/core/store/layers.ts';
 import { hashOf } from '../wal/journal-buffer.ts';
 import { BLOCK_BYTES, type BlockFile } from './block-file.ts';
 import type { BlockList } from './block-list.ts';
@@ -112,7 +112,7 @@ export class Run implements Layer {
   }
 
   /** The block that has a position, or ends before it. */
-  blockOf(place: Place, key: Uint8Array): number {
+  blockOf(place: KeyspaceId, key: Uint8Array): number {
     const next = this.starts.find(place, key);
     const isStart = next < this.blockCount && this.starts.compare(next, place, key) === 0;
     return isStart ? next : Math.max(0, next - 1);
@@ -168,7 +168,7 @@ export class Run implements Layer {
    *
    * @param hash That of place and key.
    */
-  get(place: Place, key: Uint8Array, hash: number): Uint8Array | typeof CORRUPT | null {
+  get(place: KeyspaceId, key: Uint8Array, hash: number): Uint8Array | typeof CORRUPT | null {
     return this.mayHave(hash) ? this.search(place, key) : null;
   }
 
@@ -178,7 +178,7 @@ export class Run implements Layer {
   }
 
   /** As {@link get}, but finds a row by its damaged key too, which the filter does not know. */
-  search(place: Place, key: Uint8Array): Uint8Array | typeof CORRUPT | null {
+  search(place: KeyspaceId, key: Uint8Array): Uint8Array | typeof CORRUPT | null {
     const rows = this.peekBlock(this.blockOf(place, key));
     const index = rows.find(place, key);
     if (index < rows.count && rows.compare(index, place, key) === 0) {
@@ -188,7 +188,7 @@ export class Run implements Layer {
   }
 
   entries(
-    place: Place,
+    place: KeyspaceId,
     after: RecordKey | null,
     countMax: number,
     order: KeyOrder = 'ascending',
@@ -196,7 +196,7 @@ export class Run implements Layer {
     const isAscending = order === 'ascending';
     const key = after === null ? NO_KEY : Buffer.from(after, 'latin1');
     const isFromEnd = !isAscending && after === null;
-    const cursor = new RunCursor(this, isFromEnd ? ((place + 1) as Place) : place, key);
+    const cursor = new RunCursor(this, isFromEnd ? ((place + 1) as KeyspaceId) : place, key);
     if (!isAscending) cursor.back();
     else if (after !== null && cursor.row?.place === place && cursor.row.key === after) {
       cursor.next();
@@ -216,10 +216,11 @@ export class Run implements Layer {
   }
 
   nextPartition(space: SpaceName, after: PartitionId | null): PartitionId | null {
-    const first = after === null ? placeOf(space, 0 as PartitionId) : placeOf(space, after) + 1;
-    const { row } = new RunCursor(this, first as Place, NO_KEY);
-    const end = placeOf(space, 0 as PartitionId) + PARTITION_COUNT_MAX;
-    return row === null || row.place >= end ? null : partitionOfPlace(row.place);
+    const first =
+      after === null ? keyspaceIdOf(space, 0 as PartitionId) : keyspaceIdOf(space, after) + 1;
+    const { row } = new RunCursor(this, first as KeyspaceId, NO_KEY);
+    const end = keyspaceIdOf(space, 0 as PartitionId) + PARTITION_COUNT_MAX;
+    return row === null || row.place >= end ? null : partitionOfKeyspace(row.place);
   }
 }
 
@@ -233,11 +234,11 @@ export class RunCursor {
   private block: PackedRows;
 
   static atStart(run: Run): RunCursor {
-    return new RunCursor(run, 0 as Place, NO_KEY);
+    return new RunCursor(run, 0 as KeyspaceId, NO_KEY);
   }
 
   /** At the first row that does not come before this position. */
-  constructor(run: Run, place: Place, key: Uint8Array) {
+  constructor(run: Run, place: KeyspaceId, key: Uint8Array) {
     this.run = run;
     this.blockIndex = run.blockOf(place, key);
     this.block = run.readBlock(this.blockIndex);

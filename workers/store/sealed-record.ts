@@ -6,8 +6,8 @@
 import { crc32 } from 'node:zlib';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { ByteWriter } from '../../lib/core/base/bytes.ts';
+import { KEYSPACE_COUNT, type KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
 import { REMOVAL } from '../../lib/core/store/layers.ts';
-import { PLACE_COUNT, type Place } from '../../lib/core/store/place.ts';
 
 /** Bytes that {@link sealRecord} adds to a record. */
 export const SEAL_BYTES = 4;
@@ -26,7 +26,11 @@ export function isLarge(key: Uint8Array | RecordKey, record: Uint8Array): boolea
 }
 
 /** @returns Bytes that are valid until the next call. */
-export function sealRecord(place: Place, keyBytes: Uint8Array, record: Uint8Array): Uint8Array {
+export function sealRecord(
+  place: KeyspaceId,
+  keyBytes: Uint8Array,
+  record: Uint8Array,
+): Uint8Array {
   scratch.reset();
   scratch.uint32(recordChecksum(place, keyBytes, record));
   scratch.raw(record);
@@ -40,7 +44,7 @@ export function sealRecord(place: Place, keyBytes: Uint8Array, record: Uint8Arra
  * @param sealed Of a damaged file it may be anything.
  */
 export function unsealRecord(
-  place: Place,
+  place: KeyspaceId,
   keyBytes: Uint8Array,
   sealed: unknown,
 ): Uint8Array | null {
@@ -51,29 +55,33 @@ export function unsealRecord(
 }
 
 /** Stands for a record that is in a table of its own. */
-export function sealPointer(place: Place, keyBytes: Uint8Array): Uint8Array {
+export function sealPointer(place: KeyspaceId, keyBytes: Uint8Array): Uint8Array {
   return sealRecord(place, keyBytes, REMOVAL);
 }
 
 /**
  * Stands for a removed record in a run. {@link sealPointer} takes an empty record.
  */
-export function sealRemoval(place: Place, keyBytes: Uint8Array): Uint8Array {
+export function sealRemoval(place: KeyspaceId, keyBytes: Uint8Array): Uint8Array {
   return sealRecord(removedPlace(place), keyBytes, REMOVAL);
 }
 
 /** True for the result of {@link sealRemoval}. */
-export function isRemovalSealed(place: Place, keyBytes: Uint8Array, sealed: Uint8Array): boolean {
+export function isRemovalSealed(
+  place: KeyspaceId,
+  keyBytes: Uint8Array,
+  sealed: Uint8Array,
+): boolean {
   return (
     sealed.length === SEAL_BYTES && unsealRecord(removedPlace(place), keyBytes, sealed) !== null
   );
 }
 
 /** No record has this place, so nothing else has such a checksum. */
-function removedPlace(place: Place): Place {
-  return (place + PLACE_COUNT) as Place;
+function removedPlace(place: KeyspaceId): KeyspaceId {
+  return (place + KEYSPACE_COUNT) as KeyspaceId;
 }
 
-function recordChecksum(place: Place, keyBytes: Uint8Array, record: Uint8Array): number {
+function recordChecksum(place: KeyspaceId, keyBytes: Uint8Array, record: Uint8Array): number {
   return crc32(record, crc32(keyBytes, place));
 }

@@ -7,15 +7,19 @@
  * Invariants:
  * 1. What `get` returned does not change. So bytes are written once, but for the head of a row, and a row that outgrows its
  *    block goes on in a copy.
- * 2. Each key has one entry. Entries keep their numbers, and are chained with those of the same {@link Place}.
+ * 2. Each key has one entry. Entries keep their numbers, and are chained with those of the same {@link KeyspaceId}.
  * 3. Blocks have no more than twice the bytes of what is held, and a little: records leave old blocks while new ones are put.
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { readBinaryString, writeBinaryString } from '../../lib/core/base/bytes.ts';
 import { upperBound } from '../../lib/core/base/search.ts';
 import type { StoreEntry } from '../../lib/core/store/contract.ts';
+import {
+  type KeyspaceId,
+  nextPartitionOf,
+  type SpaceName,
+} from '../../lib/core/store/keyspace-id.ts';
 import type { Layer } from '../../lib/core/store/layers.ts';
-import { nextPartitionOf, type Place, type SpaceName } from '../../lib/core/store/place.ts';
 import { keysAfter } from '../../lib/core/store/sorted-records.ts';
 import { RECORD_HEAD_BYTES_MAX, ROW_HEAD_BYTES } from './log-file.ts';
 
@@ -75,9 +79,9 @@ export class JournalBuffer implements Layer {
   private foundSlot = 0;
 
   /** The last entry of each place. */
-  private readonly lastOf = new Map<Place, number>();
+  private readonly lastOf = new Map<KeyspaceId, number>();
   /** The keys of a place in order, since they were asked for, and those that have come out of order since then. */
-  private readonly sorted = new Map<Place, { keys: RecordKey[]; late: RecordKey[] }>();
+  private readonly sorted = new Map<KeyspaceId, { keys: RecordKey[]; late: RecordKey[] }>();
 
   /** Blocks with lower numbers are being emptied; 0: none. */
   private emptiedEnd = 0;
@@ -95,7 +99,7 @@ export class JournalBuffer implements Layer {
 
   // ---------------------------------------------------------------------------------------- keys
 
-  get(place: Place, key: RecordKey): Uint8Array | null {
+  get(place: KeyspaceId, key: RecordKey): Uint8Array | null {
     const { table } = this;
     const entry = this.find(place, key);
     if (entry < 0) return null;
@@ -105,7 +109,7 @@ export class JournalBuffer implements Layer {
   }
 
   /** Adds a record to the row that is being put together. This is the only copy of its bytes on their way to the log. */
-  put(place: Place, key: RecordKey, record: Uint8Array): void {
+  put(place: KeyspaceId, key: RecordKey, record: Uint8Array): void {
     const needed = RECORD_HEAD_BYTES_MAX + key.length + record.length;
     if (this.rowEnd + needed > this.block.length) this.beginBlock(needed);
 
@@ -135,7 +139,7 @@ export class JournalBuffer implements Layer {
   }
 
   /** @returns where the entry of a key is in the table, or -1 */
-  private find(place: Place, key: RecordKey): number {
+  private find(place: KeyspaceId, key: RecordKey): number {
     if (key === this.foundKey && place === this.foundPlace) return this.foundEntry;
     const { slots, table } = this;
     const hash = hashOf(place, key);
@@ -170,7 +174,7 @@ export class JournalBuffer implements Layer {
   }
 
   /** Adds an entry for the key that {@link find} has just missed. */
-  private add(place: Place, key: RecordKey): number {
+  private add(place: KeyspaceId, key: RecordKey): number {
     const number = this.count++;
     const entry = number * ENTRY_WORDS;
     if (entry === this.table.length) {
@@ -293,12 +297,12 @@ export class JournalBuffer implements Layer {
   // ------------------------------------------------------------------------------------ in order
 
   /** Places with keys, in order. */
-  places(): Place[] {
+  places(): KeyspaceId[] {
     return [...this.lastOf.keys()].sort((a, b) => a - b);
   }
 
   /** The keys of one place, in order. */
-  sortedKeys(place: Place): readonly RecordKey[] {
+  sortedKeys(place: KeyspaceId): readonly RecordKey[] {
     const known = this.sorted.get(place);
     if (known !== undefined) {
       for (const key of known.late.splice(0))
@@ -310,14 +314,14 @@ export class JournalBuffer implements Layer {
     return keys;
   }
 
-  private keysOf(place: Place): RecordKey[] {
+  private keysOf(place: KeyspaceId): RecordKey[] {
     const { keys } = this.keysFrom(this.lastEntryOf(place), Number.POSITIVE_INFINITY);
     // The default order compares UTF-16 code units, which are bytes in a binary string.
     return keys.sort();
   }
 
   /** The number of a place's newest entry, or -1. */
-  lastEntryOf(place: Place): number {
+  lastEntryOf(place: KeyspaceId): number {
     return this.lastOf.get(place) ?? -1;
   }
 
@@ -342,7 +346,7 @@ export class JournalBuffer implements Layer {
   }
 
   entries(
-    place: Place,
+    place: KeyspaceId,
     after: RecordKey | null,
     countMax: number,
     order: KeyOrder = 'ascending',
@@ -357,7 +361,7 @@ export class JournalBuffer implements Layer {
 }
 
 /** 32 bits. Keys that an application chooses to collide cost time, as in any such table, and nothing else. */
-export function hashOf(place: Place, key: RecordKey): number {
+export function hashOf(place: KeyspaceId, key: RecordKey): number {
   let hash = place ^ 0x811c9dc5;
   for (let index = 0; index < key.length; index++) {
     hash = Math.imul(hash ^ key.charCodeAt(index), 0x01000193);

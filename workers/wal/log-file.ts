@@ -25,7 +25,7 @@ import { crc32 } from 'node:zlib';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { ByteReader, MalformedError } from '../../lib/core/base/bytes.ts';
 import { codeOf, messageOf, RingletError } from '../../lib/core/errors.ts';
-import { PLACE_COUNT, type Place } from '../../lib/core/store/place.ts';
+import { KEYSPACE_COUNT, type KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
 import { inheritOwner } from '../system/file-owner.ts';
 import { hostTime, performance } from '../system/host-time.ts';
 import { ifThere } from '../system/lost-files.ts';
@@ -109,7 +109,7 @@ export function rowAt(file: Uint8Array, start: number, seed: number): LogRow | n
 }
 
 export interface LogRecord {
-  readonly place: Place;
+  readonly place: KeyspaceId;
   readonly key: RecordKey;
   /** A `REMOVAL` if it was removed. */
   readonly record: Uint8Array;
@@ -121,8 +121,8 @@ export function readRecords(bytes: Uint8Array): LogRecord[] | null {
     const reader = new ByteReader(bytes);
     const records: LogRecord[] = [];
     while (!reader.isAtEnd) {
-      const place = reader.varint() as Place;
-      if (place >= PLACE_COUNT) return null;
+      const place = reader.varint() as KeyspaceId;
+      if (place >= KEYSPACE_COUNT) return null;
       const key = reader.binaryString() as RecordKey;
       records.push({ place, key, record: reader.blob() });
     }

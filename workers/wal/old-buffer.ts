@@ -5,7 +5,7 @@
  */
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
-import type { Place } from '../../lib/core/store/place.ts';
+import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
 import type { JournalBuffer } from './journal-buffer.ts';
 import type { LogRecord } from './log-file.ts';
 
@@ -24,7 +24,7 @@ export class OldBuffer {
   readonly lastNumber: number;
   /** Records written. */
   writtenCount = 0;
-  private readonly places: readonly Place[];
+  private readonly places: readonly KeyspaceId[];
   private placeIndex = 0;
   private keyIndex = 0;
   /** Keys of places that are not written yet, by the numbers of the places. */
@@ -117,7 +117,7 @@ class PlaceKeys {
   /** The next entry of the buffer that is in no part; -1 if there is none. */
   private nextEntry: number;
 
-  constructor(buffer: JournalBuffer, place: Place) {
+  constructor(buffer: JournalBuffer, place: KeyspaceId) {
     this.buffer = buffer;
     this.partCount = Math.max(PART_COUNT_MIN, Math.ceil(buffer.count / PARTS_MAX));
     this.nextEntry = buffer.lastEntryOf(place);

@@ -9,12 +9,12 @@
 import { crc32 } from 'node:zlib';
 import type Database from 'better-sqlite3';
 import type { RecordKey } from '../../lib/core/base/address.ts';
+import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
 import {
   type HighWaterMark,
   knownSyncedNumber,
   type SessionMeta,
 } from '../../lib/core/store/opening.ts';
-import type { Place } from '../../lib/core/store/place.ts';
 import type { CommitLog, JournalRow } from './commit-log.ts';
 import { readRecords } from './log-file.ts';
 
@@ -44,7 +44,7 @@ export interface JournalContent {
 export function replay(
   rows: Iterable<JournalRow>,
   writtenNumber: number,
-  buffer: { put(place: Place, key: RecordKey, record: Uint8Array): void },
+  buffer: { put(place: KeyspaceId, key: RecordKey, record: Uint8Array): void },
   onRow: () => void = () => {},
 ): JournalContent {
   const damaged: number[] = [];

@@ -7,7 +7,7 @@
  */
 import { isBefore, type KeyOrder, type PartitionId, type RecordKey } from '../base/address.ts';
 import { CORRUPT, type StoreEntry } from './contract.ts';
-import { type Place, placeOf, type SpaceName } from './place.ts';
+import { type KeyspaceId, keyspaceIdOf, type SpaceName } from './keyspace-id.ts';
 
 /** Stands for a removed record in a buffer or a journal. Real records are never empty. */
 export const REMOVAL: Uint8Array = new Uint8Array(0);
@@ -22,7 +22,12 @@ export function isRemoval(record: Uint8Array): boolean {
 /** One layer. Its entries include removals. */
 export interface Layer {
   /** Like `RecordSpace.entries`. */
-  entries(place: Place, after: RecordKey | null, countMax: number, order?: KeyOrder): StoreEntry[];
+  entries(
+    keyspaceId: KeyspaceId,
+    after: RecordKey | null,
+    countMax: number,
+    order?: KeyOrder,
+  ): StoreEntry[];
 
   /** Like `RecordSpace.nextPartition`, for one table. */
   nextPartition(space: SpaceName, after: PartitionId | null): PartitionId | null;
@@ -31,7 +36,7 @@ export interface Layer {
 /** `RecordSpace.entries` over layers. @param layers The newest first. */
 export function layeredEntries(
   layers: readonly Layer[],
-  place: Place,
+  keyspaceId: KeyspaceId,
   after: RecordKey | null,
   countMax: number,
   order: KeyOrder = 'ascending',
@@ -40,7 +45,7 @@ export function layeredEntries(
   let last = after;
   // Removed records often come in long runs. Growing pages get past them quickly.
   for (let pageCount = countMax; found.length < countMax; ) {
-    const page = mergedPage(layers, place, last, pageCount, order);
+    const page = mergedPage(layers, keyspaceId, last, pageCount, order);
     found.push(...page.filter(({ record }) => record === CORRUPT || !isRemoval(record)));
     if (page.length < pageCount) break;
     last = page.at(-1)!.key;
@@ -59,7 +64,8 @@ export function layeredNextPartition(
     partition = firstOf(layers, space, partition);
     if (partition === null) return null;
     // All entries of the partition may be removals.
-    if (layeredEntries(layers, placeOf(space, partition), null, 1).length > 0) return partition;
+    if (layeredEntries(layers, keyspaceIdOf(space, partition), null, 1).length > 0)
+      return partition;
   }
 }
 
@@ -79,14 +85,16 @@ function firstOf(
 /** Merges the first entries of all layers, removals included. @param layers The newest first. */
 export function mergedPage(
   layers: readonly Layer[],
-  place: Place,
+  keyspaceId: KeyspaceId,
   after: RecordKey | null,
   countMax: number,
   order: KeyOrder,
 ): StoreEntry[] {
   // Each layer has only a part of the page. Those that have more of it are asked again.
   const firstCount = Math.ceil(countMax / layers.length);
-  const readers = layers.map((layer) => new LayerReader(layer, place, after, firstCount, order));
+  const readers = layers.map(
+    (layer) => new LayerReader(layer, keyspaceId, after, firstCount, order),
+  );
   const merged: StoreEntry[] = [];
   while (merged.length < countMax) {
     let next: StoreEntry | null = null;
@@ -114,12 +122,12 @@ class LayerReader {
 
   constructor(
     layer: Layer,
-    place: Place,
+    keyspaceId: KeyspaceId,
     after: RecordKey | null,
     countMax: number,
     order: KeyOrder,
   ) {
-    this.readPage = (last, count) => layer.entries(place, last, count, order);
+    this.readPage = (last, count) => layer.entries(keyspaceId, last, count, order);
     this.page = this.readPage(after, countMax);
     this.isLastPage = this.page.length < countMax;
     this.entry = this.page[0];

@@ -9,10 +9,10 @@ import type { KeyOrder, PartitionId, RecordKey } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
 import { copyBytes } from '../base/bytes.ts';
 import type { PartitionStore, StoredRecord, StoreEntry, StoreStats } from './contract.ts';
-import { PlacedStore } from './keyspace-store.ts';
+import type { KeyspaceId, SpaceName } from './keyspace-id.ts';
+import { KeyspaceStore } from './keyspace-store.ts';
 import { isRemoval, layeredEntries, layeredNextPartition, REMOVAL } from './layers.ts';
 import { ObjectBuffer } from './object-buffer.ts';
-import type { Place, SpaceName } from './place.ts';
 
 /** Survives a simulated crash: all commits and the incarnation. */
 export interface MemoryImage {
@@ -41,7 +41,7 @@ export function openMemoryStore(options: MemoryStoreOptions): PartitionStore {
   return new MemoryStore(image);
 }
 
-class MemoryStore extends PlacedStore implements PartitionStore {
+class MemoryStore extends KeyspaceStore implements PartitionStore {
   isPatient = false;
   private readonly image: MemoryImage;
   /** Changes since the last commit. */
@@ -73,28 +73,28 @@ class MemoryStore extends PlacedStore implements PartitionStore {
     return this.image.commitNumber;
   }
 
-  get(place: Place, key: RecordKey): StoredRecord {
+  get(keyspaceId: KeyspaceId, key: RecordKey): StoredRecord {
     assert(this.isOpen, 'the store is closed');
     this.getCount++;
-    return this.find(place, key);
+    return this.find(keyspaceId, key);
   }
 
-  private find(place: Place, key: RecordKey): Uint8Array | null {
-    const record = this.pending.get(place, key) ?? this.image.committed.get(place, key);
+  private find(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
+    const record = this.pending.get(keyspaceId, key) ?? this.image.committed.get(keyspaceId, key);
     return record === null || isRemoval(record) ? null : record;
   }
 
-  put(place: Place, key: RecordKey, record: Uint8Array): boolean {
+  put(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array): boolean {
     assert(this.isOpen, 'the store is closed');
     assert(!isRemoval(record), 'no record is empty');
     this.putCount++;
-    this.pending.put(place, key, copyBytes(record));
+    this.pending.put(keyspaceId, key, copyBytes(record));
     return true;
   }
 
-  remove(place: Place, key: RecordKey): boolean {
+  remove(keyspaceId: KeyspaceId, key: RecordKey): boolean {
     assert(this.isOpen, 'the store is closed');
-    if (this.find(place, key) !== null) this.pending.put(place, key, REMOVAL);
+    if (this.find(keyspaceId, key) !== null) this.pending.put(keyspaceId, key, REMOVAL);
     return true;
   }
 
@@ -111,9 +111,14 @@ class MemoryStore extends PlacedStore implements PartitionStore {
     return false;
   }
 
-  entries(place: Place, after: RecordKey | null, countMax: number, order?: KeyOrder): StoreEntry[] {
+  entries(
+    keyspaceId: KeyspaceId,
+    after: RecordKey | null,
+    countMax: number,
+    order?: KeyOrder,
+  ): StoreEntry[] {
     assert(this.isOpen, 'the store is closed');
-    return layeredEntries(this.layers(), place, after, countMax, order);
+    return layeredEntries(this.layers(), keyspaceId, after, countMax, order);
   }
 
   nextPartitionIn(space: SpaceName, after: PartitionId | null): PartitionId | null {

@@ -6,8 +6,8 @@
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../base/address.ts';
 import type { StoreEntry } from './contract.ts';
+import { type KeyspaceId, nextPartitionOf, type SpaceName } from './keyspace-id.ts';
 import { isRemoval, type Layer } from './layers.ts';
-import { nextPartitionOf, type Place, type SpaceName } from './place.ts';
 import { SortedRecords } from './sorted-records.ts';
 
 /**
@@ -19,18 +19,18 @@ export class ObjectBuffer implements Layer {
   count = 0;
   /** Bytes of the keys and records held. */
   bytes = 0;
-  private readonly buffered = new Map<Place, SortedRecords<Uint8Array>>();
+  private readonly buffered = new Map<KeyspaceId, SortedRecords<Uint8Array>>();
 
-  get(place: Place, key: RecordKey): Uint8Array | null {
-    return this.buffered.get(place)?.get(key) ?? null;
+  get(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
+    return this.buffered.get(keyspaceId)?.get(key) ?? null;
   }
 
   /** Keeps `record`, which must not change afterwards. */
-  put(place: Place, key: RecordKey, record: Uint8Array): void {
-    let records = this.buffered.get(place);
+  put(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array): void {
+    let records = this.buffered.get(keyspaceId);
     if (records === undefined) {
       records = new SortedRecords();
-      this.buffered.set(place, records);
+      this.buffered.set(keyspaceId, records);
     }
     const previous = records.set(key, record);
     this.bytes += record.length - (previous?.length ?? 0);
@@ -40,32 +40,32 @@ export class ObjectBuffer implements Layer {
   }
 
   /** Forgets a key, if it is there. */
-  delete(place: Place, key: RecordKey): void {
-    const records = this.buffered.get(place);
+  delete(keyspaceId: KeyspaceId, key: RecordKey): void {
+    const records = this.buffered.get(keyspaceId);
     const previous = records?.set(key, null) ?? null;
     if (records === undefined || previous === null) return;
-    if (records.size === 0) this.buffered.delete(place);
+    if (records.size === 0) this.buffered.delete(keyspaceId);
     this.count--;
     this.bytes -= key.length + previous.length;
   }
 
   /** Places with keys, in order. */
-  places(): Place[] {
+  keyspaceIds(): KeyspaceId[] {
     return [...this.buffered.keys()].sort((a, b) => a - b);
   }
 
   /** The keys of one place, in order. */
-  sortedKeys(place: Place): readonly RecordKey[] {
-    return this.buffered.get(place)?.keys() ?? [];
+  sortedKeys(keyspaceId: KeyspaceId): readonly RecordKey[] {
+    return this.buffered.get(keyspaceId)?.keys() ?? [];
   }
 
   entries(
-    place: Place,
+    keyspaceId: KeyspaceId,
     after: RecordKey | null,
     countMax: number,
     order: KeyOrder = 'ascending',
   ): StoreEntry[] {
-    return this.buffered.get(place)?.entries(after, countMax, order) ?? [];
+    return this.buffered.get(keyspaceId)?.entries(after, countMax, order) ?? [];
   }
 
   nextPartition(space: SpaceName, after: PartitionId | null): PartitionId | null {
@@ -74,10 +74,10 @@ export class ObjectBuffer implements Layer {
 
   /** Puts everything that `newer` holds, and forgets what it removed. */
   applyAll(newer: ObjectBuffer): void {
-    for (const [place, records] of newer.buffered) {
+    for (const [keyspaceId, records] of newer.buffered) {
       for (const [key, record] of records) {
-        if (isRemoval(record)) this.delete(place, key);
-        else this.put(place, key, record);
+        if (isRemoval(record)) this.delete(keyspaceId, key);
+        else this.put(keyspaceId, key, record);
       }
     }
   }

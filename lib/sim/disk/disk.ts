@@ -24,6 +24,7 @@ import type { Prng } from '../../core/base/prng.ts';
 import type { Durability } from '../../core/config/durability.ts';
 import { RingletError } from '../../core/errors.ts';
 import { CORRUPT } from '../../core/store/contract.ts';
+import type { SpaceName } from '../../core/store/keyspace-id.ts';
 import {
   type HighWaterMark,
   judgeFound,
@@ -33,7 +34,6 @@ import {
   type OpenReport,
   refuseLoss,
 } from '../../core/store/opening.ts';
-import type { SpaceName } from '../../core/store/place.ts';
 import { type CommitFailure, PlannedFailure } from './disk-failures.ts';
 import { createFiles, DiskFile, type DiskFiles } from './disk-file.ts';
 import { SimulatedMarkFile } from './simulated-mark-file.ts';

@@ -20,16 +20,16 @@ import {
   type StoreEntry,
   type StoreStats,
 } from '../../core/store/contract.ts';
-import { PlacedStore } from '../../core/store/keyspace-store.ts';
-import { isRemoval } from '../../core/store/layers.ts';
-import { leastMarkOf, type OpenReport, type SessionMeta } from '../../core/store/opening.ts';
 import {
-  type Place,
-  partitionOfPlace,
+  type KeyspaceId,
+  partitionOfKeyspace,
   type SpaceName,
   spaceNames,
   spaceOf,
-} from '../../core/store/place.ts';
+} from '../../core/store/keyspace-id.ts';
+import { KeyspaceStore } from '../../core/store/keyspace-store.ts';
+import { isRemoval } from '../../core/store/layers.ts';
+import { leastMarkOf, type OpenReport, type SessionMeta } from '../../core/store/opening.ts';
 import {
   diskFull,
   markInjected,
@@ -69,7 +69,7 @@ interface SimulatedStoreOptions {
   readonly startSync: StartSync | null;
 }
 
-export class SimulatedWalStore extends PlacedStore implements SimulatedStore {
+export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
   readonly openReport: OpenReport;
   onDurable: PartitionStore['onDurable'] = null;
   isPatient = false;
@@ -166,21 +166,26 @@ export class SimulatedWalStore extends PlacedStore implements SimulatedStore {
 
   // ------------------------------------------------------------------------------- reading
 
-  get(place: Place, key: RecordKey): StoredRecord {
+  get(place: KeyspaceId, key: RecordKey): StoredRecord {
     this.assertOpen();
     this.getCount++;
-    const record = this.tableOf(place).get(partitionOfPlace(place), key);
+    const record = this.tableOf(place).get(partitionOfKeyspace(place), key);
     if (record === CORRUPT) this.corruptCount++;
     return record;
   }
 
-  private tableOf(place: Place): RecordTable {
+  private tableOf(place: KeyspaceId): RecordTable {
     return this.file.tables[spaceOf(place)];
   }
 
-  entries(place: Place, after: RecordKey | null, countMax: number, order?: KeyOrder): StoreEntry[] {
+  entries(
+    place: KeyspaceId,
+    after: RecordKey | null,
+    countMax: number,
+    order?: KeyOrder,
+  ): StoreEntry[] {
     this.assertOpen();
-    const entries = this.tableOf(place).entries(partitionOfPlace(place), after, countMax, order);
+    const entries = this.tableOf(place).entries(partitionOfKeyspace(place), after, countMax, order);
     for (const { record } of entries) if (record === CORRUPT) this.corruptCount++;
     return entries;
   }
@@ -202,7 +207,7 @@ export class SimulatedWalStore extends PlacedStore implements SimulatedStore {
 
   // ------------------------------------------------------------------------------- writing
 
-  put(place: Place, key: RecordKey, record: Uint8Array): boolean {
+  put(place: KeyspaceId, key: RecordKey, record: Uint8Array): boolean {
     this.assertOpen();
     assert(!isRemoval(record), 'no record is empty');
     if (this.isReadOnly) return false;
@@ -211,15 +216,16 @@ export class SimulatedWalStore extends PlacedStore implements SimulatedStore {
     return true;
   }
 
-  remove(place: Place, key: RecordKey): boolean {
+  remove(place: KeyspaceId, key: RecordKey): boolean {
     this.assertOpen();
     if (this.isReadOnly) return false;
-    if (this.tableOf(place).get(partitionOfPlace(place), key) !== null) this.set(place, key, null);
+    if (this.tableOf(place).get(partitionOfKeyspace(place), key) !== null)
+      this.set(place, key, null);
     return true;
   }
 
-  private set(place: Place, key: RecordKey, record: Uint8Array | null): void {
-    const partition = partitionOfPlace(place);
+  private set(place: KeyspaceId, key: RecordKey, record: Uint8Array | null): void {
+    const partition = partitionOfKeyspace(place);
     const previous = this.tableOf(place).set(partition, key, record);
     this.isUrgent ||= !this.isPatient;
     this.pending.push({ space: spaceOf(place), partition, key, record, previous });

@@ -4,7 +4,7 @@
  */
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import { type SpaceName, spaceNames } from '../../../lib/core/store/place.ts';
+import { type SpaceName, spaceNames } from '../../../lib/core/store/keyspace-id.ts';
 import { keyOf, partitionId } from '../store/store-fixture.ts';
 
 export const storeNames = ['a', 'b', 'c'] as const;

@@ -12,7 +12,7 @@ import { binaryStringOf } from '../../../lib/core/base/bytes.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import type { PartitionStore, StoreEntry } from '../../../lib/core/store/contract.ts';
-import { type SpaceName, spaceNames } from '../../../lib/core/store/place.ts';
+import { type SpaceName, spaceNames } from '../../../lib/core/store/keyspace-id.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { crashLimits, type TurnPut, turnAt } from '../crash/store-crash-turns.ts';
 import { copyStoreFiles, spaceOf, storeOptions } from '../store/store-fixture.ts';

@@ -11,7 +11,7 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib';
 import type { PartitionStore } from '../../../lib/core/store/contract.ts';
-import type { SpaceName } from '../../../lib/core/store/place.ts';
+import type { SpaceName } from '../../../lib/core/store/keyspace-id.ts';
 import {
   bytesOf,
   keyOf,

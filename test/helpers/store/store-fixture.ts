@@ -9,7 +9,7 @@ import type {
   RecordSpace,
   StoredRecord,
 } from '../../../lib/core/store/contract.ts';
-import type { SpaceName } from '../../../lib/core/store/place.ts';
+import type { SpaceName } from '../../../lib/core/store/keyspace-id.ts';
 import type { NodeStoreOptions } from '../../../workers/store/open-store.ts';
 import { seedOf } from '../../../workers/wal/commit-log.ts';
 import { blocksSuffix, contentSuffixes, logSuffixes } from '../../../workers/wal/file-names.ts';

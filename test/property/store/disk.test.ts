@@ -6,7 +6,7 @@ import { fc, testProp } from '@fast-check/ava';
 import type { ExecutionContext } from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import type { Durability } from '../../../lib/core/config/durability.ts';
-import { type SpaceName, spaceNames } from '../../../lib/core/store/place.ts';
+import { type SpaceName, spaceNames } from '../../../lib/core/store/keyspace-id.ts';
 import type { DiskImage, SimulatedDisk } from '../../../lib/sim/disk/disk.ts';
 import type { SimulatedStore } from '../../../lib/sim/disk/simulated-store.ts';
 import { createDisk, openDisk, Syncs } from '../../helpers/store/disk-fixture.ts';

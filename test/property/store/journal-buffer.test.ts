@@ -2,14 +2,14 @@
 import { isDeepStrictEqual } from 'node:util';
 import { fc, testProp } from '@fast-check/ava';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
+import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
 import { REMOVAL } from '../../../lib/core/store/layers.ts';
 import { ObjectBuffer } from '../../../lib/core/store/object-buffer.ts';
-import type { Place } from '../../../lib/core/store/place.ts';
 import { JournalBuffer } from '../../../workers/wal/journal-buffer.ts';
 import { ROW_HEAD_BYTES, readRecords } from '../../../workers/wal/log-file.ts';
 import '../../helpers/runner/same-cases.ts';
 
-const places = [0, 1, 65_537] as Place[];
+const places = [0, 1, 65_537] as KeyspaceId[];
 
 const step = fc.record({
   place: fc.constantFrom(...places),
@@ -25,7 +25,7 @@ testProp(
   (t, steps, blockBytes) => {
     const [buffer, model] = [new JournalBuffer(blockBytes), new ObjectBuffer()];
     const seen: { found: Uint8Array; copy: Uint8Array }[] = [];
-    let row: { place: Place; key: RecordKey; record: Uint8Array }[] = [];
+    let row: { place: KeyspaceId; key: RecordKey; record: Uint8Array }[] = [];
     for (const { place, key, record, isLast } of steps) {
       buffer.put(place, key, record);
       model.put(place, key, record);
@@ -41,7 +41,7 @@ testProp(
     }
     t.is(buffer.count, model.count);
     t.is(buffer.bytes, model.bytes);
-    t.deepEqual(buffer.places(), model.places());
+    t.deepEqual(buffer.places(), model.keyspaceIds());
     for (const place of places) {
       t.deepEqual(buffer.sortedKeys(place), model.sortedKeys(place));
       t.deepEqual(buffer.entries(place, null, 1000), model.entries(place, null, 1000));

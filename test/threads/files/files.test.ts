@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 import test from 'ava';
-import { spaceNames } from '../../../lib/core/store/place.ts';
+import { spaceNames } from '../../../lib/core/store/keyspace-id.ts';
 import { string } from '../../../lib/index.ts';
 import { markPathIn, storePathIn } from '../../../workers/directory/directory-names.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';

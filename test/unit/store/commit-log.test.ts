@@ -5,7 +5,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import type { Place } from '../../../lib/core/store/place.ts';
+import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
 import { CommitLog } from '../../../workers/wal/commit-log.ts';
 import { logSuffixes } from '../../../workers/wal/file-names.ts';
 import { JournalBuffer } from '../../../workers/wal/journal-buffer.ts';
@@ -30,7 +30,11 @@ function append(log: CommitLog, count: number): number[] {
   const buffer = new JournalBuffer();
   return Array.from({ length: count }, () => {
     const commitNumber = log.commitNumber + 1;
-    buffer.put(commitNumber as Place, keyOf(`k${commitNumber}`), bytesOf('x'.repeat(commitNumber)));
+    buffer.put(
+      commitNumber as KeyspaceId,
+      keyOf(`k${commitNumber}`),
+      bytesOf('x'.repeat(commitNumber)),
+    );
     log.append(buffer.endRow());
     return log.end;
   });
@@ -133,7 +137,7 @@ test('rows that a session did not accept do not come back, however long they are
   const buffer = new JournalBuffer();
   const [, second] = append(log, 3);
   for (let index = 0; index < 200; index++) {
-    buffer.put(0 as Place, keyOf('k'), bytesOf('x'.repeat(1000)));
+    buffer.put(0 as KeyspaceId, keyOf('k'), bytesOf('x'.repeat(1000)));
     log.append(buffer.endRow());
   }
   flipByte(store + logSuffixes[0], second! + 30);

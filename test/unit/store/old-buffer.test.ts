@@ -1,6 +1,6 @@
 /** A full buffer gives its records in the order of places and keys, however much of it is sorted before. */
 import test from 'ava';
-import type { Place } from '../../../lib/core/store/place.ts';
+import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
 import { JournalBuffer } from '../../../workers/wal/journal-buffer.ts';
 import { OldBuffer } from '../../../workers/wal/old-buffer.ts';
 import { bytesOf, keyOf } from '../../helpers/store/store-fixture.ts';
@@ -14,7 +14,8 @@ for (const sortsEvery of [0, 1, 3]) {
     const expected: string[] = [];
     for (const [place, keyCount] of keyCounts.entries()) {
       const keys = Array.from({ length: keyCount }, (_, index) => `k${(index * 7919) % keyCount}`);
-      for (const key of keys) buffer.put(place as Place, keyOf(key), bytesOf(`${place}${key}`));
+      for (const key of keys)
+        buffer.put(place as KeyspaceId, keyOf(key), bytesOf(`${place}${key}`));
       expected.push(...keys.sort().map((key) => `${place}/${key}`));
     }
     buffer.endRow();

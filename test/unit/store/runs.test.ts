@@ -7,7 +7,7 @@ import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import Database from 'better-sqlite3';
 import { keyOrders, type RecordKey } from '../../../lib/core/base/address.ts';
-import { type SpaceName, spaceNames } from '../../../lib/core/store/place.ts';
+import { type SpaceName, spaceNames } from '../../../lib/core/store/keyspace-id.ts';
 import { readContent } from '../../../workers/inspect/inspect-store.ts';
 import { KeyFilter } from '../../../workers/store/key-filter.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';

@@ -8,7 +8,7 @@
  */
 import type { PartitionId } from '../base/address.ts';
 
-/** The tables of a store. The index is the table's number in a {@link Place}. */
+/** The tables of a store. The index is the table's number in a {@link KeyspaceId}. */
 export const spaceNames = ['records', 'hints', 'notes'] as const;
 
 export type SpaceName = (typeof spaceNames)[number];
@@ -19,22 +19,22 @@ export function bySpace<T>(create: (space: SpaceName) => T): Readonly<Record<Spa
 }
 
 /** A table and a partition in one number. For a node's own records that is the partition's number. */
-export type Place = PartitionId | (number & { readonly brand: 'Place' });
+export type KeyspaceId = PartitionId | (number & { readonly brand: 'KeyspaceId' });
 
 export const PARTITION_COUNT_MAX = 65_536;
 
-export const PLACE_COUNT = spaceNames.length * PARTITION_COUNT_MAX;
+export const KEYSPACE_COUNT = spaceNames.length * PARTITION_COUNT_MAX;
 
-export function placeOf(space: SpaceName, partition: PartitionId): Place {
-  return (spaceNames.indexOf(space) * PARTITION_COUNT_MAX + partition) as Place;
+export function keyspaceIdOf(space: SpaceName, partition: PartitionId): KeyspaceId {
+  return (spaceNames.indexOf(space) * PARTITION_COUNT_MAX + partition) as KeyspaceId;
 }
 
-export function spaceOf(place: Place): SpaceName {
-  return spaceNames[Math.floor(place / PARTITION_COUNT_MAX)]!;
+export function spaceOf(keyspaceId: KeyspaceId): SpaceName {
+  return spaceNames[Math.floor(keyspaceId / PARTITION_COUNT_MAX)]!;
 }
 
-export function partitionOfPlace(place: Place): PartitionId {
-  return (place % PARTITION_COUNT_MAX) as PartitionId;
+export function partitionOfKeyspace(keyspaceId: KeyspaceId): PartitionId {
+  return (keyspaceId % PARTITION_COUNT_MAX) as PartitionId;
 }
 
 /**
@@ -42,14 +42,14 @@ export function partitionOfPlace(place: Place): PartitionId {
  * is `null` for the least of all.
  */
 export function nextPartitionOf(
-  places: Iterable<Place>,
+  keyspaceIds: Iterable<KeyspaceId>,
   space: SpaceName,
   after: PartitionId | null,
 ): PartitionId | null {
   let next: PartitionId | null = null;
-  for (const place of places) {
-    if (spaceOf(place) !== space) continue;
-    const partition = partitionOfPlace(place);
+  for (const keyspaceId of keyspaceIds) {
+    if (spaceOf(keyspaceId) !== space) continue;
+    const partition = partitionOfKeyspace(keyspaceId);
     if (partition > (after ?? -1) && (next === null || partition < next)) next = partition;
   }
   return next;
