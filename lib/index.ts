@@ -141,7 +141,7 @@ export type { MessageKindName } from './core/protocol/message-kind.ts';
 export type { Steward } from './core/ring/steward.ts';
 export type { DiskReport, FolderReport } from './core/runtime/host.ts';
 export type { TransferStatus } from './core/runtime/transfer.ts';
-export type { StoreStats } from './core/store/contract.ts';
+export type { StoreStats } from './core/store/partition-store.ts';
 
 /**
  * A replicated key-value store whose nodes run inside this process. Create one with

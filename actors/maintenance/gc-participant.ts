@@ -27,8 +27,8 @@ import {
 import type { Membership } from '../../lib/core/ring/membership.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import { CORRUPT, type StoredRecord } from '../../lib/core/store/contract.ts';
 import { DIGEST_BYTES } from '../../lib/core/store/digest.ts';
+import { CORRUPT, type StoredRecord } from '../../lib/core/store/partition-store.ts';
 import type { HintTable } from '../replica/hint-table.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';

@@ -40,7 +40,7 @@ import {
 } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import { CORRUPT } from '../../lib/core/store/contract.ts';
+import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { Hint, HintId, HintTable } from '../replica/hint-table.ts';

@@ -19,7 +19,6 @@ import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { type RangeName, replicaPut, type SyncKeys } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import { CORRUPT } from '../../lib/core/store/contract.ts';
 import {
   DIGEST_BYTES,
   isDigestOf,
@@ -27,6 +26,7 @@ import {
   writeDigest,
 } from '../../lib/core/store/digest.ts';
 import { hasLeaf, leafOf } from '../../lib/core/store/hash-tree.ts';
+import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import { type RecordSource, RecordWalk } from '../replica/record-walk.ts';
 import type { Replica } from '../replica/replica.ts';

@@ -22,7 +22,7 @@ import {
 import { firstIndexOf } from '../../lib/core/base/search.ts';
 import { hasNoValue } from '../../lib/core/clock/item-tag.ts';
 import type { PageRequest } from '../../lib/core/protocol/messages.ts';
-import type { PartitionStore, StoredRecord } from '../../lib/core/store/contract.ts';
+import type { PartitionStore, StoredRecord } from '../../lib/core/store/partition-store.ts';
 
 /** A range of keys without values, from `from` (inclusive) to `to` (exclusive). */
 interface DeletedRange {

@@ -33,7 +33,7 @@ import {
   drawIncarnation,
   type VersionVector,
 } from '../../lib/core/clock/version-vector.ts';
-import { CORRUPT, type PartitionStore } from '../../lib/core/store/contract.ts';
+import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-store.ts';
 
 /** The highest counters in the records that were removed from a partition. */
 interface Floor {

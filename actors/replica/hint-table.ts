@@ -21,7 +21,11 @@ import { ByteReader, ByteWriter, equalBytes } from '../../lib/core/base/bytes.ts
 import { decodeVersionSet } from '../../lib/core/clock/version-set.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import { CORRUPT, type RecordSpace, type StoredRecord } from '../../lib/core/store/contract.ts';
+import {
+  CORRUPT,
+  type RecordSpace,
+  type StoredRecord,
+} from '../../lib/core/store/partition-store.ts';
 import type { DotFloor } from './dot-floor.ts';
 import type { PartitionMetadata } from './partition-metadata.ts';
 import type { ReadCachePublisher } from './read-cache-publisher.ts';

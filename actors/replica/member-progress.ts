@@ -14,7 +14,7 @@
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { StoreProgress } from '../../lib/core/protocol/messages.ts';
-import type { PartitionStore } from '../../lib/core/store/contract.ts';
+import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
 
 /** The number of incarnations that are kept for each member. */
 const INCARNATION_COUNT_MAX = 4;

@@ -9,7 +9,7 @@
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { isPermanentValue } from '../../lib/core/clock/version-set.ts';
 import type { SharedCopies } from '../../lib/core/runtime/shared-copies.ts';
-import type { PartitionStore, StoredRecord } from '../../lib/core/store/contract.ts';
+import type { PartitionStore, StoredRecord } from '../../lib/core/store/partition-store.ts';
 import type { DeletedRanges } from './deleted-ranges.ts';
 import type { RangeTrees } from './range-trees.ts';
 import type { RecordCount } from './record-count.ts';

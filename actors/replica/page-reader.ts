@@ -24,7 +24,11 @@ import { hasNoValue } from '../../lib/core/clock/item-tag.ts';
 import { mergeRecords, withoutValues } from '../../lib/core/clock/version-set.ts';
 import { emptyPage, type PageRequest, type RecordPage } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import { CORRUPT, type StoredRecord, type StoreEntry } from '../../lib/core/store/contract.ts';
+import {
+  CORRUPT,
+  type StoredRecord,
+  type StoreEntry,
+} from '../../lib/core/store/partition-store.ts';
 import { type DeletedRanges, KEPT_COUNT, positionAfter } from './deleted-ranges.ts';
 import type { HintTable } from './hint-table.ts';
 import { type RecordSource, RecordWalk } from './record-walk.ts';

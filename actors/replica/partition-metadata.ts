@@ -31,7 +31,7 @@ import { upperBound } from '../../lib/core/base/search.ts';
 import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
 import type { CollectionEpoch } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
-import { CORRUPT, type PartitionStore, type RecordSpace } from '../../lib/core/store/contract.ts';
+import { CORRUPT, type PartitionStore, type RecordSpace } from '../../lib/core/store/partition-store.ts';
 import type { StoreLoss } from '../../lib/core/store/opening.ts';
 
 /** The reason why a partition needs anti-entropy with its other replica nodes. */

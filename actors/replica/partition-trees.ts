@@ -6,7 +6,7 @@
  */
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
-import { CORRUPT, type StoredRecord } from '../../lib/core/store/contract.ts';
+import { CORRUPT, type StoredRecord } from '../../lib/core/store/partition-store.ts';
 import { HashTree } from '../../lib/core/store/hash-tree.ts';
 
 /**

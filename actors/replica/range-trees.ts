@@ -25,9 +25,13 @@ import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
 import type { RangeName } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
-import { CORRUPT, type StoredRecord, type StoreEntry } from '../../lib/core/store/contract.ts';
 import type { Digest } from '../../lib/core/store/digest.ts';
 import type { HashTree } from '../../lib/core/store/hash-tree.ts';
+import {
+  CORRUPT,
+  type StoredRecord,
+  type StoreEntry,
+} from '../../lib/core/store/partition-store.ts';
 import { CORRUPT_COUNT_MAX, PartitionTrees } from './partition-trees.ts';
 
 interface RangeTreesOptions {

@@ -13,7 +13,7 @@
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { ReadGate } from '../../lib/core/runtime/read-gate.ts';
 import type { SharedCopies } from '../../lib/core/runtime/shared-copies.ts';
-import type { PartitionStore } from '../../lib/core/store/contract.ts';
+import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
 
 /** The memory that a node shares with all threads: the read gate and its read cache. */
 export interface NodeMemory {

@@ -12,7 +12,11 @@
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { ByteReader, ByteWriter } from '../../lib/core/base/bytes.ts';
-import { CORRUPT, type PartitionStore, type StoredRecord } from '../../lib/core/store/contract.ts';
+import {
+  CORRUPT,
+  type PartitionStore,
+  type StoredRecord,
+} from '../../lib/core/store/partition-store.ts';
 import type { RangeTrees } from './range-trees.ts';
 
 interface RecordCountOptions {

@@ -15,7 +15,7 @@ import {
   withoutUnusedEntries,
 } from '../../lib/core/clock/version-set.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import type { PartitionStore, StoredRecord } from '../../lib/core/store/contract.ts';
+import type { PartitionStore, StoredRecord } from '../../lib/core/store/partition-store.ts';
 import type { CollectedRecords } from './collected-records.ts';
 import type { DotFloor } from './dot-floor.ts';
 import type { HintTable } from './hint-table.ts';

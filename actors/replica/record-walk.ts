@@ -10,7 +10,7 @@ import {
   type RecordKey,
 } from '../../lib/core/base/address.ts';
 import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
-import type { StoreEntry } from '../../lib/core/store/contract.ts';
+import type { StoreEntry } from '../../lib/core/store/partition-store.ts';
 
 /** A source of records in key order, such as the store or its hint table. */
 export interface RecordSource {

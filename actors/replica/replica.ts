@@ -76,7 +76,7 @@ import {
   type PartitionStore,
   type StoredRecord,
   type StoreEntry,
-} from '../../lib/core/store/contract.ts';
+} from '../../lib/core/store/partition-store.ts';
 import type { CollectedRecords } from './collected-records.ts';
 import type { DotFloor } from './dot-floor.ts';
 import type { HintTable } from './hint-table.ts';

@@ -3,7 +3,7 @@
  * order, so the store is read in batches instead of once per key.
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
-import type { StoreEntry } from '../../lib/core/store/contract.ts';
+import type { StoreEntry } from '../../lib/core/store/partition-store.ts';
 import type { RecordSource } from './record-walk.ts';
 
 /** The number of records that are read at a time. */

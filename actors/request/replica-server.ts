@@ -23,7 +23,7 @@ import { traceIdOf } from '../../lib/core/protocol/trace-ids.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { type OwnLoad, REPLICA_WORK } from '../../lib/core/runtime/load.ts';
-import { CORRUPT } from '../../lib/core/store/contract.ts';
+import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import type { HintedHandoff } from '../maintenance/hinted-handoff.ts';
 import type { HintTable } from '../replica/hint-table.ts';
 import type { MemberProgress } from '../replica/member-progress.ts';

@@ -12,7 +12,7 @@ import {
 } from '../../lib/core/ring/membership-codec.ts';
 import type { RingCache } from '../../lib/core/ring/ring-cache.ts';
 import { RingView } from '../../lib/core/ring/ring-view.ts';
-import type { RecordSpace } from '../../lib/core/store/contract.ts';
+import type { RecordSpace } from '../../lib/core/store/partition-store.ts';
 
 /** The metadata key of the membership record, which is stored under partition 0. */
 const RING = 'ring' as RecordKey;

@@ -33,13 +33,13 @@ import {
 } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import { CORRUPT } from '../../lib/core/store/contract.ts';
 import {
   DIGEST_BYTES,
   isDigestOf,
   recordDigest,
   writeDigest,
 } from '../../lib/core/store/digest.ts';
+import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';

@@ -41,7 +41,7 @@ import type {
   TransferState,
   TransferStatus,
 } from '../../lib/core/runtime/transfer.ts';
-import { CORRUPT } from '../../lib/core/store/contract.ts';
+import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';

@@ -1,5 +1,5 @@
 /**
- * The tests that every implementation of `lib/core/store/contract.ts` must pass. A world is a place
+ * The tests that every implementation of `lib/core/store/partition-store.ts` must pass. A world is a place
  * where a store can be opened again and again, such as a file.
  */
 import { fc } from '@fast-check/ava';
@@ -10,8 +10,12 @@ import {
   type PartitionId,
   type RecordKey,
 } from '../../lib/core/base/address.ts';
-import type { PartitionStore, RecordSpace, StoreEntry } from '../../lib/core/store/contract.ts';
 import { type SpaceName, spaceNames } from '../../lib/core/store/keyspace-id.ts';
+import type {
+  PartitionStore,
+  RecordSpace,
+  StoreEntry,
+} from '../../lib/core/store/partition-store.ts';
 import { bytesOf, keyOf, partitionId, spaceOf, textOf } from '../helpers/store/store-fixture.ts';
 import '../helpers/runner/same-cases.ts';
 

@@ -10,7 +10,7 @@ import type { VersionVector } from '../../lib/core/clock/version-vector.ts';
 import type { RingletError } from '../../lib/core/errors.ts';
 import { MessageKind } from '../../lib/core/protocol/messages.ts';
 import { partitionOf } from '../../lib/core/ring/ring.ts';
-import { CORRUPT } from '../../lib/core/store/contract.ts';
+import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import { withForbiddenGlobals } from '../../lib/sim/world/forbidden-globals.ts';
 import type { SchedulerOptions } from '../../lib/sim/world/scheduler.ts';
 import { World } from '../../lib/sim/world/world.ts';

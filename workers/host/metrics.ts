@@ -8,7 +8,7 @@
 import type { NodeCounters } from '../../actors/node.ts';
 import type { Labels, MetricFamily, MetricSample } from '../../lib/core/base/metric-text.ts';
 import type { DiskReport } from '../../lib/core/runtime/host.ts';
-import type { StoreStats } from '../../lib/core/store/contract.ts';
+import type { StoreStats } from '../../lib/core/store/partition-store.ts';
 import {
   latencyBoundsMs,
   measuredOperations,

@@ -40,7 +40,7 @@ import type {
   HostNode,
   NodeRingReport,
 } from '../../lib/core/runtime/host.ts';
-import { CORRUPT } from '../../lib/core/store/contract.ts';
+import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import type { DataDirectory } from '../directory/data-directory.ts';
 import { removeAbandonedDirectories } from '../directory/held-directory.ts';
 import { hostTime, setImmediate } from '../system/host-time.ts';

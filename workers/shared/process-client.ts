@@ -7,7 +7,7 @@ import path from 'node:path';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { readOptions } from '../../lib/core/base/check.ts';
 import { abortError, RingletError } from '../../lib/core/errors.ts';
-import { CORRUPT } from '../../lib/core/store/contract.ts';
+import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import { checkName } from '../directory/directory-names.ts';
 import { connectIn } from '../directory/socket-path.ts';
 import type { HostHandle } from '../host/open-host.ts';

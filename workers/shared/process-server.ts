@@ -7,7 +7,7 @@ import type { Cluster } from 'node:cluster';
 import type { Socket } from 'node:net';
 import { RingletError } from '../../lib/core/errors.ts';
 import type { HostEvent } from '../../lib/core/runtime/host.ts';
-import { CORRUPT } from '../../lib/core/store/contract.ts';
+import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import { hostClosedError } from '../host/host-state.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
 import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';

@@ -25,13 +25,6 @@ import { dirname } from 'node:path';
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
 import type { RingletError } from '../../lib/core/errors.ts';
-import {
-  CORRUPT,
-  type PartitionStore,
-  type StoredRecord,
-  type StoreEntry,
-  type StoreStats,
-} from '../../lib/core/store/contract.ts';
 import type { KeyspaceId, SpaceName } from '../../lib/core/store/keyspace-id.ts';
 import { KeyspaceStore } from '../../lib/core/store/keyspace-store.ts';
 import {
@@ -42,6 +35,13 @@ import {
   REMOVAL,
 } from '../../lib/core/store/layers.ts';
 import type { OpenReport } from '../../lib/core/store/opening.ts';
+import {
+  CORRUPT,
+  type PartitionStore,
+  type StoredRecord,
+  type StoreEntry,
+  type StoreStats,
+} from '../../lib/core/store/partition-store.ts';
 import { performance } from '../system/host-time.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
 import type { CommitLog } from '../wal/commit-log.ts';

@@ -2,9 +2,9 @@
 import type { Durability } from '../../lib/core/config/durability.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import type { RingletError } from '../../lib/core/errors.ts';
-import type { PartitionStore } from '../../lib/core/store/contract.ts';
 import type { MemoryImage } from '../../lib/core/store/memory-store.ts';
 import type { OpenReport, StoreNote } from '../../lib/core/store/opening.ts';
+import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
 import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts';
 import type { ThreadSyncs } from '../wal/fsync-scheduler.ts';
 

@@ -10,7 +10,6 @@
  */
 import type Database from 'better-sqlite3';
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
-import { CORRUPT, type StoredRecord, type StoreEntry } from '../../lib/core/store/contract.ts';
 import {
   bySpace,
   type KeyspaceId,
@@ -22,6 +21,11 @@ import {
   spaceOf,
 } from '../../lib/core/store/keyspace-id.ts';
 import { isRemoval, type Layer, mergedPage, REMOVAL } from '../../lib/core/store/layers.ts';
+import {
+  CORRUPT,
+  type StoredRecord,
+  type StoreEntry,
+} from '../../lib/core/store/partition-store.ts';
 import type { LogRecord } from '../wal/log-file.ts';
 import { LargeRecords } from './large-records.ts';
 import type { SealedRow } from './packed-rows.ts';

@@ -20,8 +20,8 @@
  */
 import type Database from 'better-sqlite3';
 import type { RecordKey } from '../../lib/core/base/address.ts';
-import type { CORRUPT } from '../../lib/core/store/contract.ts';
 import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
+import type { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import { hashOf, type JournalBuffer } from '../wal/journal-buffer.ts';
 import { BlockFile } from './block-file.ts';
 import { BlockList } from './block-list.ts';

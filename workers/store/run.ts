@@ -7,7 +7,6 @@
  * 2. A block that is damaged, missing or of another run is not read: {@link DamagedBlockError}.
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
-import { CORRUPT, type StoreEntry } from '../../lib/core/store/contract.ts';
 import {
   type KeyspaceId,
   keyspaceIdOf,
@@ -16,6 +15,7 @@ import {
   type SpaceName,
 } from '../../lib/core/store/keyspace-id.ts';
 import type { Layer } from '../../lib/core/store/layers.ts';
+import { CORRUPT, type StoreEntry } from '../../lib/core/store/partition-store.ts';
 import { hashOf } from '../wal/journal-buffer.ts';
 import { BLOCK_BYTES, type BlockFile } from './block-file.ts';
 import type { BlockList } from './block-list.ts';

@@ -17,8 +17,8 @@ import type { CopyPage, ListedSpace, NodeRingReport } from '../../lib/core/runti
 import { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import type { TransferAction } from '../../lib/core/runtime/transfer.ts';
 import { TurnRunner } from '../../lib/core/runtime/turn.ts';
-import { CORRUPT, type PartitionStore } from '../../lib/core/store/contract.ts';
 import { createMemoryImage, type MemoryImage } from '../../lib/core/store/memory-store.ts';
+import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-store.ts';
 import type { NodeStore, NodeStoreOptions } from '../store/open-store.ts';
 import {
   clearTimeout,

@@ -3,8 +3,12 @@ import { decodeHint } from '../../actors/replica/hint-table.ts';
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import type { CopyPage, ListedSpace, StoredCopy } from '../../lib/core/runtime/host.ts';
-import { CORRUPT, type PartitionStore, type StoreEntry } from '../../lib/core/store/contract.ts';
 import { recordDigest } from '../../lib/core/store/digest.ts';
+import {
+  CORRUPT,
+  type PartitionStore,
+  type StoreEntry,
+} from '../../lib/core/store/partition-store.ts';
 
 /** Rows of a page. The thread does nothing else while it reads them. */
 const PAGE_COUNT_MAX = 64;

@@ -18,8 +18,8 @@ import type { MembershipRecord, MembershipState } from '../../lib/core/ring/memb
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { NodeCondition } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { TransferStatus } from '../../lib/core/runtime/transfer.ts';
-import type { StoreStats } from '../../lib/core/store/contract.ts';
 import type { HighWaterMark, OpenReport, StoreNote } from '../../lib/core/store/opening.ts';
+import type { StoreStats } from '../../lib/core/store/partition-store.ts';
 import type { CallMessage } from './call-port.ts';
 import type { MessageLink } from './message-link.ts';
 

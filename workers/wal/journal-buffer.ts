@@ -13,13 +13,13 @@
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { readBinaryString, writeBinaryString } from '../../lib/core/base/bytes.ts';
 import { upperBound } from '../../lib/core/base/search.ts';
-import type { StoreEntry } from '../../lib/core/store/contract.ts';
 import {
   type KeyspaceId,
   nextPartitionOf,
   type SpaceName,
 } from '../../lib/core/store/keyspace-id.ts';
 import type { Layer } from '../../lib/core/store/layers.ts';
+import type { StoreEntry } from '../../lib/core/store/partition-store.ts';
 import { keysAfter } from '../../lib/core/store/sorted-records.ts';
 import { RECORD_HEAD_BYTES_MAX, ROW_HEAD_BYTES } from './log-file.ts';
 

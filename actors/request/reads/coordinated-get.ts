@@ -4,7 +4,7 @@ import { mergeRecords } from '../../../lib/core/clock/version-set.ts';
 import type { ClientGet, CollectionEpoch } from '../../../lib/core/protocol/messages.ts';
 import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Linked } from '../../../lib/core/runtime/request-list.ts';
-import { CORRUPT } from '../../../lib/core/store/contract.ts';
+import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { ReplyState } from '../quorum.ts';
 import { type GetCore, mergedRecord } from './get-core.ts';
 

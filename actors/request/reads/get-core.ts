@@ -14,7 +14,7 @@ import type {
   GetStatus,
   RecordAnswer,
 } from '../../../lib/core/protocol/messages.ts';
-import { CORRUPT, type StoredRecord } from '../../../lib/core/store/contract.ts';
+import { CORRUPT, type StoredRecord } from '../../../lib/core/store/partition-store.ts';
 import {
   addFallback,
   countReply,

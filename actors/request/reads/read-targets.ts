@@ -5,7 +5,7 @@
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import type { RecordQuestion } from '../../../lib/core/protocol/messages.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
-import { CORRUPT, type StoredRecord } from '../../../lib/core/store/contract.ts';
+import { CORRUPT, type StoredRecord } from '../../../lib/core/store/partition-store.ts';
 import { nextFallback, nodeAt, unqueriedOwners } from '../node-selection.ts';
 import { markSent, quorumOutcome, ReplyState } from '../quorum.ts';
 import type { RequestBatches } from '../request-batches.ts';

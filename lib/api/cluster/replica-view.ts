@@ -2,7 +2,7 @@
 import type { Codec } from '../../core/base/codec.ts';
 import { decodeVersionSet, siblingsOf } from '../../core/clock/version-set.ts';
 import type { VersionVector } from '../../core/clock/version-vector.ts';
-import { CORRUPT, type StoredRecord } from '../../core/store/contract.ts';
+import { CORRUPT, type StoredRecord } from '../../core/store/partition-store.ts';
 
 /**
  * One stored version of a key: a value or a tombstone. `actor` and `counter` together identify the

@@ -9,8 +9,8 @@ import type { VerdictEvent, VerdictFilter } from '../network/observers.ts';
 import type { NetworkCommand } from '../network/rules.ts';
 import type { MembershipState } from '../ring/membership.ts';
 import type { RingMember } from '../ring/ring.ts';
-import type { StoredRecord } from '../store/contract.ts';
 import type { Digest } from '../store/digest.ts';
+import type { StoredRecord } from '../store/partition-store.ts';
 import type { TransferAction, TransferStatus } from './transfer.ts';
 
 /** An internal event about a node, which the cluster publishes as a `ClusterEvent`. */

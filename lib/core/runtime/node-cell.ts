@@ -9,7 +9,7 @@ import type { ActorAddress } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
 import type { Prng } from '../base/prng.ts';
 import type { Message } from '../protocol/messages.ts';
-import type { PartitionStore } from '../store/contract.ts';
+import type { PartitionStore } from '../store/partition-store.ts';
 import type { Actor, Context, Probe, TimerId } from './actor.ts';
 import { Mailbox, type MailboxLimits } from './mailbox.ts';
 import { Timers } from './timers.ts';

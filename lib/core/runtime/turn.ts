@@ -32,7 +32,7 @@ import {
   withoutRecords,
 } from '../protocol/refusals.ts';
 import { mayLeaveBeforeSync, mayWait } from '../protocol/send-rules.ts';
-import type { PartitionStore } from '../store/contract.ts';
+import type { PartitionStore } from '../store/partition-store.ts';
 import type { NodeCell } from './node-cell.ts';
 
 /** Callbacks of the thread or the simulator that runs turns. */

@@ -3,8 +3,8 @@
  * subclass implements each operation only once.
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../base/address.ts';
-import type { PartitionStore, RecordSpace, StoredRecord, StoreEntry } from './contract.ts';
 import { type KeyspaceId, keyspaceIdOf, type SpaceName } from './keyspace-id.ts';
+import type { PartitionStore, RecordSpace, StoredRecord, StoreEntry } from './partition-store.ts';
 
 /** Which entries of a place are wanted: see `RecordSpace.entries`. */
 type PageBounds = [after: RecordKey | null, countMax: number, order?: KeyOrder];

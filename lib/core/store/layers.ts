@@ -6,8 +6,8 @@
  * removed.
  */
 import { isBefore, type KeyOrder, type PartitionId, type RecordKey } from '../base/address.ts';
-import { CORRUPT, type StoreEntry } from './contract.ts';
 import { type KeyspaceId, keyspaceIdOf, type SpaceName } from './keyspace-id.ts';
+import { CORRUPT, type StoreEntry } from './partition-store.ts';
 
 /** Stands for a removed record in a buffer or a journal. Real records are never empty. */
 export const REMOVAL: Uint8Array = new Uint8Array(0);

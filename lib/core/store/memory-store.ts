@@ -8,11 +8,11 @@
 import type { KeyOrder, PartitionId, RecordKey } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
 import { copyBytes } from '../base/bytes.ts';
-import type { PartitionStore, StoredRecord, StoreEntry, StoreStats } from './contract.ts';
 import type { KeyspaceId, SpaceName } from './keyspace-id.ts';
 import { KeyspaceStore } from './keyspace-store.ts';
 import { isRemoval, layeredEntries, layeredNextPartition, REMOVAL } from './layers.ts';
 import { ObjectBuffer } from './object-buffer.ts';
+import type { PartitionStore, StoredRecord, StoreEntry, StoreStats } from './partition-store.ts';
 
 /** Survives a simulated crash: all commits and the incarnation. */
 export interface MemoryImage {

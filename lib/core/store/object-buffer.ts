@@ -5,9 +5,9 @@
  * Invariant: a place that is held has keys.
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../base/address.ts';
-import type { StoreEntry } from './contract.ts';
 import { type KeyspaceId, nextPartitionOf, type SpaceName } from './keyspace-id.ts';
 import { isRemoval, type Layer } from './layers.ts';
+import type { StoreEntry } from './partition-store.ts';
 import { SortedRecords } from './sorted-records.ts';
 
 /**

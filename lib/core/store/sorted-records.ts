@@ -4,7 +4,7 @@
  */
 import type { KeyOrder, RecordKey } from '../base/address.ts';
 import { upperBound } from '../base/search.ts';
-import type { StoreEntry } from './contract.ts';
+import type { StoreEntry } from './partition-store.ts';
 
 export class SortedRecords<Content extends StoreEntry['record']> {
   private readonly records: Map<RecordKey, Content>;

@@ -12,7 +12,7 @@
 import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
 import { decodeVersionSet, isDeleted, mergeRecords } from '../../core/clock/version-set.ts';
 import { describeAddress, describeKey, describeRecord } from '../../core/protocol/describe.ts';
-import { CORRUPT, type StoredRecord } from '../../core/store/contract.ts';
+import { CORRUPT, type StoredRecord } from '../../core/store/partition-store.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
 import { areReplicasEqual } from '../world/stored-keys.ts';
 import type { World } from '../world/world.ts';

@@ -6,8 +6,8 @@
 import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
 import { replicationFactorOf } from '../../core/clock/version-set.ts';
 import { describeAddress } from '../../core/protocol/describe.ts';
-import { CORRUPT } from '../../core/store/contract.ts';
 import { HashTree } from '../../core/store/hash-tree.ts';
+import { CORRUPT } from '../../core/store/partition-store.ts';
 import type { World } from '../world/world.ts';
 import type { CheckedRun } from './checked-run.ts';
 

@@ -20,7 +20,7 @@ import {
 import { descends } from '../../core/clock/version-vector.ts';
 import { describe, describeAddress } from '../../core/protocol/describe.ts';
 import type { RecordCopy, ReplicaPut } from '../../core/protocol/messages.ts';
-import { CORRUPT, type StoredRecord } from '../../core/store/contract.ts';
+import { CORRUPT, type StoredRecord } from '../../core/store/partition-store.ts';
 import type { CommittedPut } from '../disk/disk-file.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
 import { type CheckedRun, waitFor } from './checked-run.ts';

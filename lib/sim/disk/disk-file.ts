@@ -16,9 +16,9 @@
 
 import type { PartitionId, RecordKey } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
-import { CORRUPT, type StoredRecord } from '../../core/store/contract.ts';
 import { bySpace, type SpaceName } from '../../core/store/keyspace-id.ts';
 import type { SessionMeta } from '../../core/store/opening.ts';
+import { CORRUPT, type StoredRecord } from '../../core/store/partition-store.ts';
 import { RecordTable } from './record-table.ts';
 import { SimulatedMarkFile } from './simulated-mark-file.ts';
 

@@ -23,7 +23,6 @@ import { assert } from '../../core/base/assert.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import type { Durability } from '../../core/config/durability.ts';
 import { RingletError } from '../../core/errors.ts';
-import { CORRUPT } from '../../core/store/contract.ts';
 import type { SpaceName } from '../../core/store/keyspace-id.ts';
 import {
   type HighWaterMark,
@@ -34,6 +33,7 @@ import {
   type OpenReport,
   refuseLoss,
 } from '../../core/store/opening.ts';
+import { CORRUPT } from '../../core/store/partition-store.ts';
 import { type CommitFailure, PlannedFailure } from './disk-failures.ts';
 import { createFiles, DiskFile, type DiskFiles } from './disk-file.ts';
 import { SimulatedMarkFile } from './simulated-mark-file.ts';

@@ -7,7 +7,7 @@
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
-import { CORRUPT, type StoredRecord, type StoreEntry } from '../../core/store/contract.ts';
+import { CORRUPT, type StoredRecord, type StoreEntry } from '../../core/store/partition-store.ts';
 import { SortedRecords } from '../../core/store/sorted-records.ts';
 
 interface Partition {

@@ -14,13 +14,6 @@ import type { KeyOrder, PartitionId, RecordKey } from '../../core/base/address.t
 import { assert } from '../../core/base/assert.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
 import {
-  CORRUPT,
-  type PartitionStore,
-  type StoredRecord,
-  type StoreEntry,
-  type StoreStats,
-} from '../../core/store/contract.ts';
-import {
   type KeyspaceId,
   partitionOfKeyspace,
   type SpaceName,
@@ -30,6 +23,13 @@ import {
 import { KeyspaceStore } from '../../core/store/keyspace-store.ts';
 import { isRemoval } from '../../core/store/layers.ts';
 import { leastMarkOf, type OpenReport, type SessionMeta } from '../../core/store/opening.ts';
+import {
+  CORRUPT,
+  type PartitionStore,
+  type StoredRecord,
+  type StoreEntry,
+  type StoreStats,
+} from '../../core/store/partition-store.ts';
 import {
   diskFull,
   markInjected,

@@ -10,7 +10,7 @@ import type { ActorAddress } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import { isRingletError, type RingletError } from '../../core/errors.ts';
 import { describeAddress, describeKey } from '../../core/protocol/describe.ts';
-import { CORRUPT } from '../../core/store/contract.ts';
+import { CORRUPT } from '../../core/store/partition-store.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
 import type { World } from '../world/world.ts';

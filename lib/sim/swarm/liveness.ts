@@ -12,7 +12,7 @@ import type { ActorAddress } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import type { RingletError } from '../../core/errors.ts';
 import { describeAddress, describeKey } from '../../core/protocol/describe.ts';
-import { CORRUPT } from '../../core/store/contract.ts';
+import { CORRUPT } from '../../core/store/partition-store.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
 import type { World } from '../world/world.ts';
 import type { FinalPhase } from './isolated-node.ts';

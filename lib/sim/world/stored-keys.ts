@@ -6,7 +6,7 @@ import { decodeHint } from '../../../actors/replica/hint-table.ts';
 import type { PartitionId, RecordKey } from '../../core/base/address.ts';
 import { equalBytes } from '../../core/base/bytes.ts';
 import { replicationFactorOf } from '../../core/clock/version-set.ts';
-import { CORRUPT, type StoredRecord } from '../../core/store/contract.ts';
+import { CORRUPT, type StoredRecord } from '../../core/store/partition-store.ts';
 import type { World } from './world.ts';
 
 export interface StoredKey {

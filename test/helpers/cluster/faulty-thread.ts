@@ -6,7 +6,7 @@
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { unreachable } from '../../../lib/core/base/assert.ts';
 import { type ErrorCode, RingletError } from '../../../lib/core/errors.ts';
-import type { PartitionStore } from '../../../lib/core/store/contract.ts';
+import type { PartitionStore } from '../../../lib/core/store/partition-store.ts';
 import { firstTask } from '../../../workers/thread/first-task.ts';
 import { NodeThread, type ThreadApi } from '../../../workers/thread/node-thread.ts';
 import type { ThreadTask } from '../../../workers/transport/thread-messages.ts';

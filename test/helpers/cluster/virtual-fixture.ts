@@ -12,7 +12,7 @@ import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts
 import { isRingletError, type RingletError } from '../../../lib/core/errors.ts';
 import { MessageKind, type SentKindName } from '../../../lib/core/protocol/messages.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
-import { CORRUPT } from '../../../lib/core/store/contract.ts';
+import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import type { ObservedEnvelope, World } from '../../../lib/sim/world/world.ts';
 

@@ -19,8 +19,8 @@ import {
 } from '../../../lib/core/protocol/messages.ts';
 import type { Ring } from '../../../lib/core/ring/ring.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
-import type { StoredRecord } from '../../../lib/core/store/contract.ts';
 import { digestBytes } from '../../../lib/core/store/digest.ts';
+import type { StoredRecord } from '../../../lib/core/store/partition-store.ts';
 import { keyOf, putOf, putOfCopy } from './copies.ts';
 import { type Envelope, Machines } from './machines.ts';
 import {

@@ -19,16 +19,16 @@ import { RingletError } from '../../../lib/core/errors.ts';
 import type { RingView } from '../../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import {
-  CORRUPT,
-  type PartitionStore,
-  type RecordSpace,
-  type StoredRecord,
-} from '../../../lib/core/store/contract.ts';
-import {
   createMemoryImage,
   type MemoryImage,
   openMemoryStore,
 } from '../../../lib/core/store/memory-store.ts';
+import {
+  CORRUPT,
+  type PartitionStore,
+  type RecordSpace,
+  type StoredRecord,
+} from '../../../lib/core/store/partition-store.ts';
 
 type SpaceName = 'records' | 'hints' | 'notes';
 

@@ -17,8 +17,12 @@ import {
 } from '../../../lib/core/protocol/messages.ts';
 import { createRing } from '../../../lib/core/ring/ring.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
-import { CORRUPT, type StoredRecord, type StoreEntry } from '../../../lib/core/store/contract.ts';
 import { HashTree } from '../../../lib/core/store/hash-tree.ts';
+import {
+  CORRUPT,
+  type StoredRecord,
+  type StoreEntry,
+} from '../../../lib/core/store/partition-store.ts';
 import { copiesIn } from './copies.ts';
 import { type Envelope, type Faults, LinkedMachines } from './machines.ts';
 import { ReplicaMachine, type ReplicaMachineOptions } from './replica-fixture.ts';

@@ -7,7 +7,7 @@
  */
 import { bucketPrefix, type RecordKey, recordKey } from '../../../lib/core/base/address.ts';
 import { describeRecord } from '../../../lib/core/protocol/describe.ts';
-import { CORRUPT, type StoredRecord } from '../../../lib/core/store/contract.ts';
+import { CORRUPT, type StoredRecord } from '../../../lib/core/store/partition-store.ts';
 
 /** The bucket that all keys of scripts are in. */
 const BUCKET = 'b';

@@ -31,7 +31,7 @@ import {
   describeVector,
 } from '../../../lib/core/protocol/describe.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
-import { CORRUPT, type StoredRecord } from '../../../lib/core/store/contract.ts';
+import { CORRUPT, type StoredRecord } from '../../../lib/core/store/partition-store.ts';
 import type { DiskImage } from '../../../lib/sim/disk/disk.ts';
 import {
   deliverableHintCount,

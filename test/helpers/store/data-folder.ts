@@ -28,7 +28,7 @@ import {
 } from '../../../lib/core/clock/version-set.ts';
 import { createActorId } from '../../../lib/core/clock/version-vector.ts';
 import type { Durability } from '../../../lib/core/config/durability.ts';
-import type { PartitionStore } from '../../../lib/core/store/contract.ts';
+import type { PartitionStore } from '../../../lib/core/store/partition-store.ts';
 import {
   type DataDirectory,
   openDataDirectory,

@@ -1,6 +1,6 @@
 /** Simulated disks for tests, and syncs that end when the test says so. */
 import type { Durability } from '../../../lib/core/config/durability.ts';
-import type { PartitionStore } from '../../../lib/core/store/contract.ts';
+import type { PartitionStore } from '../../../lib/core/store/partition-store.ts';
 import { type OpenDiskOptions, SimulatedDisk } from '../../../lib/sim/disk/disk.ts';
 import type { SimulatedStore } from '../../../lib/sim/disk/simulated-store.ts';
 import { bootId, bytesOf, keyOf, partitionId, textOf } from './store-fixture.ts';

@@ -10,8 +10,8 @@ import os from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib';
-import type { PartitionStore } from '../../../lib/core/store/contract.ts';
 import type { SpaceName } from '../../../lib/core/store/keyspace-id.ts';
+import type { PartitionStore } from '../../../lib/core/store/partition-store.ts';
 import {
   bytesOf,
   keyOf,

@@ -4,12 +4,12 @@ import os from 'node:os';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
+import type { SpaceName } from '../../../lib/core/store/keyspace-id.ts';
 import type {
   PartitionStore,
   RecordSpace,
   StoredRecord,
-} from '../../../lib/core/store/contract.ts';
-import type { SpaceName } from '../../../lib/core/store/keyspace-id.ts';
+} from '../../../lib/core/store/partition-store.ts';
 import type { NodeStoreOptions } from '../../../workers/store/open-store.ts';
 import { seedOf } from '../../../workers/wal/commit-log.ts';
 import { blocksSuffix, contentSuffixes, logSuffixes } from '../../../workers/wal/file-names.ts';

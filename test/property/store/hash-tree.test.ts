@@ -15,8 +15,8 @@ import {
 } from '../../../lib/core/clock/version-set.ts';
 import { PreferenceLists } from '../../../lib/core/ring/preference-lists.ts';
 import { createRing } from '../../../lib/core/ring/ring.ts';
-import { CORRUPT } from '../../../lib/core/store/contract.ts';
 import { HashTree, hasLeaf, LEAF_COUNT, leafOf } from '../../../lib/core/store/hash-tree.ts';
+import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { keyOf, recordOf } from '../../helpers/protocol/copies.ts';
 import { equalMembers, viewOf } from '../../helpers/protocol/ring-members.ts';
 import { SyncFixture, type SyncNode } from '../../helpers/protocol/sync-fixture.ts';

@@ -9,7 +9,7 @@ import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core
 import { intervalOf, wholePartition } from '../../../lib/core/base/key-interval.ts';
 import { decodeVersionSet, siblingCount } from '../../../lib/core/clock/version-set.ts';
 import { MessageKind, type RepairRangeReply } from '../../../lib/core/protocol/messages.ts';
-import { CORRUPT, type StoreEntry } from '../../../lib/core/store/contract.ts';
+import { CORRUPT, type StoreEntry } from '../../../lib/core/store/partition-store.ts';
 import { copiesIn, keyOf, recordOf } from '../../helpers/protocol/copies.ts';
 import { SyncFixture, type SyncNode } from '../../helpers/protocol/sync-fixture.ts';
 

@@ -5,7 +5,7 @@ import { RequestIds } from '../../../actors/replica/request-ids.ts';
 import { PartitionHandover } from '../../../actors/ring/partition-handover.ts';
 import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { emptyVersionSet, encodeVersionSet } from '../../../lib/core/clock/version-set.ts';
-import { CORRUPT } from '../../../lib/core/store/contract.ts';
+import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
 
 const partition = 0 as PartitionId;

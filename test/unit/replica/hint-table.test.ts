@@ -14,7 +14,7 @@ import {
   type VersionSet,
 } from '../../../lib/core/clock/version-set.ts';
 import { createActorId } from '../../../lib/core/clock/version-vector.ts';
-import { CORRUPT } from '../../../lib/core/store/contract.ts';
+import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import {
   ReplicaMachine,
   type ReplicaMachineOptions,

@@ -3,7 +3,7 @@ import test from 'ava';
 import { RangeTrees } from '../../../actors/replica/range-trees.ts';
 import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { emptyVersionSet, encodeVersionSet } from '../../../lib/core/clock/version-set.ts';
-import { CORRUPT } from '../../../lib/core/store/contract.ts';
+import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 
 const partition = 0 as PartitionId;
 const key = 'k' as RecordKey;

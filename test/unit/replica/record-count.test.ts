@@ -2,8 +2,8 @@
 import test from 'ava';
 import { RecordCount } from '../../../actors/replica/record-count.ts';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
-import { CORRUPT } from '../../../lib/core/store/contract.ts';
 import { createMemoryImage, openMemoryStore } from '../../../lib/core/store/memory-store.ts';
+import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 
 const PARTITION_COUNT = 8;
 const record = (size: number) => new Uint8Array(size).fill(1);

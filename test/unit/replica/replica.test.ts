@@ -29,7 +29,7 @@ import {
   VECTOR_COUNT_MAX,
   type VersionVector,
 } from '../../../lib/core/clock/version-vector.ts';
-import { CORRUPT } from '../../../lib/core/store/contract.ts';
+import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { type PutOptions, putOf } from '../../helpers/protocol/copies.ts';
 import { ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
 

@@ -3,7 +3,7 @@
  * what they repair.
  */
 import { nodeAddress } from '../../../lib/core/base/address.ts';
-import { CORRUPT } from '../../../lib/core/store/contract.ts';
+import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { checkError, checkIdle, requestsAlone } from '../../helpers/cluster/request-checks.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 import test from '../../helpers/runner/serial.ts';

@@ -1,7 +1,7 @@
 /** Reads of one turn, whose questions and answers travel together. */
 import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { type Message, MessageKind } from '../../../lib/core/protocol/messages.ts';
-import { CORRUPT } from '../../../lib/core/store/contract.ts';
+import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { checkIdle } from '../../helpers/cluster/request-checks.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 import test from '../../helpers/runner/serial.ts';

@@ -7,7 +7,7 @@ import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { hashKey } from '../../../lib/core/base/hash.ts';
 import { encodeContextToken } from '../../../lib/core/clock/context-token.ts';
 import type { ErrorCode } from '../../../lib/core/errors.ts';
-import { CORRUPT } from '../../../lib/core/store/contract.ts';
+import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import { type FixtureOptions, VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 import { copiesIn } from '../../helpers/protocol/copies.ts';
 

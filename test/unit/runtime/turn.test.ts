@@ -23,8 +23,8 @@ import {
 import type { Actor, Context } from '../../../lib/core/runtime/actor.ts';
 import { NodeCell } from '../../../lib/core/runtime/node-cell.ts';
 import { TurnRunner } from '../../../lib/core/runtime/turn.ts';
-import type { PartitionStore } from '../../../lib/core/store/contract.ts';
 import { createMemoryImage, openMemoryStore } from '../../../lib/core/store/memory-store.ts';
+import type { PartitionStore } from '../../../lib/core/store/partition-store.ts';
 import { putOfCopy } from '../../helpers/protocol/copies.ts';
 import { samples } from '../../helpers/protocol/samples.ts';
 

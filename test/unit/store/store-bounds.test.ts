@@ -2,7 +2,7 @@
 import test from 'ava';
 import Database from 'better-sqlite3';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
-import type { StoredRecord } from '../../../lib/core/store/contract.ts';
+import type { StoredRecord } from '../../../lib/core/store/partition-store.ts';
 import { createFile, fill, p0, putAndCommit, textAt } from '../../helpers/store/filled-store.ts';
 import {
   bytesOf,
