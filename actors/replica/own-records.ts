@@ -8,7 +8,7 @@
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { isPermanentValue } from '../../lib/core/clock/version-set.ts';
-import type { SharedCopies } from '../../lib/core/runtime/shared-copies.ts';
+import type { ReadCache } from '../../lib/core/runtime/read-cache.ts';
 import type { PartitionStore, StoredRecord } from '../../lib/core/store/partition-store.ts';
 import type { DeletedRanges } from './deleted-ranges.ts';
 import type { RangeTrees } from './range-trees.ts';
@@ -18,7 +18,7 @@ import type { TombstoneSearch } from './tombstone-search.ts';
 interface OwnRecordsOptions {
   readonly store: Pick<PartitionStore, 'put' | 'remove' | 'commitNumber'>;
   /** The shared-memory read cache, or `null` if the node has none. */
-  readonly copies: Pick<SharedCopies, 'drop'> | null;
+  readonly copies: Pick<ReadCache, 'invalidate'> | null;
   readonly trees: Pick<RangeTrees, 'onChange'>;
   readonly count: Pick<RecordCount, 'onChange'>;
   readonly search: Pick<TombstoneSearch, 'onChange'>;
@@ -54,7 +54,7 @@ export class OwnRecords {
     if (!isDone) return false;
     // The cached record is invalidated now, so that no client reads it after the write is
     // acknowledged.
-    if (copies !== null) copies.drop(partition, key, store.commitNumber);
+    if (copies !== null) copies.invalidate(partition, key, store.commitNumber);
     trees.onChange(partition, key, before, after);
     count.onChange(before, after);
     if (after === null) return true;

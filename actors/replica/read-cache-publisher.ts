@@ -12,13 +12,13 @@
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { ReadGate } from '../../lib/core/runtime/read-gate.ts';
-import type { SharedCopies } from '../../lib/core/runtime/shared-copies.ts';
+import type { ReadCache } from '../../lib/core/runtime/read-cache.ts';
 import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
 
 /** The memory that a node shares with all threads: the read gate and its read cache. */
 export interface NodeMemory {
   readonly gate: ReadGate;
-  readonly copies: SharedCopies;
+  readonly copies: ReadCache;
 }
 
 interface ReadCachePublisherOptions extends NodeMemory {

@@ -11,8 +11,8 @@
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
 import type { RingDisks } from '../../core/ring/disks.ts';
+import { hashCacheKey, ReadCache } from '../../core/runtime/read-cache.ts';
 import { ReadGate } from '../../core/runtime/read-gate.ts';
-import { hashCopy, SharedCopies } from '../../core/runtime/shared-copies.ts';
 
 /** The memory that all threads of a cluster share. */
 export interface SharedMemory {
@@ -27,7 +27,7 @@ interface DirectResult {
 
 export class DirectReads {
   private readonly gate: ReadGate;
-  private readonly copiesOf: (SharedCopies | undefined)[] = [];
+  private readonly copiesOf: (ReadCache | undefined)[] = [];
 
   constructor({ gate, copies }: SharedMemory) {
     this.gate = new ReadGate(gate);
@@ -35,7 +35,7 @@ export class DirectReads {
   }
 
   addNode(node: ActorAddress, copies: SharedArrayBuffer): void {
-    this.copiesOf[node] = new SharedCopies(copies);
+    this.copiesOf[node] = new ReadCache(copies);
   }
 
   /**
@@ -64,8 +64,8 @@ export class DirectReads {
   ): DirectResult | null {
     const { gate } = this;
     if (!gate.isOpen) return null;
-    const hash = hashCopy(partition, key);
-    let first: SharedCopies | null = null;
+    const hash = hashCacheKey(partition, key);
+    let first: ReadCache | null = null;
     let firstPosition = 0;
     let owner = owners[0]!;
     let count = 0;

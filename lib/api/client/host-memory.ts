@@ -3,8 +3,8 @@
  * and clients read those without a message. See `lib/api/client/direct-reads.ts`.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
+import { createReadCache, ReadCache } from '../../core/runtime/read-cache.ts';
 import { createReadGate, HOST, ReadGate } from '../../core/runtime/read-gate.ts';
-import { createSharedCopies, SharedCopies } from '../../core/runtime/shared-copies.ts';
 import type { SharedMemory } from './direct-reads.ts';
 
 export class HostMemory {
@@ -26,7 +26,7 @@ export class HostMemory {
   }
 
   addNode(node: ActorAddress): void {
-    if (this.shared !== null) this.copies.set(node, createSharedCopies(this.copyBytes));
+    if (this.shared !== null) this.copies.set(node, createReadCache(this.copyBytes));
   }
 
   /** Forgets a permanently removed node, so that it no longer keeps the read gate closed. */
@@ -51,8 +51,8 @@ export class HostMemory {
 export function memoryOf(
   memory: SharedMemory | null,
   node: ActorAddress,
-): { readonly gate: ReadGate; readonly copies: SharedCopies } | null {
+): { readonly gate: ReadGate; readonly copies: ReadCache } | null {
   const copies = memory?.copies.get(node);
   if (memory === null || copies === undefined) return null;
-  return { gate: new ReadGate(memory.gate), copies: new SharedCopies(copies) };
+  return { gate: new ReadGate(memory.gate), copies: new ReadCache(copies) };
 }

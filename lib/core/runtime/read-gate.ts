@@ -1,5 +1,5 @@
 /**
- * Tells clients whether they may read the copies in shared memory (`lib/core/runtime/shared-copies.ts`).
+ * Tells clients whether they may read the copies in shared memory (`lib/core/runtime/read-cache.ts`).
  * The gate itself is shared memory too.
  *
  * Reading R shared copies finds each acknowledged write only if W owners have it. That fails while

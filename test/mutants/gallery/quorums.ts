@@ -306,7 +306,7 @@ export const quorumMutants: readonly Mutant[] = [
     changes: [
       {
         file: ownRecords,
-        replace: 'if (copies !== null) copies.drop(partition, key, store.commitNumber);',
+        replace: 'if (copies !== null) copies.invalidate(partition, key, store.commitNumber);',
         by: '',
       },
     ],

@@ -8,8 +8,8 @@ import {
   type PartitionId,
   type RecordKey,
 } from '../../../lib/core/base/address.ts';
+import { hashCacheKey, type ReadCache } from '../../../lib/core/runtime/read-cache.ts';
 import { ReadGate } from '../../../lib/core/runtime/read-gate.ts';
-import { hashCopy, type SharedCopies } from '../../../lib/core/runtime/shared-copies.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 
 const owners = [0, 1, 2].map(nodeAddress);
@@ -49,7 +49,7 @@ test('a direct read needs the same copy at R owners', (t) => {
     [1, 2, 3, 4, 6],
     [0, 2, 3, 4, 5],
   ]) {
-    nodes[0]!.drop(partition, key, 0);
+    nodes[0]!.invalidate(partition, key, 0);
     offer(0, ...other);
     t.is(read(2), null);
   }
@@ -91,8 +91,8 @@ test('the host forbids direct reads while links are watched, and forgets nodes t
 
 test('a copy that was overwritten is not found', (t) => {
   const { nodes } = share();
-  const [node] = nodes as [SharedCopies];
-  const hash = hashCopy(partition, key);
+  const [node] = nodes as [ReadCache];
+  const hash = hashCacheKey(partition, key);
   node.offer(partition, key, new Uint8Array(100), 1);
   const position = node.find(hash, partition, key);
   t.not(position, 0);

@@ -1,11 +1,7 @@
 /** Copies in shared memory against a plain map: what is found there is what the store holds, committed. */
 import { fc, testProp } from '@fast-check/ava';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
-import {
-  createSharedCopies,
-  hashCopy,
-  SharedCopies,
-} from '../../../lib/core/runtime/shared-copies.ts';
+import { createReadCache, hashCacheKey, ReadCache } from '../../../lib/core/runtime/read-cache.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const step = fc.record({
@@ -21,8 +17,8 @@ testProp(
   'a reader finds what was committed last, or nothing [slow]',
   [fc.array(step, { minLength: 200, maxLength: 1500, size: 'max' })],
   (t, steps) => {
-    const buffer = createSharedCopies(0);
-    const [node, reader] = [new SharedCopies(buffer), new SharedCopies(buffer)];
+    const buffer = createReadCache(0);
+    const [node, reader] = [new ReadCache(buffer), new ReadCache(buffer)];
     const committed = new Map<string, Uint8Array>();
     const written = new Map<string, Uint8Array>();
     let commitNumber = 0;
@@ -30,12 +26,12 @@ testProp(
     for (const { partition, key, record, commits } of steps) {
       const name = `${partition} ${key}`;
       if (record !== null) {
-        node.drop(partition, key, commitNumber);
+        node.invalidate(partition, key, commitNumber);
         written.set(name, record);
       }
       const held = written.get(name) ?? committed.get(name);
       if (held !== undefined) node.offer(partition, key, held, commitNumber);
-      const position = reader.find(hashCopy(partition, key), partition, key);
+      const position = reader.find(hashCacheKey(partition, key), partition, key);
       if (position !== 0) {
         foundCount++;
         t.deepEqual(reader.read(position), committed.get(name));

@@ -30,7 +30,7 @@ const IS_USED = 1;
  * changed one of its keys.
  */
 const SET_WORDS = 16;
-const PLACE_WORDS = 2;
+const SLOT_WORDS = 2;
 const WRITTEN = 14;
 
 /**
@@ -51,17 +51,17 @@ const BYTES_MIN = 16 * 1024;
 const LOOP_BYTES_MAX = 512;
 
 /** Allocates memory for one node's copies: at most `bytesMax`, but no less than some 18 KiB. */
-export function createSharedCopies(bytesMax: number): SharedArrayBuffer {
+export function createReadCache(bytesMax: number): SharedArrayBuffer {
   let logBytes = BYTES_MIN;
   while (2 * logBytes * (1 + 1 / LOG_PART) <= bytesMax) logBytes *= 2;
   return shareMemory(4 * HEAD_WORDS + logBytes / LOG_PART + logBytes);
 }
 
-export function hashCopy(partition: PartitionId, key: RecordKey): number {
+export function hashCacheKey(partition: PartitionId, key: RecordKey): number {
   return hashString(key, partition) | 0;
 }
 
-export class SharedCopies {
+export class ReadCache {
   private readonly words: Int32Array;
   private readonly bytes: Uint8Array;
   private readonly setMask: number;
@@ -97,13 +97,13 @@ export class SharedCopies {
    *
    * @param commitNumber The store's last commit.
    */
-  drop(partition: PartitionId, key: RecordKey, commitNumber: number): void {
+  invalidate(partition: PartitionId, key: RecordKey, commitNumber: number): void {
     const { words } = this;
-    const hash = hashCopy(partition, key);
+    const hash = hashCacheKey(partition, key);
     const set = this.setOf(hash);
     words[set + WRITTEN] = commitNumber;
-    for (let place = set; place < set + WRITTEN; place += PLACE_WORDS) {
-      if (words[place] === hash) Atomics.store(words, place + 1, 0);
+    for (let slot = set; slot < set + WRITTEN; slot += SLOT_WORDS) {
+      if (words[slot] === hash) Atomics.store(words, slot + 1, 0);
     }
   }
 
@@ -115,17 +115,17 @@ export class SharedCopies {
    */
   offer(partition: PartitionId, key: RecordKey, record: Uint8Array, commitNumber: number): void {
     const { words } = this;
-    const hash = hashCopy(partition, key);
+    const hash = hashCacheKey(partition, key);
     const set = this.setOf(hash);
     if (words[set + WRITTEN] === (commitNumber | 0) || this.find(hash, partition, key) !== 0)
       return;
     const position = this.append(hash, partition, key, record);
     if (position === 0) return;
     this.sweep(position);
-    const place = this.freePlace(set, position);
-    Atomics.store(words, place + 1, 0);
-    Atomics.store(words, place, hash);
-    Atomics.store(words, place + 1, position);
+    const slot = this.chooseSlot(set, position);
+    Atomics.store(words, slot + 1, 0);
+    Atomics.store(words, slot, hash);
+    Atomics.store(words, slot + 1, position);
   }
 
   /**
@@ -158,15 +158,15 @@ export class SharedCopies {
   }
 
   /** A free slot of the set, or the one with the oldest copy. */
-  private freePlace(set: number, position: number): number {
+  private chooseSlot(set: number, position: number): number {
     const { words } = this;
     let oldest = set;
     let greatestAge = -1;
-    for (let place = set; place < set + WRITTEN; place += PLACE_WORDS) {
-      const other = words[place + 1]!;
-      if (other === 0) return place;
+    for (let slot = set; slot < set + WRITTEN; slot += SLOT_WORDS) {
+      const other = words[slot + 1]!;
+      if (other === 0) return slot;
       const age = (position - other) >>> 0;
-      if (age > greatestAge) [oldest, greatestAge] = [place, age];
+      if (age > greatestAge) [oldest, greatestAge] = [slot, age];
     }
     return oldest;
   }
@@ -178,24 +178,24 @@ export class SharedCopies {
   private sweep(position: number): void {
     const { words } = this;
     const set = this.setOf(position);
-    for (let place = set; place < set + WRITTEN; place += PLACE_WORDS) {
-      const other = words[place + 1]!;
-      if (other !== 0 && !this.isIntact(other)) Atomics.store(words, place + 1, 0);
+    for (let slot = set; slot < set + WRITTEN; slot += SLOT_WORDS) {
+      const other = words[slot + 1]!;
+      if (other !== 0 && !this.isIntact(other)) Atomics.store(words, slot + 1, 0);
     }
   }
 
   // --------------------------------------------------------------------------------------- readers
 
   /**
-   * @param hash The result of {@link hashCopy}.
+   * @param hash The result of {@link hashCacheKey}.
    * @returns the position of the key's copy, for the methods below; 0 if there is none
    */
   find(hash: number, partition: PartitionId, key: RecordKey): number {
     const { words } = this;
     const set = this.setOf(hash);
-    for (let place = set; place < set + WRITTEN; place += PLACE_WORDS) {
-      if (words[place] !== hash) continue;
-      const position = Atomics.load(words, place + 1);
+    for (let slot = set; slot < set + WRITTEN; slot += SLOT_WORDS) {
+      if (words[slot] !== hash) continue;
+      const position = Atomics.load(words, slot + 1);
       if (position !== 0 && this.isOf(position, hash, partition, key)) return position;
     }
     return 0;
@@ -226,7 +226,7 @@ export class SharedCopies {
    * Compares the records that both sides found last. The result counts only if both are still
    * intact afterwards.
    */
-  hasSameRecord(position: number, other: SharedCopies, otherPosition: number): boolean {
+  hasSameRecord(position: number, other: ReadCache, otherPosition: number): boolean {
     const { recordLength } = this;
     if (recordLength !== other.recordLength) return false;
     const start = this.startOf(position) + ENTRY_WORDS;
