@@ -15,66 +15,66 @@ interface Identified {
  * for long does not make the table grow: the next ids leave its place out.
  */
 export class RequestTable<Entry extends Identified> {
-  private readonly placeCountMin: number;
-  private places: (Entry | null)[];
+  private readonly slotCountMin: number;
+  private slots: (Entry | null)[];
   count = 0;
 
-  /** @param placeCountMin A power of two. Twice as many entries as usual fit best. */
-  constructor(placeCountMin: number) {
-    this.placeCountMin = placeCountMin;
-    this.places = emptyPlaces(placeCountMin);
+  /** @param slotCountMin A power of two. Twice as many entries as usual fit best. */
+  constructor(slotCountMin: number) {
+    this.slotCountMin = slotCountMin;
+    this.slots = emptySlots(slotCountMin);
   }
 
-  get placeCount(): number {
-    return this.places.length;
+  get slotCount(): number {
+    return this.slots.length;
   }
 
   /** Takes ids until there is one whose place is free. */
   takeId(take: () => RequestId): RequestId {
-    if (2 * this.count >= this.places.length) this.grow();
+    if (2 * this.count >= this.slots.length) this.grow();
     let id = take();
-    while (this.places[id & (this.places.length - 1)] !== null) id = take();
+    while (this.slots[id & (this.slots.length - 1)] !== null) id = take();
     return id;
   }
 
   /** @param entry Its id is the last one that {@link takeId} gave. */
   add(entry: Entry): void {
-    this.places[entry.requestId & (this.places.length - 1)] = entry;
+    this.slots[entry.requestId & (this.slots.length - 1)] = entry;
     this.count++;
   }
 
   get(id: RequestId): Entry | null {
-    const found = this.places[id & (this.places.length - 1)]!;
+    const found = this.slots[id & (this.slots.length - 1)]!;
     return found !== null && found.requestId === id ? found : null;
   }
 
   /** @returns `false` if it is not there any more */
   remove({ requestId }: Entry): boolean {
-    const place = requestId & (this.places.length - 1);
-    if (this.places[place]?.requestId !== requestId) return false;
-    this.places[place] = null;
+    const slot = requestId & (this.slots.length - 1);
+    if (this.slots[slot]?.requestId !== requestId) return false;
+    this.slots[slot] = null;
     this.count--;
-    if (this.count === 0 && this.places.length > this.placeCountMin) {
-      this.places = emptyPlaces(this.placeCountMin);
+    if (this.count === 0 && this.slots.length > this.slotCountMin) {
+      this.slots = emptySlots(this.slotCountMin);
     }
     return true;
   }
 
   removeIf(isOver: (entry: Entry) => boolean): void {
-    for (const entry of this.places) if (entry !== null && isOver(entry)) this.remove(entry);
+    for (const entry of this.slots) if (entry !== null && isOver(entry)) this.remove(entry);
   }
 
   private grow(): void {
-    const before = this.places;
-    const places = emptyPlaces<Entry>(2 * before.length);
+    const before = this.slots;
+    const slots = emptySlots<Entry>(2 * before.length);
     // Ids that differ in their low bits still do when one more bit counts.
     for (const entry of before) {
-      if (entry !== null) places[entry.requestId & (places.length - 1)] = entry;
+      if (entry !== null) slots[entry.requestId & (slots.length - 1)] = entry;
     }
-    this.places = places;
+    this.slots = slots;
   }
 }
 
-function emptyPlaces<Entry>(count: number): (Entry | null)[] {
+function emptySlots<Entry>(count: number): (Entry | null)[] {
   return new Array<Entry | null>(count).fill(null);
 }

@@ -48,7 +48,7 @@ testProp(
       }
     }
     t.is(table.get((id + 1) as RequestId), null, 'it was never sent');
-    if (oracle.size === 0) t.is(table.placeCount, 8, 'an empty table is small again');
+    if (oracle.size === 0) t.is(table.slotCount, 8, 'an empty table is small again');
     for (const message of oracle.values()) {
       t.is(table.get(message.requestId), message);
       t.is(table.get((message.requestId + 2 ** 20) as RequestId), null);
@@ -68,5 +68,5 @@ test('a message that is never answered does not make the table grow', (t) => {
   const lost = send();
   for (let count = 0; count < 10_000; count++) table.remove(send());
   t.is(table.get(lost.requestId), lost);
-  t.true(table.placeCount < 100, `${table.placeCount} places`);
+  t.true(table.slotCount < 100, `${table.slotCount} places`);
 });
