@@ -16,7 +16,7 @@ import { endWorkers, startWorkers } from '../workers/host/thread-worker.ts';
 import type { LatencyReport, RequestLatencies } from '../workers/transport/request-latencies.ts';
 import type { NodeStats, ThreadStats } from '../workers/transport/thread-messages.ts';
 import { RunningCluster } from './api/cluster/cluster.ts';
-import { checkWhole, readOptions } from './core/base/check.ts';
+import { checkInteger, readOptions } from './core/base/check.ts';
 import { formatMetrics, type MetricFamily } from './core/base/metric-text.ts';
 import type { ClusterOptions } from './core/config/cluster-options.ts';
 import { resolveConfig } from './core/config/resolve-config.ts';
@@ -301,7 +301,7 @@ export class Cluster extends RunningCluster<NodeStats> {
     const names = { keep: true, signal: true, onProgress: true } as const;
     const { keep, ...others } = readOptions('backup option', options, names);
     if (keep === undefined || typeof folder !== 'string') return this.backUp(folder, others);
-    checkWhole('keep', keep, 1, Number.MAX_SAFE_INTEGER);
+    checkInteger('keep', keep, 1, Number.MAX_SAFE_INTEGER);
     const retention = await import('../workers/host/open-host.ts');
     const result = await this.backUp(retention.nextBackupPath(folder), others);
     const { removed, error } = await retention.deleteOldBackups(result.path, keep);

@@ -2,10 +2,10 @@
 
 import {
   checkFunction,
+  checkInteger,
   checkNumber,
   checkOneOf,
   checkSignal,
-  checkWhole,
   invalidOption,
   noOptions,
   readOptions,
@@ -213,7 +213,7 @@ export class JobQueue<Task> {
     options: WorkOptions = noOptions,
   ): Promise<void> {
     const given = readMethodOptions('work option', options, workOptionNames);
-    const concurrency = checkWhole('concurrency', given.concurrency ?? 1, 1, COUNT_MAX);
+    const concurrency = checkInteger('concurrency', given.concurrency ?? 1, 1, COUNT_MAX);
     const graceMs = checkNumber(
       'graceMs',
       given.graceMs ?? this.options.leaseMs,

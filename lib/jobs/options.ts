@@ -1,9 +1,9 @@
 /** The options of job queues, and their checks. */
 import {
+  checkInteger,
   checkNumber,
-  checkWhole,
   invalidOption,
-  isWhole,
+  isInteger,
   readOptions,
 } from '../core/base/check.ts';
 import { equivalentName } from '../core/base/suggestion.ts';
@@ -213,12 +213,12 @@ export function checkQueueOptions(options: JobQueueOptions): QueueSettings {
   return {
     leaseMs: checkNumber('leaseMs', leaseMs, 1, 20 * DAY_MS),
     timeoutMs: checkNumber('timeoutMs', timeoutMs, 1, NO_LIMIT),
-    attemptsMax: checkWhole('attemptsMax', attemptsMax, 1, COUNT_MAX),
+    attemptsMax: checkInteger('attemptsMax', attemptsMax, 1, COUNT_MAX),
     retryMs: checkNumber('retryMs', retryMs, 0, YEAR_MS),
     retryMsMax: checkNumber('retryMsMax', retryMsMax, 0, YEAR_MS),
     retryJitter: checkNumber('retryJitter', retryJitter, 0, 1),
     runningMax: checkLimit('runningMax', runningMax, COUNT_MAX),
-    keyRunningMax: checkWhole('keyRunningMax', keyRunningMax, 1, COUNT_MAX),
+    keyRunningMax: checkInteger('keyRunningMax', keyRunningMax, 1, COUNT_MAX),
     rateMax: checkLimit('rateMax', rateMax, 1e9),
     rateMs: checkNumber('rateMs', rateMs, 1, YEAR_MS),
   };
@@ -248,7 +248,7 @@ export function readMethodOptions<T extends object>(
 }
 
 function checkLimit(name: string, value: unknown, max: number): number {
-  if (value === NO_LIMIT || isWhole(value, 1, max)) return value;
+  if (value === NO_LIMIT || isInteger(value, 1, max)) return value;
   throw invalidOption(name, value, `an integer from 1 to ${max}, or Infinity`);
 }
 
@@ -263,11 +263,11 @@ export function checkJobOptions({ priority = 0, key, keepMs = 0, attemptsMax }: 
     throw invalidOption('key', key, `a string of 1 to ${KEY_LENGTH_MAX} characters`);
   }
   return {
-    priority: checkWhole('priority', priority, -PRIORITY_MAX, PRIORITY_MAX) + 0,
+    priority: checkInteger('priority', priority, -PRIORITY_MAX, PRIORITY_MAX) + 0,
     ...(key !== undefined && { key }),
     ...(checkNumber('keepMs', keepMs, 0, DELAY_MS_MAX) > 0 && { keepMs: Math.ceil(keepMs) }),
     ...(attemptsMax !== undefined && {
-      attemptsMax: checkWhole('attemptsMax', attemptsMax, 1, COUNT_MAX),
+      attemptsMax: checkInteger('attemptsMax', attemptsMax, 1, COUNT_MAX),
     }),
   };
 }

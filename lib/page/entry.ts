@@ -1,5 +1,5 @@
 /** The `ringlet/page` entry point, which serves a web UI for a running cluster on localhost. */
-import { checkWhole, invalidOption, readOptions } from '../core/base/check.ts';
+import { checkInteger, invalidOption, readOptions } from '../core/base/check.ts';
 import type { Cluster } from '../index.ts';
 import type { ServedCluster } from '../serve/serve.ts';
 import { PageServer } from './server.ts';
@@ -49,7 +49,7 @@ export async function openPage(cluster: Cluster, options: PageOptions = {}): Pro
   if (typeof Object(cluster).events?.on !== 'function') {
     throw invalidOption('cluster', cluster, 'the cluster that Cluster.open() resolves to');
   }
-  checkWhole('port', port, 0, 65_535);
+  checkInteger('port', port, 0, 65_535);
   if (server !== undefined && typeof Object(server).faultsMet !== 'function') {
     throw invalidOption('server', server, 'the server object that serve() returns');
   }

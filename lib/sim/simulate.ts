@@ -9,7 +9,7 @@
 
 import type { Bucket } from '../api/bucket/bucket.ts';
 import type { BucketOptions } from '../api/bucket/options.ts';
-import { checkBoolean, checkFunction, checkNumber, checkWhole } from '../core/base/check.ts';
+import { checkBoolean, checkFunction, checkInteger, checkNumber } from '../core/base/check.ts';
 import { Prng } from '../core/base/prng.ts';
 import { resolveConfig } from '../core/config/resolve-config.ts';
 import { isRingletError, messageOf } from '../core/errors.ts';
@@ -204,12 +204,12 @@ export async function simulate<Result = void>(
   options: SimulateOptions<Result>,
 ): Promise<SimulateReport> {
   const { seeds, from = 0, stopAtFirst = true, onSeed } = options ?? {};
-  checkWhole('seeds', seeds, 1, SEED_COUNT_MAX);
+  checkInteger('seeds', seeds, 1, SEED_COUNT_MAX);
   checkFunction('workload', options.workload);
   for (const name of ['check', 'onSeed', 'trace'] as const) {
     if (options[name] !== undefined) checkFunction(name, options[name]);
   }
-  checkWhole('from', from, 0, Number.MAX_SAFE_INTEGER - seeds);
+  checkInteger('from', from, 0, Number.MAX_SAFE_INTEGER - seeds);
   checkBoolean('stopAtFirst', stopAtFirst);
   const failures: SimulateFailure[] = [];
   const faults: Partial<Record<FaultKind, number>> = {};
@@ -299,7 +299,7 @@ class SeedRun<Result> {
 
   constructor(options: SimulateOptions<Result>, seed: number) {
     const { sessions = 3, oracle = true, limitMs = 600_000 } = options;
-    checkWhole('sessions', sessions, 1, SESSION_COUNT_MAX);
+    checkInteger('sessions', sessions, 1, SESSION_COUNT_MAX);
     this.limitMs = checkNumber('limitMs', limitMs, 1, LIMIT_MS_MAX);
     this.options = options;
     this.seed = seed;

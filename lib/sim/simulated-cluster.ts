@@ -23,7 +23,7 @@ import type { MapEnvironment } from '../api/map/map-environment.ts';
 import { openItems } from '../api/map/open-items.ts';
 import { type ActorAddress, nodeAddress } from '../core/base/address.ts';
 import { unreachable } from '../core/base/assert.ts';
-import { checkNumber, checkWhole } from '../core/base/check.ts';
+import { checkInteger, checkNumber } from '../core/base/check.ts';
 import { inspect } from '../core/base/console.ts';
 import type { Key } from '../core/base/key.ts';
 import { Prng } from '../core/base/prng.ts';
@@ -201,7 +201,7 @@ export class SimulatedCluster extends MapAccess {
     super();
     const { trace: write, traceFilter = '', observer = {}, links, ...rest } = options;
     const { seed = 1, clients = 1, syncMs = 0, ...worldOptions } = rest;
-    checkWhole('clients', clients, 1, CLIENT_COUNT_MAX);
+    checkInteger('clients', clients, 1, CLIENT_COUNT_MAX);
     checkNumber('syncMs', syncMs, 0, SYNC_MS_MAX);
     this.options = options;
     this.company = company;
@@ -277,7 +277,7 @@ export class SimulatedCluster extends MapAccess {
    * @throws {RingletError} RINGLET_OPTION_INVALID
    */
   client(index: number): SimulatedClient {
-    checkWhole('client', index, 0, this.world.clients.length - 1);
+    checkInteger('client', index, 0, this.world.clients.length - 1);
     return {
       bucket: (name, options = {}) => {
         const lastWriterWins = options?.lastWriterWins === true;
@@ -487,7 +487,7 @@ export class SimulatedCluster extends MapAccess {
   }
 
   private checkThread(thread: number): void {
-    checkWhole('thread', thread, 0, this.world.threadCount - 1);
+    checkInteger('thread', thread, 0, this.world.threadCount - 1);
   }
 
   private applyNetwork(command: NetworkCommandOptions): void {
@@ -539,7 +539,7 @@ export class SimulatedCluster extends MapAccess {
     key: Key,
     n = Math.min(this.config.replication.n, this.nodeIds.length),
   ): string[] {
-    checkWhole('n', n, 1, this.nodeIds.length);
+    checkInteger('n', n, 1, this.nodeIds.length);
     const { partition } = this.locate(bucket, key);
     return this.world.preferenceLists.of(partition, n).map((node) => this.names.idOf(node));
   }

@@ -6,7 +6,7 @@
 import type { NodeCounters } from '../../actors/node.ts';
 import type { ActorAddress } from '../core/base/address.ts';
 import { splitRecordKey } from '../core/base/address.ts';
-import { checkNumber, checkWhole } from '../core/base/check.ts';
+import { checkInteger, checkNumber } from '../core/base/check.ts';
 import { inspect } from '../core/base/console.ts';
 import { type Key, publicKey } from '../core/base/key.ts';
 import { RingletError } from '../core/errors.ts';
@@ -193,7 +193,7 @@ export class SimulatedNode {
    * - `sync-error`: the fsync after the commit fails.
    */
   failCommit(how: CommitFailure, count = 0): void {
-    checkWhole('count', count, 0, Number.MAX_SAFE_INTEGER);
+    checkInteger('count', count, 0, Number.MAX_SAFE_INTEGER);
     this.act((world) => world.disk(this.address).failCommit(count, how));
   }
 

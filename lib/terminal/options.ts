@@ -1,7 +1,7 @@
 /** The options of a cluster, which several commands share, and parsers for the values of options. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { NODE_COUNT_MAX } from '../core/base/address.ts';
-import { isNumber, isWhole } from '../core/base/check.ts';
+import { isInteger, isNumber } from '../core/base/check.ts';
 import { THREAD_COUNT_MAX } from '../core/config/cluster-config.ts';
 import { durabilities } from '../core/config/durability.ts';
 import { REPLICATION_FACTOR_MAX } from '../core/config/replication.ts';
@@ -113,7 +113,7 @@ export function replicationText({ n, r, w }: Pick<Replication, 'n' | 'r' | 'w'>)
 export function whole(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = Number(text);
-    if (text.trim() !== '' && isWhole(value, min, max)) return value;
+    if (text.trim() !== '' && isInteger(value, min, max)) return value;
     throw new InvalidArgumentError(`Expected an integer from ${min} to ${max}.`);
   };
 }

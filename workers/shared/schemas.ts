@@ -1,7 +1,7 @@
 /**
  * Schema combinators that validate the structure of values received from another process.
  */
-import { isNumber, isWhole } from '../../lib/core/base/check.ts';
+import { isNumber, isInteger } from '../../lib/core/base/check.ts';
 
 /** A predicate that is true for values that match the schema. */
 export type Schema = (value: unknown) => boolean;
@@ -14,7 +14,7 @@ export const bytes: Schema = (value) => value instanceof Uint8Array;
 export const nonNegative: Schema = (value) => isNumber(value, 0, Number.POSITIVE_INFINITY);
 
 export function integer(min = 0, max = Number.MAX_SAFE_INTEGER): Schema {
-  return (value) => isWhole(value, min, max);
+  return (value) => isInteger(value, min, max);
 }
 
 export function oneOf(...values: readonly unknown[]): Schema {

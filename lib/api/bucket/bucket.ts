@@ -8,7 +8,7 @@ import { type ActorAddress, splitRecordKey } from '../../core/base/address.ts';
 import {
   checkBoolean,
   checkFunction,
-  checkWhole,
+  checkInteger,
   conflictingOptions,
   noOptions,
   readOptions,
@@ -361,7 +361,7 @@ export class Bucket<T> {
     const given = readOptions('update option', options, updateOptionNames);
     const { retries = 0, idempotent = false, ttlMs = this.ttlMs } = given;
     checkTtl(ttlMs);
-    checkWhole('retries', retries, 0, RETRY_COUNT_MAX);
+    checkInteger('retries', retries, 0, RETRY_COUNT_MAX);
     checkBoolean('idempotent', idempotent);
     const settings = this.settingsOf(given);
     const located = this.format.locate(key);

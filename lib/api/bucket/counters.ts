@@ -14,7 +14,7 @@
  * 4. After an indefinite error, the writer continues under a new name. The in-doubt total then
  *    counts if and only if it was stored, regardless of later increments.
  */
-import { checkWhole, readOptions } from '../../core/base/check.ts';
+import { checkInteger, readOptions } from '../../core/base/check.ts';
 import type { Codec } from '../../core/base/codec.ts';
 import { inspect } from '../../core/base/console.ts';
 import { json } from '../../core/base/json.ts';
@@ -162,7 +162,7 @@ export class Counters {
    * @example await visits.add('home', 2);
    */
   async add(key: string, amount = 1): Promise<void> {
-    checkWhole('amount', amount, -Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
+    checkInteger('amount', amount, -Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
     return this.writerOf(key).add(amount);
   }
 

@@ -6,7 +6,7 @@
  * between the pages.
  */
 import { keyAfter, type RecordKey } from '../../core/base/address.ts';
-import { checkWhole } from '../../core/base/check.ts';
+import { checkInteger } from '../../core/base/check.ts';
 import { type CursorScope, decodeCursor, encodeCursor } from '../../core/base/cursor.ts';
 import type { Scan } from './scan.ts';
 
@@ -55,7 +55,7 @@ export async function readPage<Found>(
   { scope, list, positionOf }: Listing<Found>,
   { cursor = null, limit = LIMIT_DEFAULT }: PageOptions,
 ): Promise<Page<Found>> {
-  checkWhole('limit', limit, 1, LIMIT_MAX);
+  checkInteger('limit', limit, 1, LIMIT_MAX);
   const after = cursor === null ? null : decodeCursor(scope, cursor);
   const items: Found[] = [];
   // One extra item tells whether another page follows, so that the last page is never empty.

@@ -20,7 +20,7 @@ import {
   type RecordKey,
   SEQUENCE_KEY,
 } from '../../core/base/address.ts';
-import { checkBoolean, checkSignal, checkWhole, readOptions } from '../../core/base/check.ts';
+import { checkBoolean, checkInteger, checkSignal, readOptions } from '../../core/base/check.ts';
 import { binaryKey, type Key } from '../../core/base/key.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import type { HostTime } from '../../core/base/time.ts';
@@ -184,7 +184,7 @@ export function readScanOptions(bucketStart: string, options: ScanOptions, keyBy
     limit:
       limit === undefined
         ? Number.POSITIVE_INFINITY
-        : checkWhole('limit', limit, 0, Number.MAX_SAFE_INTEGER),
+        : checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER),
     keysOnly: false,
   };
   return { scan, request };

@@ -6,7 +6,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
 import type { ActorAddress } from '../../core/base/address.ts';
-import { checkWhole, readOptions } from '../../core/base/check.ts';
+import { checkInteger, readOptions } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
 import type { Key } from '../../core/base/key.ts';
 import type { ClusterConfig } from '../../core/config/cluster-config.ts';
@@ -328,7 +328,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
     key: Key,
     n = Math.min(this.config.replication.n, this.nodeIds.length),
   ): string[] {
-    checkWhole('n', n, 1, this.nodeIds.length);
+    checkInteger('n', n, 1, this.nodeIds.length);
     const { partition } = this.locate(bucket, key);
     const owners = preferenceList(this.host.membership.ring, partition, n);
     return owners.map((node) => this.names.idOf(node));

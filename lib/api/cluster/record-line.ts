@@ -10,7 +10,7 @@
  *    as a number that JavaScript cannot represent exactly, or a duplicate field.
  */
 import { isBytes } from '../../core/base/bytes.ts';
-import { checkWhole, readOptions } from '../../core/base/check.ts';
+import { checkInteger, readOptions } from '../../core/base/check.ts';
 import {
   type ContentMembers,
   formatBytes,
@@ -222,6 +222,6 @@ function parseSiblings(siblings: unknown, value: ValueMembers): LineValue[] {
 }
 
 function parseValue({ expiresMs, ...content }: ValueMembers): LineValue {
-  if (expiresMs !== undefined) checkWhole('expiresMs', expiresMs, 1, Number.MAX_SAFE_INTEGER);
+  if (expiresMs !== undefined) checkInteger('expiresMs', expiresMs, 1, Number.MAX_SAFE_INTEGER);
   return { bytes: parseBytes(content), expiresMs: expiresMs ?? NO_EXPIRY };
 }

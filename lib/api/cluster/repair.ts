@@ -13,8 +13,8 @@
 import type { PartitionId, RecordKey } from '../../core/base/address.ts';
 import {
   checkFunction,
+  checkInteger,
   checkSignal,
-  checkWhole,
   conflictingOptions,
   readOptions,
 } from '../../core/base/check.ts';
@@ -298,5 +298,5 @@ function passOver(error: unknown): null {
 
 function partitionsOf(partition: unknown, count: number): readonly PartitionId[] {
   if (partition === undefined) return Array.from({ length: count }, (_, id) => id as PartitionId);
-  return [checkWhole('partition', partition, 0, count - 1) as PartitionId];
+  return [checkInteger('partition', partition, 0, count - 1) as PartitionId];
 }

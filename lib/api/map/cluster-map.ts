@@ -11,7 +11,7 @@ import { keyAfter, type RecordKey } from '../../core/base/address.ts';
 import {
   checkBoolean,
   checkFunction,
-  checkWhole,
+  checkInteger,
   conflictingOptions,
   invalidOption,
   noOptions,
@@ -677,7 +677,8 @@ export class ClusterMap<T> {
   private async *queried(options: IndexQuery): AsyncGenerator<ListedRecord, void, void> {
     const given = readOptions('query option', options, queryOptionNames);
     const { limit = Number.POSITIVE_INFINITY, ...query } = given;
-    if (limit !== Number.POSITIVE_INFINITY) checkWhole('limit', limit, 0, Number.MAX_SAFE_INTEGER);
+    if (limit !== Number.POSITIVE_INFINITY)
+      checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER);
     try {
       yield* (await this.queryListing(query)).list(null, limit);
     } catch (error) {

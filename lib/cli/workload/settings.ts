@@ -5,7 +5,7 @@
  * error, unless {@link separateForeign} has removed it. So a workload with an unsupported feature is refused, and not
  * run as a different workload.
  */
-import { checkOneOf, invalidOption, isNumber, isWhole, show } from '../../core/base/check.ts';
+import { checkOneOf, invalidOption, isInteger, isNumber, show } from '../../core/base/check.ts';
 import { findJsonLoss } from '../../core/base/json-loss.ts';
 import { nearestName, suggestion } from '../../core/base/suggestion.ts';
 import { RingletError } from '../../core/errors.ts';
@@ -290,7 +290,7 @@ class PropertyReader {
     const text = this.find(name);
     if (text === null) return null;
     const value = findJsonLoss(text) === null ? numberOf(text) : Number.NaN;
-    if (isWhole(value, min, max)) return value;
+    if (isInteger(value, min, max)) return value;
     throw invalidOption(titleOf(name), text, `an integer from ${min} to ${max}`);
   }
 

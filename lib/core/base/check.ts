@@ -105,19 +105,19 @@ export function checkOneOf<T extends string>(
   return found;
 }
 
-export function isWhole(value: unknown, min: number, max: number): value is number {
+export function isInteger(value: unknown, min: number, max: number): value is number {
   return typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max;
 }
 
 /** @throws {RingletError} `code` unless `value` is an integer from `min` to `max` */
-export function checkWhole(
+export function checkInteger(
   name: string,
   value: unknown,
   min: number,
   max: number,
   code: ErrorCode = 'RINGLET_OPTION_INVALID',
 ): number {
-  if (isWhole(value, min, max)) return value;
+  if (isInteger(value, min, max)) return value;
   throw invalidOption(name, value, `an integer from ${min} to ${max}`, code);
 }
 

@@ -6,7 +6,7 @@
  */
 import { RingletError, typeName } from '../errors.ts';
 import { binaryStringOf, bytesOfBinaryString, bytesOfText, isBytes } from './bytes.ts';
-import { checkWhole, shorten } from './check.ts';
+import { checkInteger, shorten } from './check.ts';
 import { type Codec, exclusiveEncode } from './codec.ts';
 
 /** Levels of nesting that {@link json} accepts. */
@@ -36,7 +36,7 @@ const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
  */
 export function json<T>(options: { readonly depthMax?: number } = {}): Codec<T> {
   const { depthMax = DEPTH_DEFAULT } = options;
-  checkWhole('depthMax', depthMax, 1, DEPTH_MAX);
+  checkInteger('depthMax', depthMax, 1, DEPTH_MAX);
   return Object.freeze({
     name: 'json',
     encode: exclusiveEncode((value: T, bytesMax?: number): Uint8Array => {

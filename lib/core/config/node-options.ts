@@ -3,7 +3,7 @@
  */
 
 import { NODE_COUNT_MAX } from '../base/address.ts';
-import { checkNumber, checkWhole, invalidOption, readOptions, show } from '../base/check.ts';
+import { checkInteger, checkNumber, invalidOption, readOptions, show } from '../base/check.ts';
 import { RingletError } from '../errors.ts';
 import { DISK_PREFIX, diskOf } from '../ring/disks.ts';
 
@@ -52,7 +52,7 @@ const NODE_ID_RULE = '1 to 63 lowercase letters, digits or hyphens';
 
 export function resolveNodes(nodes: number | readonly NodeOptions[] = 5): readonly NodeConfig[] {
   if (typeof nodes === 'number') {
-    const count = checkWhole('nodes', nodes, 1, NODE_COUNT_MAX);
+    const count = checkInteger('nodes', nodes, 1, NODE_COUNT_MAX);
     const createNode = (_: unknown, index: number) =>
       Object.freeze({ id: nodeName(index), weight: 1, rack: null });
     return Object.freeze(Array.from({ length: count }, createNode));

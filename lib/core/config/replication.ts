@@ -2,7 +2,7 @@
  * The replication factor and the quorums (N, R, W), with their defaults and validation.
  */
 
-import { checkBoolean, checkWhole, readOptions } from '../base/check.ts';
+import { checkBoolean, checkInteger, readOptions } from '../base/check.ts';
 import { RingletError } from '../errors.ts';
 import { type Given, pathsOf } from './option-group.ts';
 
@@ -155,9 +155,9 @@ function impossibleQuorum(
 }
 
 function checkPrimaries(name: string, value: unknown): number {
-  return checkWhole(name, value, 0, REPLICATION_FACTOR_MAX, 'RINGLET_OPTION_N');
+  return checkInteger(name, value, 0, REPLICATION_FACTOR_MAX, 'RINGLET_OPTION_N');
 }
 
 function checkCopies(name: string, value: unknown): number {
-  return checkWhole(name, value, 1, REPLICATION_FACTOR_MAX, 'RINGLET_OPTION_N');
+  return checkInteger(name, value, 1, REPLICATION_FACTOR_MAX, 'RINGLET_OPTION_N');
 }

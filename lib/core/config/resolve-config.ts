@@ -8,12 +8,12 @@
 
 import {
   checkBoolean,
+  checkInteger,
   checkNumber,
   checkOneOf,
-  checkWhole,
   invalidOption,
+  isInteger,
   isNumber,
-  isWhole,
   readOptions,
   show,
 } from '../base/check.ts';
@@ -89,7 +89,7 @@ export function resolveConfig(
   const config: ClusterConfig = {
     dataDir: dataDir ?? null,
     nodes,
-    threads: checkWhole('threads', threads, 0, THREAD_COUNT_MAX),
+    threads: checkInteger('threads', threads, 0, THREAD_COUNT_MAX),
     partitions: checkPartitionCount('partitions', partitions),
     replication: resolveReplication(replication, defaultReplication(nodes.length)),
     durability: checkOneOf('durability', durability, durabilities),
@@ -99,7 +99,7 @@ export function resolveConfig(
     create: checkBoolean('create', create),
     shared: checkBoolean('shared', shared),
     host: checkBoolean('host', host),
-    seed: checkWhole('seed', seed, 0, Number.MAX_SAFE_INTEGER),
+    seed: checkInteger('seed', seed, 0, Number.MAX_SAFE_INTEGER),
     restartNodes: checkBoolean('restartNodes', restartNodes),
     readRepairSample: checkNumber('readRepairSample', readRepairSample, 0, 1),
     hedgeAfterMs: resolveHedge(hedgeAfterMs),
@@ -167,7 +167,7 @@ const DEFAULT_PARTITIONS_MAX = 256;
 
 /** @throws {RingletError} RINGLET_RING_SIZE */
 export function checkPartitionCount(name: string, count: unknown): number {
-  if (isWhole(count, 8, 65_536) && (count & (count - 1)) === 0) return count;
+  if (isInteger(count, 8, 65_536) && (count & (count - 1)) === 0) return count;
   throw invalidOption(name, count, 'a power of two from 8 to 65536', 'RINGLET_RING_SIZE');
 }
 
@@ -190,7 +190,7 @@ function defaultPartitionCount(nodeCount: number): number {
 function resolveLimits(limits: Given<Limits>): Limits {
   return resolveNumbers('limit', limits, defaultLimits, (name, value) => {
     const [min, max] = limitRanges[name] ?? [1, Number.MAX_SAFE_INTEGER];
-    return checkWhole(`limits.${name}`, value, min, max);
+    return checkInteger(`limits.${name}`, value, min, max);
   });
 }
 

@@ -4,7 +4,7 @@
  * Invariant: a page is told of each request once, however often it asks.
  */
 
-import { checkWhole } from '../../core/base/check.ts';
+import { checkInteger } from '../../core/base/check.ts';
 import type { Clocks } from '../../core/base/time.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { FaultOptions, FaultsMet, MetFault } from '../../serve/fault-options.ts';
@@ -64,7 +64,7 @@ export function createFaultCalls(server: FaultyServer | null, time: Clocks): Fau
   };
   return {
     async faultsMet(known) {
-      checkWhole('known', known, 0, Number.MAX_SAFE_INTEGER);
+      checkInteger('known', known, 0, Number.MAX_SAFE_INTEGER);
       const found = find();
       const { requestCount, counts, last } = found.faultsMet();
       // If the newest one is gone, faults were set since, or all that are listed are new.

@@ -3,7 +3,7 @@
  *
  * Invariant: `changeJobs` makes the calls that `codeOfChange` shows.
  */
-import { checkOneOf, checkWhole, invalidOption } from '../../core/base/check.ts';
+import { checkInteger, checkOneOf, invalidOption } from '../../core/base/check.ts';
 import type { QueueSource } from '../../jobs/find-queues.ts';
 import type { JobState } from '../../jobs/job.ts';
 import { changesOf } from '../../jobs/job-text.ts';
@@ -27,7 +27,7 @@ export function createJobCalls(source: QueueSource): JobCalls {
       const { surveyQueue } = await import('../../jobs/survey.ts');
       return surveyQueue(source, checkText('queue', queue), {
         states: [checkOneOf('state', state, states)],
-        listedMax: checkWhole('listedMax', listedMax, 1, LISTED_COUNT_MAX),
+        listedMax: checkInteger('listedMax', listedMax, 1, LISTED_COUNT_MAX),
         prefix: checkText('prefix', prefix),
         opened,
       });

@@ -4,9 +4,9 @@
  */
 import {
   checkBoolean,
+  checkInteger,
   checkNumber,
   checkOneOf,
-  checkWhole,
   invalidOption,
 } from '../../core/base/check.ts';
 import { resolveConfig } from '../../core/config/resolve-config.ts';
@@ -17,7 +17,7 @@ type Check = (name: string, value: unknown) => unknown;
 const whole =
   (min: number, max: number): Check =>
   (name, value) =>
-    checkWhole(name, value, min, max);
+    checkInteger(name, value, min, max);
 
 const number =
   (min: number, max: number): Check =>
@@ -34,7 +34,7 @@ const oneOf =
 const checks: { readonly [Name in keyof Plan]?: Check } = {
   seed: whole(0, Number.MAX_SAFE_INTEGER),
   nodes: whole(1, 64),
-  disks: (name, value) => value === undefined || checkWhole(name, value, 0, 64),
+  disks: (name, value) => value === undefined || checkInteger(name, value, 0, 64),
   clients: whole(1, 64),
   buckets: whole(1, 100),
   durability: oneOf('full', 'normal'),
@@ -55,7 +55,7 @@ const checks: { readonly [Name in keyof Plan]?: Check } = {
   ownQuorumShare: fraction,
   burstMs: number(0, 3_600_000),
   sessionShare: fraction,
-  mapSessions: (name, value) => value === undefined || checkWhole(name, value, 0, 1_000),
+  mapSessions: (name, value) => value === undefined || checkInteger(name, value, 0, 1_000),
   timeoutMs: number(1, 3_600_000),
   lastWriterWins: checkBoolean,
   hedgeAfterMs: checkHedge,

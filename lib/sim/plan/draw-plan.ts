@@ -11,7 +11,7 @@
  * drawPlan(7).nodes; // the number of nodes for seed 7
  * drawPlan(7, { faults: ['crash'] }); // the same plan with crashes as its only fault
  */
-import { checkWhole, readOptions } from '../../core/base/check.ts';
+import { checkInteger, readOptions } from '../../core/base/check.ts';
 import { Prng } from '../../core/base/prng.ts';
 import { REPLICATION_FACTOR_MAX } from '../../core/config/replication.ts';
 import { checkPlan } from './check-plan.ts';
@@ -26,7 +26,7 @@ import { type FaultKind, faultKinds, fitPlan, type Plan } from './plan.ts';
  * RINGLET_RING_SIZE or RINGLET_QUORUM_IMPOSSIBLE if an override is invalid
  */
 export function drawPlan(seed: number, overrides: Partial<Plan> = {}): Plan {
-  checkWhole('seed', seed, 0, Number.MAX_SAFE_INTEGER);
+  checkInteger('seed', seed, 0, Number.MAX_SAFE_INTEGER);
   const drawn = draw(seed);
   const known = Object.fromEntries(Object.keys(drawn).map((name) => [name, true]));
   const given = readOptions('plan option', overrides, known as Record<keyof Plan, true>);

@@ -31,7 +31,7 @@ function open(file: string, change: Partial<NodeStoreOptions> = {}): NodeStore {
 }
 
 /** Fails unless the store has exactly what was archived, by key and in its listings. */
-function checkWhole(t: ExecutionContext, store: NodeStore, when: string): void {
+function checkInteger(t: ExecutionContext, store: NodeStore, when: string): void {
   for (const { space, partition, key, record } of archivedRecords()) {
     const found = spaceOf(store, space).get(partitionId(partition), keyOf(key));
     t.true(found instanceof Uint8Array && Buffer.compare(found, record) === 0, `${when}: ${key}`);
@@ -64,20 +64,20 @@ for (let format = 1; format < STORE_FORMAT_VERSION; format++) {
     const image = path.join(folder, 'image.db');
     let store = open(file);
     t.is(store.openReport.status, 'recovered');
-    checkWhole(t, store, 'opened');
+    checkInteger(t, store, 'opened');
     for (let isMore = true; isMore; ) {
       isMore = store.maintain(1);
       copyStoreFiles(file, image);
       const killed = open(image);
       t.is(killed.openReport.status, 'recovered');
-      checkWhole(t, killed, 'killed');
+      checkInteger(t, killed, 'killed');
       killed.discard();
     }
     store.close();
     t.is(misplacedCount(file), 0);
     store = open(file);
     t.is(store.openReport.status, 'opened');
-    checkWhole(t, store, 'migrated');
+    checkInteger(t, store, 'migrated');
     store.discard();
     const database = new Database(file);
     t.is(formatOf(database), STORE_FORMAT_VERSION);
@@ -89,11 +89,11 @@ for (let format = 1; format < STORE_FORMAT_VERSION; format++) {
     let pageCount = 1;
     const store = open(file, { diskPagesMax: () => pageCount });
     t.true(store.stats().isReadOnly);
-    checkWhole(t, store, 'full');
+    checkInteger(t, store, 'full');
     pageCount = 1_000_000;
     while (store.stats().isReadOnly) store.maintain(8);
     while (store.maintain(8));
-    checkWhole(t, store, 'with space');
+    checkInteger(t, store, 'with space');
     store.close();
     t.is(misplacedCount(file), 0);
   });
@@ -111,7 +111,7 @@ test('runs of format 4 leave their table when they are merged with new ones', (t
   t.is(blockCount(), 2);
   for (let round = 0; round < 3; round++) {
     const store = open(file);
-    checkWhole(t, store, `round ${round}`);
+    checkInteger(t, store, `round ${round}`);
     for (const { space, partition, key, record } of archivedRecords()) {
       spaceOf(store, space).put(partitionId(partition), keyOf(key), record);
     }
