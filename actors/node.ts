@@ -24,7 +24,7 @@ import {
   routedRequest,
   type TracedRequest,
 } from '../lib/core/protocol/messages.ts';
-import { refusalOfRequest } from '../lib/core/protocol/refusals.ts';
+import { rejectionOfRequest } from '../lib/core/protocol/rejections.ts';
 import { TRACE_ID_COUNT } from '../lib/core/protocol/trace-ids.ts';
 import type { Actor, Context } from '../lib/core/runtime/actor.ts';
 import type { NodeRingReport } from '../lib/core/runtime/host.ts';
@@ -256,7 +256,7 @@ export class Node extends NodeParts implements Actor {
       this.gossip.updateClient(context, client);
     }
     if (this.gossip.isCoordinating) return true;
-    context.send(client, refusalOfRequest(request, 'moved', context.self));
+    context.send(client, rejectionOfRequest(request, 'moved', context.self));
     return false;
   }
 

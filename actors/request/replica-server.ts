@@ -14,7 +14,7 @@ import {
   type ReplicaGet,
   type ReplicaPut,
   type ReplicaScan,
-  refusalOfReads,
+  rejectionOfReads,
   replicaGetReply,
   replicaPutReply,
   replicaScanReply,
@@ -65,7 +65,7 @@ export class ReplicaServer {
     const { requestId, ringEpoch, questions } = message;
     ownLoad.add(context.nowMs, questions.length * REPLICA_WORK);
     if (this.hasMoved(context, source, ringEpoch)) {
-      context.send(source, refusalOfReads(requestId, 'moved'));
+      context.send(source, rejectionOfReads(requestId, 'moved'));
       return;
     }
     const load = ownLoad.report(context.nowMs);

@@ -36,7 +36,7 @@ import {
   requestStalled,
   type ScanStatus,
 } from '../../lib/core/protocol/messages.ts';
-import { refusalOfRequest } from '../../lib/core/protocol/refusals.ts';
+import { rejectionOfRequest } from '../../lib/core/protocol/rejections.ts';
 import type { MembershipView } from '../../lib/core/ring/membership.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { mergePages, type OwnerPage, withoutDeleted } from '../replica/page-reader.ts';
@@ -125,7 +125,7 @@ export class ScanCoordinator {
     if (rejection !== null) {
       counters.refusedCount++;
       const load = ownLoad.report(context.nowMs);
-      context.send(client, refusalOfRequest(message, rejection, context.self, load));
+      context.send(client, rejectionOfRequest(message, rejection, context.self, load));
       return;
     }
     const scan: ScanRequest = {

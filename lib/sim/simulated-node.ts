@@ -98,7 +98,7 @@ export class SimulatedNode {
       incarnation: store.incarnation,
       queueDepth,
       mailboxCount: mailbox.count,
-      mailboxRefusedCount: mailbox.refusedCount,
+      mailboxRefusedCount: mailbox.rejectedCount,
       counters,
       store: store.stats(),
     };

@@ -18,7 +18,7 @@ export function statsOf(cell: NodeCell): NodeStats {
     mailboxCount: cell.mailbox.count,
     mailboxTakenCount: cell.mailbox.takenCount,
     mailboxWaitedMs: cell.mailbox.waitedMs,
-    mailboxRefusedCount: cell.mailbox.refusedCount,
+    mailboxRefusedCount: cell.mailbox.rejectedCount,
     expiredCount: cell.mailbox.expiredCount,
     peers: actor.peers,
     background: actor.background,

@@ -18,7 +18,7 @@ import {
   type FrameSink,
 } from '../../lib/core/protocol/frame.ts';
 import type { Message } from '../../lib/core/protocol/messages.ts';
-import { withoutRecords } from '../../lib/core/protocol/refusals.ts';
+import { withoutRecords } from '../../lib/core/protocol/rejections.ts';
 import { mayWait } from '../../lib/core/protocol/send-rules.ts';
 import { performance } from '../system/host-time.ts';
 import type { MessageLink } from './message-link.ts';

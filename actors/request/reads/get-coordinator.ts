@@ -38,7 +38,7 @@ import {
   replicaGet,
   requestStalled,
 } from '../../../lib/core/protocol/messages.ts';
-import { refusalOfRequest } from '../../../lib/core/protocol/refusals.ts';
+import { rejectionOfRequest } from '../../../lib/core/protocol/rejections.ts';
 import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { RequestList } from '../../../lib/core/runtime/request-list.ts';
@@ -124,7 +124,7 @@ export class GetCoordinator {
     if (rejection !== null) {
       counters.refusedCount++;
       const load = ownLoad.report(context.nowMs);
-      context.send(client, refusalOfRequest(message, rejection, context.self, load));
+      context.send(client, rejectionOfRequest(message, rejection, context.self, load));
       return;
     }
 

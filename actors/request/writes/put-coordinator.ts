@@ -41,7 +41,7 @@ import {
   requestStalled,
   statusOfCopy,
 } from '../../../lib/core/protocol/messages.ts';
-import { refusalOfPut } from '../../../lib/core/protocol/refusals.ts';
+import { rejectionOfPut } from '../../../lib/core/protocol/rejections.ts';
 import type { RingDisks } from '../../../lib/core/ring/disks.ts';
 import type { MembershipView } from '../../../lib/core/ring/membership.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
@@ -137,7 +137,7 @@ export class PutCoordinator {
     // 1. Reject a write that cannot succeed before anything is stored or sent.
     const rejection = this.rejectionOf(context, message, owners, quorum, isOwner);
     if (rejection !== null) {
-      context.send(client, refusalOfPut(message, rejection, ownLoad.report(context.nowMs)));
+      context.send(client, rejectionOfPut(message, rejection, ownLoad.report(context.nowMs)));
       return;
     }
 
@@ -150,7 +150,7 @@ export class PutCoordinator {
         ? replica.coordinate(context, message, hintFor)
         : adoptForwardedWrite(context, replica, message, message.made, hintFor);
     if (own.status !== 'stored') {
-      context.send(client, refusalOfPut(message, own.status, ownLoad.report(context.nowMs)));
+      context.send(client, rejectionOfPut(message, own.status, ownLoad.report(context.nowMs)));
       return;
     }
     const core = createPutCore(owners.length, quorum);

@@ -151,10 +151,13 @@ class JsonCheck {
         return;
       case 'number':
         if (!Number.isFinite(value))
-          throw this.refuse(String(value), `Use a finite number or null, or ${USE_STRUCTURED}.`);
+          throw this.unsupported(
+            String(value),
+            `Use a finite number or null, or ${USE_STRUCTURED}.`,
+          );
         return;
       case 'undefined':
-        throw this.refuse('undefined', 'Use null instead.');
+        throw this.unsupported('undefined', 'Use null instead.');
       case 'object':
         if (value !== null) this.object(value);
         return;
@@ -162,7 +165,7 @@ class JsonCheck {
         this.bigint(value);
         return;
       default:
-        throw this.refuse(`a ${typeof value}`, 'Remove it, or replace it with plain data.');
+        throw this.unsupported(`a ${typeof value}`, 'Remove it, or replace it with plain data.');
     }
   }
 
@@ -170,7 +173,7 @@ class JsonCheck {
     const { toJSON } = value as { toJSON?: unknown };
     if (typeof toJSON !== 'function') {
       const advice = `Convert it to a string, define \`BigInt.prototype.toJSON\`, or ${USE_STRUCTURED}.`;
-      throw this.refuse('a bigint', advice);
+      throw this.unsupported('a bigint', advice);
     }
     if (this.path.length >= this.depthMax) throw this.tooDeep();
     this.member('toJSON()', toJSON.call(value, this.name));
@@ -182,15 +185,15 @@ class JsonCheck {
       for (const [index, item] of value.entries()) this.member(index, item);
     } else if ('toJSON' in value && typeof value.toJSON === 'function') {
       if (isDate(value) && Number.isNaN(value.getTime())) {
-        throw this.refuse('an invalid Date', 'Use a valid Date or null.');
+        throw this.unsupported('an invalid Date', 'Use a valid Date or null.');
       }
       if (isBuffer(value)) this.buffer(value);
       if (isDate(value) || isBuffer(value)) this.hasMarks = rawJSON !== undefined;
       else this.member('toJSON()', value.toJSON(this.name));
     } else if (hidesContent(value)) {
       if (typeName(value) === 'Promise')
-        throw this.refuse('a Promise', 'Await it, and store its result.');
-      throw this.refuse(
+        throw this.unsupported('a Promise', 'Await it, and store its result.');
+      throw this.unsupported(
         `an instance of ${classOf(value)}, whose contents would be lost`,
         `Convert it to a plain object or array, or ${USE_STRUCTURED}.`,
       );
@@ -229,7 +232,7 @@ class JsonCheck {
     return String(this.path.at(-1) ?? '');
   }
 
-  private refuse(found: string, advice: string): RingletError {
+  private unsupported(found: string, advice: string): RingletError {
     const problem = `Cannot encode ${showPath(this.path)} as JSON: it is ${found}`;
     return new RingletError('RINGLET_VALUE_TYPE', problem, { advice });
   }

@@ -175,7 +175,7 @@ export const replicaGetReply = fastMessage('replica', 'coordinator', 'data', {
 });
 
 /** The answer to all questions of a message. */
-export function refusalOfReads(
+export function rejectionOfReads(
   requestId: RequestId,
   status: Exclude<ReplicaGetReply['status'], 'read'>,
 ): ReplicaGetReply {

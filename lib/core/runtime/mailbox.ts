@@ -118,7 +118,7 @@ export class Mailbox {
   readonly requests = new Lane();
   private readonly limits: MailboxLimits;
   /** Messages that were refused because their lane was full. */
-  refusedCount = 0;
+  rejectedCount = 0;
   /** Requests that were refused because they had waited too long. */
   expiredCount = 0;
   /** Messages that turns have taken, and the sum of the times that they had waited. */
@@ -148,7 +148,7 @@ export class Mailbox {
     const isFull =
       lane.count >= countMax || (lane.count > 0 && lane.bytes + size > this.limits.mailboxBytesMax);
     if (isFull) {
-      this.refusedCount++;
+      this.rejectedCount++;
       return false;
     }
     lane.push(source, message, size, nowMs);

@@ -28,9 +28,9 @@ import { askerOf, type Message } from '../protocol/messages.ts';
 import {
   diskFullReplyOf,
   queueTimeoutMs,
-  refusalOf,
+  rejectionOf,
   withoutRecords,
-} from '../protocol/refusals.ts';
+} from '../protocol/rejections.ts';
 import { mayLeaveBeforeSync, mayWait } from '../protocol/send-rules.ts';
 import type { PartitionStore } from '../store/partition-store.ts';
 import type { NodeCell } from './node-cell.ts';
@@ -143,8 +143,8 @@ export class TurnRunner {
     const cell = this.cells.get(target);
     if (cell === undefined) return false;
     if (cell.mailbox.offer(source, message, size, nowMs)) return true;
-    const refusal = refusalOf(message, target);
-    if (refusal !== null) this.environment.route(target, askerOf(source, message), refusal);
+    const rejection = rejectionOf(message, target);
+    if (rejection !== null) this.environment.route(target, askerOf(source, message), rejection);
     const rest = withoutRecords(message);
     if (rest !== null) cell.mailbox.offer(source, rest, messageBytes(rest), nowMs);
     return true;
@@ -236,7 +236,7 @@ export class TurnRunner {
     try {
       cell.store.commit();
     } catch (error) {
-      if (isRingletError(error, 'RINGLET_DISK_FULL')) this.refuseWrites(cell);
+      if (isRingletError(error, 'RINGLET_DISK_FULL')) this.rejectWrites(cell);
       this.fail(cell, error);
     }
   }
@@ -245,7 +245,7 @@ export class TurnRunner {
    * Refuses the turn's writes. They definitely failed, because nothing of the turn was stored or
    * sent.
    */
-  private refuseWrites(cell: NodeCell): void {
+  private rejectWrites(cell: NodeCell): void {
     for (const [index, message] of cell.takenMessages.entries()) {
       const reply = diskFullReplyOf(message);
       if (reply === null) continue;
@@ -373,8 +373,8 @@ function handle(cell: NodeCell, countMax: number): number {
     mailbox.waitedMs += waitedMs;
     if (waitedMs >= LATE_MS_MIN && waitedMs >= queueTimeoutMs(message)) {
       mailbox.expiredCount++;
-      const refusal = refusalOf(message, cell.self);
-      if (refusal !== null) cell.send(askerOf(source, message), refusal);
+      const rejection = rejectionOf(message, cell.self);
+      if (rejection !== null) cell.send(askerOf(source, message), rejection);
       cell.endHandler();
       continue;
     }

@@ -425,7 +425,7 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: turn,
-        replace: `if (isRingletError(error, 'RINGLET_DISK_FULL')) this.refuseWrites(cell);
+        replace: `if (isRingletError(error, 'RINGLET_DISK_FULL')) this.rejectWrites(cell);
       this.fail(cell, error);`,
         by: '',
       },

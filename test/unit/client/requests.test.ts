@@ -29,7 +29,7 @@ import {
   requestStalled,
   type ScanStatus,
 } from '../../../lib/core/protocol/messages.ts';
-import { diskFullReplyOf } from '../../../lib/core/protocol/refusals.ts';
+import { diskFullReplyOf } from '../../../lib/core/protocol/rejections.ts';
 import { createRing } from '../../../lib/core/ring/ring.ts';
 import { settingsOf } from '../../helpers/cluster/request-settings.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';

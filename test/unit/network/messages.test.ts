@@ -10,7 +10,11 @@ import {
   messageTraits,
   type SentKindName,
 } from '../../../lib/core/protocol/messages.ts';
-import { diskFullReplyOf, queueTimeoutMs, refusalOf } from '../../../lib/core/protocol/refusals.ts';
+import {
+  diskFullReplyOf,
+  queueTimeoutMs,
+  rejectionOf,
+} from '../../../lib/core/protocol/rejections.ts';
 import { samples } from '../../helpers/protocol/samples.ts';
 
 const node = nodeAddress(1);
@@ -77,7 +81,7 @@ test('a full mailbox refuses each request with its reply, under its number', (t)
     ReplicaScan: { ...samples.ReplicaScanReply, status, page: emptyPage, epoch: 0 },
   };
   for (const [name, reply] of Object.entries(replies))
-    t.deepEqual(refusalOf(samples[name as SentKindName], node), reply, name);
+    t.deepEqual(rejectionOf(samples[name as SentKindName], node), reply, name);
 });
 
 test('a full disk is told to writers alone', (t) => {
@@ -92,18 +96,22 @@ test('a full disk is told to writers alone', (t) => {
 
 test('what expects no reply gets none', (t) => {
   const repair = { ...samples.ReplicaPut, requestId: 0 as RequestId };
-  t.is(refusalOf(repair, node), null);
+  t.is(rejectionOf(repair, node), null);
   t.is(diskFullReplyOf(repair), null);
   const { TracedRequest: traced, RoutedRequest: routed, ...others } = samples;
   for (const wrapped of [traced, routed]) {
-    t.deepEqual(refusalOf(wrapped, node), refusalOf(samples.ClientPut, node), 'as what it carries');
+    t.deepEqual(
+      rejectionOf(wrapped, node),
+      rejectionOf(samples.ClientPut, node),
+      'as what it carries',
+    );
     t.deepEqual(diskFullReplyOf(wrapped), diskFullReplyOf(samples.ClientPut));
     t.is(queueTimeoutMs(wrapped), queueTimeoutMs(samples.ClientPut));
   }
   t.is(askerOf(node, routed), routed.client, 'also if a node has sent it on');
   for (const message of Object.values(others)) {
     const { name, reply } = messageTraits[message.kind];
-    if (reply === null) t.is(refusalOf(message, node), null, name);
+    if (reply === null) t.is(rejectionOf(message, node), null, name);
     const isWrite = name === 'ClientPut' || name === 'ReplicaPut';
     if (!isWrite) t.is(diskFullReplyOf(message), null, name);
   }

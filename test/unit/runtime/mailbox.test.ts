@@ -91,7 +91,7 @@ test('a lane refuses what exceeds its count, and counts it', (t) => {
   const mailbox = new Mailbox(limits);
   const taken = [1, 2, 3, 4, 5].map((id) => mailbox.offer(source, data(id), 1, 0));
   t.deepEqual(taken, [true, true, true, false, false]);
-  t.is(mailbox.refusedCount, 2);
+  t.is(mailbox.rejectedCount, 2);
   t.deepEqual(drain(mailbox), [data(1), data(2), data(3)]);
 });
 

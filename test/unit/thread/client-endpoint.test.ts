@@ -10,7 +10,7 @@ import {
   recordKey,
 } from '../../../lib/core/base/address.ts';
 import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
-import { refusalOf } from '../../../lib/core/protocol/refusals.ts';
+import { rejectionOf } from '../../../lib/core/protocol/rejections.ts';
 import { createRing } from '../../../lib/core/ring/ring.ts';
 import { ClientEndpoint } from '../../../workers/transport/client-endpoint.ts';
 import { FramePort } from '../../../workers/transport/frame-port.ts';
@@ -42,7 +42,7 @@ test('one timer looks for overdue requests, however often nodes refuse them', as
     let refusedCount = 0;
     const node: FramePort = new FramePort(port2, config.limits, {
       deliver: (source, target, message) => {
-        node.send(target, source, refusalOf(message, nodeAddress(0))!);
+        node.send(target, source, rejectionOf(message, nodeAddress(0))!);
         node.flush();
         if (++refusedCount === 10) resolve();
       },

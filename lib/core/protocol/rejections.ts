@@ -19,7 +19,7 @@ import {
   type PutStatus,
   type ReplicaPut,
   type ReplicaPutReply,
-  refusalOfReads,
+  rejectionOfReads,
   repairRangeReply,
   replicaPutReply,
   replicaScanReply,
@@ -29,20 +29,20 @@ import {
  * The answer of a full mailbox. Requests get a reply that refuses them, since nothing of them was
  * done. Other messages get `null` and are dropped, as a network may do.
  */
-export function refusalOf(message: Message, node: ActorAddress): Message | null {
+export function rejectionOf(message: Message, node: ActorAddress): Message | null {
   const status = 'overloaded';
   switch (message.kind) {
     case MessageKind.ClientGet:
     case MessageKind.ClientPut:
     case MessageKind.ClientScan:
-      return refusalOfRequest(message, status, node);
+      return rejectionOfRequest(message, status, node);
     case MessageKind.TracedRequest:
     case MessageKind.RoutedRequest:
-      return refusalOf(message.request, node);
+      return rejectionOf(message.request, node);
     case MessageKind.ReplicaPut:
-      return refusalOfCopy(message, status);
+      return rejectionOfReplicaPut(message, status);
     case MessageKind.ReplicaGet:
-      return refusalOfReads(message.requestId, status);
+      return rejectionOfReads(message.requestId, status);
     case MessageKind.ReplicaScan: {
       const { requestId } = message;
       return replicaScanReply({
@@ -84,7 +84,7 @@ export function withoutRecords(message: Message): Message | null {
     case MessageKind.ClientScanReply:
       return clientScanReply({ ...message, status, page: emptyPage });
     case MessageKind.ReplicaGetReply:
-      return refusalOfReads(message.requestId, status);
+      return rejectionOfReads(message.requestId, status);
     case MessageKind.ReplicaScanReply:
       return replicaScanReply({ ...message, status, begin: null, page: emptyPage });
     default:
@@ -96,9 +96,9 @@ export function withoutRecords(message: Message): Message | null {
 export function diskFullReplyOf(message: Message): Message | null {
   switch (message.kind) {
     case MessageKind.ClientPut:
-      return refusalOfPut(message, 'disk-full');
+      return rejectionOfPut(message, 'disk-full');
     case MessageKind.ReplicaPut:
-      return refusalOfCopy(message, 'disk-full');
+      return rejectionOfReplicaPut(message, 'disk-full');
     case MessageKind.TracedRequest:
     case MessageKind.RoutedRequest:
       return diskFullReplyOf(message.request);
@@ -112,7 +112,7 @@ export function diskFullReplyOf(message: Message): Message | null {
  *
  * @param load How busy the node is; 0: it does not say.
  */
-export function refusalOfRequest(
+export function rejectionOfRequest(
   message: ClientGet | ClientPut | ClientScan,
   status: 'overloaded' | 'unavailable' | 'moved',
   node: ActorAddress,
@@ -133,7 +133,7 @@ export function refusalOfRequest(
         record: null,
       });
     case MessageKind.ClientPut:
-      return refusalOfPut(message, status, load);
+      return rejectionOfPut(message, status, load);
     case MessageKind.ClientScan:
       return clientScanReply({
         requestId,
@@ -148,8 +148,8 @@ export function refusalOfRequest(
   }
 }
 
-/** As {@link refusalOfRequest}, also for a write that the node's own store does not take. */
-export function refusalOfPut(
+/** As {@link rejectionOfRequest}, also for a write that the node's own store does not take. */
+export function rejectionOfPut(
   { requestId, writeQuorum }: ClientPut,
   status: PutStatus,
   load = 0,
@@ -166,7 +166,7 @@ export function refusalOfPut(
 }
 
 /** A repair wants no reply. */
-function refusalOfCopy(
+function rejectionOfReplicaPut(
   { requestId }: ReplicaPut,
   status: ReplicaPutReply['status'],
 ): Message | null {
@@ -176,7 +176,7 @@ function refusalOfCopy(
 }
 
 /** A request that has waited for this part of its time is refused: the rest would hardly be enough. */
-const PATIENCE_SHARE = 0.5;
+const QUEUE_TIMEOUT_FRACTION = 0.5;
 
 /** Milliseconds of waiting after which a message is not worth any work. */
 export function queueTimeoutMs(message: Message): number {
@@ -185,7 +185,7 @@ export function queueTimeoutMs(message: Message): number {
     case MessageKind.ClientPut:
     case MessageKind.ClientScan:
     case MessageKind.RepairRange:
-      return message.timeoutMs * PATIENCE_SHARE;
+      return message.timeoutMs * QUEUE_TIMEOUT_FRACTION;
     case MessageKind.TracedRequest:
     case MessageKind.RoutedRequest:
       return queueTimeoutMs(message.request);
