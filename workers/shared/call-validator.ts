@@ -17,10 +17,10 @@ import { MalformedError } from '../../lib/core/base/bytes.ts';
 import { resolveCommand } from '../../lib/core/network/resolve-command.ts';
 import { FrameReader } from '../../lib/core/protocol/frame.ts';
 import {
-  askerOf,
   type Message,
   MessageKind,
   messageTraits,
+  requesterOf,
 } from '../../lib/core/protocol/messages.ts';
 import type { HostHandle } from '../host/open-host.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
@@ -210,7 +210,7 @@ function requestSchemas(partitionCount: number): CallValidator['requests'] {
 export function checkClientFrame(frame: Uint8Array, client: ActorAddress): void {
   new FrameReader(frame).deliver({
     deliver(source, _target, message) {
-      if (source !== client || !isRequest(message) || askerOf(source, message) !== client) {
+      if (source !== client || !isRequest(message) || requesterOf(source, message) !== client) {
         throw new MalformedError('The message is not a request from this client');
       }
     },

@@ -91,6 +91,6 @@ export function requestIn(message: Message): Message {
 }
 
 /** The address that gets the answer: the sender, or the client whose request the sender has passed on. */
-export function askerOf(source: ActorAddress, message: Message): ActorAddress {
+export function requesterOf(source: ActorAddress, message: Message): ActorAddress {
   return message.kind === MessageKind.RoutedRequest ? message.client : source;
 }

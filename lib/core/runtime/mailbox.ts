@@ -108,7 +108,7 @@ export class Mailbox {
    * From other nodes: reads of a record, answers to reads and writes, and collectors' questions. They
    * seldom change the store.
    */
-  readonly answers = new Lane();
+  readonly readsAndReplies = new Lane();
   /**
    * From other nodes: everything else. These messages must stay in order: a node is sent copies
    * first, and is then asked what it has.
@@ -130,7 +130,7 @@ export class Mailbox {
   }
 
   get count(): number {
-    return this.control.count + this.answers.count + this.data.count + this.requests.count;
+    return this.control.count + this.readsAndReplies.count + this.data.count + this.requests.count;
   }
 
   /**
@@ -165,7 +165,7 @@ export class Mailbox {
       // The question of a collector announces a new collection epoch, and a node that already knows
       // the epoch refuses it. Reads carry the epoch too, so they must not overtake the question.
       case MessageKind.CollectCheck:
-        return this.answers;
+        return this.readsAndReplies;
       default:
         return this.data;
     }
@@ -179,8 +179,8 @@ export class Mailbox {
   next(isWaiting: boolean): Lane | null {
     if (this.control.count > 0) return this.control;
     if (isWaiting) return null;
-    const { answers, data } = this;
-    if (answers.count > 0 && (data.count === 0 || !this.isDataLate)) return answers;
+    const { readsAndReplies, data } = this;
+    if (readsAndReplies.count > 0 && (data.count === 0 || !this.isDataLate)) return readsAndReplies;
     if (data.count > 0) return data;
     return this.requests.count > 0 ? this.requests : null;
   }
@@ -190,7 +190,7 @@ export class Mailbox {
    * more reads than it can answer would never store a copy.
    */
   private get isDataLate(): boolean {
-    const { answers, data } = this;
-    return answers.nextArrivalMs - data.nextArrivalMs > LEAD_MS_MAX;
+    const { readsAndReplies, data } = this;
+    return readsAndReplies.nextArrivalMs - data.nextArrivalMs > LEAD_MS_MAX;
   }
 }

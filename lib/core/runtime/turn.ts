@@ -24,7 +24,7 @@ import type { ActorAddress } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
 import { isRingletError } from '../errors.ts';
 import { messageBytes } from '../protocol/frame.ts';
-import { askerOf, type Message } from '../protocol/messages.ts';
+import { type Message, requesterOf } from '../protocol/messages.ts';
 import {
   diskFullReplyOf,
   queueTimeoutMs,
@@ -144,7 +144,7 @@ export class TurnRunner {
     if (cell === undefined) return false;
     if (cell.mailbox.offer(source, message, size, nowMs)) return true;
     const rejection = rejectionOf(message, target);
-    if (rejection !== null) this.environment.route(target, askerOf(source, message), rejection);
+    if (rejection !== null) this.environment.route(target, requesterOf(source, message), rejection);
     const rest = withoutRecords(message);
     if (rest !== null) cell.mailbox.offer(source, rest, messageBytes(rest), nowMs);
     return true;
@@ -249,8 +249,8 @@ export class TurnRunner {
     for (const [index, message] of cell.takenMessages.entries()) {
       const reply = diskFullReplyOf(message);
       if (reply === null) continue;
-      const asker = askerOf(cell.takenSources[index]!, message);
-      this.environment.route(cell.self, asker, reply);
+      const requester = requesterOf(cell.takenSources[index]!, message);
+      this.environment.route(cell.self, requester, reply);
     }
   }
 
@@ -374,7 +374,7 @@ function handle(cell: NodeCell, countMax: number): number {
     if (waitedMs >= LATE_MS_MIN && waitedMs >= queueTimeoutMs(message)) {
       mailbox.expiredCount++;
       const rejection = rejectionOf(message, cell.self);
-      if (rejection !== null) cell.send(askerOf(source, message), rejection);
+      if (rejection !== null) cell.send(requesterOf(source, message), rejection);
       cell.endHandler();
       continue;
     }

@@ -2,12 +2,12 @@
 import test from 'ava';
 import { nodeAddress, type RequestId } from '../../../lib/core/base/address.ts';
 import {
-  askerOf,
   emptyPage,
   kindName,
   type Message,
   MessageKind,
   messageTraits,
+  requesterOf,
   type SentKindName,
 } from '../../../lib/core/protocol/messages.ts';
 import {
@@ -108,7 +108,7 @@ test('what expects no reply gets none', (t) => {
     t.deepEqual(diskFullReplyOf(wrapped), diskFullReplyOf(samples.ClientPut));
     t.is(queueTimeoutMs(wrapped), queueTimeoutMs(samples.ClientPut));
   }
-  t.is(askerOf(node, routed), routed.client, 'also if a node has sent it on');
+  t.is(requesterOf(node, routed), routed.client, 'also if a node has sent it on');
   for (const message of Object.values(others)) {
     const { name, reply } = messageTraits[message.kind];
     if (reply === null) t.is(rejectionOf(message, node), null, name);

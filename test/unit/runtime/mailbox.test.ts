@@ -69,8 +69,11 @@ test('endless reads delay copies of writes only for a limited time', (t) => {
   t.true(mailbox.offer(source, data(1), 1, 0));
   let nowMs = 0;
   // There is always one more read.
-  for (t.true(mailbox.offer(source, read, 1, nowMs)); mailbox.next(false) === mailbox.answers; ) {
-    mailbox.answers.shift();
+  for (
+    t.true(mailbox.offer(source, read, 1, nowMs));
+    mailbox.next(false) === mailbox.readsAndReplies;
+  ) {
+    mailbox.readsAndReplies.shift();
     t.true(mailbox.offer(source, read, 1, ++nowMs));
     if (nowMs === 1000) break;
   }
