@@ -13,10 +13,10 @@
 import type { ActorAddress } from '../base/address.ts';
 import * as client from './client-messages.ts';
 import type { MessageCodec, MessageFactory, MessageOf, MessageRoute } from './layout.ts';
+import * as maintenance from './maintenance-messages.ts';
 import { MessageKind, type SentKindName } from './message-kind.ts';
 import * as node from './node-messages.ts';
 import * as replica from './replica-messages.ts';
-import * as upkeep from './upkeep-messages.ts';
 
 export * from './client-messages.ts';
 export {
@@ -27,12 +27,12 @@ export {
   type RecordPage,
   type StoreProgress,
 } from './field-types.ts';
+export * from './maintenance-messages.ts';
 export * from './message-kind.ts';
 export * from './node-messages.ts';
 export * from './replica-messages.ts';
-export * from './upkeep-messages.ts';
 
-const exported = { ...client, ...node, ...replica, ...upkeep };
+const exported = { ...client, ...node, ...replica, ...maintenance };
 
 export type Message = MessageOf<(typeof exported)[keyof typeof exported]>;
 
