@@ -18,7 +18,6 @@
  *    rejection or timeout. One target therefore cannot block the others.
  * 4. If the replica nodes of a key have changed, the record goes to the current ones.
  */
-
 import {
   type ActorAddress,
   NODE_COUNT_MAX,
@@ -36,7 +35,7 @@ import {
   type ReplicaPutReply,
   rangeOwed,
   replicaPut,
-  statusOfCopy,
+  statusOfWrite,
 } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
@@ -370,7 +369,7 @@ export class HintedHandoff {
   }
 
   private finish(context: Context, delivery: Delivery, reply: ReplicaPutReply): void {
-    const { status, epoch } = statusOfCopy(reply, 0);
+    const { status, epoch } = statusOfWrite(reply, 0);
     const { target, partition, key, record } = delivery;
     switch (status) {
       case 'stored':

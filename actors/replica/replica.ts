@@ -25,7 +25,6 @@
  * 6. A node stores a key either as its own record or as a hint. It has both only if the replication
  *    factor was changed, or if it became a replica node before the hint was handed off.
  */
-
 import {
   type ActorAddress,
   isBucketKey,
@@ -65,10 +64,10 @@ import {
   type VersionVectorEntry,
 } from '../../lib/core/clock/version-vector.ts';
 import type {
+  AckMode,
   ClientPut,
   CollectionEpoch,
-  CopyAnswer,
-  CopyStatus,
+  ReplicaWriteStatus,
 } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import {
@@ -381,7 +380,7 @@ export class Replica {
     record: Uint8Array,
     epoch: CollectionEpoch,
     hintFor: ActorAddress | null = null,
-  ): CopyStatus {
+  ): ReplicaWriteStatus {
     const { store, hints, metadata, floor, collected } = this.options;
     // 1. Reject a record that was read before the last GC round, because it may have been
     //    collected.
@@ -429,7 +428,7 @@ export class Replica {
     stored: StoredRecord,
     record: Uint8Array,
     hintFor: ActorAddress | null,
-  ): CopyStatus {
+  ): ReplicaWriteStatus {
     const isKnown = stored instanceof Uint8Array && equalBytes(stored, record);
     if (isKnown && hintFor === null) return this.confirmStored(partition, key);
     if (stored === CORRUPT && !this.options.floor.retireIncarnation()) return 'disk-full';
@@ -508,7 +507,7 @@ export class Replica {
    * Starts a batch of replicated writes. Their fsync may be deferred if no request waits for it.
    * @returns when the reply may be sent, which is `synced` instead of `early` if the disk is full
    */
-  beginReplicaWrites(answer: CopyAnswer): CopyAnswer {
+  beginReplicaWrites(answer: AckMode): AckMode {
     const { store } = this.options;
     const granted = answer === 'early' && !store.allowLoss() ? 'synced' : answer;
     store.isPatient = granted !== 'synced';

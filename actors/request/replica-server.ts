@@ -5,15 +5,15 @@
 import type { ActorAddress, RequestId } from '../../lib/core/base/address.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import {
-  type CopyStatus,
   emptyPage,
-  type OtherCopy,
-  type RecordAnswer,
-  type RecordCopy,
-  type RecordQuestion,
   type ReplicaGet,
   type ReplicaPut,
+  type ReplicaRead,
+  type ReplicaReadResult,
   type ReplicaScan,
+  type ReplicaWrite,
+  type ReplicaWriteResult,
+  type ReplicaWriteStatus,
   rejectionOfReads,
   replicaGetReply,
   replicaPutReply,
@@ -70,7 +70,7 @@ export class ReplicaServer {
     }
     const load = ownLoad.report(context.nowMs);
     let first = 0;
-    let answers: RecordAnswer[] = [];
+    let answers: ReplicaReadResult[] = [];
     let bytes = 0;
     const bytesMax = context.probe.buggify('node: answer reads one by one') ? 1 : REPLY_BYTES_MAX;
     for (const question of questions) {
@@ -88,7 +88,7 @@ export class ReplicaServer {
     context.send(source, replicaGetReply({ requestId, status: 'read', load, first, answers }));
   }
 
-  private read(context: Context, { partition, key, epoch }: RecordQuestion): RecordAnswer {
+  private read(context: Context, { partition, key, epoch }: ReplicaRead): ReplicaReadResult {
     const { replica, metadata } = this.options;
     replica.observeEpoch(context, partition, epoch);
     // A fallback node has no record of its own, and replies with its hint (Dynamo §4.6).
@@ -151,7 +151,7 @@ export class ReplicaServer {
 
     // 3. Merge each record into the local one. `others` lists those that were not stored.
     const answer = replica.beginReplicaWrites(message.answer);
-    const others: OtherCopy[] = [];
+    const others: ReplicaWriteResult[] = [];
     for (let index = 0; index < copies.length; index++) {
       const copy = copies[index]!;
       const status = this.store(context, requestId, copy);
@@ -165,7 +165,7 @@ export class ReplicaServer {
     context.send(source, replicaPutReply({ requestId, load, answer, status: 'stored', others }));
   }
 
-  private store(context: Context, requestId: RequestId, copy: RecordCopy): CopyStatus {
+  private store(context: Context, requestId: RequestId, copy: ReplicaWrite): ReplicaWriteStatus {
     const { replica, gossip } = this.options;
     if (gossip.isDeparting || context.probe.buggify('node: refuse a write of another')) {
       return 'overloaded';
@@ -177,7 +177,7 @@ export class ReplicaServer {
     return status;
   }
 
-  private repair(context: Context, copies: readonly RecordCopy[]): void {
+  private repair(context: Context, copies: readonly ReplicaWrite[]): void {
     for (const copy of copies) {
       const { partition, key, record, epoch } = copy;
       const hintFor = this.hintTarget(context, copy);
@@ -191,7 +191,7 @@ export class ReplicaServer {
    */
   private hintTarget(
     context: Context,
-    { partition, record, hintFor }: RecordCopy,
+    { partition, record, hintFor }: ReplicaWrite,
   ): ActorAddress | null {
     const owners = this.options.ring.owners(partition, replicationFactorOf(record));
     return owners.includes(context.self) ? null : (hintFor ?? owners[0]!);
@@ -200,7 +200,7 @@ export class ReplicaServer {
   private onHint(
     context: Context,
     requestId: RequestId,
-    copy: RecordCopy,
+    copy: ReplicaWrite,
     hintFor: ActorAddress,
   ): void {
     const { handoff, onHandoffDue } = this.options;
@@ -214,7 +214,7 @@ export class ReplicaServer {
    * ring, in which this node is a replica node. A hint for only the first replica node would not be
    * enough, because that may be the sender, which already has the record.
    */
-  private keepForAll({ partition, key }: RecordCopy): void {
+  private keepForAll({ partition, key }: ReplicaWrite): void {
     const { hints, ring } = this.options;
     const held = hints.read(partition, key);
     if (!(held instanceof Uint8Array)) return;

@@ -25,7 +25,7 @@ import {
   type ReplicaPutReply,
   rangeOwed,
   replicaPut,
-  statusOfCopy,
+  statusOfWrite,
   type TransferOffer,
   type TransferOfferReply,
   transferOffer,
@@ -304,7 +304,7 @@ export class PartitionHandover {
     const sent = this.sent.get(message.requestId);
     if (offer === null || sent?.owner !== source) return;
     this.sent.delete(message.requestId);
-    const { status, epoch } = statusOfCopy(message, 0);
+    const { status, epoch } = statusOfWrite(message, 0);
     if (status !== 'stored') offer.rejected.add(sent.index);
     this.options.replica.observeEpoch(context, offer.partition, epoch);
     this.endIfDone(context, offer);

@@ -32,9 +32,9 @@ import {
   type ClientGet,
   clientGetReply,
   type GetStatus,
-  type RecordAnswer,
-  type RecordQuestion,
   type ReplicaGetReply,
+  type ReplicaRead,
+  type ReplicaReadResult,
   replicaGet,
   requestStalled,
 } from '../../../lib/core/protocol/messages.ts';
@@ -79,7 +79,7 @@ const LATE_REPLY_MS = 500;
 export class GetCoordinator {
   private readonly shared: RequestServices;
   /** Batches the read requests to other nodes. */
-  readonly batches: RequestBatches<RecordQuestion, CoordinatedGet>;
+  readonly batches: RequestBatches<ReplicaRead, CoordinatedGet>;
   /** The reads that a client still waits for, oldest first. */
   readonly unanswered = new RequestList<CoordinatedGet>();
   /** The reads that have responded and still wait for late replies, oldest response first. */
@@ -214,7 +214,7 @@ export class GetCoordinator {
     source: ActorAddress,
     request: CoordinatedGet,
     slot: number,
-    answer: RecordAnswer | null,
+    answer: ReplicaReadResult | null,
   ): void {
     if (!addResponse(request.core, slot, answer)) return;
     context.probe.sometimes('coordinator: a reply came late', request.state === 'answered');

@@ -12,7 +12,7 @@ import { mergeRecords } from '../../../lib/core/clock/version-set.ts';
 import type {
   CollectionEpoch,
   GetStatus,
-  RecordAnswer,
+  ReplicaReadResult,
 } from '../../../lib/core/protocol/messages.ts';
 import { CORRUPT, type StoredRecord } from '../../../lib/core/store/partition-store.ts';
 import {
@@ -64,7 +64,11 @@ export function addReader(core: GetCore): number {
  * Adds a node's response, which is `null` if the node rejected the request.
  * @returns `false` for a duplicate reply
  */
-export function addResponse(core: GetCore, slot: number, answer: RecordAnswer | null): boolean {
+export function addResponse(
+  core: GetCore,
+  slot: number,
+  answer: ReplicaReadResult | null,
+): boolean {
   if (answer === null) return addGetFailure(core, slot, 'overloaded');
   if (answer.isCorrupt) return addGetFailure(core, slot, 'corrupt');
   if (answer.isBehind) core.behind.push(slot);

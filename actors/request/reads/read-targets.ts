@@ -3,7 +3,7 @@
  * balanced by load, and fallback nodes replace those that are down.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
-import type { RecordQuestion } from '../../../lib/core/protocol/messages.ts';
+import type { ReplicaRead } from '../../../lib/core/protocol/messages.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import { CORRUPT, type StoredRecord } from '../../../lib/core/store/partition-store.ts';
 import { nextFallback, nodeAt, unqueriedOwners } from '../node-selection.ts';
@@ -15,9 +15,9 @@ import { addGetFailure, addReader, addRecord } from './get-core.ts';
 
 export class ReadTargets {
   private readonly shared: RequestServices;
-  private readonly batches: RequestBatches<RecordQuestion, CoordinatedGet>;
+  private readonly batches: RequestBatches<ReplicaRead, CoordinatedGet>;
 
-  constructor(shared: RequestServices, batches: RequestBatches<RecordQuestion, CoordinatedGet>) {
+  constructor(shared: RequestServices, batches: RequestBatches<ReplicaRead, CoordinatedGet>) {
     this.shared = shared;
     this.batches = batches;
   }

@@ -31,15 +31,15 @@
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { EMPTY_VECTOR } from '../../../lib/core/clock/version-vector.ts';
 import {
+  type AckMode,
   type ClientPut,
-  type CopyAnswer,
-  type CopyStatus,
   clientPutReply,
   type PutStatus,
   type ReplicaPutReply,
+  type ReplicaWriteStatus,
   replicaPut,
   requestStalled,
-  statusOfCopy,
+  statusOfWrite,
 } from '../../../lib/core/protocol/messages.ts';
 import { rejectionOfPut } from '../../../lib/core/protocol/rejections.ts';
 import type { RingDisks } from '../../../lib/core/ring/disks.ts';
@@ -205,7 +205,7 @@ export class PutCoordinator {
         continue;
       }
       markSent(core.tally, owner);
-      let respond: CopyAnswer = !isOnOtherDisk && earlyLeft-- > 0 ? 'early' : 'synced';
+      let respond: AckMode = !isOnOtherDisk && earlyLeft-- > 0 ? 'early' : 'synced';
       if (mayDefer && node !== secondDiskOwner && !(this.isLocalAndUp(node) && awaitedLeft-- > 0))
         respond = 'late';
       const copy = { partition, key, epoch, hintFor: null, record };
@@ -280,7 +280,7 @@ export class PutCoordinator {
     for (let index = 0; index < waiters.length; index++) {
       const { request, slot } = waiters[index]!;
       if (request.state === 'ended') continue;
-      const { status, epoch } = statusOfCopy(reply, index);
+      const { status, epoch } = statusOfWrite(reply, index);
       // If a GC round has begun since the record was read, the node is sent the current record.
       if (status === 'stale' && this.targets.resendInNewEpoch(context, request, slot, epoch))
         continue;
@@ -306,7 +306,7 @@ export class PutCoordinator {
     disks: RingDisks,
     request: CoordinatedPut,
     slot: number,
-    status: CopyStatus,
+    status: ReplicaWriteStatus,
   ): boolean {
     const owner = request.owners[slot];
     if (owner === undefined) return false;

@@ -6,9 +6,9 @@ import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { contextOf, decodeVersionSet } from '../../../lib/core/clock/version-set.ts';
 import { counterOf } from '../../../lib/core/clock/version-vector.ts';
 import type {
+  AckMode,
   CollectionEpoch,
-  CopyAnswer,
-  RecordCopy,
+  ReplicaWrite,
 } from '../../../lib/core/protocol/messages.ts';
 import type { RingDisks } from '../../../lib/core/ring/disks.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
@@ -30,7 +30,7 @@ interface SentRecord {
  * The batches of replicated writes. A node acknowledges a message as a whole, so only records with
  * the same acknowledgment mode share one.
  */
-export type ReplicaBatches = RequestBatches<RecordCopy, CoordinatedPut, CopyAnswer>;
+export type ReplicaBatches = RequestBatches<ReplicaWrite, CoordinatedPut, AckMode>;
 
 /**
  * The maximum number of times that a record is resent to one node because a GC round began after it

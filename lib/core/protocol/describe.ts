@@ -33,12 +33,12 @@ import {
   MessageKind,
   type PageRequest,
   type RangeName,
-  type RecordAnswer,
-  type RecordCopy,
   type RecordPage,
-  type RecordQuestion,
+  type ReplicaRead,
+  type ReplicaReadResult,
+  type ReplicaWrite,
   type SyncKeys,
-  statusOfAnswer,
+  statusOfRead,
 } from './messages.ts';
 
 /** A message as one line: its kind, the request it belongs to, and what it says. */
@@ -81,14 +81,14 @@ function contentOf(message: Message): string {
       return made === null ? idOf(requestId) : `${idOf(requestId)} ${describeMade(made)}`;
     }
     case MessageKind.ReplicaGet:
-      return `${idOf(message.requestId)} ${message.questions.map(describePlace).join(', ')}`;
+      return `${idOf(message.requestId)} ${message.questions.map(describePartitionAndKey).join(', ')}`;
     case MessageKind.ReplicaGetReply: {
       const { requestId, status, answers } = message;
-      const said = status === 'read' ? answers.map(describeAnswer).join(', ') : status;
+      const said = status === 'read' ? answers.map(describeReadResult).join(', ') : status;
       return `${idOf(requestId)} ${said}`;
     }
     case MessageKind.ReplicaPut:
-      return `${idOf(message.requestId)} ${message.copies.map(describeCopy).join(', ')}`;
+      return `${idOf(message.requestId)} ${message.copies.map(describeReplicaWrite).join(', ')}`;
     case MessageKind.ReplicaPutReply: {
       const { requestId, status, others } = message;
       const rest = others.map((other) => `, but copy ${other.index} ${other.status}`).join('');
@@ -253,16 +253,19 @@ function countBits(bytes: Uint8Array): number {
   return count;
 }
 
-function describeCopy(copy: RecordCopy): string {
+function describeReplicaWrite(copy: ReplicaWrite): string {
   const hint = copy.hintFor === null ? '' : ` for ${describeAddress(copy.hintFor)}`;
-  return `${describePlace(copy)} ${describeRecord(copy.record)}${hint}`;
+  return `${describePartitionAndKey(copy)} ${describeRecord(copy.record)}${hint}`;
 }
 
-function describeAnswer(answer: RecordAnswer): string {
-  return `${statusOfAnswer(answer)} ${describeRecord(answer.record)}`;
+function describeReadResult(answer: ReplicaReadResult): string {
+  return `${statusOfRead(answer)} ${describeRecord(answer.record)}`;
 }
 
-function describePlace({ partition, key }: Pick<RecordQuestion, 'partition' | 'key'>): string {
+function describePartitionAndKey({
+  partition,
+  key,
+}: Pick<ReplicaRead, 'partition' | 'key'>): string {
   return `p${partition} ${describeKey(key)}`;
 }
 
@@ -271,14 +274,14 @@ function describeMade({ dot, record }: MadeWrite): string {
 }
 
 function describeRequest(request: ClientGet | ClientPut): string {
-  return `${idOf(request.requestId)} ${describePlace(request)}`;
+  return `${idOf(request.requestId)} ${describePartitionAndKey(request)}`;
 }
 
 /** Ids start at a random multiple of this in each life of the asker, and count from there. */
-const REQUEST_ID_LIVES = 2 ** 32;
+const REQUEST_ID_RANGE = 2 ** 32;
 
 function idOf(requestId: RequestId): string {
-  return requestId <= 0 ? 'repair' : `#${requestId % REQUEST_ID_LIVES}`;
+  return requestId <= 0 ? 'repair' : `#${requestId % REQUEST_ID_RANGE}`;
 }
 
 function describeMs(ms: number): string {

@@ -57,7 +57,7 @@ export const timeLimit: FieldType<number> = {
 export const idOfRequest: FieldType<RequestId> = requestIdFrom(0);
 
 /** An id below 0 is that of a traced request which wants no reply. */
-export const idOfCopy: FieldType<RequestId> = requestIdFrom(Number.MIN_SAFE_INTEGER);
+export const idOfReplicaPut: FieldType<RequestId> = requestIdFrom(Number.MIN_SAFE_INTEGER);
 
 function requestIdFrom(min: number): FieldType<RequestId> {
   return {
@@ -248,7 +248,7 @@ export const recordKeys = listOf(recordKey, 1, 2);
 export const optionalKey = optional(recordKey);
 
 /** Digests take 8 bytes for each key. */
-export function digested<M extends { keys: readonly RecordKey[]; digests: Uint8Array }>(
+export function checkDigestCount<M extends { keys: readonly RecordKey[]; digests: Uint8Array }>(
   message: M,
 ): M {
   const { keys, digests } = message;
@@ -275,7 +275,7 @@ export const emptyPage: PageOf<never> = Object.freeze({ through: null, keys: [],
 export const recordPage = pageOf(optionalBytes, 2);
 
 /** A page without damaged records, which the receiver merges. */
-export const soundPage = pageOf(bytes, 0);
+export const intactPage = pageOf(bytes, 0);
 
 /** The records have no number before them: there are as many as keys. */
 function pageOf<R>(record: FieldType<R>, countedBytes: number): FieldType<PageOf<R>> {

@@ -1,17 +1,17 @@
 /** How replicas compare their records, collect deleted ones and pass partitions on. */
 import {
   bytes,
+  checkDigestCount,
   collectionEpoch,
-  digested,
   flag,
   idOfRequest,
+  intactPage,
   listOf,
   oneOf,
   optionalBytes,
   optionalKey,
   partitionId,
   recordKeys,
-  soundPage,
   uint8,
   uint32,
   varint,
@@ -91,7 +91,7 @@ export const syncLeavesReply = message('replica', 'replica', 'data', (from) => (
  */
 export type SyncKeys = MessageOf<typeof syncKeys>;
 export const syncKeys = message('replica', 'replica', 'data', (from) =>
-  digested({
+  checkDigestCount({
     kind: MessageKind.SyncKeys,
     requestId: from.read(idOfRequest),
     partition: from.read(partitionId),
@@ -127,7 +127,7 @@ export const syncKeysReply = message('replica', 'replica', 'data', (from) => ({
 // --------------------------------------------------------------------------- collection of deleted keys
 
 const namedRecords = (from: FieldSource) =>
-  digested({
+  checkDigestCount({
     requestId: from.read(idOfRequest),
     partition: from.read(partitionId),
     epoch: from.read(collectionEpoch),
@@ -228,5 +228,5 @@ export const transferReadReply = message('replica', 'replica', 'data', (from) =>
   sharePercent: from.read(uint8),
   /** The collection epoch in which the records were read. */
   epoch: from.read(collectionEpoch),
-  page: from.read(soundPage),
+  page: from.read(intactPage),
 }));

@@ -6,7 +6,7 @@ import {
   type CollectionEpoch,
   collectionEpoch,
   flag,
-  idOfCopy,
+  idOfReplicaPut,
   idOfRequest,
   listOf,
   nodeLoad,
@@ -23,7 +23,7 @@ import { fastMessage, type MessageOf, message, type TypeOf } from './layout.ts';
 import { MessageKind } from './message-kind.ts';
 
 /** A record that a coordinator asks a replica for. */
-export interface RecordQuestion {
+export interface ReplicaRead {
   readonly partition: PartitionId;
   readonly key: RecordKey;
   /** The partition's collection epoch as the asker knows it: the answer is to be of no lesser one. */
@@ -31,11 +31,11 @@ export interface RecordQuestion {
 }
 
 /** The approximate size of a question without its key. */
-const QUESTION_HEAD_BYTES = 4;
+const READ_HEAD_BYTES = 4;
 
-const recordQuestions: FieldType<readonly RecordQuestion[]> = {
+const replicaReads: FieldType<readonly ReplicaRead[]> = {
   read: (from) => {
-    const questions: RecordQuestion[] = [];
+    const questions: ReplicaRead[] = [];
     for (let left = from.varint(); left > 0; left--) {
       questions.push({
         partition: from.uint16() as PartitionId,
@@ -55,7 +55,7 @@ const recordQuestions: FieldType<readonly RecordQuestion[]> = {
   },
   size: (questions) => {
     // A message has room for one question's other fields.
-    let size = QUESTION_HEAD_BYTES * (questions.length - 1);
+    let size = READ_HEAD_BYTES * (questions.length - 1);
     for (const { key } of questions) size += key.length;
     return size;
   },
@@ -74,14 +74,14 @@ export const replicaGet = fastMessage('coordinator', 'replica', 'data', {
     /** The epoch of the ring that the coordinator reads from; 0 if that does not matter. */
     ringEpoch: from.varint(),
     /** At least one. */
-    questions: recordQuestions.read(from),
+    questions: replicaReads.read(from),
   }),
   write: (to, message) => {
     to.float64(message.requestId);
     to.varint(message.ringEpoch);
-    recordQuestions.write(to, message.questions);
+    replicaReads.write(to, message.questions);
   },
-  size: ({ questions }) => recordQuestions.size!(questions),
+  size: ({ questions }) => replicaReads.size!(questions),
   create: ({ requestId, ringEpoch, questions }) => ({
     kind: MessageKind.ReplicaGet,
     requestId,
@@ -91,7 +91,7 @@ export const replicaGet = fastMessage('coordinator', 'replica', 'data', {
 });
 
 /** A replica's copy of one key. */
-export interface RecordAnswer {
+export interface ReplicaReadResult {
   /** `null` if there is none, or if it is damaged. */
   readonly record: Uint8Array | null;
   readonly isCorrupt: boolean;
@@ -102,14 +102,14 @@ export interface RecordAnswer {
 }
 
 /** The approximate size of an answer without its record. */
-const ANSWER_HEAD_BYTES = 4;
+const RESULT_HEAD_BYTES = 4;
 
 const CORRUPT_BIT = 1;
 const BEHIND_BIT = 2;
 
-const recordAnswers: FieldType<readonly RecordAnswer[]> = {
+const replicaReadResults: FieldType<readonly ReplicaReadResult[]> = {
   read: (from) => {
-    const answers: RecordAnswer[] = [];
+    const answers: ReplicaReadResult[] = [];
     for (let left = from.varint(); left > 0; left--) {
       const bits = from.uint8();
       if (bits > (CORRUPT_BIT | BEHIND_BIT)) throw new MalformedError('bits of an answer');
@@ -133,7 +133,7 @@ const recordAnswers: FieldType<readonly RecordAnswer[]> = {
   },
   size: (answers) => {
     // A message has room for one answer's other fields.
-    let size = ANSWER_HEAD_BYTES * Math.max(0, answers.length - 1);
+    let size = RESULT_HEAD_BYTES * Math.max(0, answers.length - 1);
     for (const { record } of answers) if (record !== null) size += record.length;
     return size;
   },
@@ -154,16 +154,16 @@ export const replicaGetReply = fastMessage('replica', 'coordinator', 'data', {
     load: from.varint(),
     /** The index of the question that the first answer belongs to. */
     first: from.varint(),
-    answers: recordAnswers.read(from),
+    answers: replicaReadResults.read(from),
   }),
   write: (to, message) => {
     to.float64(message.requestId);
     readStatus.write(to, message.status);
     to.varint(message.load);
     to.varint(message.first);
-    recordAnswers.write(to, message.answers);
+    replicaReadResults.write(to, message.answers);
   },
-  size: ({ answers }) => recordAnswers.size!(answers),
+  size: ({ answers }) => replicaReadResults.size!(answers),
   create: ({ requestId, status, load, first, answers }) => ({
     kind: MessageKind.ReplicaGetReply,
     requestId,
@@ -183,13 +183,13 @@ export function rejectionOfReads(
 }
 
 /** An answer in one word. */
-export function statusOfAnswer({ record, isCorrupt }: RecordAnswer): string {
+export function statusOfRead({ record, isCorrupt }: ReplicaReadResult): string {
   if (isCorrupt) return 'corrupt';
   return record === null ? 'missing' : 'found';
 }
 
 /** A node's copy of a record, on its way to another node. */
-export interface RecordCopy {
+export interface ReplicaWrite {
   readonly partition: PartitionId;
   readonly key: RecordKey;
   /**
@@ -206,11 +206,11 @@ export interface RecordCopy {
 }
 
 /** The approximate size of a copy without its key and record. */
-const COPY_HEAD_BYTES = 10;
+const WRITE_HEAD_BYTES = 10;
 
-const recordCopies: FieldType<readonly RecordCopy[]> = {
+const replicaWrites: FieldType<readonly ReplicaWrite[]> = {
   read: (from) => {
-    const copies: RecordCopy[] = [];
+    const copies: ReplicaWrite[] = [];
     for (let left = from.varint(); left > 0; left--) {
       copies.push({
         partition: from.uint16() as PartitionId,
@@ -234,7 +234,7 @@ const recordCopies: FieldType<readonly RecordCopy[]> = {
   },
   size: (copies) => {
     // A message has room for one copy's other fields.
-    let size = COPY_HEAD_BYTES * (copies.length - 1);
+    let size = WRITE_HEAD_BYTES * (copies.length - 1);
     for (const { key, record } of copies) size += key.length + record.length;
     return size;
   },
@@ -245,8 +245,8 @@ const recordCopies: FieldType<readonly RecordCopy[]> = {
  * they are committed. `late`: once they are synced, which may take some milliseconds, because no request
  * waits for them.
  */
-export type CopyAnswer = TypeOf<typeof copyAnswer>;
-const copyAnswer = oneOf('synced', 'early', 'late');
+export type AckMode = TypeOf<typeof ackModeType>;
+const ackModeType = oneOf('synced', 'early', 'late');
 
 /**
  * Asks a replica to merge records into its own. A coordinator sends all copies that a turn has for
@@ -259,20 +259,20 @@ export const replicaPut = fastMessage('coordinator', 'replica', 'data', {
   read: (from) => ({
     kind: MessageKind.ReplicaPut,
     /** 0 for repairs, which want no reply; below 0 if they are traced. */
-    requestId: idOfCopy.read(from),
+    requestId: idOfReplicaPut.read(from),
     /** The sender's store with the commit in which it wrote the records; `null` if it did not. */
     progress: optionalProgress.read(from),
-    answer: copyAnswer.read(from),
+    answer: ackModeType.read(from),
     /** At least one. */
-    copies: recordCopies.read(from),
+    copies: replicaWrites.read(from),
   }),
   write: (to, message) => {
     to.float64(message.requestId);
     optionalProgress.write(to, message.progress);
-    copyAnswer.write(to, message.answer);
-    recordCopies.write(to, message.copies);
+    ackModeType.write(to, message.answer);
+    replicaWrites.write(to, message.copies);
   },
-  size: ({ copies }) => recordCopies.size!(copies),
+  size: ({ copies }) => replicaWrites.size!(copies),
   create: ({ requestId, progress, answer, copies }) => ({
     kind: MessageKind.ReplicaPut,
     requestId,
@@ -286,28 +286,28 @@ export const replicaPut = fastMessage('coordinator', 'replica', 'data', {
  * The outcome of a copy at its replica. `stale`: the replica has heard of a later collection, and
  * has no such record.
  */
-export type CopyStatus = TypeOf<typeof copyStatus>;
-const copyStatus = oneOf('stored', 'disk-full', 'stale', 'overloaded');
+export type ReplicaWriteStatus = TypeOf<typeof replicaWriteStatus>;
+const replicaWriteStatus = oneOf('stored', 'disk-full', 'stale', 'overloaded');
 
 /** A copy whose outcome differs from that of most others in its message. */
-export interface OtherCopy {
+export interface ReplicaWriteResult {
   /** The copy's index in its message. */
   readonly index: number;
-  readonly status: CopyStatus;
+  readonly status: ReplicaWriteStatus;
   /** The partition's collection epoch, as the replica knows it. */
   readonly epoch: CollectionEpoch;
 }
 
-const otherCopies: FieldType<readonly OtherCopy[]> = listOf(
+const replicaWriteResults: FieldType<readonly ReplicaWriteResult[]> = listOf(
   {
     read: (from) => ({
       index: from.varint(),
-      status: copyStatus.read(from),
+      status: replicaWriteStatus.read(from),
       epoch: from.varint(),
     }),
     write: (to, { index, status, epoch }) => {
       to.varint(index);
-      copyStatus.write(to, status);
+      replicaWriteStatus.write(to, status);
       to.varint(epoch);
     },
   },
@@ -327,19 +327,19 @@ export const replicaPutReply = fastMessage('replica', 'coordinator', 'data', {
     requestId: idOfRequest.read(from),
     load: from.varint(),
     /** As in the question. */
-    answer: copyAnswer.read(from),
+    answer: ackModeType.read(from),
     /** The outcome of all copies that are not among `others`. */
-    status: copyStatus.read(from),
-    others: otherCopies.read(from),
+    status: replicaWriteStatus.read(from),
+    others: replicaWriteResults.read(from),
   }),
   write: (to, message) => {
     to.float64(message.requestId);
     to.varint(message.load);
-    copyAnswer.write(to, message.answer);
-    copyStatus.write(to, message.status);
-    otherCopies.write(to, message.others);
+    ackModeType.write(to, message.answer);
+    replicaWriteStatus.write(to, message.status);
+    replicaWriteResults.write(to, message.others);
   },
-  size: ({ others }) => otherCopies.size!(others),
+  size: ({ others }) => replicaWriteResults.size!(others),
   create: ({ requestId, load, answer, status, others }) => ({
     kind: MessageKind.ReplicaPutReply,
     requestId,
@@ -351,10 +351,10 @@ export const replicaPutReply = fastMessage('replica', 'coordinator', 'data', {
 });
 
 /** The outcome of one copy. The epoch matters only if it is stale. */
-export function statusOfCopy(
+export function statusOfWrite(
   { status, others }: ReplicaPutReply,
   index: number,
-): Pick<OtherCopy, 'status' | 'epoch'> {
+): Pick<ReplicaWriteResult, 'status' | 'epoch'> {
   for (const other of others) if (other.index === index) return other;
   return { status, epoch: 0 };
 }
@@ -365,7 +365,7 @@ export const replicaScan = message('coordinator', 'replica', 'data', (from) => (
   kind: MessageKind.ReplicaScan,
   requestId: from.read(idOfRequest),
   wanted: from.read(pageRequest),
-  /** As in {@link RecordQuestion}. */
+  /** As in {@link ReplicaRead}. */
   epoch: from.read(collectionEpoch),
   /** As in {@link ReplicaGet}. */
   ringEpoch: from.read(varint),

@@ -28,6 +28,6 @@ export function mayLeaveBeforeSync(message: Message): boolean {
 /** True if no request waits for a message, so that it may wait for others that go the same way. */
 export function mayWait(message: Message): boolean {
   const { kind } = message;
-  const isOfCopies = kind === MessageKind.ReplicaPut || kind === MessageKind.ReplicaPutReply;
-  return isOfCopies && message.answer === 'late';
+  const isReplicaWrite = kind === MessageKind.ReplicaPut || kind === MessageKind.ReplicaPutReply;
+  return isReplicaWrite && message.answer === 'late';
 }

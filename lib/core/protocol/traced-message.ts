@@ -3,9 +3,9 @@ import type { ActorAddress, RequestId } from '../base/address.ts';
 import {
   type Message,
   MessageKind,
-  type RecordCopy,
-  statusOfAnswer,
-  statusOfCopy,
+  type ReplicaWrite,
+  statusOfRead,
+  statusOfWrite,
 } from './messages.ts';
 import { traceIdOf } from './trace-ids.ts';
 
@@ -30,15 +30,15 @@ export function tracedPartOf(message: Message): TracedMessage | null {
     case MessageKind.ReplicaPut: {
       const { requestId, progress, copies } = message;
       // The copies of a traced write have messages of their own.
-      const [{ hintFor }] = copies as [RecordCopy];
+      const [{ hintFor }] = copies as [ReplicaWrite];
       return partOf(requestId, null, hintFor, progress === null && requestId > 0);
     }
     case MessageKind.ReplicaPutReply:
-      return partOf(message.requestId, statusOfCopy(message, 0).status);
+      return partOf(message.requestId, statusOfWrite(message, 0).status);
     case MessageKind.ReplicaGetReply: {
       const { requestId, status, answers } = message;
       // The questions of a traced read have messages of their own.
-      return partOf(requestId, status === 'read' ? statusOfAnswer(answers[0]!) : status);
+      return partOf(requestId, status === 'read' ? statusOfRead(answers[0]!) : status);
     }
     case MessageKind.ReplicaScanReply:
       return partOf(message.requestId, message.status);

@@ -19,7 +19,7 @@ import {
 } from '../../core/clock/version-set.ts';
 import { descends } from '../../core/clock/version-vector.ts';
 import { describe, describeAddress } from '../../core/protocol/describe.ts';
-import type { RecordCopy, ReplicaPut } from '../../core/protocol/messages.ts';
+import type { ReplicaPut, ReplicaWrite } from '../../core/protocol/messages.ts';
 import { CORRUPT, type StoredRecord } from '../../core/store/partition-store.ts';
 import type { CommittedPut } from '../disk/disk-file.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
@@ -130,7 +130,7 @@ export class RedundantWriteChecker {
     const { world, model, sometimes, report } = this.run;
     const { epoch } = world.ring;
     for (const { source, target, message } of this.repeated) {
-      const isIntact = ({ partition }: RecordCopy) => model.isIntact(partition);
+      const isIntact = ({ partition }: ReplicaWrite) => model.isIntact(partition);
       if (!message.copies.every(isIntact)) continue;
       if (message.copies.some((copy) => this.mayHaveLost(target, copy))) continue;
       if (!message.copies.every((copy) => this.isOwner(target, copy))) continue;
@@ -154,7 +154,7 @@ export class RedundantWriteChecker {
    * Returns true if `target` is still a replica node of the record. Any other node would store it
    * as a hint.
    */
-  private isOwner(target: ActorAddress, { partition, record }: RecordCopy): boolean {
+  private isOwner(target: ActorAddress, { partition, record }: ReplicaWrite): boolean {
     const { preferenceLists } = this.run.world;
     return preferenceLists.of(partition, replicationFactorOf(record)).includes(target);
   }
@@ -163,7 +163,7 @@ export class RedundantWriteChecker {
    * Returns true if the target is down or may have lost the write. A power loss can discard it on
    * both the sender and the target before it is fsynced.
    */
-  private mayHaveLost(target: ActorAddress, { partition, key, record }: RecordCopy): boolean {
+  private mayHaveLost(target: ActorAddress, { partition, key, record }: ReplicaWrite): boolean {
     const { world } = this.run;
     if (!world.isUp(target)) return true;
     const held = world.store(target).get(partition, key);
@@ -177,7 +177,7 @@ function ignore(): void {}
  * Returns true for records that a node is right to store again: hints, which may have been handed
  * off, and tombstones, which may have been garbage collected.
  */
-function mayBeStoredAgain({ hintFor, record }: RecordCopy): boolean {
+function mayBeStoredAgain({ hintFor, record }: ReplicaWrite): boolean {
   return hintFor !== null || isDeleted(decodeVersionSet(record));
 }
 

@@ -12,8 +12,8 @@ import {
   type ClientPut,
   type Message,
   MessageKind,
-  type RecordCopy,
   type ReplicaPut,
+  type ReplicaWrite,
 } from '../../../lib/core/protocol/messages.ts';
 import { samples } from './samples.ts';
 
@@ -76,12 +76,12 @@ function bytesOf(value: string | number): Uint8Array {
 }
 
 /** A copy that differs from the one in the samples. */
-export function putOfCopy(requestId: number, changes: Partial<RecordCopy> = {}): ReplicaPut {
+export function putOfCopy(requestId: number, changes: Partial<ReplicaWrite> = {}): ReplicaPut {
   const copy = { ...samples.ReplicaPut.copies[0]!, ...changes };
   return { ...samples.ReplicaPut, requestId: requestId as RequestId, copies: [copy] };
 }
 
 /** The copies in a message; none if it is of another kind. */
-export function copiesIn(message: Message): readonly RecordCopy[] {
+export function copiesIn(message: Message): readonly ReplicaWrite[] {
   return message.kind === MessageKind.ReplicaPut ? message.copies : [];
 }
