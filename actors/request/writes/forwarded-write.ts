@@ -8,7 +8,7 @@
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { contextOf, decodeVersionSet } from '../../../lib/core/clock/version-set.ts';
 import { counterOf } from '../../../lib/core/clock/version-vector.ts';
-import type { ClientPut, MadeWrite } from '../../../lib/core/protocol/messages.ts';
+import type { ClientPut, VersionedWrite } from '../../../lib/core/protocol/messages.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import type { CoordinateResult, Replica } from '../../replica/replica.ts';
 
@@ -20,7 +20,7 @@ export function adoptForwardedWrite(
   context: Context,
   replica: Replica,
   { partition, key }: ClientPut,
-  { record, epoch, dot, context: after }: MadeWrite,
+  { record, epoch, dot, context: after }: VersionedWrite,
   hintFor: ActorAddress | null,
 ): CoordinateResult {
   const status = replica.merge(context, partition, key, record, epoch, hintFor);

@@ -17,13 +17,13 @@ import {
   type ClientGet,
   type ClientPut,
   type ClientScan,
-  type MadeWrite,
   MessageKind,
   type PageRequest,
   type ProposedChange,
   type RecordPage,
   type RepairRange,
   type RepairRangeReply,
+  type VersionedWrite,
 } from '../../core/protocol/messages.ts';
 import type { Linked, RequestList } from '../../core/runtime/request-list.ts';
 import type { ClientOperation, Reply } from './client-link.ts';
@@ -160,7 +160,7 @@ export abstract class Request implements Linked<Request> {
   /**
    * Called when a coordinator has assigned the write a dot, but cannot replicate it to a quorum.
    */
-  onMade(_: MadeWrite): void {}
+  onMade(_: VersionedWrite): void {}
 
   /** Called when the request is hedged, because its first coordinator is unresponsive. */
   onRepeated(): void {}
@@ -425,7 +425,7 @@ export class PutRequest extends Request implements ClientPut {
   declare readonly lastWriterWins: boolean;
   declare readonly isReplacing: boolean;
   declare readonly expiresMs: number;
-  declare made: MadeWrite | null;
+  declare made: VersionedWrite | null;
   declare private readonly preferred: ClientWrite['preferred'];
   declare private readonly replication: Replication;
   declare private readonly onDone: OnDone<ClientPutResult>;
@@ -492,7 +492,7 @@ export class PutRequest extends Request implements ClientPut {
   }
 
   /** Keeps the version that a coordinator created, so that later coordinators only replicate it. */
-  override onMade(made: MadeWrite): void {
+  override onMade(made: VersionedWrite): void {
     this.made = made;
     this.head = NO_BYTES;
     this.value = null;

@@ -159,8 +159,8 @@ export const clientGetReply = fastMessage('coordinator', 'client', 'data', {
 });
 
 /** A write that a coordinator has made, with its name, but could not bring to enough nodes. */
-export type MadeWrite = TypeOf<typeof madeWrite>;
-const madeWrite = structOf((from) => ({
+export type VersionedWrite = TypeOf<typeof versionedWrite>;
+const versionedWrite = structOf((from) => ({
   /** The record of the key, with the write. */
   record: from.read(bytes),
   /** The collection epoch in which the record was read. */
@@ -169,10 +169,10 @@ const madeWrite = structOf((from) => ({
   /** The context after the write; empty if siblings remain that the writer has not seen. */
   context: from.read(versionVector),
 }));
-const optionalMadeWrite = optional(madeWrite);
+const optionalVersionedWrite = optional(versionedWrite);
 
 /** Bits of the byte with which a write begins. */
-const [IS_STRICT, LAST_WRITER_WINS, REPLACES, EXPIRES, IS_MADE] = [1, 2, 4, 8, 16];
+const [IS_STRICT, LAST_WRITER_WINS, REPLACES, EXPIRES, IS_VERSIONED] = [1, 2, 4, 8, 16];
 
 /** Asks a replica of the key to coordinate a write (Dynamo §4.5). Answered by {@link ClientPutReply}. */
 export type ClientPut = MessageOf<typeof clientPut>;
@@ -215,7 +215,7 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
        * The write as an earlier coordinator made it: this one only brings it to other nodes, so it
        * takes effect once. `value` is `null` then. `null`: the receiver makes the write.
        */
-      made: (bits & IS_MADE) === 0 ? null : madeWrite.read(from),
+      made: (bits & IS_VERSIONED) === 0 ? null : versionedWrite.read(from),
     };
   },
   write: (to, put) => {
@@ -225,7 +225,7 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
         (put.lastWriterWins ? LAST_WRITER_WINS : 0) |
         (put.isReplacing ? REPLACES : 0) |
         (isExpiring ? EXPIRES : 0) |
-        (put.made === null ? 0 : IS_MADE),
+        (put.made === null ? 0 : IS_VERSIONED),
     );
     to.float64(put.requestId);
     to.uint16(put.partition);
@@ -239,14 +239,14 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
     writeVector(to, put.context);
     to.optionalBlob(put.value, put.head);
     if (isExpiring) to.varint(put.expiresMs);
-    if (put.made !== null) madeWrite.write(to, put.made);
+    if (put.made !== null) versionedWrite.write(to, put.made);
   },
   size: ({ key, context, head, value, made }) =>
     key.length +
     versionVector.size!(context) +
     head.length +
     optionalBytes.size!(value) +
-    optionalMadeWrite.size!(made),
+    optionalVersionedWrite.size!(made),
   create: (put) => ({
     kind: MessageKind.ClientPut,
     requestId: put.requestId,
@@ -366,7 +366,7 @@ export const requestStalled = message('coordinator', 'client', 'data', (from) =>
   kind: MessageKind.RequestStalled,
   requestId: from.read(idOfRequest),
   /** The write, for the next coordinator; `null` for other requests. */
-  made: from.read(optionalMadeWrite),
+  made: from.read(optionalVersionedWrite),
 }));
 
 // --------------------------------------------------------------------------------------------- traces

@@ -28,7 +28,6 @@ import {
   type ClientGet,
   type ClientPut,
   kindName,
-  type MadeWrite,
   type Message,
   MessageKind,
   type PageRequest,
@@ -39,6 +38,7 @@ import {
   type ReplicaWrite,
   type SyncKeys,
   statusOfRead,
+  type VersionedWrite,
 } from './messages.ts';
 
 /** A message as one line: its kind, the request it belongs to, and what it says. */
@@ -68,7 +68,7 @@ function contentOf(message: Message): string {
       const write =
         made === null
           ? `${describeExpiring(message)} after ${describeVector(context)}`
-          : describeMade(made);
+          : describeVersioned(made);
       return `${describeRequest(message)} ${write} ${quorum} ${describeMs(timeoutMs)}`;
     }
     case MessageKind.ClientPutReply: {
@@ -78,7 +78,7 @@ function contentOf(message: Message): string {
     }
     case MessageKind.RequestStalled: {
       const { requestId, made } = message;
-      return made === null ? idOf(requestId) : `${idOf(requestId)} ${describeMade(made)}`;
+      return made === null ? idOf(requestId) : `${idOf(requestId)} ${describeVersioned(made)}`;
     }
     case MessageKind.ReplicaGet:
       return `${idOf(message.requestId)} ${message.questions.map(describePartitionAndKey).join(', ')}`;
@@ -269,7 +269,7 @@ function describePartitionAndKey({
   return `p${partition} ${describeKey(key)}`;
 }
 
-function describeMade({ dot, record }: MadeWrite): string {
+function describeVersioned({ dot, record }: VersionedWrite): string {
   return `made as ${describeDot(dot)}: ${describeRecord(record)}`;
 }
 
