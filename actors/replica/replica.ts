@@ -510,12 +510,12 @@ export class Replica {
   beginReplicaWrites(answer: AckMode): AckMode {
     const { store } = this.options;
     const granted = answer === 'early' && !store.allowLoss() ? 'synced' : answer;
-    store.isPatient = granted !== 'synced';
+    store.defersFsync = granted !== 'synced';
     return granted;
   }
 
   endReplicaWrites(): void {
-    this.options.store.isPatient = false;
+    this.options.store.defersFsync = false;
   }
 
   private get isReadOnly(): boolean {

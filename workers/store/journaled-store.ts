@@ -91,7 +91,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
   private readonly writer: TableWriter;
   hasUncommitted = false;
   onDurable: PartitionStore['onDurable'] = null;
-  isPatient = false;
+  defersFsync = false;
   /** Somebody waits for the next commit to be durable. */
   private isUrgent = false;
 
@@ -160,7 +160,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
     this.current.put(place, key, record);
     this.putCount++;
     this.hasUncommitted = true;
-    if (!this.isPatient) this.isUrgent = true;
+    if (!this.defersFsync) this.isUrgent = true;
     return true;
   }
 
@@ -170,7 +170,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
     if (!this.has(place, key)) return true;
     this.current.put(place, key, REMOVAL);
     this.hasUncommitted = true;
-    if (!this.isPatient) this.isUrgent = true;
+    if (!this.defersFsync) this.isUrgent = true;
     return true;
   }
 
@@ -190,7 +190,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
         log.lookAtFiles();
       } else if (this.isUrgent) {
         // The sync ends with `onSynced`. Messages that rest on the commit wait for it.
-        log.requestSync();
+        log.requestFsync();
       }
       this.isUrgent = false;
     } catch (error) {
@@ -222,8 +222,8 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
     this.onDurable?.(storeError(error, 'sync', this.options.path));
   }
 
-  requestSync(): void {
-    if (this.waitsForSyncs) this.log.requestSync();
+  requestFsync(): void {
+    if (this.waitsForSyncs) this.log.requestFsync();
   }
 
   allowLoss(): boolean {
@@ -334,7 +334,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
     this.writeOut(() => this.writer.settle());
     this.retireBuffer();
     // The old buffer may go to the tables once its rows are synced.
-    this.log.requestSync();
+    this.log.requestFsync();
     this.changeFiles();
   }
 
@@ -352,7 +352,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
 
   private writeDirectly(): void {
     // Later syncs are of the other file alone.
-    this.requestSync();
+    this.requestFsync();
     this.writeOutAll();
     this.changeFiles();
   }

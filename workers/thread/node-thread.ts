@@ -279,7 +279,7 @@ export class NodeThread {
       this.isLight = runner.messageCount - messageCount <= LIGHT_TURN_COUNT;
       if (!this.isLight) break;
       // Otherwise what the next turn stores is synced with this one's changes.
-      if (runner.isSyncing || router.arrivalMs === null) this.runSyncs();
+      if (runner.isAwaitingFsync || router.arrivalMs === null) this.runSyncs();
       if (router.arrivalMs === null || !this.hasRequests) break;
     }
     this.runSyncs();

@@ -19,7 +19,7 @@ import {
 } from '../../lib/core/protocol/frame.ts';
 import type { Message } from '../../lib/core/protocol/messages.ts';
 import { withoutRecords } from '../../lib/core/protocol/rejections.ts';
-import { mayWait } from '../../lib/core/protocol/send-rules.ts';
+import { isDeferrable } from '../../lib/core/protocol/send-rules.ts';
 import { performance } from '../system/host-time.ts';
 import type { MessageLink } from './message-link.ts';
 
@@ -81,7 +81,7 @@ export class FramePort {
     const taken = isFull ? withoutRecords(message) : message;
     if (taken === null) return false;
     builder.add(source, target, taken);
-    this.isWaiting &&= mayWait(taken);
+    this.isWaiting &&= isDeferrable(taken);
     return true;
   }
 

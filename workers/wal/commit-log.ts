@@ -176,7 +176,7 @@ export class CommitLog implements LogSyncListener {
   }
 
   /** Has the last commit synced, and all before it. */
-  requestSync(): void {
+  requestFsync(): void {
     const isCovered = Math.max(this.requestedNumber, this.syncedNumber) >= this.commitNumber;
     if (isCovered) return;
     this.requestedNumber = this.commitNumber;

@@ -12,7 +12,7 @@ import type { RecordKey } from '../../lib/core/base/address.ts';
 import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
 import {
   type HighWaterMark,
-  knownSyncedNumber,
+  knownDurableNumber,
   type SessionMeta,
 } from '../../lib/core/store/opening.ts';
 import type { CommitLog, JournalRow } from './commit-log.ts';
@@ -83,7 +83,7 @@ export function readJournal(
   bootId: string,
 ): Generator<JournalRow> {
   if (hasOldJournal(database)) return readOldJournal(database, meta.writtenNumber);
-  return log.read(meta.writtenNumber, knownSyncedNumber(meta, mark, bootId));
+  return log.read(meta.writtenNumber, knownDurableNumber(meta, mark, bootId));
 }
 
 function* readOldJournal(database: Database.Database, after: number): Generator<JournalRow> {

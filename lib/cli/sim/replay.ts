@@ -229,7 +229,7 @@ function describeNode(world: World, node: ActorAddress): string[] {
   const { commitNumber, durableNumber } = cell.store;
   return [
     name,
-    world.isPaused(node) ? 'paused' : cell.awaitsSync ? 'syncing' : 'up',
+    world.isPaused(node) ? 'paused' : cell.awaitsFsync ? 'syncing' : 'up',
     String(cell.mailbox.count),
     String(world.node(node).queueDepth),
     String(commitNumber),

@@ -14,7 +14,7 @@ import { type Message, MessageKind } from './messages.ts';
  *   epoch. Reads name the epoch too, and must not arrive before the question.
  * - An early answer to a copy says only that the copy is committed.
  */
-export function mayLeaveBeforeSync(message: Message): boolean {
+export function maySendBeforeFsync(message: Message): boolean {
   const { kind } = message;
   return (
     (kind === MessageKind.ReplicaPutReply && message.answer === 'early') ||
@@ -26,7 +26,7 @@ export function mayLeaveBeforeSync(message: Message): boolean {
 }
 
 /** True if no request waits for a message, so that it may wait for others that go the same way. */
-export function mayWait(message: Message): boolean {
+export function isDeferrable(message: Message): boolean {
   const { kind } = message;
   const isReplicaWrite = kind === MessageKind.ReplicaPut || kind === MessageKind.ReplicaPutReply;
   return isReplicaWrite && message.answer === 'late';

@@ -69,9 +69,9 @@ export class NodeCell implements Context {
    * A message in the outbox waits for a sync, and somebody for the message. Until then the thread runs no
    * turn, and messages gather in the mailboxes.
    */
-  awaitsSync = false;
+  awaitsFsync = false;
   /** When a sync of the store has to begin, although nobody waits for it. */
-  syncDueMs = Number.POSITIVE_INFINITY;
+  fsyncDueMs = Number.POSITIVE_INFINITY;
   /** The messages that the turn took. Their senders get an answer if the commit fails. */
   readonly takenSources: ActorAddress[] = [];
   readonly takenMessages: Message[] = [];

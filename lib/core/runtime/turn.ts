@@ -14,7 +14,7 @@
  * - answers that were given before the turn's first write
  * - messages that only ask for something. Copies of a write are among them, so all replicas sync at
  *   the same time
- * - early answers to copies, which say only that a copy is committed: see `mayLeaveBeforeSync`
+ * - early answers to copies, which say only that a copy is committed: see `maySendBeforeFsync`
  *
  * Invariant: no promise leaves before the state that it depends on is durable. A node whose
  * handler, commit or sync fails is stopped: its store is discarded, and nothing that is still in
@@ -31,7 +31,7 @@ import {
   rejectionOf,
   withoutRecords,
 } from '../protocol/rejections.ts';
-import { mayLeaveBeforeSync, mayWait } from '../protocol/send-rules.ts';
+import { isDeferrable, maySendBeforeFsync } from '../protocol/send-rules.ts';
 import type { PartitionStore } from '../store/partition-store.ts';
 import type { NodeCell } from './node-cell.ts';
 
@@ -56,13 +56,13 @@ export interface TurnLimits {
  * Each node may take this many messages in a turn, however many nodes there are. A turn of many nodes
  * waits for many syncs, so with a smaller share requests would wait for many turns.
  */
-const SHARE_MIN = 32;
+const NODE_BATCH_MIN = 32;
 
 /** A message that has waited for less is never too late. Almost all are taken sooner. */
 const LATE_MS_MIN = 1;
 
 /** A commit that no request waits for is synced after this time, with those that have followed. */
-const SYNC_MS_MAX = 5;
+const FSYNC_DELAY_MS_MAX = 5;
 
 export class TurnRunner {
   private readonly environment: TurnEnvironment;
@@ -106,9 +106,9 @@ export class TurnRunner {
    * messages that have gathered would lie until something else happens.
    */
   private releaseAfter(change: () => void): void {
-    const wasSyncing = this.isSyncing;
+    const wasAwaitingFsync = this.isAwaitingFsync;
     change();
-    if (wasSyncing && !this.isSyncing) this.environment.onReleased();
+    if (wasAwaitingFsync && !this.isAwaitingFsync) this.environment.onReleased();
   }
 
   private cellAt(address: ActorAddress): NodeCell {
@@ -152,10 +152,10 @@ export class TurnRunner {
 
   /** True if a turn would have something to do now. */
   hasWork(nowMs: number): boolean {
-    if (this.isSyncing) return false;
+    if (this.isAwaitingFsync) return false;
     for (const cell of this.cells.values()) {
       if (cell.state !== 'running') continue;
-      if (cell.hasStoreWork || cell.syncDueMs <= nowMs || hasInput(cell, nowMs)) return true;
+      if (cell.hasStoreWork || cell.fsyncDueMs <= nowMs || hasInput(cell, nowMs)) return true;
     }
     return false;
   }
@@ -166,9 +166,9 @@ export class TurnRunner {
    */
   get dueMs(): number {
     let dueMs = Number.POSITIVE_INFINITY;
-    if (this.isSyncing) return dueMs;
-    for (const { state, timers, syncDueMs } of this.cells.values()) {
-      if (state === 'running') dueMs = Math.min(dueMs, timers.dueMs, syncDueMs);
+    if (this.isAwaitingFsync) return dueMs;
+    for (const { state, timers, fsyncDueMs } of this.cells.values()) {
+      if (state === 'running') dueMs = Math.min(dueMs, timers.dueMs, fsyncDueMs);
     }
     return dueMs;
   }
@@ -177,9 +177,9 @@ export class TurnRunner {
    * True while a running node's outbox waits for a sync. The next turn begins when all syncs have
    * ended, because larger batches cost less.
    */
-  get isSyncing(): boolean {
+  get isAwaitingFsync(): boolean {
     for (const cell of this.cells.values()) {
-      if (cell.awaitsSync && cell.state === 'running') return true;
+      if (cell.awaitsFsync && cell.state === 'running') return true;
     }
     return false;
   }
@@ -197,13 +197,13 @@ export class TurnRunner {
       running.push(cell);
       // The node may have been paused when its sync ended.
       if (cell.outboxMessages.length > 0) this.flush(cell);
-      if (cell.syncDueMs <= nowMs) requestSync(cell);
+      if (cell.fsyncDueMs <= nowMs) requestFsync(cell);
     }
-    if (this.isSyncing) return;
+    if (this.isAwaitingFsync) return;
 
     const { turnCountMax } = this.limits;
     const share = Math.floor(turnCountMax / running.length);
-    const countMax = Math.max(share, Math.min(turnCountMax, SHARE_MIN));
+    const countMax = Math.max(share, Math.min(turnCountMax, NODE_BATCH_MIN));
     const active: NodeCell[] = [];
     let takenCount = 0;
     for (const cell of running) {
@@ -262,24 +262,24 @@ export class TurnRunner {
     const { self, store, outboxTargets, outboxMessages, outboxCommits } = cell;
     const { durableNumber } = store;
     let heldCount = 0;
-    cell.awaitsSync = false;
+    cell.awaitsFsync = false;
     for (let index = 0; index < outboxMessages.length; index++) {
       const target = outboxTargets[index]!;
       const message = outboxMessages[index]!;
       const commitNumber = outboxCommits[index]!;
-      if (commitNumber <= durableNumber || mayLeaveBeforeSync(message)) {
+      if (commitNumber <= durableNumber || maySendBeforeFsync(message)) {
         this.environment.route(self, target, message);
         continue;
       }
       outboxTargets[heldCount] = target;
       outboxCommits[heldCount] = commitNumber;
       outboxMessages[heldCount++] = message;
-      if (!mayWait(message)) cell.awaitsSync = true;
+      if (!isDeferrable(message)) cell.awaitsFsync = true;
     }
     cell.endTurn(heldCount);
-    if (cell.awaitsSync) requestSync(cell);
-    else if (durableNumber >= store.commitNumber) cell.syncDueMs = Number.POSITIVE_INFINITY;
-    else cell.syncDueMs = Math.min(cell.syncDueMs, cell.nowMs + SYNC_MS_MAX);
+    if (cell.awaitsFsync) requestFsync(cell);
+    else if (durableNumber >= store.commitNumber) cell.fsyncDueMs = Number.POSITIVE_INFINITY;
+    else cell.fsyncDueMs = Math.min(cell.fsyncDueMs, cell.nowMs + FSYNC_DELAY_MS_MAX);
   }
 
   /** Does a slice of the store's background work. */
@@ -296,13 +296,13 @@ export class TurnRunner {
   private onDurable(cell: NodeCell, error: unknown): void {
     if (this.cells.get(cell.self) !== cell) return;
     const { length } = cell.outboxMessages;
-    const wasAwaited = cell.awaitsSync;
+    const wasAwaited = cell.awaitsFsync;
     this.releaseAfter(() => {
       if (error !== null) this.fail(cell, error);
       else if (length > 0 && cell.state === 'running') this.flush(cell);
     });
-    const haveLateLeft = !wasAwaited && cell.outboxMessages.length < length;
-    if (haveLateLeft && !this.isSyncing) this.environment.onReleased();
+    const hasSentDeferred = !wasAwaited && cell.outboxMessages.length < length;
+    if (hasSentDeferred && !this.isAwaitingFsync) this.environment.onReleased();
   }
 
   /**
@@ -332,9 +332,9 @@ export class TurnRunner {
   }
 }
 
-function requestSync(cell: NodeCell): void {
-  cell.syncDueMs = Number.POSITIVE_INFINITY;
-  cell.store.requestSync();
+function requestFsync(cell: NodeCell): void {
+  cell.fsyncDueMs = Number.POSITIVE_INFINITY;
+  cell.store.requestFsync();
 }
 
 /** True if the node has not started yet, or has a due timer or a message that it takes now. */

@@ -42,7 +42,7 @@ export function openMemoryStore(options: MemoryStoreOptions): PartitionStore {
 }
 
 class MemoryStore extends KeyspaceStore implements PartitionStore {
-  isPatient = false;
+  defersFsync = false;
   private readonly image: MemoryImage;
   /** Changes since the last commit. */
   private pending = new ObjectBuffer();
@@ -134,7 +134,7 @@ class MemoryStore extends KeyspaceStore implements PartitionStore {
     return true;
   }
 
-  requestSync(): void {}
+  requestFsync(): void {}
 
   renewIncarnation(incarnation: number): void {
     assert(this.isOpen, 'the store is closed');

@@ -157,7 +157,7 @@ export function mayLackLastCommits(meta: SessionMeta, bootId: string): boolean {
  * damaged or missing, it may never have reached the disk, although others after it did: then the
  * journal ends before it.
  */
-export function knownSyncedNumber(
+export function knownDurableNumber(
   meta: SessionMeta,
   mark: HighWaterMark | null,
   bootId: string,

@@ -163,12 +163,12 @@ export interface PartitionStore extends RecordSpace {
 
   /**
    * True while changes are made that no request waits for. A commit of nothing else is synced only when
-   * {@link requestSync} is called.
+   * {@link requestFsync} is called.
    */
-  isPatient: boolean;
+  defersFsync: boolean;
 
   /** Asks for a sync of what is committed, unless that was asked for already. */
-  requestSync(): void;
+  requestFsync(): void;
 
   /**
    * Starts a new incarnation, which is durable when this returns. The node calls it when it finds

@@ -13,7 +13,6 @@
  * 2. A power loss never discards fsynced data. Metadata is always durable.
  * 3. The log holds at most {@link LOG_COUNT_MAX} commits.
  */
-
 import type { PartitionId, RecordKey } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import { bySpace, type SpaceName } from '../../core/store/keyspace-id.ts';
@@ -192,7 +191,7 @@ export class DiskFile {
 
   /**
    * Truncates the log at the first corrupt commit that is not known to have been fsynced, as crash
-   * recovery does. Call it when the file is opened. See `knownSyncedNumber`.
+   * recovery does. Call it when the file is opened. See `knownDurableNumber`.
    */
   endAtUnsynced(knownNumber: number): void {
     const intact = this.log.filter(({ isCorrupt }) => !isCorrupt);

@@ -28,7 +28,7 @@ import {
   type HighWaterMark,
   judgeFound,
   judgeMissing,
-  knownSyncedNumber,
+  knownDurableNumber,
   mustRenewIncarnation,
   type OpenReport,
   refuseLoss,
@@ -143,7 +143,7 @@ export class SimulatedDisk {
       throw new RingletError('RINGLET_DATADIR_FOREIGN', problem, { advice });
     }
     const { bootId, isSuspect = false } = options;
-    file.endAtUnsynced(knownSyncedNumber(meta, mark, bootId));
+    file.endAtUnsynced(knownDurableNumber(meta, mark, bootId));
     const { commitNumber, damagedCount } = file;
     const report = judgeFound({
       highWaterMark: mark,

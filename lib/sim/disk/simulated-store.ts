@@ -9,7 +9,6 @@
  * written after each fsync, and otherwise with each commit. It is fsynced only when the store is
  * opened or closed.
  */
-
 import type { KeyOrder, PartitionId, RecordKey } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
@@ -72,7 +71,7 @@ interface SimulatedStoreOptions {
 export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
   readonly openReport: OpenReport;
   onDurable: PartitionStore['onDurable'] = null;
-  isPatient = false;
+  defersFsync = false;
   /** True if the next commit needs an immediate fsync, because a response is waiting for it. */
   private isUrgent = false;
   onCommitted: SimulatedStore['onCommitted'] = null;
@@ -227,7 +226,7 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
   private set(place: KeyspaceId, key: RecordKey, record: Uint8Array | null): void {
     const partition = partitionOfKeyspace(place);
     const previous = this.tableOf(place).set(partition, key, record);
-    this.isUrgent ||= !this.isPatient;
+    this.isUrgent ||= !this.defersFsync;
     this.pending.push({ space: spaceOf(place), partition, key, record, previous });
   }
 
@@ -245,7 +244,7 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     if (failure === 'lost-send') throw this.fail(markInjected(new SimulatedCrash()));
     if (this.startSync !== null) {
       if (failure === 'sync-error') this.failingNumber = this.file.commitNumber;
-      if (this.isUrgent) this.requestSync();
+      if (this.isUrgent) this.requestFsync();
       this.isUrgent = false;
       return;
     }
@@ -254,7 +253,7 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     this.writeMark();
   }
 
-  requestSync(): void {
+  requestFsync(): void {
     const isDue = this.file.commitNumber > this.syncedNumber && !this.isSyncing;
     if (this.startSync !== null && isDue) this.sync(this.startSync);
   }

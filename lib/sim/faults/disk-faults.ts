@@ -59,7 +59,7 @@ export class DiskFaults {
     const { world, random } = this.scope;
     // The node may already have replicated writes that are not fsynced yet. As in `restore`, losing
     // them could cause dot reuse.
-    if (kind === 'rot-journal' && (!world.isUp(node) || world.cell(node).awaitsSync)) return;
+    if (kind === 'rot-journal' && (!world.isUp(node) || world.cell(node).awaitsFsync)) return;
     this.scope.stopIfUp(node, kind);
     const disk = world.disk(node);
     if (kind === 'rot-journal') {
@@ -85,7 +85,7 @@ export class DiskFaults {
     const node = this.scope.pickUp();
     // The node may already have replicated writes that are not fsynced yet, and the snapshot would
     // include them. If a power loss then discarded them, their dots could be reused.
-    if (node === null || world.cell(node).awaitsSync) return;
+    if (node === null || world.cell(node).awaitsFsync) return;
     const disk = world.disk(node);
     const image = disk.takeImage();
     const imageCount = disk.commitCount;

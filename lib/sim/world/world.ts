@@ -736,7 +736,7 @@ export class World {
 function isNodeIdle({ actor, store, cell }: RunningNode): boolean {
   if (cell.state !== 'running') return true;
   const { data, requests } = cell.mailbox;
-  const hasHandled = data.count + requests.count === 0 && !cell.awaitsSync;
+  const hasHandled = data.count + requests.count === 0 && !cell.awaitsFsync;
   const isHandled = cell.hasStarted && !cell.isWaiting && hasHandled;
   return isHandled && store.durableNumber === store.commitNumber && actor.isAtRest;
 }

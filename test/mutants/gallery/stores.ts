@@ -311,8 +311,8 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: turn,
-        replace: 'if (cell.syncDueMs <= nowMs) requestSync(cell);',
-        by: 'if (cell.syncDueMs <= nowMs) cell.syncDueMs = Number.POSITIVE_INFINITY;',
+        replace: 'if (cell.fsyncDueMs <= nowMs) requestFsync(cell);',
+        by: 'if (cell.fsyncDueMs <= nowMs) cell.fsyncDueMs = Number.POSITIVE_INFINITY;',
       },
     ],
     scenario: 'disk/late-sync',

@@ -511,12 +511,12 @@ test('late answers wait for a sync, but the next turn does not wait for them', (
   const late = { ...samples.ReplicaPutReply, requestId, answer: 'late' } as const;
   const node = addLaggingNode(rig, target, () => late);
   let askedCount = 0;
-  node.cell.store.requestSync = () => {
+  node.cell.store.requestFsync = () => {
     askedCount++;
   };
   rig.runner.deliver(asker, target, numbered(1), 1, 0);
   rig.runner.run(100, 0);
-  t.false(rig.runner.isSyncing);
+  t.false(rig.runner.isAwaitingFsync);
   rig.runner.deliver(asker, target, numbered(2), 1, 0);
   rig.runner.run(102, 0);
   t.is(node.cell.store.commitNumber, 2);
@@ -550,7 +550,7 @@ test('a late answer leaves with the first sync that somebody else waits for', (t
   answer = samples.PingReply;
   rig.runner.deliver(asker, target, numbered(2), 1, 0);
   rig.runner.run(2, 0);
-  t.true(rig.runner.isSyncing);
+  t.true(rig.runner.isAwaitingFsync);
   t.false(isSent(rig));
   node.endSync(2);
   t.deepEqual(
