@@ -3,6 +3,7 @@
  * the progress of their stores, and its data directories. The file is replaced atomically. Its
  * field names are a stored format, in which `folder` means a data directory.
  */
+
 import fs from 'node:fs';
 import path from 'node:path';
 import { createHashSeed } from '../../lib/core/base/hash.ts';
@@ -15,7 +16,7 @@ import {
 } from '../../lib/core/ring/membership-codec.ts';
 import { createMembers, createRing, type Ring, type RingMember } from '../../lib/core/ring/ring.ts';
 import type { RedundancyState } from '../../lib/core/runtime/disk-redundancy.ts';
-import type { StoreNote } from '../../lib/core/store/opening.ts';
+import type { RecordedState } from '../../lib/core/store/opening.ts';
 import { randomBytes } from '../system/random.ts';
 import { createPrivateFile, publishFile } from '../system/sync-files.ts';
 import { attempt, directoryError } from './directory-error.ts';
@@ -52,7 +53,7 @@ export interface ClusterMembers {
  * Records that a node has started, and how far its store has progressed. If the files of such a
  * node are missing, the node has lost its data and is not new.
  */
-export interface ProgressEntry extends StoreNote {
+export interface ProgressEntry extends RecordedState {
   readonly id: string;
 }
 

@@ -10,6 +10,7 @@
  * 2. A store is checked by the same functions here and when it is opened, so both reach the same
  *    result.
  */
+
 import fs from 'node:fs';
 import path from 'node:path';
 import { type ClusterRingChange, describeRing } from '../../lib/api/cluster/ring/ring-status.ts';
@@ -22,12 +23,12 @@ import { createMembers } from '../../lib/core/ring/ring.ts';
 import { isSameBoot } from '../../lib/core/store/boot.ts';
 import { spaceNames } from '../../lib/core/store/keyspace-id.ts';
 import {
+  checkLossIsRecoverable,
+  classifyFoundStore,
+  classifyMissingStore,
   type HighWaterMark,
-  judgeFound,
-  judgeMissing,
   type OpenReport,
-  refuseLoss,
-  type StoreNote,
+  type RecordedState,
 } from '../../lib/core/store/opening.ts';
 import { type ClusterFile, findSpare, progressEntryOf, ringOf } from '../directory/cluster-file.ts';
 import {
@@ -262,7 +263,7 @@ async function inspectStore(
   const note = survey.cluster && progressEntryOf(survey.cluster, node.id);
   const predict = (report: OpenReport) => predictOpening(report, copy.mark, survey);
   if (copy.fileBytes === null) {
-    const report = judgeMissing(copy.mark, hasCompanion(source), note);
+    const report = classifyMissingStore(copy.mark, hasCompanion(source), note);
     const opening = predictOpening(report, copy.mark ?? note, survey);
     return { opening, fileCheck: null, session: null, content: null };
   }
@@ -295,9 +296,9 @@ function checkContent(
   { markOf }: StoreCopy,
   meta: StoreMeta,
   { journal }: StoreContent,
-  note: StoreNote | null,
+  note: RecordedState | null,
 ): OpenReport {
-  return judgeFound({
+  return classifyFoundStore({
     highWaterMark: markOf(meta.incarnation),
     meta,
     lastNumber: journal.lastSeq,
@@ -314,11 +315,11 @@ function checkContent(
  */
 function predictOpening(
   report: OpenReport,
-  witness: HighWaterMark | StoreNote | null,
+  witness: HighWaterMark | RecordedState | null,
   { nodes }: DirectorySurvey,
 ): Opening {
   try {
-    refuseLoss(report, witness, nodes.length > 1, '');
+    checkLossIsRecoverable(report, witness, nodes.length > 1, '');
     return { status: report.status, detail: report.detail };
   } catch {
     return { status: 'refused', detail: report.detail };
@@ -426,7 +427,7 @@ function markUnrecoverable(
 
 /**
  * True if a store has lost data that its durability setting does not allow it to lose (see
- * {@link refuseLoss}).
+ * {@link checkLossIsRecoverable}).
  */
 function hasLoss(
   { id, mark, opening, session, fileBytes }: NodeReport,

@@ -3,7 +3,7 @@ import type { Durability } from '../../lib/core/config/durability.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import type { RingletError } from '../../lib/core/errors.ts';
 import type { MemoryImage } from '../../lib/core/store/memory-store.ts';
-import type { OpenReport, StoreNote } from '../../lib/core/store/opening.ts';
+import type { OpenReport, RecordedState } from '../../lib/core/store/opening.ts';
 import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
 import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts';
 import type { ThreadSyncs } from '../wal/fsync-scheduler.ts';
@@ -16,7 +16,7 @@ export interface NodeStoreOptions {
   /** The file of its high-water mark. Kept apart, so that an older copy of the store does not bring its own. @default beside the file */
   readonly markPath?: string;
   /** The cluster's note of the store. With one, a store that is missing is lost and not new. @default none */
-  readonly note?: StoreNote | null;
+  readonly note?: RecordedState | null;
   readonly clusterId: string;
   readonly nodeId: string;
   readonly durability: Durability;

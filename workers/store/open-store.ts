@@ -7,10 +7,10 @@ import fs from 'node:fs';
 import { isRingletError, messageOf, quote, RingletError } from '../../lib/core/errors.ts';
 import { openMemoryStore } from '../../lib/core/store/memory-store.ts';
 import {
+  checkLossIsRecoverable,
+  classifyMissingStore,
   type HighWaterMark,
-  judgeMissing,
   type OpenReport,
-  refuseLoss,
 } from '../../lib/core/store/opening.ts';
 import { performance } from '../system/host-time.ts';
 import { CommitLog } from '../wal/commit-log.ts';
@@ -170,8 +170,8 @@ function openOrCreate(
   }
   const hasRemains = hasCompanion(options.path);
   const { note = null } = options;
-  const report = judgeMissing(mark, hasRemains, note);
-  refuseLoss(report, mark ?? note, options.hasPeers ?? true, quote(options.path));
+  const report = classifyMissingStore(mark, hasRemains, note);
+  checkLossIsRecoverable(report, mark ?? note, options.hasPeers ?? true, quote(options.path));
   if (hasRemains) setAside(options.path);
   return { file: createOwnFile(options), report };
 }
@@ -183,7 +183,7 @@ function replaceDamaged(
   problem: string,
 ): FoundFile {
   const found: OpenReport = { status: 'quarantined', detail: problem };
-  refuseLoss(found, mark, options.hasPeers ?? true, quote(options.path));
+  checkLossIsRecoverable(found, mark, options.hasPeers ?? true, quote(options.path));
   const detail = `${problem}; the file was renamed to ${quote(setAside(options.path))}`;
   return { file: createOwnFile(options), report: { status: 'quarantined', detail } };
 }

@@ -8,15 +8,15 @@
 import { dirname } from 'node:path';
 import { messageOf, quote, RingletError } from '../../lib/core/errors.ts';
 import {
+  checkLossIsRecoverable,
+  classifyFoundStore,
   type FoundStore,
   type HighWaterMark,
-  isBeforeNote,
-  judgeFound,
-  leastMarkOf,
+  isBehindRecordedState,
   mayLackLastCommits,
+  minHighWaterMark,
   mustRenewIncarnation,
   type OpenReport,
-  refuseLoss,
 } from '../../lib/core/store/opening.ts';
 import { syncDirectory } from '../system/sync-files.ts';
 import type { CommitLog } from '../wal/commit-log.ts';
@@ -39,7 +39,7 @@ export class StoreSession {
   private readonly metaWriter: MetaWriter;
   /** The incarnation of the last session until this one can write. */
   private incarnationInFile: number;
-  /** See {@link leastMarkOf}. */
+  /** See {@link minHighWaterMark}. */
   private leastMark = 0;
   /** The file was created for this session, and says from the start that it is in use. */
   private isNew = false;
@@ -77,9 +77,14 @@ export class StoreSession {
     const { hasPeers = true, acceptsPowerLoss = false } = this.options;
     const { meta, mark } = this;
     const store = { ...found, highWaterMark: mark, meta, bootId, isSuspect, note };
-    const report = judgeFound(store);
+    const report = classifyFoundStore(store);
     const isAccepted = hasPeers || (acceptsPowerLoss && mayLackLastCommits(meta, bootId));
-    refuseLoss(report, isBeforeNote(store) ? note : mark, isAccepted, quote(path));
+    checkLossIsRecoverable(
+      report,
+      isBehindRecordedState(store) ? note : mark,
+      isAccepted,
+      quote(path),
+    );
     return report;
   }
 
@@ -92,7 +97,7 @@ export class StoreSession {
     const { bootId, durability, createIncarnation, note = null } = this.options;
     this.isNew = isNew;
     const witness = this.markFile.stored ?? (isNew ? note : null);
-    this.leastMark = leastMarkOf(report, witness, lastNumber);
+    this.leastMark = minHighWaterMark(report, witness, lastNumber);
     const isRetired =
       !isNew &&
       (mustRenewIncarnation(report, meta, bootId) || this.markFile.isRenewalOpen(meta.incarnation));

@@ -18,7 +18,7 @@ import type { MembershipRecord, MembershipState } from '../../lib/core/ring/memb
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { NodeCondition } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { TransferStatus } from '../../lib/core/runtime/transfer.ts';
-import type { HighWaterMark, OpenReport, StoreNote } from '../../lib/core/store/opening.ts';
+import type { HighWaterMark, OpenReport, RecordedState } from '../../lib/core/store/opening.ts';
 import type { StoreStats } from '../../lib/core/store/partition-store.ts';
 import type { CallMessage } from './call-port.ts';
 import type { MessageLink } from './message-link.ts';
@@ -52,7 +52,7 @@ export interface NodeTask extends StoreSettings {
   /** The file of the store's high-water mark. */
   readonly markPath: string;
   /** `null` if the node has never started. */
-  readonly note: StoreNote | null;
+  readonly note: RecordedState | null;
 }
 
 /** The task with which a thread starts. */

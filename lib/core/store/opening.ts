@@ -23,7 +23,7 @@ export interface HighWaterMark {
  * A note in `cluster.json` that a store has been open, and how far it had got then. It shows a loss
  * that takes the mark along: a folder that was emptied, or set back as a whole.
  */
-export interface StoreNote {
+export interface RecordedState {
   /** A commit that was durable; 0 if only the start was noted. */
   readonly commitNumber: number;
   /** The last incarnations of the store, the latest first. Empty if only the start was noted. */
@@ -63,7 +63,7 @@ export interface FoundStore {
    */
   readonly isSuspect: boolean;
   /** @default none */
-  readonly note?: StoreNote | null;
+  readonly note?: RecordedState | null;
 }
 
 /**
@@ -92,8 +92,8 @@ export interface OpenReport {
   readonly durability?: SessionDurability;
 }
 
-export function judgeFound(found: FoundStore): OpenReport {
-  if (isBeforeNote(found)) {
+export function classifyFoundStore(found: FoundStore): OpenReport {
+  if (isBehindRecordedState(found)) {
     return {
       status: 'rolled-back',
       detail: 'the file is older than the state recorded in cluster.json',
@@ -116,7 +116,7 @@ export function judgeFound(found: FoundStore): OpenReport {
 }
 
 /** True if the store had got further than it is now. */
-export function isBeforeNote({
+export function isBehindRecordedState({
   note = null,
   meta,
   lastNumber,
@@ -175,14 +175,15 @@ function hasLostPower(meta: SessionMeta, bootId: string): boolean {
 /**
  * Tells whether a missing store ever existed.
  *
- * @param hasRemains Other files of it are there, such as its log.
+ * @param hasOtherFiles Other files of it are there, such as its log.
  */
-export function judgeMissing(
+export function classifyMissingStore(
   mark: HighWaterMark | null,
-  hasRemains: boolean,
-  note: StoreNote | null = null,
+  hasOtherFiles: boolean,
+  note: RecordedState | null = null,
 ): OpenReport {
-  if (mark !== null || hasRemains) return { status: 'rolled-back', detail: 'the file is missing' };
+  if (mark !== null || hasOtherFiles)
+    return { status: 'rolled-back', detail: 'the file is missing' };
   if (note === null) return { status: 'created', detail: '' };
   return { status: 'rolled-back', detail: 'the file and its high-water mark are missing' };
 }
@@ -199,10 +200,10 @@ export function mustRenewIncarnation(
   meta: SessionMeta,
   bootId: string,
 ): boolean {
-  return hasForgotten(report) || hasLostPower(meta, bootId);
+  return mayHaveLostData(report) || hasLostPower(meta, bootId);
 }
 
-function hasForgotten({ status }: OpenReport): boolean {
+function mayHaveLostData({ status }: OpenReport): boolean {
   return status !== 'opened' && status !== 'recovered';
 }
 
@@ -213,11 +214,11 @@ function hasForgotten({ status }: OpenReport): boolean {
  */
 export type StoreLoss = 'promises' | 'copies' | 'nothing';
 
-/** @param isFounding The cluster is new, so an empty store lacks nothing. */
-export function lossOf(report: OpenReport, isFounding: boolean): StoreLoss {
+/** @param isNewCluster The cluster is new, so an empty store lacks nothing. */
+export function lossOf(report: OpenReport, isNewCluster: boolean): StoreLoss {
   const { status, durability } = report;
-  if (status === 'created') return isFounding ? 'nothing' : 'promises';
-  if (!hasForgotten(report) || status === 'suspect') return 'nothing';
+  if (status === 'created') return isNewCluster ? 'nothing' : 'promises';
+  if (!mayHaveLostData(report) || status === 'suspect') return 'nothing';
   return durability === 'early' ? 'copies' : 'promises';
 }
 
@@ -226,16 +227,16 @@ export function lossOf(report: OpenReport, isFounding: boolean): StoreLoss {
  * one more than there are, until the node has noted the loss with its first commit. If the process
  * dies before that, the next opening finds the loss again, and does not take the store for whole.
  *
- * @param witness The mark or note that shows the loss. Without one the user has accepted it.
+ * @param evidence The mark or note that shows the loss. Without one the user has accepted it.
  * @param lastNumber The number of the last commit that there is.
  */
-export function leastMarkOf(
+export function minHighWaterMark(
   { status, durability }: OpenReport,
-  witness: HighWaterMark | StoreNote | null,
+  evidence: HighWaterMark | RecordedState | null,
   lastNumber: number,
 ): number {
   const isLoss = status === 'quarantined' || status === 'rolled-back';
-  return isLoss && durability === undefined && witness !== null ? lastNumber + 1 : 0;
+  return isLoss && durability === undefined && evidence !== null ? lastNumber + 1 : 0;
 }
 
 /**
@@ -243,17 +244,17 @@ export function leastMarkOf(
  * before anything is written or set aside, so that the user can still put back the missing file.
  * The user accepts the loss with `ringlet recover`, which removes mark and note.
  *
- * @param witness The mark or note that shows the loss.
+ * @param evidence The mark or note that shows the loss.
  * @param name How error messages name the store.
  * @throws {RingletError} RINGLET_STORE_ROLLED_BACK, RINGLET_STORE_CORRUPT
  */
-export function refuseLoss(
+export function checkLossIsRecoverable(
   report: OpenReport,
-  witness: HighWaterMark | StoreNote | null,
+  evidence: HighWaterMark | RecordedState | null,
   hasPeers: boolean,
   name: string,
 ): void {
-  if (hasPeers || witness === null) return;
+  if (hasPeers || evidence === null) return;
   const { status, detail } = report;
   if (status === 'rolled-back') {
     const problem = `The store ${name} has lost commits that no other node can supply: ${detail}`;

@@ -25,13 +25,13 @@ import type { Durability } from '../../core/config/durability.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { SpaceName } from '../../core/store/keyspace-id.ts';
 import {
+  checkLossIsRecoverable,
+  classifyFoundStore,
+  classifyMissingStore,
   type HighWaterMark,
-  judgeFound,
-  judgeMissing,
   knownDurableNumber,
   mustRenewIncarnation,
   type OpenReport,
-  refuseLoss,
 } from '../../core/store/opening.ts';
 import { CORRUPT } from '../../core/store/partition-store.ts';
 import { type CommitFailure, PlannedFailure } from './disk-failures.ts';
@@ -128,9 +128,9 @@ export class SimulatedDisk {
     if (files.file === null || files.file.isCorrupt) {
       const report: OpenReport =
         files.file === null
-          ? judgeMissing(mark, false)
+          ? classifyMissingStore(mark, false)
           : { status: 'quarantined', detail: `${name} was damaged` };
-      refuseLoss(report, mark, options.hasPeers, name);
+      checkLossIsRecoverable(report, mark, options.hasPeers, name);
       files.file = null;
       const file = this.create(files, options);
       return { file, report, incarnation: file.meta.incarnation };
@@ -145,7 +145,7 @@ export class SimulatedDisk {
     const { bootId, isSuspect = false } = options;
     file.endAtUnsynced(knownDurableNumber(meta, mark, bootId));
     const { commitNumber, damagedCount } = file;
-    const report = judgeFound({
+    const report = classifyFoundStore({
       highWaterMark: mark,
       meta,
       lastNumber: commitNumber,
@@ -153,7 +153,7 @@ export class SimulatedDisk {
       bootId,
       isSuspect,
     });
-    refuseLoss(report, mark, options.hasPeers, name);
+    checkLossIsRecoverable(report, mark, options.hasPeers, name);
     const isRetired = mustRenewIncarnation(report, meta, bootId);
     return {
       file,

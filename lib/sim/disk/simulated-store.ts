@@ -21,7 +21,7 @@ import {
 } from '../../core/store/keyspace-id.ts';
 import { KeyspaceStore } from '../../core/store/keyspace-store.ts';
 import { isRemoval } from '../../core/store/layers.ts';
-import { leastMarkOf, type OpenReport, type SessionMeta } from '../../core/store/opening.ts';
+import { minHighWaterMark, type OpenReport, type SessionMeta } from '../../core/store/opening.ts';
 import {
   CORRUPT,
   type PartitionStore,
@@ -107,7 +107,7 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     this.startSync = options.startSync;
     this.meta = options.meta;
     this.corruptCount = options.file.damagedCount;
-    this.leastMark = leastMarkOf(
+    this.leastMark = minHighWaterMark(
       options.report,
       options.files.mark.stored,
       options.file.commitNumber,

@@ -47,8 +47,8 @@ export const storeMutants: readonly Mutant[] = [
       },
       {
         file: opening,
-        replace: 'hasForgotten(report) || hasLostPower(meta, bootId)',
-        by: 'hasForgotten(report)',
+        replace: 'mayHaveLostData(report) || hasLostPower(meta, bootId)',
+        by: 'mayHaveLostData(report)',
       },
     ],
     plan: { durability: 'normal', faults: ['power-loss', 'rot-journal'] },
@@ -61,8 +61,8 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: opening,
-        replace: 'hasForgotten(report) || hasLostPower(meta, bootId)',
-        by: 'hasForgotten(report)',
+        replace: 'mayHaveLostData(report) || hasLostPower(meta, bootId)',
+        by: 'mayHaveLostData(report)',
       },
     ],
     plan: { durability: 'full', syncMs: 5, faults: ['power-loss'], faultsPerSecond: 8 },
