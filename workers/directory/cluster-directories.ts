@@ -9,7 +9,7 @@
  * or when the user wipes one of its nodes.
  */
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
-import type { FolderReport, FolderTrouble } from '../../lib/core/runtime/host.ts';
+import type { DirectoryProblem, FolderReport } from '../../lib/core/runtime/host.ts';
 import { hostTime } from '../system/host-time.ts';
 import {
   CLUSTER_FORMAT_VERSION,
@@ -44,7 +44,7 @@ export interface HeldCluster {
   /** The directory through which the cluster was opened. */
   readonly home: HeldDirectory;
   /** For each entry of `cluster.folders`, the locked directory or the reason why it is unusable. */
-  readonly folders: readonly (HeldDirectory | FolderTrouble)[];
+  readonly folders: readonly (HeldDirectory | DirectoryProblem)[];
   readonly isNew: boolean;
   /** The IDs of the directories that have diverged (see `FoundCluster`). @default none */
   readonly diverged?: readonly string[];

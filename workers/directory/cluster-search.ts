@@ -7,10 +7,11 @@
  * 2. A directory is identified by the ID in its `cluster.json`, not by its path or device.
  * 3. A copy of one directory is never combined with the originals of the others.
  */
+
 import fs from 'node:fs';
 import path from 'node:path';
 import { isRingletError, problemOf, quote } from '../../lib/core/errors.ts';
-import type { FolderTrouble } from '../../lib/core/runtime/host.ts';
+import type { DirectoryProblem } from '../../lib/core/runtime/host.ts';
 import {
   type ClusterFile,
   type DirectoryInfo,
@@ -27,7 +28,7 @@ import { isSameDirectory } from './real-paths.ts';
  * one.
  */
 export interface FoundDirectory extends DirectoryInfo {
-  readonly trouble: FolderTrouble | null;
+  readonly trouble: DirectoryProblem | null;
 }
 
 export interface FoundCluster {
@@ -228,7 +229,7 @@ export function troubleOf(
   { path: name, file, error }: ExaminedDirectory,
   { clusterId, generation }: ClusterFile,
   { id, nodes }: DirectoryInfo,
-): FolderTrouble | null {
+): DirectoryProblem | null {
   if (file !== null) {
     if (file.clusterId !== clusterId) return { status: 'foreign', detail: OF_OTHER_CLUSTER };
     if (file.generation > generation) return { status: 'foreign', detail: OF_NEWER_GENERATION };
@@ -252,7 +253,7 @@ const OF_NEWER_GENERATION =
 
 export const OF_OTHER_CLUSTER = 'the directory belongs to another cluster';
 
-export const MISSING: FolderTrouble = {
+export const MISSING: DirectoryProblem = {
   status: 'missing',
   detail: 'the directory is missing or empty (its disk may not be mounted)',
 };

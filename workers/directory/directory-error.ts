@@ -3,7 +3,7 @@
  * them.
  */
 import { type ErrorCode, messageOf, quote, RingletError } from '../../lib/core/errors.ts';
-import type { FolderTrouble } from '../../lib/core/runtime/host.ts';
+import type { DirectoryProblem } from '../../lib/core/runtime/host.ts';
 import { DISK_FULL_ADVICE, fileError, isFileLimit } from '../store/store-errors.ts';
 
 /**
@@ -53,7 +53,7 @@ export function directoryError(
   return new RingletError(code, `Cannot use ${quote(file)}: ${reason}`, { advice });
 }
 
-const troubleAdvice: Readonly<Record<FolderTrouble['status'], string>> = {
+const troubleAdvice: Readonly<Record<DirectoryProblem['status'], string>> = {
   missing: 'Mount its disk or put the directory back.',
   foreign: "Put the cluster's own directory back, or see docs/disks.md for how to replace it.",
   failing: 'Check its disk for errors.',
@@ -63,7 +63,10 @@ const troubleAdvice: Readonly<Record<FolderTrouble['status'], string>> = {
 };
 
 /** Returns the error for an unusable directory of a cluster that has several. */
-export function troubleError(directory: string, { status, detail }: FolderTrouble): RingletError {
+export function troubleError(
+  directory: string,
+  { status, detail }: DirectoryProblem,
+): RingletError {
   return directoryError('RINGLET_DATADIR', directory, detail, troubleAdvice[status]);
 }
 

@@ -6,11 +6,14 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import type { FolderTrouble } from '../../lib/core/runtime/host.ts';
+import type { DirectoryProblem } from '../../lib/core/runtime/host.ts';
 import { clearTimeout, setTimeout } from '../system/host-time.ts';
 import { CLUSTER_FILE } from './directory-names.ts';
 
-export const HANGING: FolderTrouble = { status: 'hanging', detail: 'the disk is not responding' };
+export const HANGING: DirectoryProblem = {
+  status: 'hanging',
+  detail: 'the disk is not responding',
+};
 
 /**
  * A disk counts as hanging if it has not responded after this many intervals. Intervals are counted

@@ -6,9 +6,10 @@
  * 2. A missing directory of a previously opened cluster is not recreated, because its disk may be
  *    unmounted.
  */
+
 import path from 'node:path';
 import { isRingletError } from '../../lib/core/errors.ts';
-import type { FolderTrouble } from '../../lib/core/runtime/host.ts';
+import type { DirectoryProblem } from '../../lib/core/runtime/host.ts';
 import type { HeldCluster } from './cluster-directories.ts';
 import { type ClusterShape, checkUnused, newCluster, writeCluster } from './cluster-file.ts';
 import {
@@ -129,7 +130,7 @@ function holdSeveral(
   const held = folders.filter((directory) => 'path' in directory);
   const first = folders[seen.folders.findIndex((directory) => directory.path === seen.home)];
   const home = held.find((directory) => directory === first) ?? held[0];
-  if (home === undefined) throw troubleError(seen.folders[0]!.path, folders[0] as FolderTrouble);
+  if (home === undefined) throw troubleError(seen.folders[0]!.path, folders[0] as DirectoryProblem);
   const entries = seen.folders.map(({ trouble: _, ...entry }, index) =>
     'path' in folders[index]! ? { ...entry, mountPoint: mountPointOf(entry.path) } : entry,
   );
@@ -204,7 +205,7 @@ class Locks {
    *
    * @throws {RingletError} RINGLET_DATADIR_LOCKED, RINGLET_DATADIR_LINK
    */
-  tryToTake(name: string): HeldDirectory | FolderTrouble {
+  tryToTake(name: string): HeldDirectory | DirectoryProblem {
     if (this.options.exitedOwners?.get(name) === 'hanging') return HANGING;
     try {
       return this.take(name);

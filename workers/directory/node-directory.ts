@@ -12,10 +12,11 @@
  * 4. Probing a hanging disk occupies at most one thread of the Node.js pool for each directory,
  *    however often it is checked. The application's thread never blocks on a probe.
  */
+
 import fs from 'node:fs';
 import path from 'node:path';
 import { codeOf, problemOf } from '../../lib/core/errors.ts';
-import type { FolderTrouble } from '../../lib/core/runtime/host.ts';
+import type { DirectoryProblem } from '../../lib/core/runtime/host.ts';
 import { isWriteRefused } from '../store/store-errors.ts';
 import { publishInBackground } from '../system/sync-files.ts';
 import { type ClusterFile, type DirectoryInfo, textOfCluster } from './cluster-file.ts';
@@ -55,7 +56,7 @@ export interface DirectoryContext {
 
 export class NodeDirectory {
   readonly id: string;
-  trouble: FolderTrouble | null;
+  trouble: DirectoryProblem | null;
   /** The revision of `cluster.json` that is durable in this directory, or -1 if it is unknown. */
   savedRevision = -1;
   /** The devices that stored the directory when it was last locked. */
@@ -69,7 +70,7 @@ export class NodeDirectory {
   private updating: Promise<void> | null = null;
   private isClosed = false;
 
-  constructor(id: string, owner: DirectoryContext, found: HeldDirectory | FolderTrouble) {
+  constructor(id: string, owner: DirectoryContext, found: HeldDirectory | DirectoryProblem) {
     this.id = id;
     this.owner = owner;
     this.trouble = 'status' in found ? found : null;
@@ -126,7 +127,7 @@ export class NodeDirectory {
     this.updating = null;
   }
 
-  private async findTrouble(): Promise<FolderTrouble | null> {
+  private async findTrouble(): Promise<DirectoryProblem | null> {
     await untilResponsive(this.path);
     const trouble = await (this.held === null ? this.attach() : this.checkPresence());
     if (trouble !== null) return trouble;
@@ -146,7 +147,7 @@ export class NodeDirectory {
     return (await isFull(this.path)) ? FULL : null;
   }
 
-  private async checkPresence(): Promise<FolderTrouble | null> {
+  private async checkPresence(): Promise<DirectoryProblem | null> {
     if (!isSameFile(await fs.promises.stat(this.path), this.identity)) return MISSING;
     const file = await fs.promises.stat(path.join(this.path, CLUSTER_FILE)).catch((error) => {
       if (codeOf(error) !== 'ENOENT') throw error;
@@ -157,7 +158,7 @@ export class NodeDirectory {
   }
 
   /** Locks the directory if it is available again, and otherwise returns its problem. */
-  private async attach(): Promise<FolderTrouble | null> {
+  private async attach(): Promise<DirectoryProblem | null> {
     const { entry, owner } = this;
     const identity = await fs.promises.stat(entry.path);
     await untilReadable(entry.path);
@@ -180,7 +181,7 @@ export class NodeDirectory {
     return null;
   }
 
-  private async setTrouble(trouble: FolderTrouble | null): Promise<void> {
+  private async setTrouble(trouble: DirectoryProblem | null): Promise<void> {
     if (this.isClosed || trouble?.status === this.trouble?.status) return;
     this.trouble = trouble;
     await this.owner.onTrouble(this);
@@ -208,7 +209,7 @@ export class NodeDirectory {
   }
 }
 
-const FULL: FolderTrouble = { status: 'full', detail: 'the disk is full' };
+const FULL: DirectoryProblem = { status: 'full', detail: 'the disk is full' };
 
 /**
  * True if the disk is full. If the file system does not report its size, this is false, and the
@@ -225,7 +226,7 @@ async function isFull(directory: string): Promise<boolean> {
 }
 
 /** Classifies a file system error as a status of the directory. */
-export function troubleBy(error: unknown): FolderTrouble {
+export function troubleBy(error: unknown): DirectoryProblem {
   const reason = error instanceof Error && error.cause !== undefined ? error.cause : error;
   if (isWriteRefused(reason)) return FULL;
   const code = codeOf(reason) ?? '';

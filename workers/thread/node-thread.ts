@@ -13,7 +13,7 @@ import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import { messageBytes } from '../../lib/core/protocol/frame.ts';
 import { memberStatus } from '../../lib/core/protocol/messages.ts';
 import { RingCache } from '../../lib/core/ring/ring-cache.ts';
-import type { CopyPage, ListedSpace, NodeRingReport } from '../../lib/core/runtime/host.ts';
+import type { ListedSpace, NodeRingReport, ReplicaPage } from '../../lib/core/runtime/host.ts';
 import { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import type { TransferAction } from '../../lib/core/runtime/transfer.ts';
 import { TurnRunner } from '../../lib/core/runtime/turn.ts';
@@ -365,7 +365,7 @@ export class NodeThread {
     space: ListedSpace,
     partition: PartitionId,
     after: RecordKey | null,
-  ): CopyPage {
+  ): ReplicaPage {
     return this.readStore(address, (store) => listCopies(store, space, partition, after));
   }
 

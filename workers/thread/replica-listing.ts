@@ -2,7 +2,7 @@
 import { decodeHint } from '../../actors/replica/hint-table.ts';
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
-import type { CopyPage, ListedSpace, StoredCopy } from '../../lib/core/runtime/host.ts';
+import type { ListedSpace, ReplicaPage, StoredReplica } from '../../lib/core/runtime/host.ts';
 import { recordDigest } from '../../lib/core/store/digest.ts';
 import {
   CORRUPT,
@@ -21,7 +21,7 @@ export function listCopies(
   space: ListedSpace,
   partition: PartitionId,
   after: RecordKey | null,
-): CopyPage {
+): ReplicaPage {
   const rows = space === 'hints' ? store.hints : store;
   const entries = rows.entries(partition, after, PAGE_COUNT_MAX);
   return {
@@ -31,7 +31,7 @@ export function listCopies(
   };
 }
 
-function copyOf({ key, record: row }: StoreEntry, space: ListedSpace): StoredCopy {
+function copyOf({ key, record: row }: StoreEntry, space: ListedSpace): StoredReplica {
   if (row === CORRUPT) return { key, content: null };
   const record = space === 'hints' ? decodeHint(row).record : row;
   const content = {

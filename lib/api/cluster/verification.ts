@@ -5,12 +5,16 @@
  *
  * Invariant: only the keys and digests of one partition are in memory at a time.
  */
-
 import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
 import { intervalOf } from '../../core/base/key-interval.ts';
 import { checkAborted, isRingletError } from '../../core/errors.ts';
 import type { PreferenceLists } from '../../core/ring/preference-lists.ts';
-import type { ClusterHost, CopyContent, ListedSpace, StoredCopy } from '../../core/runtime/host.ts';
+import type {
+  ClusterHost,
+  ListedSpace,
+  ReplicaSummary,
+  StoredReplica,
+} from '../../core/runtime/host.ts';
 import { isEqualDigest } from '../../core/store/digest.ts';
 
 /**
@@ -66,7 +70,7 @@ export interface VerifyScope {
 /** One node's replicas of the keys in a partition. */
 interface NodeCopies {
   readonly node: ActorAddress;
-  readonly copies: readonly StoredCopy[];
+  readonly copies: readonly StoredReplica[];
 }
 
 interface PartitionCopies {
@@ -76,7 +80,7 @@ interface PartitionCopies {
 }
 
 /** The replicas of one key, by node. A corrupt replica is `null`. */
-type CopiesByNode = Map<ActorAddress, CopyContent | null>;
+type CopiesByNode = Map<ActorAddress, ReplicaSummary | null>;
 
 type Counts = { -readonly [Name in keyof VerifyReport]: VerifyReport[Name] };
 
@@ -200,8 +204,8 @@ class Verification {
     node: ActorAddress,
     space: ListedSpace,
     partition: PartitionId,
-  ): Promise<{ copies: StoredCopy[]; nextPartition: PartitionId | null }> {
-    const copies: StoredCopy[] = [];
+  ): Promise<{ copies: StoredReplica[]; nextPartition: PartitionId | null }> {
+    const copies: StoredReplica[] = [];
     const { prefix } = this;
     const interval = intervalOf(prefix);
     try {
@@ -279,7 +283,7 @@ function describe(copies: CopiesByNode): string {
 }
 
 /** Returns true if all replicas exist, are intact and are identical, or if the list is empty. */
-function areEqual(copies: readonly (CopyContent | null | undefined)[]): boolean {
+function areEqual(copies: readonly (ReplicaSummary | null | undefined)[]): boolean {
   const [first] = copies;
   return copies.every(
     (copy) => copy != null && first != null && isEqualDigest(copy.digest, first.digest),

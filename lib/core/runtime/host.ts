@@ -43,7 +43,7 @@ export type HostEvent =
     };
 
 /** The reason why a folder cannot be used, or takes no writes. */
-export interface FolderTrouble {
+export interface DirectoryProblem {
   readonly status: Exclude<FolderReport['status'], 'ok'>;
   readonly detail: string;
 }
@@ -90,7 +90,7 @@ export interface DiskReport {
 export type ListedSpace = 'records' | 'hints';
 
 /** A summary of a sound copy, to compare copies without their bytes. */
-export interface CopyContent {
+export interface ReplicaSummary {
   /** The digest of the record's bytes as they are stored. */
   readonly digest: Digest;
   /** How many nodes own the record. */
@@ -98,15 +98,15 @@ export interface CopyContent {
 }
 
 /** A node's copy of one record. */
-export interface StoredCopy {
+export interface StoredReplica {
   readonly key: RecordKey;
   /** `null` if the copy is damaged. */
-  readonly content: CopyContent | null;
+  readonly content: ReplicaSummary | null;
 }
 
 /** Some copies of one partition in a node's store, in the order of their keys. */
-export interface CopyPage {
-  readonly copies: readonly StoredCopy[];
+export interface ReplicaPage {
+  readonly copies: readonly StoredReplica[];
   /** There may be more copies of the partition after these. */
   readonly hasMore: boolean;
   /** The next partition of which the store holds something; `null` after the last one. */
@@ -238,7 +238,7 @@ export interface ClusterHost<Stats> extends RingHost {
     space: ListedSpace,
     partition: PartitionId,
     after: RecordKey | null,
-  ): Promise<CopyPage>;
+  ): Promise<ReplicaPage>;
   /**
    * Reads a record of a node's store, without a request to the node.
    *

@@ -4,7 +4,7 @@ import type { VerifyScope } from '../../../lib/api/cluster/verification.ts';
 import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { PreferenceLists } from '../../../lib/core/ring/preference-lists.ts';
-import type { StoredCopy } from '../../../lib/core/runtime/host.ts';
+import type { StoredReplica } from '../../../lib/core/runtime/host.ts';
 import { recordDigest } from '../../../lib/core/store/digest.ts';
 import { equalMembers } from '../protocol/ring-members.ts';
 import { bytesOf, keyOf } from '../store/store-fixture.ts';
@@ -27,7 +27,7 @@ const preferenceLists = new PreferenceLists({
  */
 export type Row = readonly [partition: number, key: string, record: string | null];
 
-function copyOf([, text, record]: Row): StoredCopy {
+function copyOf([, text, record]: Row): StoredReplica {
   const key = keyOf(text);
   if (record === null) return { key, content: null };
   const n = /^(\d):/.exec(record)?.[1] ?? '3';
