@@ -139,7 +139,7 @@ export class AppliedIntents {
    */
   *replace(intent: AppliedIntent, store: Steps<void>): Steps<void> {
     const lock = lockOf(intent);
-    const isLocked = this.locks.takeFree(lock);
+    const isLocked = this.locks.tryAcquire(lock);
     assert(isLocked, 'a waiting intent is not locked');
     try {
       yield* store;
@@ -150,7 +150,7 @@ export class AppliedIntents {
       else this.removeInBackground(intent);
       throw error;
     } finally {
-      this.locks.free(lock);
+      this.locks.release(lock);
     }
   }
 
@@ -211,7 +211,7 @@ export class AppliedIntents {
   private *remove(intent: AppliedIntent, settings: TimedSettings): Steps<void> {
     const lock = lockOf(intent);
     const caller = { operation: settings.caller, endMs: settings.endMs, signal: settings.signal };
-    yield* wait<void>((begin, reject) => this.locks.take(lock, caller, begin, reject));
+    yield* wait<void>((begin, reject) => this.locks.acquire(lock, caller, begin, reject));
     try {
       if (this.byRecord.get(intent.location.recordKey) !== intent) return;
       yield* intent.isInDoubt
@@ -219,7 +219,7 @@ export class AppliedIntents {
         : this.removeFirst(intent, settings);
       this.forget(intent);
     } finally {
-      this.locks.free(lock);
+      this.locks.release(lock);
     }
   }
 

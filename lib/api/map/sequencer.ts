@@ -148,7 +148,7 @@ export class Sequencer {
     this.writer = new ChangeWriter({
       client,
       lock: (keys, settings) => this.waitForLocks(keys, settings),
-      unlock: (keys) => this.queue.free(keys),
+      unlock: (keys) => this.queue.release(keys),
       requests,
       sequenceNumbers: this.sequenceNumbers,
       intents,
@@ -176,7 +176,7 @@ export class Sequencer {
       partition,
       nextSequenceNumber,
       lock: (key, settings) => this.waitForLocks([key], settings),
-      unlock: (key) => this.queue.free([key]),
+      unlock: (key) => this.queue.release([key]),
     });
     this.recovery = new Recovery({
       time,
@@ -270,7 +270,7 @@ export class Sequencer {
       return write.sequenceNumber;
     } finally {
       // 6. Release the lock, which starts the next change of the key.
-      this.queue.free(keys);
+      this.queue.release(keys);
     }
   }
 
@@ -327,7 +327,7 @@ export class Sequencer {
       for (const remove of cleanups) remove();
       return items.map((item, index) => (decision[index] === null ? item.ticket : sequenceNumber));
     } finally {
-      this.queue.free(keys);
+      this.queue.release(keys);
     }
   }
 
@@ -418,14 +418,14 @@ export class Sequencer {
     try {
       return yield* work(yield* this.current(location, timed), timed);
     } finally {
-      this.queue.free(keys);
+      this.queue.release(keys);
     }
   }
 
   /** Waits until all changes that have started so far are complete. */
   *awaitChanges(settings: RequestSettings): Steps<void> {
     const timed = yield* this.lock([], this.withDeadline('map', settings));
-    const keys = this.queue.takenKeys as readonly RecordKey[];
+    const keys = this.queue.lockedKeys as readonly RecordKey[];
     yield* all(keys.map((key) => this.passThrough(key, timed)));
     for (const { location } of [...this.unfinished.values()]) {
       yield* this.withLock(location, settings, function* () {});
@@ -434,7 +434,7 @@ export class Sequencer {
 
   private *passThrough(key: RecordKey, settings: TimedSettings): Steps<void> {
     yield* this.waitForLocks([key], settings);
-    this.queue.free([key]);
+    this.queue.release([key]);
   }
 
   /**
@@ -442,7 +442,7 @@ export class Sequencer {
    * it yet.
    */
   isChanging(key: RecordKey): boolean {
-    return this.queue.isTaken(key) || this.unfinished.has(key);
+    return this.queue.isLocked(key) || this.unfinished.has(key);
   }
 
   /** The items whose delete may be stored, although {@link changes} has not published it yet. */
@@ -515,7 +515,7 @@ export class Sequencer {
   ): Steps<TimedSettings> {
     if (this.isClosed) throw closedError(settings.caller);
     const timed = this.recovery.isDone ? settings : yield* this.recovery.complete(settings);
-    if (!this.queue.takeFree(keys)) yield* this.waitForLocks(keys, timed, bytes);
+    if (!this.queue.tryAcquire(keys)) yield* this.waitForLocks(keys, timed, bytes);
     return timed;
   }
 
@@ -525,7 +525,7 @@ export class Sequencer {
     bytes = 0,
   ): Steps<void> {
     const caller = { operation, endMs, signal, bytes };
-    return wait<void>((begin, reject) => this.queue.take(keys, caller, begin, reject));
+    return wait<void>((begin, reject) => this.queue.acquire(keys, caller, begin, reject));
   }
 
   /**

@@ -37,9 +37,9 @@ interface QueueOptions {
 }
 
 /** The requests that wait for a key which another one has. */
-interface Line {
-  first: LineEntry | null;
-  last: LineEntry | null;
+interface WaitList {
+  first: WaitListEntry | null;
+  last: WaitListEntry | null;
   /** When one of its requests succeeded while others waited; 0 if never. */
   succeededMs: number;
 }
@@ -48,22 +48,22 @@ interface Line {
  * A caller in the line of a key that it does not have yet. The entries of a line are linked, because one
  * may leave from anywhere, and an array or a Set becomes slow when thousands leave at its front.
  */
-interface LineEntry {
-  readonly waiting: Waiting;
-  readonly line: Line;
-  before: LineEntry | null;
-  after: LineEntry | null;
+interface WaitListEntry {
+  readonly waiting: Waiter;
+  readonly waitList: WaitList;
+  before: WaitListEntry | null;
+  after: WaitListEntry | null;
 }
 
-interface Waiting {
+interface Waiter {
   readonly caller: Caller;
   readonly sinceMs: number;
   readonly endMs: number;
   /** Keys that it has already. */
   readonly held: string[];
-  readonly entries: Set<LineEntry>;
+  readonly entries: Set<WaitListEntry>;
   readonly begin: () => void;
-  readonly refuse: (error: unknown) => void;
+  readonly reject: (error: unknown) => void;
   onAbort: (() => void) | null;
   isOver: boolean;
 }
@@ -72,70 +72,70 @@ interface Waiting {
  * The line of every key that nobody has had to wait for. So taking a free key costs no
  * memory.
  */
-const ALONE: Line = Object.freeze({ first: null, last: null, succeededMs: 0 });
+const UNCONTENDED: WaitList = Object.freeze({ first: null, last: null, succeededMs: 0 });
 
 const WAITING_COUNT_MAX = 100_000;
 
 /** With more deadlines there is more time between two looks at them, so that looking takes little of it. */
-const LOOKED_AT_PER_MS = 1000;
+const DEADLINE_CHECKS_PER_MS = 1000;
 
 export class KeyQueue {
   private readonly options: QueueOptions;
-  private readonly lines = new Map<string, Line>();
+  private readonly waitLists = new Map<string, WaitList>();
   private waitingCount = 0;
   private heldBytes = 0;
   /** The callers with a deadline. One alarm serves all, which costs less than a timer for each: most end long before. */
-  private readonly timed = new Set<Waiting>();
+  private readonly timed = new Set<Waiter>();
   private readonly alarm: Alarm;
   /** Callers that have got their keys, in the order in which they begin. */
-  private beginning: Waiting[] = [];
+  private beginning: Waiter[] = [];
   private isBeginning = false;
 
   constructor(options: QueueOptions) {
     this.options = options;
-    this.alarm = new Alarm(options.time, () => this.refuseLate());
+    this.alarm = new Alarm(options.time, () => this.rejectExpired());
   }
 
   /** Nobody has a key. */
   get isIdle(): boolean {
-    return this.lines.size === 0;
+    return this.waitLists.size === 0;
   }
 
-  get takenKeys(): readonly string[] {
-    return [...this.lines.keys()];
+  get lockedKeys(): readonly string[] {
+    return [...this.waitLists.keys()];
   }
 
-  isTaken(key: string): boolean {
-    return this.lines.has(key);
+  isLocked(key: string): boolean {
+    return this.waitLists.has(key);
   }
 
   /**
-   * Takes keys if all of them are free. {@link free} must follow then.
+   * Takes keys if all of them are free. {@link release} must follow then.
    *
    * @returns false if somebody has one of them
    */
-  takeFree(keys: readonly string[]): boolean {
-    for (const key of keys) if (this.lines.has(key)) return false;
-    for (const key of keys) this.lines.set(key, ALONE);
+  tryAcquire(keys: readonly string[]): boolean {
+    for (const key of keys) if (this.waitLists.has(key)) return false;
+    for (const key of keys) this.waitLists.set(key, UNCONTENDED);
     return true;
   }
 
   /**
-   * Takes keys, at once or when others have freed them. {@link free} must follow.
+   * Takes keys, at once or when others have freed them. {@link release} must follow.
    *
    * @param keys Each of them once.
    * @param begin Called when the caller has all keys. It must not throw.
-   * @param refuse Called instead if the wait ends without them. The error is definite: RINGLET_TIMEOUT,
+   * @param reject Called instead if the wait ends without them. The error is definite: RINGLET_TIMEOUT,
    * RINGLET_ABORTED or RINGLET_OVERLOADED.
    */
-  take(
+  acquire(
     keys: readonly string[],
     caller: Caller,
     begin: () => void,
-    refuse: (error: unknown) => void,
+    reject: (error: unknown) => void,
   ): void {
-    if (this.takeFree(keys)) begin();
-    else this.wait(keys, caller, begin, refuse);
+    if (this.tryAcquire(keys)) begin();
+    else this.wait(keys, caller, begin, reject);
   }
 
   /**
@@ -144,16 +144,16 @@ export class KeyQueue {
    * @param hasFailed The request had no success, and the next one may have none either: see
    * {@link Caller.patienceMs}.
    */
-  free(keys: readonly string[], hasFailed = false): void {
+  release(keys: readonly string[], hasFailed = false): void {
     for (const key of keys) {
-      const line = this.lines.get(key)!;
-      if (line === ALONE) {
-        this.lines.delete(key);
+      const waitList = this.waitLists.get(key)!;
+      if (waitList === UNCONTENDED) {
+        this.waitLists.delete(key);
         continue;
       }
-      if (hasFailed) this.refuseImpatient(line);
-      else line.succeededMs = this.options.time.nowMs;
-      this.passOn(key, line);
+      if (hasFailed) this.rejectStalled(waitList);
+      else waitList.succeededMs = this.options.time.nowMs;
+      this.grantToNext(key, waitList);
     }
     if (this.beginning.length > 0) this.beginNext();
   }
@@ -162,7 +162,7 @@ export class KeyQueue {
    * Does some work while the caller has keys. It begins at once if they are free.
    *
    * @param isFailure Whether an error of `work` is one that {@link Caller.patienceMs} is about.
-   * @throws {RingletError} as {@link take}, and what `work` throws
+   * @throws {RingletError} as {@link acquire}, and what `work` throws
    */
   async run<Result>(
     keys: readonly string[],
@@ -175,7 +175,7 @@ export class KeyQueue {
     if (!this.hasRoom(bytes)) throw withCaller(this.overload(caller));
     this.heldBytes += bytes;
     try {
-      if (!this.takeFree(each)) await this.waited(each, caller);
+      if (!this.tryAcquire(each)) await this.waitForKeys(each, caller);
       let hasFailed = false;
       try {
         return await work();
@@ -183,18 +183,18 @@ export class KeyQueue {
         hasFailed = isFailure(error);
         throw error;
       } finally {
-        this.free(each, hasFailed);
+        this.release(each, hasFailed);
       }
     } finally {
       this.heldBytes -= bytes;
     }
   }
 
-  private async waited(keys: readonly string[], caller: Caller): Promise<void> {
+  private async waitForKeys(keys: readonly string[], caller: Caller): Promise<void> {
     // Its bytes are counted already.
     const waiter = { ...caller, bytes: 0 };
     try {
-      await new Promise<void>((begin, refuse) => this.wait(keys, waiter, begin, refuse));
+      await new Promise<void>((begin, reject) => this.wait(keys, waiter, begin, reject));
     } catch (error) {
       throw withCaller(error);
     }
@@ -204,38 +204,38 @@ export class KeyQueue {
     keys: readonly string[],
     caller: Caller,
     begin: () => void,
-    refuse: (error: unknown) => void,
+    reject: (error: unknown) => void,
   ): void {
     const { operation, endMs = Number.POSITIVE_INFINITY, signal, bytes = 0 } = caller;
     if (signal?.aborted === true) {
-      refuse(abortError(callName(operation), signal, true));
+      reject(abortError(callName(operation), signal, true));
       return;
     }
     const { waitingCountMax = WAITING_COUNT_MAX, time } = this.options;
     if (this.waitingCount >= waitingCountMax || !this.hasRoom(bytes)) {
-      refuse(this.overload(caller));
+      reject(this.overload(caller));
       return;
     }
-    const waiting: Waiting = {
+    const waiting: Waiter = {
       caller,
       sinceMs: time.nowMs,
       endMs,
       held: [],
       entries: new Set(),
       begin,
-      refuse,
+      reject,
       onAbort: null,
       isOver: false,
     };
     for (const key of keys) {
-      if (this.takeFree([key])) waiting.held.push(key);
-      else waiting.entries.add(this.standInLine(key, waiting));
+      if (this.tryAcquire([key])) waiting.held.push(key);
+      else waiting.entries.add(this.enqueue(key, waiting));
     }
     this.waitingCount++;
     this.heldBytes += bytes;
     if (signal) {
       waiting.onAbort = () => {
-        this.refuse(waiting, abortError(callName(operation), signal, true));
+        this.reject(waiting, abortError(callName(operation), signal, true));
         this.beginNext();
       };
       signal.addEventListener('abort', waiting.onAbort);
@@ -244,36 +244,36 @@ export class KeyQueue {
     this.alarm.set(endMs);
   }
 
-  private standInLine(key: string, waiting: Waiting): LineEntry {
-    let line = this.lines.get(key)!;
-    if (line === ALONE) {
-      line = { ...ALONE };
-      this.lines.set(key, line);
+  private enqueue(key: string, waiting: Waiter): WaitListEntry {
+    let waitList = this.waitLists.get(key)!;
+    if (waitList === UNCONTENDED) {
+      waitList = { ...UNCONTENDED };
+      this.waitLists.set(key, waitList);
     }
-    const entry: LineEntry = { waiting, line, before: line.last, after: null };
-    if (line.last === null) line.first = entry;
-    else line.last.after = entry;
-    line.last = entry;
+    const entry: WaitListEntry = { waiting, waitList, before: waitList.last, after: null };
+    if (waitList.last === null) waitList.first = entry;
+    else waitList.last.after = entry;
+    waitList.last = entry;
     return entry;
   }
 
-  private leaveLine(entry: LineEntry): void {
-    const { waiting, line, before, after } = entry;
-    if (before === null) line.first = after;
+  private dequeue(entry: WaitListEntry): void {
+    const { waiting, waitList, before, after } = entry;
+    if (before === null) waitList.first = after;
     else before.after = after;
-    if (after === null) line.last = before;
+    if (after === null) waitList.last = before;
     else after.before = before;
     waiting.entries.delete(entry);
   }
 
   /** Gives a key to the caller that is next, if there is one. */
-  private passOn(key: string, { first }: Line): void {
+  private grantToNext(key: string, { first }: WaitList): void {
     if (first === null) {
-      this.lines.delete(key);
+      this.waitLists.delete(key);
       return;
     }
     const { waiting } = first;
-    this.leaveLine(first);
+    this.dequeue(first);
     waiting.held.push(key);
     if (waiting.entries.size > 0) return;
     this.endWait(waiting);
@@ -289,7 +289,7 @@ export class KeyQueue {
     this.isBeginning = false;
   }
 
-  private endWait(waiting: Waiting): void {
+  private endWait(waiting: Waiter): void {
     const { signal, bytes = 0 } = waiting.caller;
     waiting.isOver = true;
     this.waitingCount--;
@@ -299,44 +299,46 @@ export class KeyQueue {
   }
 
   /** Call {@link beginNext} afterwards: another request may be next. */
-  private refuse(waiting: Waiting, error: unknown): void {
+  private reject(waiting: Waiter, error: unknown): void {
     if (waiting.isOver) return;
     this.endWait(waiting);
-    for (const entry of waiting.entries) this.leaveLine(entry);
-    for (const key of waiting.held) this.passOn(key, this.lines.get(key)!);
-    waiting.refuse(error);
+    for (const entry of waiting.entries) this.dequeue(entry);
+    for (const key of waiting.held) this.grantToNext(key, this.waitLists.get(key)!);
+    waiting.reject(error);
   }
 
   /** Otherwise each of them would begin and fail, one after the other. */
-  private refuseImpatient(line: Line): void {
+  private rejectStalled(waitList: WaitList): void {
     const { nowMs } = this.options.time;
-    for (let entry = line.first; entry !== null; entry = entry.after) {
+    for (let entry = waitList.first; entry !== null; entry = entry.after) {
       const { waiting } = entry;
       const { operation, patienceMs = Number.POSITIVE_INFINITY } = waiting.caller;
-      if (nowMs - Math.max(waiting.sinceMs, line.succeededMs) < patienceMs) continue;
+      if (nowMs - Math.max(waiting.sinceMs, waitList.succeededMs) < patienceMs) continue;
       const problem = `${callName(operation)}: timed out waiting for earlier requests on the same key, which got no response`;
       const advice = 'Check `cluster.stats()` for slow or unreachable nodes, then retry.';
-      this.refuse(
+      this.reject(
         waiting,
         new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice }),
       );
     }
   }
 
-  private refuseLate(): void {
+  private rejectExpired(): void {
     const { nowMs } = this.options.time;
-    const late: Waiting[] = [];
+    const late: Waiter[] = [];
     let nextMs = Number.POSITIVE_INFINITY;
     for (const waiting of this.timed) {
       if (waiting.endMs <= nowMs) late.push(waiting);
       else nextMs = Math.min(nextMs, waiting.endMs);
     }
-    this.alarm.set(Math.max(nextMs, nowMs + (this.timed.size - late.length) / LOOKED_AT_PER_MS));
+    this.alarm.set(
+      Math.max(nextMs, nowMs + (this.timed.size - late.length) / DEADLINE_CHECKS_PER_MS),
+    );
     for (const waiting of late) {
       const problem = `${callName(waiting.caller.operation)}: timed out waiting for earlier requests on the same key to finish`;
       const advice =
         'Retry with a larger `timeoutMs`, or make fewer concurrent changes to one key.';
-      this.refuse(
+      this.reject(
         waiting,
         new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice }),
       );

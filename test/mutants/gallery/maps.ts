@@ -143,14 +143,14 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: queue,
-        replace: 'if (this.lines.has(key)) return false;',
-        by: 'if (this.lines.get(key) === ALONE || this.lines.get(key)?.first) return false;',
+        replace: 'if (this.waitLists.has(key)) return false;',
+        by: 'if (this.waitLists.get(key) === UNCONTENDED || this.waitLists.get(key)?.first) return false;',
       },
       {
         file: queue,
         replace:
-          'const line = this.lines.get(key)!;\n      if (line === ALONE) {\n        this.lines',
-        by: 'const line = this.lines.get(key) ?? ALONE;\n      if (line === ALONE) {\n        this.lines',
+          'const waitList = this.waitLists.get(key)!;\n      if (waitList === UNCONTENDED) {\n        this.waitLists',
+        by: 'const waitList = this.waitLists.get(key) ?? UNCONTENDED;\n      if (waitList === UNCONTENDED) {\n        this.waitLists',
       },
     ],
     plan: items,

@@ -281,14 +281,14 @@ test('a transaction has its items to itself, also in a table that got a stream w
   const changes = tables.map(({ items }) => ({ items, key, decide: () => itemOf('ann') }));
   const { changeQueue: changing } = tables[0].items.environment;
   const [first, second] = tables.map(({ items }) => nameOfItem(items, key)) as [string, string];
-  t.true(changing.takeFree([first]));
+  t.true(changing.tryAcquire([first]));
   const transaction = changeItems(changes);
   await catalog.update('second', (record) => ({ ...record, stream }));
   const wereFree: boolean[] = [];
   hooks.before = (name) => {
-    if (name === '') wereFree.push(changing.takeFree([second]));
+    if (name === '') wereFree.push(changing.tryAcquire([second]));
   };
-  changing.free([first]);
+  changing.release([first]);
   await transaction;
   t.deepEqual(wereFree, [false]);
   t.deepEqual(await tables[1].items.get(key, STRONGLY_CONSISTENT), itemOf('ann'));

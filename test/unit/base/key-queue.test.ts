@@ -34,7 +34,7 @@ function openQueue(limits: { readonly waitingCountMax?: number; readonly bytesMa
   const queue = new KeyQueue({ time, ...limits });
   const log: unknown[] = [];
   const take = (name: unknown, keys = ['k'], caller: Partial<Caller> = {}) =>
-    queue.take(
+    queue.acquire(
       keys,
       { operation: 'update', ...caller },
       () => log.push(name),
@@ -68,13 +68,13 @@ test('a key is given in order, and what is too much is refused at once [slow]', 
   time.runUntil(20);
   aborter.abort();
   take(4, ['k'], { signal: aborter.signal });
-  for (let count = 0; count < 2; count++) queue.free(['k']);
+  for (let count = 0; count < 2; count++) queue.release(['k']);
   t.true(queue.isIdle);
   t.deepEqual(log.splice(0), [0, 'RINGLET_TIMEOUT', 'RINGLET_ABORTED', 'RINGLET_ABORTED', 1]);
   const waitingCount = 100_000;
   for (let number = 0; number <= waitingCount + 1; number++) take(number);
   t.deepEqual(log, [0, 'RINGLET_OVERLOADED']);
-  for (let number = 0; number <= waitingCount; number++) queue.free(['k']);
+  for (let number = 0; number <= waitingCount; number++) queue.release(['k']);
   t.deepEqual(
     log.slice(2),
     Array.from({ length: waitingCount }, (_, index) => index + 1),
@@ -85,15 +85,15 @@ test('one that begins may free its key before it returns, however many follow it
   const { queue } = openQueue();
   let count = 0;
   const onFailed = () => t.fail('nobody is refused');
-  t.true(queue.takeFree(['k']));
+  t.true(queue.tryAcquire(['k']));
   for (let number = 0; number < 50_000; number++) {
     const begin = () => {
       count++;
-      queue.free(['k']);
+      queue.release(['k']);
     };
-    queue.take(['k'], { operation: 'set' }, begin, onFailed);
+    queue.acquire(['k'], { operation: 'set' }, begin, onFailed);
   }
-  queue.free(['k']);
+  queue.release(['k']);
   t.is(count, 50_000);
   t.true(queue.isIdle);
 });
@@ -104,7 +104,7 @@ test('a signal has no listener any more once its wait is over', (t) => {
   take(0);
   take(1, ['k'], { signal });
   t.is(getEventListeners(signal, 'abort').length, 1);
-  queue.free(['k']);
+  queue.release(['k']);
   t.deepEqual(log, [0, 1]);
   t.is(getEventListeners(signal, 'abort').length, 0);
 });
@@ -117,14 +117,14 @@ test('who wants several keys gets them together, and gives back those it has if 
   take('ab', ['a', 'b', 'c'], { signal: aborter.signal });
   take('ba', ['b', 'a']);
   take('c', ['c']);
-  queue.free(['a']);
+  queue.release(['a']);
   t.deepEqual(log, ['a', 'b'], 'nobody passes those who came first');
   aborter.abort();
   t.deepEqual(log, ['a', 'b', 'RINGLET_ABORTED', 'c']);
-  queue.free(['b']);
+  queue.release(['b']);
   t.deepEqual(log.slice(4), ['ba']);
-  queue.free(['a', 'b']);
-  queue.free(['c']);
+  queue.release(['a', 'b']);
+  queue.release(['c']);
   t.true(queue.isIdle);
 });
 
@@ -135,10 +135,10 @@ test('what waits has a limit of bytes, but one value may always wait', (t) => {
   take(2, ['k'], { bytes: 1 });
   take(3);
   t.deepEqual(log.splice(0), [0, 'RINGLET_OVERLOADED']);
-  queue.free(['k']);
+  queue.release(['k']);
   take(4, ['k'], { bytes: 1 });
-  queue.free(['k']);
-  queue.free(['k']);
+  queue.release(['k']);
+  queue.release(['k']);
   t.deepEqual(log, [1, 3, 4]);
 });
 
@@ -149,17 +149,17 @@ test('a failure ends the wait of those who have seen no success for too long', (
   take(2, ['k'], { patienceMs: 300 });
   take(3, ['k'], { patienceMs: 300 });
   time.runUntil(90);
-  queue.free(['k'], true);
+  queue.release(['k'], true);
   t.deepEqual(log.splice(0), [0, 1], 'it has not waited for long');
   time.runUntil(200);
-  queue.free(['k']);
+  queue.release(['k']);
   time.runUntil(400);
-  queue.free(['k'], true);
+  queue.release(['k'], true);
   t.deepEqual(log.splice(0), [2, 3], 'there was a success in between');
   take(4, ['k'], { patienceMs: 300 });
   take(5);
   time.runUntil(701);
-  queue.free(['k'], true);
+  queue.release(['k'], true);
   t.deepEqual(log, ['RINGLET_TIMEOUT', 5]);
 });
 
@@ -180,7 +180,7 @@ test(`seed ${seed}: whatever callers do, each ends, and no two have a key at the
     const [{ keys }] = under.splice(random.int(under.length), 1) as [{ keys: string[] }];
     for (const key of keys) holders.delete(key);
     openCount--;
-    queue.free(keys, random.chance(0.2));
+    queue.release(keys, random.chance(0.2));
   };
   for (let step = 0; step < 20_000; step++) {
     if (random.chance(0.5)) {
@@ -194,7 +194,7 @@ test(`seed ${seed}: whatever callers do, each ends, and no two have a key at the
         signal: aborter.signal,
       };
       openCount++;
-      queue.take(
+      queue.acquire(
         keys,
         caller,
         () => begin(keys),
