@@ -19,7 +19,7 @@ import {
 } from '../../core/base/check.ts';
 import { createHashSeed } from '../../core/base/hash.ts';
 import type { Key } from '../../core/base/key.ts';
-import { Slots } from '../../core/base/semaphore.ts';
+import { Semaphore } from '../../core/base/semaphore.ts';
 import { decodeVersionSet, NO_EXPIRY, vectorOf } from '../../core/clock/version-set.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
@@ -133,7 +133,7 @@ class Importer {
   private readonly onBadLine: ImportOptions['onBadLine'];
   private readonly timeoutMs: number;
   private readonly signal: AbortSignal | null;
-  private readonly slots = new Slots(KEY_COUNT_MAX);
+  private readonly slots = new Semaphore(KEY_COUNT_MAX);
   private readonly underWay = new Set<RecordKey>();
   private readonly counts = { writtenCount: 0, unchangedCount: 0, badCount: 0 };
   private lineCount = 0;
@@ -162,19 +162,19 @@ class Importer {
     if (write === null) return;
     const { recordKey: key } = write.location;
     const isShared = text.length <= SHARED_LENGTH_MAX && !this.underWay.has(key);
-    if (!isShared) await this.slots.allFree();
-    await this.slots.take();
+    if (!isShared) await this.slots.allReleased();
+    await this.slots.acquire();
     this.underWay.add(key);
     const end = this.write(write).finally(() => {
       this.underWay.delete(key);
-      this.slots.giveBack();
+      this.slots.release();
     });
     if (!isShared) await end;
   }
 
   /** Resolves when no write is in flight. */
   end(): Promise<void> {
-    return this.slots.allFree();
+    return this.slots.allReleased();
   }
 
   /** Returns the counts, or throws the error of the first line that was not stored. */

@@ -10,7 +10,7 @@
  *    a second, every operation that should have started meanwhile shows the delay, not only the few that were under way.
  *    Measuring only those is known as "coordinated omission".
  */
-import { Slots } from './semaphore.ts';
+import { Semaphore } from './semaphore.ts';
 import type { Timing } from './time.ts';
 
 interface Work<Operation> {
@@ -39,25 +39,25 @@ export class Runner<Operation> {
   /** The errors that `finish` has thrown. */
   readonly failures: unknown[] = [];
   private readonly work: Work<Operation>;
-  private readonly slots: Slots;
+  private readonly slots: Semaphore;
 
   constructor(work: Work<Operation>) {
     this.work = work;
-    this.slots = new Slots(work.clients);
+    this.slots = new Semaphore(work.clients);
   }
 
   /** Waits until a client is free, then takes an operation and starts it. @returns false if there was none */
   async start(take: () => Operation | null, intendedMs?: number): Promise<boolean> {
-    await this.slots.take();
+    await this.slots.acquire();
     const operation = take();
-    if (operation === null) this.slots.giveBack();
-    else void this.perform(operation, intendedMs).then(() => this.slots.giveBack());
+    if (operation === null) this.slots.release();
+    else void this.perform(operation, intendedMs).then(() => this.slots.release());
     return operation !== null;
   }
 
   /** Waits until no operation is under way. @throws what `finish` has thrown */
   async drain(): Promise<void> {
-    await this.slots.allFree();
+    await this.slots.allReleased();
     if (this.failures.length > 0) throw this.failures[0];
   }
 

@@ -7,9 +7,9 @@ import { assert } from './assert.ts';
  * The caller takes a slot before it starts a task, and gives it back when the task ends. Only one
  * caller at a time may wait for a slot.
  */
-export class Slots {
+export class Semaphore {
   private readonly count: number;
-  private takenCount = 0;
+  private acquiredCount = 0;
   private wake: (() => void) | null = null;
 
   constructor(count: number) {
@@ -18,21 +18,21 @@ export class Slots {
   }
 
   /** Waits until a slot is free, then takes it. */
-  async take(): Promise<void> {
-    while (this.takenCount === this.count) await this.change();
-    this.takenCount += 1;
+  async acquire(): Promise<void> {
+    while (this.acquiredCount === this.count) await this.change();
+    this.acquiredCount += 1;
   }
 
-  giveBack(): void {
-    assert(this.takenCount > 0, 'a slot that was taken');
-    this.takenCount -= 1;
+  release(): void {
+    assert(this.acquiredCount > 0, 'a slot that was taken');
+    this.acquiredCount -= 1;
     this.wake?.();
     this.wake = null;
   }
 
   /** Waits until every slot was given back. */
-  async allFree(): Promise<void> {
-    while (this.takenCount > 0) await this.change();
+  async allReleased(): Promise<void> {
+    while (this.acquiredCount > 0) await this.change();
   }
 
   private change(): Promise<void> {

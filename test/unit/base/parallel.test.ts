@@ -1,7 +1,7 @@
 /** Many tasks, of which a limited number runs at the same time. */
 import test from 'ava';
 import { inParallel, partsOf } from '../../../lib/core/base/parallel.ts';
-import { Slots } from '../../../lib/core/base/semaphore.ts';
+import { Semaphore } from '../../../lib/core/base/semaphore.ts';
 
 /** Tasks that end when the test says so. */
 class Tasks {
@@ -90,17 +90,17 @@ test('a stream is cut into parts', async (t) => {
 });
 
 test('a slot is free again when it was given back', async (t) => {
-  const slots = new Slots(2);
-  await slots.take();
-  await slots.take();
+  const slots = new Semaphore(2);
+  await slots.acquire();
+  await slots.acquire();
   const order: string[] = [];
-  const third = slots.take().then(() => order.push('taken'));
+  const third = slots.acquire().then(() => order.push('taken'));
   await new Promise(setImmediate);
   order.push('given back');
-  slots.giveBack();
+  slots.release();
   await third;
   t.deepEqual(order, ['given back', 'taken']);
-  slots.giveBack();
-  slots.giveBack();
-  await slots.allFree();
+  slots.release();
+  slots.release();
+  await slots.allReleased();
 });
