@@ -277,7 +277,7 @@ export class Shoppers {
     return runOperations({
       clock: hostTime,
       clients,
-      restMs: PAUSE_MS,
+      errorDelayMs: PAUSE_MS,
       next: () => (this.random.chance(0.5) ? 'READ' : 'UPDATE'),
       perform: (kind) =>
         kind === 'READ'

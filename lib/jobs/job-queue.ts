@@ -10,7 +10,7 @@ import {
   noOptions,
   readOptions,
 } from '../core/base/check.ts';
-import { inParallel, partsOf } from '../core/base/parallel.ts';
+import { inBatches, inParallel } from '../core/base/parallel.ts';
 import { indefinite } from '../core/errors.ts';
 import type { ClusterMap, ItemOf, Page } from '../index.ts';
 import { Additions, type Draft } from './additions.ts';
@@ -428,7 +428,7 @@ export class JobQueue<Task> {
           await changeAll([checkId(given.id)], state);
           return count;
         }
-        for await (const part of partsOf(listJobs(this.store, [state]), PARALLEL_COUNT)) {
+        for await (const part of inBatches(listJobs(this.store, [state]), PARALLEL_COUNT)) {
           await changeAll(
             part.map(({ id }) => id),
             state,

@@ -1,5 +1,5 @@
 /** Reads for a worker's {@link Line} what the queue has stored. */
-import { inParallel, partsOf } from '../core/base/parallel.ts';
+import { inBatches, inParallel } from '../core/base/parallel.ts';
 import { isItemError } from './error-kinds.ts';
 import { isJob, MADE_END, MADE_PREFIX, PLAIN_PREFIX, placeOf } from './job.ts';
 import { type JobStore, LINE_INDEX } from './job-store.ts';
@@ -60,7 +60,7 @@ export async function adoptAll<Task>(
       }
     }
   }
-  for await (const ids of partsOf(strays(), PARALLEL_COUNT)) {
+  for await (const ids of inBatches(strays(), PARALLEL_COUNT)) {
     await inParallel(ids, PARALLEL_COUNT, (id) =>
       store.adopt(id).catch((error: unknown) => {
         if (!isItemError(error)) throw error;

@@ -11,7 +11,7 @@
 import { keyTextsOf } from '../api/map/internal.ts';
 import { formatItemKey } from '../core/base/json-form.ts';
 import type { ItemKey } from '../core/base/key.ts';
-import { inParallel, partsOf } from '../core/base/parallel.ts';
+import { inBatches, inParallel } from '../core/base/parallel.ts';
 import { isTransient } from '../core/base/transient.ts';
 import { type ErrorCode, isRingletError, problemOf } from '../core/errors.ts';
 import { bytes, type ItemChanges, type MapStore } from '../index.ts';
@@ -147,7 +147,7 @@ export class MapMove {
     this.isListed = true;
     void this.noteChanges(this.watch);
     try {
-      for await (const pairs of partsOf(this.differing(maps), PART_COUNT)) {
+      for await (const pairs of inBatches(this.differing(maps), PART_COUNT)) {
         await this.tryEach(pairs, (pair) => this.copy(maps, pair));
       }
     } catch (error) {
@@ -252,7 +252,7 @@ export class MapMove {
     const missingSettings = await copyIndexes(this.context.stores(), this.name);
     const differences: MapDifference[] = [];
     let isComplete = true;
-    for await (const suspects of partsOf(this.differing(maps), PART_COUNT)) {
+    for await (const suspects of inBatches(this.differing(maps), PART_COUNT)) {
       await inParallel(suspects, WRITE_COUNT_MAX, async (suspect) => {
         // The item may have ended between the two lists.
         const pair = await readPair(maps, suspect);

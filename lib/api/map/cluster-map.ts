@@ -22,7 +22,7 @@ import { inspect } from '../../core/base/console.ts';
 import { json } from '../../core/base/json.ts';
 import type { GroupedKey, ItemKey } from '../../core/base/key.ts';
 import { checkEach, withIndex } from '../../core/base/lists.ts';
-import { inParallel, partsOf } from '../../core/base/parallel.ts';
+import { inBatches, inParallel } from '../../core/base/parallel.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { checkTtl } from '../../core/config/durations.ts';
 import {
@@ -612,7 +612,7 @@ export class ClusterMap<T> {
     let count = 0;
     let begunCount = 0;
     try {
-      for await (const found of partsOf(this.reads.scan(given, listKeys), CLEARED_COUNT)) {
+      for await (const found of inBatches(this.reads.scan(given, listKeys), CLEARED_COUNT)) {
         begunCount += found.length;
         await inParallel(found, found.length, async ({ key: recordKey, partition }) => {
           if (await this.remove({ recordKey, partition }, settings)) count++;

@@ -7,7 +7,7 @@
  * write.
  */
 
-import { partsOf } from '../../core/base/parallel.ts';
+import { inBatches } from '../../core/base/parallel.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { decodeVersionSet, expiryOf } from '../../core/clock/version-set.ts';
 import {
@@ -51,7 +51,7 @@ export async function* scanItems(
   const readOne = (found: ScannedRecord) => readItem(environment, found, settings);
   const keys = scanRecords({ ...environment, client }, all, settings);
   let count = 0;
-  for await (const part of partsOf(keys, PARALLEL_COUNT)) {
+  for await (const part of inBatches(keys, PARALLEL_COUNT)) {
     for (const found of await Promise.all(part.map(readOne))) {
       if (found === null) continue;
       yield found;

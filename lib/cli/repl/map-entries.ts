@@ -1,5 +1,5 @@
 /** A map as the prompt reads and writes it: with the methods of a bucket. */
-import { formatItemKey, parseItemKey, textOf, wantedValue } from '../../core/base/json-form.ts';
+import { formatItemKey, parseIndexValue, parseItemKey, textOf } from '../../core/base/json-form.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { isRingletError } from '../../core/errors.ts';
 import type { ClusterMap } from '../../index.ts';
@@ -44,7 +44,7 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
       for await (const key of map.keys(options)) yield nameOfItem(key);
     },
     async *find(index, value, limit) {
-      const wanted = value === undefined ? {} : { equals: wantedValue(value) };
+      const wanted = value === undefined ? {} : { equals: parseIndexValue(value) };
       for await (const key of map.keys({ index, ...wanted, limit })) yield nameOfItem(key);
     },
     async *watch(prefix) {

@@ -9,13 +9,13 @@ const WAIT_MS_MAX = 86_400_000;
 
 export class Alarm {
   private readonly time: StepTiming;
-  private readonly ring: () => void;
+  private readonly callback: () => void;
   private dueMs = Number.POSITIVE_INFINITY;
 
-  /** @param ring May be called too early, and has to set the next moment. */
-  constructor(time: StepTiming, ring: () => void) {
+  /** @param callback May be called too early, and has to set the next moment. */
+  constructor(time: StepTiming, callback: () => void) {
     this.time = time;
-    this.ring = ring;
+    this.callback = callback;
   }
 
   /** Does nothing if it rings by then anyway. It keeps no process running. */
@@ -27,7 +27,7 @@ export class Alarm {
       // Otherwise an earlier moment was set since.
       if (this.dueMs !== timeMs) return;
       this.dueMs = Number.POSITIVE_INFINITY;
-      this.ring();
+      this.callback();
     });
   }
 }

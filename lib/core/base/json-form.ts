@@ -46,7 +46,7 @@ export function textOf(bytes: Uint8Array): string | null {
 }
 
 /** The value that a person looks for in an index: JSON if it is any, else text. */
-export function wantedValue(text: string): string | number | boolean | null {
+export function parseIndexValue(text: string): string | number | boolean | null {
   try {
     return JSON.parse(text) as string | number | boolean | null;
   } catch {

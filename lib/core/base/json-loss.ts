@@ -7,7 +7,7 @@ import { shorten, show } from './check.ts';
 const NUMBER = /-?\d[\d.eE+-]*/y;
 
 /** JavaScript keeps every number with this many significant digits. */
-const DIGITS_SURE = 15;
+const DIGITS_EXACT = 15;
 
 /** `toPrecision` gives no more digits. Numbers with more are refused. */
 const DIGITS_MAX = 100;
@@ -73,7 +73,7 @@ function isKept(number: string): boolean {
   if (digits === '') return true;
   const value = Number(number);
   if (!Number.isFinite(value) || value === 0 || digits.length > DIGITS_MAX) return false;
-  if (digits.length <= DIGITS_SURE && Math.abs(value) > 1e-300) return true;
+  if (digits.length <= DIGITS_EXACT && Math.abs(value) > 1e-300) return true;
   if (significantDigits(String(value)) === digits) return true;
   return !Number.isInteger(value) && significantDigits(value.toPrecision(digits.length)) === digits;
 }

@@ -36,7 +36,7 @@ export async function inParallel<Item>(
 }
 
 /** Cuts a stream into lists of `count` values. The last one may be shorter. */
-export async function* partsOf<Value>(
+export async function* inBatches<Value>(
   values: AsyncIterable<Value>,
   count: number,
 ): AsyncGenerator<Value[], void, void> {

@@ -27,7 +27,7 @@ interface Loop<Operation> extends Work<Operation> {
   /** The rate of an open loop. @default null, a closed loop */
   readonly targetPerSecond?: number | null;
   /** The rest of a closed loop's client after a failed operation: some errors come at once. @default 0 */
-  readonly restMs?: number;
+  readonly errorDelayMs?: number;
   /** The next operation, or `null` at the end. @param client Its number in a closed loop. */
   next(client: number): Operation | null;
   /** Once true, no more operations are taken. */
@@ -86,13 +86,13 @@ export class Runner<Operation> {
  * @throws what `finish` throws
  */
 export async function runOperations<Operation>(loop: Loop<Operation>): Promise<void> {
-  const { clock, clients, targetPerSecond = null, restMs = 0 } = loop;
+  const { clock, clients, targetPerSecond = null, errorDelayMs = 0 } = loop;
   const runner = new Runner(loop);
   const take = (client = 0) =>
     runner.failures.length > 0 || loop.isStopped?.() === true ? null : loop.next(client);
   const runClient = async (client: number) => {
     for (let operation = take(client); operation !== null; operation = take(client)) {
-      if (!(await runner.perform(operation)) && restMs > 0) await clock.sleep(restMs);
+      if (!(await runner.perform(operation)) && errorDelayMs > 0) await clock.sleep(errorDelayMs);
     }
   };
   if (targetPerSecond === null) {

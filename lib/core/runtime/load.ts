@@ -41,7 +41,7 @@ const WAITING_COUNT = 16;
  * Each time that a node is passed over, its estimate loses this part. So it is chosen again, and
  * then reports its true load.
  */
-const FADING = 1 / 64;
+const DECAY = 1 / 64;
 
 /**
  * A node counts as slow only if its replies take this many times as long as the other's. Smaller
@@ -50,7 +50,7 @@ const FADING = 1 / 64;
 const SLOW_RATIO_MIN = 2;
 
 /** The load of a node on another thread is multiplied by this. */
-const FAR_RATIO = 1.25;
+const OTHER_THREAD_RATIO = 1.25;
 
 /** The weight of a new latency in a node's running mean. */
 const LATENCY_GAIN = 1 / 32;
@@ -184,12 +184,14 @@ export class LoadEstimates {
     const second = (first + 1 + random.int(nodes.length - 1)) % nodes.length;
     const a = nodes[first]!;
     const b = nodes[second]!;
-    const costOfA = this.of(a) * this.slowness(a, b) * (needsOtherThread(a) ? FAR_RATIO : 1);
-    const costOfB = this.of(b) * this.slowness(b, a) * (needsOtherThread(b) ? FAR_RATIO : 1);
+    const costOfA =
+      this.of(a) * this.slowness(a, b) * (needsOtherThread(a) ? OTHER_THREAD_RATIO : 1);
+    const costOfB =
+      this.of(b) * this.slowness(b, a) * (needsOtherThread(b) ? OTHER_THREAD_RATIO : 1);
     const isSecond = costOfB < costOfA;
     const other = isSecond ? a : b;
-    this.reported[other]! *= 1 - FADING;
-    this.latencyMs[other]! *= 1 - FADING;
+    this.reported[other]! *= 1 - DECAY;
+    this.latencyMs[other]! *= 1 - DECAY;
     return isSecond ? b : a;
   }
 

@@ -1,6 +1,6 @@
 /** The items of a map, by themselves and in groups. */
 import { isBytes } from '../../core/base/bytes.ts';
-import { wantedValue } from '../../core/base/json-form.ts';
+import { parseIndexValue } from '../../core/base/json-form.ts';
 import type { GroupedKey, ItemKey } from '../../core/base/key.ts';
 import type { ClusterMap, ListedItem } from '../../simulator.ts';
 import type { WantedByIndex } from './item-view.ts';
@@ -26,7 +26,7 @@ export function openMapStore(map: ClusterMap<Uint8Array>, copy?: ShownCopy): Sto
 
   /** Lists the items that have a value in an index. Here `after` is the previous page's cursor. */
   async function listByIndex({ name, value }: WantedByIndex, after: unknown) {
-    const query = { index: name, equals: wantedValue(value), limit: PAGE_COUNT, copy };
+    const query = { index: name, equals: parseIndexValue(value), limit: PAGE_COUNT, copy };
     const { items, cursor } = await map.page({ ...query, cursor: after as string | null });
     return { items: items.map(summaryOf), next: cursor, keyNames: KEY_NAMES };
   }

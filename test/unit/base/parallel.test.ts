@@ -1,6 +1,6 @@
 /** Many tasks, of which a limited number runs at the same time. */
 import test from 'ava';
-import { inParallel, partsOf } from '../../../lib/core/base/parallel.ts';
+import { inBatches, inParallel } from '../../../lib/core/base/parallel.ts';
 import { Semaphore } from '../../../lib/core/base/semaphore.ts';
 
 /** Tasks that end when the test says so. */
@@ -78,7 +78,7 @@ test('a stream is cut into parts', async (t) => {
   }
   const cut = async (count: number) => {
     const parts: number[][] = [];
-    for await (const part of partsOf(values(count), 2)) parts.push(part);
+    for await (const part of inBatches(values(count), 2)) parts.push(part);
     return parts;
   };
   t.deepEqual(await cut(0), []);

@@ -19,7 +19,7 @@ import { checkBoolean, noOptions, show } from '../../../core/base/check.ts';
 import type { Codec } from '../../../core/base/codec.ts';
 import type { CursorScope } from '../../../core/base/cursor.ts';
 import { binaryKey } from '../../../core/base/key.ts';
-import { inParallel, partsOf } from '../../../core/base/parallel.ts';
+import { inBatches, inParallel } from '../../../core/base/parallel.ts';
 import { suggestion } from '../../../core/base/suggestion.ts';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
 import { checkAborted, indefinite, RingletError } from '../../../core/errors.ts';
@@ -330,7 +330,7 @@ export async function* scanIndex(
     // Only the home partition is asked for the key `from` itself, and that key changes in each round.
     const home = map.partitionOfEntry(index, from);
     const found = reader.keys({ ...scan, from, to, limit, home });
-    for await (const part of partsOf(found, PARALLEL_COUNT)) {
+    for await (const part of inBatches(found, PARALLEL_COUNT)) {
       const entries = part.map(entryOf);
       const locations = entries.map(({ location }) => location);
       const items = await reader.readMany(locations, null);
@@ -390,7 +390,7 @@ async function eachRecord(
   const range = { from: prefix as RecordKey, to: keyAfterPrefix(prefix) as RecordKey };
   const limit = Number.POSITIVE_INFINITY;
   const keys = reader.keys({ ...range, order: 'ascending', limit });
-  for await (const part of partsOf(keys, PARALLEL_COUNT)) {
+  for await (const part of inBatches(keys, PARALLEL_COUNT)) {
     await inParallel(part, PARALLEL_COUNT, ({ key, partition }) =>
       work({ partition, recordKey: key }),
     );

@@ -9,7 +9,7 @@
 import { randomUUID } from 'node:crypto';
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { KeyQueue } from '../../../core/base/key-queue.ts';
-import { inParallel, partsOf as partsOfList } from '../../../core/base/parallel.ts';
+import { inParallel, inBatches as partsOfList } from '../../../core/base/parallel.ts';
 import { type ClusterMap, isRingletError } from '../../../index.ts';
 import { ClientTokens } from '../changes/client-tokens.ts';
 import { Sequence } from '../changes/sequence.ts';
