@@ -25,7 +25,7 @@ import type { NodeStatus } from '../../lib/api/client/node-choice.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { type ClusterConfig, threadCountOf } from '../../lib/core/config/cluster-config.ts';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
-import { checkFolders } from '../../lib/core/config/resolve-config.ts';
+import { checkNodeDirectories } from '../../lib/core/config/resolve-config.ts';
 import { decodeError } from '../../lib/core/error-serialization.ts';
 import { isRingletError, RingletError } from '../../lib/core/errors.ts';
 import type { LinkCounters } from '../../lib/core/network/link.ts';
@@ -437,7 +437,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
 
   disksWith(joining: readonly NodeConfig[]): ReadonlyMap<string, string> | null {
     const { config, directory } = this.options;
-    checkFolders(config, joining);
+    checkNodeDirectories(config, joining);
     const layout = directory.directories.layoutWith(joining);
     return layout && new Map(layout.flatMap(({ nodes, disk }) => nodes.map((id) => [id, disk])));
   }

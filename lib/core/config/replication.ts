@@ -105,16 +105,16 @@ export function resolveReplication(
   defaults: Replication,
 ): Replication {
   const given = readOptions('replication option', replication, replicationOptionNames);
-  const n = checkCopies('n', given.n === undefined ? defaults.n : given.n);
-  const r = checkCopies('r', given.r === undefined ? Math.min(defaults.r, n) : given.r);
-  const w = checkCopies('w', given.w === undefined ? Math.min(defaults.w, n) : given.w);
+  const n = checkReplicaCount('n', given.n === undefined ? defaults.n : given.n);
+  const r = checkReplicaCount('r', given.r === undefined ? Math.min(defaults.r, n) : given.r);
+  const w = checkReplicaCount('w', given.w === undefined ? Math.min(defaults.w, n) : given.w);
   if (r > n) throw impossibleQuorum('r', r, 'n', n);
   if (w > n) throw impossibleQuorum('w', w, 'n', n);
   const pr = checkPrimaries('pr', given.pr === undefined ? Math.min(defaults.pr, r) : given.pr);
   const pw = checkPrimaries('pw', given.pw === undefined ? Math.min(defaults.pw, w) : given.pw);
   if (pr > r) throw impossibleQuorum('pr', pr, 'r', r);
   if (pw > w) throw impossibleQuorum('pw', pw, 'w', w);
-  const dw = checkSynced(given.dw, w, defaults);
+  const dw = resolveDurableQuorum(given.dw, w, defaults);
   const strict = checkBoolean(
     'strict',
     given.strict === undefined ? defaults.strict : given.strict,
@@ -123,10 +123,10 @@ export function resolveReplication(
 }
 
 /** If no DW is given, it is W where the defaults have DW = W. Otherwise it is the default, at most W. */
-function checkSynced(value: number | undefined, w: number, defaults: Replication): number {
+function resolveDurableQuorum(value: number | undefined, w: number, defaults: Replication): number {
   const { dw = defaults.w } = defaults;
   if (value === undefined) return dw === defaults.w ? w : Math.min(dw, w);
-  const synced = checkCopies('dw', value);
+  const synced = checkReplicaCount('dw', value);
   if (synced > w) throw impossibleQuorum('dw', synced, 'w', w);
   return synced;
 }
@@ -158,6 +158,6 @@ function checkPrimaries(name: string, value: unknown): number {
   return checkInteger(name, value, 0, REPLICATION_FACTOR_MAX, 'RINGLET_OPTION_N');
 }
 
-function checkCopies(name: string, value: unknown): number {
+function checkReplicaCount(name: string, value: unknown): number {
   return checkInteger(name, value, 1, REPLICATION_FACTOR_MAX, 'RINGLET_OPTION_N');
 }

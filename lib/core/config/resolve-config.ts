@@ -107,7 +107,7 @@ export function resolveConfig(
     background: resolveBackground(background),
     limits: resolveLimits(limits),
   };
-  checkFolders(config, nodes);
+  checkNodeDirectories(config, nodes);
   if (!config.create && config.dataDir === null) {
     const problem = '`create: false` needs an existing data directory, but `dataDir` is not set';
     throw new RingletError('RINGLET_OPTION_INVALID', problem, {
@@ -138,7 +138,7 @@ export function resolveConfig(
 }
 
 /** @throws {RingletError} RINGLET_OPTION_INVALID if these nodes have folders that the cluster cannot use */
-export function checkFolders(
+export function checkNodeDirectories(
   { dataDir, durability }: Pick<ClusterConfig, 'dataDir' | 'durability'>,
   nodes: readonly NodeConfig[],
 ): void {
