@@ -2,7 +2,6 @@
  * Distributes simulated link faults and message observers to all threads, and reapplies both to a
  * thread that restarts.
  */
-
 import type { HostMemory } from '../../lib/api/client/host-memory.ts';
 import { queueMicrotask } from '../../lib/core/base/time.ts';
 import { Network } from '../../lib/core/network/network.ts';
@@ -34,8 +33,8 @@ export class HostNetwork {
   }
 
   /** Returns the commands that reproduce the active faults on a new thread. */
-  standingCommands(): NetworkCommand[] {
-    return this.network.standingCommands();
+  activeFaultCommands(): NetworkCommand[] {
+    return this.network.activeFaultCommands();
   }
 
   onThreadStarted(thread: Thread): void {
@@ -70,7 +69,7 @@ export class HostNetwork {
    * reads bypass the links.
    */
   private updateMemory(): void {
-    this.memory.setWatched(this.observers.size > 0 || !this.network.isQuiet);
+    this.memory.setWatched(this.observers.size > 0 || !this.network.canBypass);
   }
 
   onVerdicts({ id, events }: Extract<ThreadNotice, { type: 'verdicts' }>): void {

@@ -244,7 +244,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       bootId,
       threadOf: this.hosted.threadOf,
       randomSeed: randomNumber(),
-      networkCommands: this.network.standingCommands(),
+      networkCommands: this.network.activeFaultCommands(),
     };
   }
 

@@ -141,7 +141,7 @@ export class MailboxRouter {
   readonly route = (source: ActorAddress, target: ActorAddress, message: Message): void => {
     if (isClientAddress(target)) {
       if (this.clients.get(target)?.send(source, target, message) !== true) this.droppedCount++;
-    } else if (this.network.isQuiet) this.forward(source, target, message);
+    } else if (this.network.canBypass) this.forward(source, target, message);
     else this.network.admit(performance.now(), source, target, message, this.forward);
   };
 
@@ -188,7 +188,7 @@ export class MailboxRouter {
 
   /** The time at which the next delayed message or deferred frame is due, or Infinity if there is none. */
   get dueMs(): number {
-    let dueMs = this.network.isQuiet ? Number.POSITIVE_INFINITY : this.network.dueMs();
+    let dueMs = this.network.canBypass ? Number.POSITIVE_INFINITY : this.network.dueMs();
     for (const port of this.threads.values()) dueMs = Math.min(dueMs, port.dueMs);
     return dueMs;
   }
@@ -202,6 +202,6 @@ export class MailboxRouter {
 
   /** Forwards the messages whose simulated delay has elapsed. */
   releaseDue(nowMs: number): void {
-    if (!this.network.isQuiet) this.network.releaseDue(nowMs, this.forward);
+    if (!this.network.canBypass) this.network.releaseDue(nowMs, this.forward);
   }
 }

@@ -275,7 +275,7 @@ export class NodeThread {
       runner.run(nowMs, hostTime.wallMs);
       router.flush();
       // A quiet network has no observers.
-      if (!router.network.isQuiet) this.verdicts.send(this.tellVerdicts);
+      if (!router.network.canBypass) this.verdicts.send(this.tellVerdicts);
       this.isLight = runner.messageCount - messageCount <= LIGHT_TURN_COUNT;
       if (!this.isLight) break;
       // Otherwise what the next turn stores is synced with this one's changes.

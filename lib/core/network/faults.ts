@@ -67,7 +67,7 @@ export class NetworkFaults {
   }
 
   /** True if the link is blocked, or joins two groups of a partition. */
-  isCut(link: Link): boolean {
+  isDisconnected(link: Link): boolean {
     if (link.isBlocked) return true;
     if (this.groupOf.size === 0) return false;
     return (this.groupOf.get(link.source) ?? 0) !== (this.groupOf.get(link.target) ?? 0);
@@ -184,7 +184,7 @@ export class NetworkFaults {
   }
 
   /** The commands that put the same faults on a network without any. */
-  standingCommands(): NetworkCommand[] {
+  activeFaultCommands(): NetworkCommand[] {
     const commands: NetworkCommand[] = [];
     if (this.defaultSettings !== null) {
       commands.push({ type: 'set-default', settings: this.defaultSettings });
@@ -194,7 +194,7 @@ export class NetworkFaults {
       commands.push({ type: 'partition', groups: [...groups.values()] });
     }
     for (const [id, rule] of this.rules) commands.push({ type: 'rule', id, rule });
-    for (const link of this.faultyLinks) commands.push(...link.standingCommands());
+    for (const link of this.faultyLinks) commands.push(...link.activeFaultCommands());
     return commands;
   }
 }

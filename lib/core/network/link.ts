@@ -93,7 +93,7 @@ export class Link {
   }
 
   /** The commands that put the same faults on this link of another network. */
-  standingCommands(): NetworkCommand[] {
+  activeFaultCommands(): NetworkCommand[] {
     const { source, target, settings } = this;
     const commands: NetworkCommand[] = [];
     if (settings !== null) commands.push({ type: 'set-link', source, target, settings });

@@ -70,12 +70,12 @@ export class Network {
   /** In the order in which they were sent. */
   private held: HeldEnvelope[] = [];
   /** True if there are no faults, no rules and no waiting messages. */
-  isSound = true;
+  isFaultFree = true;
   /**
-   * True if {@link isSound} is true and there are no observers. The caller may then deliver
+   * True if {@link isFaultFree} is true and there are no observers. The caller may then deliver
    * messages without calling {@link admit}, and no message is ever due.
    */
-  isQuiet = true;
+  canBypass = true;
 
   constructor({ seed, heldCountMax }: NetworkOptions) {
     assert(heldCountMax >= 1, 'heldCountMax');
@@ -106,13 +106,13 @@ export class Network {
     message: Message,
     deliver: Deliver,
   ): void {
-    if (this.isQuiet || source === target || isClientAddress(source) || isClientAddress(target)) {
+    if (this.canBypass || source === target || isClientAddress(source) || isClientAddress(target)) {
       deliver(source, target, message);
       return;
     }
     const link = this.faults.linkBetween(source, target);
     link.counters.sent++;
-    this.judge(link, message, { nowMs, deliver });
+    this.decide(link, message, { nowMs, deliver });
   }
 
   /** Returns when {@link releaseDue} must next be called, or Infinity if no message is delayed. */
@@ -139,7 +139,7 @@ export class Network {
   }
 
   /** Drops all delayed and held messages. */
-  loseWaiting(): void {
+  dropWaiting(): void {
     const lose = ({ counters }: Link) => {
       counters.waiting--;
       counters.dropped.loss++;
@@ -183,14 +183,14 @@ export class Network {
    * Returns the commands that recreate the current faults on a new network, such as that of a
    * restarted thread.
    */
-  standingCommands(): NetworkCommand[] {
-    return this.faults.standingCommands();
+  activeFaultCommands(): NetworkCommand[] {
+    return this.faults.activeFaultCommands();
   }
 
   // ------------------------------------------------------------------------------- verdicts
 
-  private judge(link: Link, message: Message, step: Step): void {
-    if (this.faults.isCut(link)) {
+  private decide(link: Link, message: Message, step: Step): void {
+    if (this.faults.isDisconnected(link)) {
       this.drop(link, message, 'partition', step);
       return;
     }
@@ -346,8 +346,8 @@ export class Network {
    * or goes. Held envelopes need no check: the fault that holds them is still in force.
    */
   private updateFlags(): void {
-    this.isSound = !this.faults.hasAny && this.delayed.size === 0;
-    this.isQuiet = this.isSound && this.observers.count === 0;
+    this.isFaultFree = !this.faults.hasAny && this.delayed.size === 0;
+    this.canBypass = this.isFaultFree && this.observers.count === 0;
   }
 }
 

@@ -24,16 +24,16 @@ import {
 const RULE_ID_LENGTH_MAX = 64;
 
 type Range = readonly [min: number, max: number];
-const SHARE: Range = [0, 1];
+const FRACTION: Range = [0, 1];
 const DELAY_MS: Range = [0, 3_600_000];
 const BYTES: Range = [1, 2 ** 40];
 
 const settingRanges: Record<Exclude<keyof LinkSettings, 'jitterDistribution'>, Range> = {
   latencyMs: DELAY_MS,
   jitterMs: DELAY_MS,
-  loss: SHARE,
-  duplication: SHARE,
-  reordering: SHARE,
+  loss: FRACTION,
+  duplication: FRACTION,
+  reordering: FRACTION,
   reorderMs: DELAY_MS,
   bandwidthBytesPerSecond: BYTES,
   queueBytesMax: BYTES,
@@ -131,7 +131,7 @@ function resolveRule(rule: MessageRuleOptions, nodeCount: number): MessageRule {
     targets: targets === null ? null : checkNodes('targets', targets, nodeCount),
     kinds: kinds === null ? null : checkList('kinds', kinds).map(resolveKind),
     verdict: resolveVerdict(rule.verdict),
-    probability: checkNumber('probability', probability, ...SHARE, 'RINGLET_FAULT_SPEC'),
+    probability: checkNumber('probability', probability, ...FRACTION, 'RINGLET_FAULT_SPEC'),
   };
 }
 

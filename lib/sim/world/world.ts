@@ -350,7 +350,7 @@ export class World {
 
   /** The network faults that are currently active. The same array is returned until they change. */
   get linkFaults(): readonly NetworkCommand[] {
-    this.standingFaults ??= this.network.standingCommands();
+    this.standingFaults ??= this.network.activeFaultCommands();
     return this.standingFaults;
   }
 
@@ -628,7 +628,7 @@ export class World {
     this.host.stopTogether(() => {
       for (const { index } of this.threads) this.killThread(index);
     });
-    this.network.loseWaiting();
+    this.network.dropWaiting();
   }
 
   /**
@@ -726,7 +726,8 @@ export class World {
     // Direct reads bypass the links and would hide their faults from clients, so link faults
     // disable them. In some runs the probe keeps them enabled, to verify that they are still
     // correct. An observer does not count as a fault, because tracing must not change the run.
-    const isOff = !this.network.isSound && !this.probe.buggify('host: read directly beside links');
+    const isOff =
+      !this.network.isFaultFree && !this.probe.buggify('host: read directly beside links');
     this.memory.setWatched(isOff);
     this.router.deliverLocally();
   }

@@ -251,11 +251,11 @@ testProp(
     const first = new Network({ seed, heldCountMax: 1 });
     const second = new Network({ seed, heldCountMax: 1 });
     for (const command of commands) first.apply(resolveCommand(command, NODE_COUNT), 0, deliver);
-    for (const command of first.standingCommands()) second.apply(command, 0, deliver);
+    for (const command of first.activeFaultCommands()) second.apply(command, 0, deliver);
     const byText = (network: Network) =>
-      network.standingCommands().map((command) => JSON.stringify(command));
+      network.activeFaultCommands().map((command) => JSON.stringify(command));
     t.deepEqual(byText(second).sort(), byText(first).sort());
-    t.is(second.isQuiet, first.isQuiet);
+    t.is(second.canBypass, first.canBypass);
   },
 );
 

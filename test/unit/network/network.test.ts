@@ -117,7 +117,7 @@ test('a quiet network delivers at once and counts nothing', (t) => {
   const bench = new Bench();
   bench.sendMany(a, b, 3);
   t.deepEqual(bench.ids(), [1, 2, 3]);
-  t.true(bench.network.isQuiet);
+  t.true(bench.network.canBypass);
   t.deepEqual(bench.network.counters(), []);
   t.is(bench.network.dueMs(), Number.POSITIVE_INFINITY);
 });
@@ -309,7 +309,7 @@ test('a partition replaces an earlier one, and one without groups ends it', (t) 
   const id = bench.send(a, c);
   t.deepEqual(bench.ids(), [id]);
   bench.apply({ type: 'partition', groups: [] });
-  t.true(bench.network.isQuiet);
+  t.true(bench.network.canBypass);
 });
 
 test('block cuts one way only, until unblock', (t) => {
@@ -352,7 +352,7 @@ test('a held link delivers in order when it is released', (t) => {
     [7, 3],
   ]);
   t.like(bench.counters(a, b), { held: 3, released: 3, waiting: 0, delivered: 3 });
-  t.true(bench.network.isQuiet);
+  t.true(bench.network.canBypass);
 });
 
 test('release affects only its own link', (t) => {
@@ -363,7 +363,7 @@ test('release affects only its own link', (t) => {
   bench.send(a, c);
   bench.apply({ type: 'release', source: a, target: c });
   t.deepEqual(bench.ids(), [2]);
-  t.false(bench.network.isQuiet);
+  t.false(bench.network.canBypass);
 });
 
 test('held envelopes arrive after those that the link delays', (t) => {
@@ -386,7 +386,7 @@ test('envelopes that are sent after a reset do not overtake delayed ones', (t) =
   bench.setLink(a, b, { latencyMs: 50 });
   bench.send(a, b);
   bench.apply({ type: 'reset-link', source: a, target: b });
-  t.false(bench.network.isQuiet, 'the order still has to be kept');
+  t.false(bench.network.canBypass, 'the order still has to be kept');
   bench.nowMs = 10;
   bench.send(a, b);
   bench.send(b, a);
@@ -395,7 +395,7 @@ test('envelopes that are sent after a reset do not overtake delayed ones', (t) =
   t.deepEqual(bench.ids(), [3], 'the first is due, but was not released yet');
   bench.runUntil(100);
   t.deepEqual(bench.ids(), [3, 1, 2, 4]);
-  t.true(bench.network.isQuiet);
+  t.true(bench.network.canBypass);
 });
 
 test('once all delayed envelopes have arrived, later ones arrive at once', (t) => {
@@ -429,7 +429,7 @@ test('rules single out kinds and leave the order of the others', (t) => {
   ]);
 
   bench.apply({ type: 'remove-rule', id: 'no-puts' });
-  t.true(bench.network.isQuiet);
+  t.true(bench.network.canBypass);
 });
 
 test('rules single out sources and targets', (t) => {
@@ -530,7 +530,7 @@ test('default settings are for links without their own', (t) => {
     [10, 3],
   ]);
   bench.apply({ type: 'reset-default' });
-  t.true(bench.network.isQuiet);
+  t.true(bench.network.canBypass);
 });
 
 test('heal ends all faults and delivers what is held; delayed envelopes stay delayed', (t) => {
@@ -551,7 +551,7 @@ test('heal ends all faults and delivers what is held; delayed envelopes stay del
     [10, 2],
     [10, 100],
   ]);
-  t.false(bench.network.isQuiet);
+  t.false(bench.network.canBypass);
   for (const target of [b, c, d]) bench.send(a, target);
   bench.send(b, c);
   bench.runUntil(30);
@@ -562,7 +562,7 @@ test('heal ends all faults and delivers what is held; delayed envelopes stay del
     [30, 1],
     [30, 3],
   ]);
-  t.true(bench.network.isQuiet);
+  t.true(bench.network.canBypass);
 });
 
 test('the number of waiting envelopes is bounded, and the newest are dropped', (t) => {
@@ -608,7 +608,7 @@ test('observers see verdicts that they ask for, and end the quiet', (t) => {
     { sources: [a], targets: null, kinds: [MessageKind.Ping] },
     (event) => events.push(event),
   );
-  t.false(bench.network.isQuiet);
+  t.false(bench.network.canBypass);
   bench.send(a, b);
   bench.send(b, a);
   bench.sendMessage(a, b, put(100));
@@ -633,7 +633,7 @@ test('observers see verdicts that they ask for, and end the quiet', (t) => {
   bench.apply({ type: 'heal' });
   t.is(events.length, 6);
   bench.runUntil(10);
-  t.true(bench.network.isQuiet);
+  t.true(bench.network.canBypass);
 });
 
 test('standing commands put the same faults on another network', (t) => {
@@ -644,7 +644,7 @@ test('standing commands put the same faults on another network', (t) => {
   bench.apply({ type: 'block', sources: [a, b], targets: [c] });
   bench.apply({ type: 'hold', source: b, target: a });
   bench.addRule('x', { verdict: { type: 'drop' }, probability: 0.5 });
-  const commands = bench.network.standingCommands();
+  const commands = bench.network.activeFaultCommands();
   t.deepEqual(commands.map(({ type }) => type).sort(), [
     'block',
     'block',
@@ -663,10 +663,10 @@ test('standing commands put the same faults on another network', (t) => {
   );
   const other = new Bench();
   for (const command of commands) other.apply(command);
-  t.deepEqual(other.network.standingCommands(), commands);
+  t.deepEqual(other.network.activeFaultCommands(), commands);
 
   bench.apply({ type: 'heal' });
-  t.deepEqual(bench.network.standingCommands(), []);
+  t.deepEqual(bench.network.activeFaultCommands(), []);
 });
 
 test('counters are copies, by source and target', (t) => {
