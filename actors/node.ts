@@ -325,7 +325,7 @@ export class Node extends NodeParts implements Actor {
 
   /** This node's progress in the current ring change. */
   get ringReport(): NodeRingReport {
-    const { planned, isReading } = this.ring.present;
+    const { planned, isReading } = this.ring.current;
     const { syncReceivedCount } = this.antiEntropy.counters;
     const { transferRecordCount } = this.transfers.counters;
     const hasPlan = planned !== null;

@@ -127,7 +127,7 @@ export class ReplicaServer {
    */
   private hasMoved(context: Context, source: ActorAddress, ringEpoch: number): boolean {
     const { ring, gossip } = this.options;
-    const hasMoved = ringEpoch !== 0 && ringEpoch < ring.present.settled.epoch;
+    const hasMoved = ringEpoch !== 0 && ringEpoch < ring.current.settled.epoch;
     context.probe.sometimes('node: a coordinator reads by a ring that is no more', hasMoved);
     if (hasMoved) gossip.updateMember(context, source);
     return hasMoved;

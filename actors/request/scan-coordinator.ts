@@ -139,7 +139,7 @@ export class ScanCoordinator {
       nextHedgeMs: context.nowMs + HEDGE_DELAY_MS,
       hedgeDelayMs: HEDGE_DELAY_MS,
       isStalled: false,
-      view: ring.present,
+      view: ring.current,
       awaitsRing: false,
       owners,
       tally: createTally(owners.length, needed, 0),
@@ -283,7 +283,7 @@ export class ScanCoordinator {
       context.probe.sometimes('coordinator: a scan begins anew for another ring', true);
       const { wanted, replicationFactor } = scan.message;
       scan.owners = ring.readers(wanted.partition, replicationFactor);
-      scan.view = ring.present;
+      scan.view = ring.current;
       scan.awaitsRing = false;
       this.restart(context, scan);
     }

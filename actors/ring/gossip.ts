@@ -135,7 +135,7 @@ export class Gossip {
   /** Requests the final departure of a leaving node once it stores nothing. */
   private departIfEmpty(context: Context, random: Prng): void {
     const { self, isEmpty } = this.options;
-    const { settled, planned } = this.ring.present;
+    const { settled, planned } = this.ring.current;
     const own = settled.members.find(({ address }) => address === self);
     if (own === undefined || own.weight > 0 || planned !== null || !isEmpty()) return;
     context.probe.sometimes('gossip: a node that has left departs', true);
@@ -154,7 +154,7 @@ export class Gossip {
   }
 
   private digest(): GossipDigest {
-    return gossipDigest({ epoch: this.ring.present.settled.epoch, sum: this.membership.sum });
+    return gossipDigest({ epoch: this.ring.current.settled.epoch, sum: this.membership.sum });
   }
 
   // ---------------------------------------------------------------------------- spreading updates
@@ -262,12 +262,12 @@ export class Gossip {
     const { membership, ring, options } = this;
     const local: LocalState = {
       isDrained: options.isDrained,
-      hasAll: () => membership.view === ring.present && options.hasAll(context),
+      hasAll: () => membership.view === ring.current && options.hasAll(context),
     };
     for (;;) {
       if (membership.advance(local)) this.markChanged();
       this.isDeparting = membership.isDeparting;
-      if (membership.view === ring.present) break;
+      if (membership.view === ring.current) break;
       ring.update(membership.view);
       this.isCoordinating = membership.isCoordinating;
       options.onViewChanged(context);

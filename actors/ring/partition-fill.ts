@@ -16,7 +16,7 @@ import type { Transfers } from './transfer.ts';
 interface PartitionFillOptions {
   readonly self: ActorAddress;
   readonly partitionCount: number;
-  readonly ring: Pick<RingView, 'present' | 'isNewOwner'>;
+  readonly ring: Pick<RingView, 'current' | 'isNewOwner'>;
   readonly metadata: Pick<PartitionMetadata, 'requireSyncOfNew' | 'syncReason'>;
   readonly transfers: Pick<Transfers, 'fill'>;
 }
@@ -38,7 +38,7 @@ export class PartitionFill {
    * bootstrapping for the current ring.
    */
   get partitions(): readonly PartitionId[] | null {
-    return this.view === this.options.ring.present ? this.lacking : null;
+    return this.view === this.options.ring.current ? this.lacking : null;
   }
 
   /**
@@ -48,8 +48,8 @@ export class PartitionFill {
   hasAll(): boolean {
     if (this.isPaused) return false;
     const { ring, metadata, transfers, partitionCount, self } = this.options;
-    if (this.view !== ring.present) {
-      this.view = ring.present;
+    if (this.view !== ring.current) {
+      this.view = ring.current;
       this.lacking = Array.from(
         { length: partitionCount },
         (_, index) => index as PartitionId,

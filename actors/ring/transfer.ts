@@ -56,7 +56,7 @@ interface TransfersOptions {
   readonly replicationFactor: number;
   readonly ring: Pick<
     RingView,
-    'present' | 'readers' | 'firstFactor' | 'settledFactor' | 'isNewOwner'
+    'current' | 'readers' | 'firstFactor' | 'settledFactor' | 'isNewOwner'
   >;
   readonly replica: RecordSource & Pick<Replica, 'repairAll' | 'epochOf' | 'observeEpoch'>;
   readonly metadata: Pick<PartitionMetadata, 'isBehind'>;
@@ -219,7 +219,7 @@ export class Transfers {
     const { ring, self } = this.options;
     const known = this.transfers;
     this.transfers = new Map();
-    this.epoch = ring.present.settled.epoch;
+    this.epoch = ring.current.settled.epoch;
     for (const partition of partitions) {
       const factorMin = ring.firstFactor(partition, self);
       const factorMax = Math.min(REPLICATION_FACTOR_MAX, ring.settledFactor(partition, self) - 1);
@@ -233,7 +233,7 @@ export class Transfers {
   /** Drops the transfers of partitions that are no longer newly assigned to this node. */
   onRingChanged(): void {
     const { ring, self } = this.options;
-    const isSettled = ring.present.settled.epoch !== this.epoch;
+    const isSettled = ring.current.settled.epoch !== this.epoch;
     for (const { partition, factorMin } of [...this.transfers.values()]) {
       const isNew = ring.isNewOwner(partition, self);
       const isSame = isNew && ring.firstFactor(partition, self) === factorMin;

@@ -10,9 +10,9 @@ import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import type { Ring, RingMember } from '../../lib/core/ring/ring.ts';
 import {
   compareChanges,
-  joiningBy,
+  joiningMembers,
   type RingChange,
-  withoutRepeats,
+  withoutDuplicates,
 } from '../../lib/core/ring/ring-change.ts';
 import type { ClusterMembers } from '../directory/cluster-file.ts';
 import type { ThreadNotice } from '../transport/thread-messages.ts';
@@ -190,7 +190,7 @@ export class HostRing {
   savedMembers(joining: readonly RingMember[] = []): ClusterMembers {
     const { ring, changes } = this.latest;
     const known = new Map(
-      [...joining, ...joiningBy(changes), ...ring.members].map((m) => [m.address, m]),
+      [...joining, ...joiningMembers(changes), ...ring.members].map((m) => [m.address, m]),
     );
     const members = this.options.nodes.entries.map(
       ([address, { id }]) => known.get(address) ?? { address, id, weight: 1, rack: null },
@@ -275,7 +275,7 @@ export function learnState(known: MembershipState, state: MembershipState): Memb
   const difference = state.ring.epoch - known.ring.epoch;
   if (difference < 0) return known;
   const others = difference > 0 ? [] : known.changes;
-  const changes = withoutRepeats([...state.changes, ...others].sort(compareChanges));
+  const changes = withoutDuplicates([...state.changes, ...others].sort(compareChanges));
   return { ...state, changes };
 }
 

@@ -17,7 +17,7 @@ import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { defaultReplication, resolveReplication } from '../../lib/core/config/replication.ts';
 import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../../lib/core/errors.ts';
-import { foundMembership } from '../../lib/core/ring/membership.ts';
+import { initialMembership } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
 import { foundingRing } from '../directory/cluster-file.ts';
@@ -198,7 +198,7 @@ export async function startHost(
     const own = { dataDir: dataDir ?? undefined, ...optionsOf(directory, options) };
     const config = resolveConfig({ ...options, ...own }, surroundings());
     const { shape, found } = directory;
-    const membership = found.membership ?? foundMembership(foundingRing(shape)).state;
+    const membership = found.membership ?? initialMembership(foundingRing(shape)).state;
     const { ring } = membership;
     const listeners = new Set<(event: HostEvent) => void>();
     const openEvents: HostEvent[] = [];

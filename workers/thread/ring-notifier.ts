@@ -34,7 +34,7 @@ export class RingNews {
       const { self: address, store, hasStarted } = cell;
       if (store.durableNumber < store.commitNumber || !hasStarted) continue;
       const actor = nodeOf(cell);
-      const view = actor.ring.present;
+      const view = actor.ring.current;
       const told = this.told.get(address);
       // A node at rest stays so until its view changes, so the slow check below is not needed.
       if (told?.view === view && told.isAtRest) continue;

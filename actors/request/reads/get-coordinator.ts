@@ -129,7 +129,7 @@ export class GetCoordinator {
     }
 
     // 2. Coalesce the read with an identical one from the same turn, if possible.
-    if (this.joined.join(context, client, message, ring.present)) {
+    if (this.joined.join(context, client, message, ring.current)) {
       counters.joinedCount++;
       ownLoad.waitingCount++;
       return;
@@ -166,7 +166,7 @@ export class GetCoordinator {
       turn: context.turn,
       joined: null,
       owners,
-      view: ring.present,
+      view: ring.current,
       awaitsRing: false,
       epoch: replica.epochOf(partition),
       fallbacks: NO_FALLBACKS,
@@ -285,7 +285,7 @@ export class GetCoordinator {
       context.probe.sometimes('coordinator: a read begins anew for another ring', true);
       const { partition, replicationFactor } = request.message;
       request.owners = ring.readers(partition, replicationFactor);
-      request.view = ring.present;
+      request.view = ring.current;
       request.awaitsRing = false;
       this.startOver(context, request);
     }

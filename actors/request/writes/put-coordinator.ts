@@ -441,7 +441,7 @@ export class PutCoordinator {
       replicationFactor: message.replicationFactor,
       isStrict: message.isStrict,
       owners,
-      view: ring.present,
+      view: ring.current,
       fallbacks: [],
       core,
       after: own.after,

@@ -151,7 +151,7 @@ function simulate(run: Run): { knownMs: number; inForceMs: number } {
   const world = new World(optionsOf(run));
   world.applyNetwork({ type: 'set-default', settings: { latencyMs: LATENCY_MS } });
   world.runUntil(WARM_UP_MS);
-  const viewOf = (node: ActorAddress) => world.node(node).gossip.ring.present;
+  const viewOf = (node: ActorAddress) => world.node(node).gossip.ring.current;
   const { epoch } = world.ring;
   const isInForce = (node: ActorAddress) => viewOf(node).settled.epoch > epoch;
   const isKnown = (node: ActorAddress) => viewOf(node).planned !== null || isInForce(node);

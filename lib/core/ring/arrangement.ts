@@ -15,7 +15,7 @@ import { Prng } from '../base/prng.ts';
 import { countNear } from './spacing.ts';
 
 /** The owner of a partition that is not given out. */
-export const NOBODY = 0xffff;
+export const UNASSIGNED = 0xffff;
 
 interface Seats {
   /** The number of partitions of the ring (Q in the paper). */
@@ -45,13 +45,13 @@ const ROTATION_KEPT_COUNT = 4;
 
 /**
  * @param before The owners until now; `null` for a new ring. @returns the owner of each partition,
- * {@link NOBODY} of others
+ * {@link UNASSIGNED} of others
  */
 export function arrange(seats: Seats, before: Uint16Array | null): Uint16Array {
   const random = new Prng(seats.partitionCount);
   const layout = () => {
     const owners = layOut(seats);
-    mixNeighbours(owners, seats, random);
+    mixNeighbors(owners, seats, random);
     return owners;
   };
   if (before === null) return layout();
@@ -92,7 +92,7 @@ function layOut({ partitionCount, partitions, quotas, seatDistance }: Seats): Ui
   const width = isSpaced ? Math.floor(seatCount / rowCount) : order.length;
   const widerCount = isSpaced ? seatCount % rowCount : 0;
 
-  const owners = new Uint16Array(partitionCount).fill(NOBODY);
+  const owners = new Uint16Array(partitionCount).fill(UNASSIGNED);
   let rank = 0;
   let countLeft = rowCount;
   for (let column = 0; column < width + Math.min(widerCount, 1); column++) {
@@ -119,7 +119,7 @@ const MIX_ROUND_COUNT = 4;
  * work when it fails. Afterwards its partitions are followed by all the others (Dynamo §4.2: "the
  * load handled by this node is evenly dispersed across the remaining available nodes").
  */
-function mixNeighbours(owners: Uint16Array, seats: Seats, random: Prng): void {
+function mixNeighbors(owners: Uint16Array, seats: Seats, random: Prng): void {
   const { partitions, distance, seatDistance } = seats;
   const seatCount = partitions.length;
   for (let round = 0; round < MIX_ROUND_COUNT; round++) {
@@ -155,7 +155,7 @@ function exchange(owners: Uint16Array, a: number, b: number): void {
  */
 function handOver(seats: Seats, before: Uint16Array, random: Prng): Uint16Array {
   const { partitionCount, partitions, quotas, distance } = seats;
-  const owners = new Uint16Array(partitionCount).fill(NOBODY);
+  const owners = new Uint16Array(partitionCount).fill(UNASSIGNED);
   const lacking = [...quotas];
   for (const partition of partitions) {
     owners[partition] = before[partition]!;
@@ -167,13 +167,14 @@ function handOver(seats: Seats, before: Uint16Array, random: Prng): Uint16Array 
     for (const partition of order) {
       const owner = owners[partition]!;
       if ((lacking[owner] ?? -1) >= 0) continue;
-      let [best, bestCount] = [NOBODY, mustFit ? 1 : Number.POSITIVE_INFINITY];
+      let [best, bestCount] = [UNASSIGNED, mustFit ? 1 : Number.POSITIVE_INFINITY];
       for (const taker of takers) {
         const count = countNear(owners, partition, taker, distance);
-        const isBetter = best !== NOBODY && count === bestCount && lacking[taker]! > lacking[best]!;
+        const isBetter =
+          best !== UNASSIGNED && count === bestCount && lacking[taker]! > lacking[best]!;
         if (count < bestCount || isBetter) [best, bestCount] = [taker, count];
       }
-      if (best === NOBODY) continue;
+      if (best === UNASSIGNED) continue;
       if (lacking[owner] !== undefined) lacking[owner]!++;
       owners[partition] = best;
       if (--lacking[best]! === 0) takers.delete(best);

@@ -37,7 +37,7 @@ import type { ActorAddress } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
 import { hashString } from '../base/hash.ts';
 import type { Ring } from './ring.ts';
-import { applyChanges, compareChanges, type RingChange, withoutRepeats } from './ring-change.ts';
+import { applyChanges, compareChanges, type RingChange, withoutDuplicates } from './ring-change.ts';
 
 export const Stage = { writing: 0, ready: 1, reading: 2 } as const;
 export type Stage = (typeof Stage)[keyof typeof Stage];
@@ -119,7 +119,7 @@ export class Membership {
   private stage: Stage = Stage.writing;
   /** This member may have said that it is in the present stage, so others may rely on it. */
   private isAnnounced = false;
-  private presentView: MembershipView;
+  private currentView: MembershipView;
   /** The last result of {@link electorate}: each node asks several times a second. */
   private voters: {
     readonly view: MembershipView;
@@ -146,13 +146,13 @@ export class Membership {
       this.stage = own.stage;
       this.isAnnounced = true;
     }
-    this.presentView = this.createView();
-    this.isDeparting = this.judgeDeparture();
+    this.currentView = this.createView();
+    this.isDeparting = this.computeIsDeparting();
   }
 
   /** A new object each time that it changes. */
   get view(): MembershipView {
-    return this.presentView;
+    return this.currentView;
   }
 
   get state(): MembershipState {
@@ -169,7 +169,7 @@ export class Membership {
    * others may have agreed without it, and afterwards they do.
    */
   get isCoordinating(): boolean {
-    const { settled, planned, isReading } = this.presentView;
+    const { settled, planned, isReading } = this.currentView;
     const ring = isReading && planned !== null ? planned : settled;
     return ring.members.some(({ address }) => address === this.self);
   }
@@ -219,20 +219,20 @@ export class Membership {
 
   /** Takes over what another member knows. @returns `true` if anything of it was news */
   merge(other: MembershipState): boolean {
-    let hasNews = false;
+    let hasChanged = false;
     if (other.ring.epoch > this.ring.epoch) {
       this.settle(other.ring, other.history);
-      hasNews = true;
+      hasChanged = true;
     }
-    if (this.learn(other.changes)) hasNews = true;
+    if (this.learn(other.changes)) hasChanged = true;
     for (const [member, progress] of other.progress) {
       const known = this.progress.get(member);
       if (known !== undefined && compareProgress(progress, known) <= 0) continue;
       if (!this.isKnown(member)) continue;
-      this.noteProgress(member, progress);
-      hasNews = true;
+      this.recordProgress(member, progress);
+      hasChanged = true;
     }
-    return hasNews;
+    return hasChanged;
   }
 
   /** @returns `true` if one of the changes was new */
@@ -251,8 +251,8 @@ export class Membership {
     const removedCount = removedBy(this.changes).length;
     this.changes = [...this.changes, ...news].sort(compareChanges);
     this.knownSum = null;
-    if (removedBy(this.changes).length > removedCount) this.presentView = this.createView();
-    this.isDeparting = this.judgeDeparture();
+    if (removedBy(this.changes).length > removedCount) this.currentView = this.createView();
+    this.isDeparting = this.computeIsDeparting();
     return true;
   }
 
@@ -263,18 +263,18 @@ export class Membership {
    * them
    */
   advance(local: LocalState): boolean {
-    let hasNews = false;
+    let hasChanged = false;
     for (;;) {
       this.followOthers();
-      if (this.announce(local)) hasNews = true;
-      if (!this.isAnnounced || !this.enterNextStage(local)) return hasNews;
+      if (this.announce(local)) hasChanged = true;
+      if (!this.isAnnounced || !this.enterNextStage(local)) return hasChanged;
     }
   }
 
   /** Takes up a larger plan, unless this member must keep to the present one. */
   private followOthers(): void {
     if (this.changes.length === this.plan.length) return;
-    if (this.stage !== Stage.writing && !this.isRefused()) return;
+    if (this.stage !== Stage.writing && !this.isPlanSuperseded()) return;
     this.plan = this.changes;
     this.enter(Stage.writing);
   }
@@ -283,7 +283,7 @@ export class Membership {
    * True if another member cannot become ready for this plan any more, because its own plan has
    * other changes.
    */
-  private isRefused(): boolean {
+  private isPlanSuperseded(): boolean {
     const { epoch } = this.ring;
     const count = this.plan.length;
     const sum = sumOf(this.plan);
@@ -300,7 +300,7 @@ export class Membership {
    * `true` if that is news for the others
    */
   private announce({ isDrained }: LocalState): boolean {
-    if (this.isAnnounced || !isDrained(this.presentView)) return false;
+    if (this.isAnnounced || !isDrained(this.currentView)) return false;
     const { plan, stage } = this;
     const own = {
       epoch: this.ring.epoch,
@@ -314,11 +314,11 @@ export class Membership {
     if (!this.isKnown(this.self)) return false;
     // The others may know that this member had got further, which it has forgotten.
     if (said !== undefined && compareProgress(own, said) <= 0) return false;
-    this.noteProgress(this.self, own);
+    this.recordProgress(this.self, own);
     return true;
   }
 
-  private noteProgress(member: ActorAddress, progress: Progress): void {
+  private recordProgress(member: ActorAddress, progress: Progress): void {
     this.progress.set(member, progress);
     this.knownSum = null;
   }
@@ -335,9 +335,11 @@ export class Membership {
         this.enter(Stage.reading);
         return true;
       case Stage.reading: {
-        const { planned } = this.presentView;
+        const { planned } = this.currentView;
         assert(planned !== null, 'there is a plan');
-        const history = [...this.history, ...withoutRepeats(this.plan)].slice(-HISTORY_COUNT_MAX);
+        const history = [...this.history, ...withoutDuplicates(this.plan)].slice(
+          -HISTORY_COUNT_MAX,
+        );
         this.settle(planned, history);
         return true;
       }
@@ -348,13 +350,13 @@ export class Membership {
     this.stage = stage;
     this.isAnnounced = false;
     // Requests go to the same nodes in `ready` as in `writing`.
-    if (stage !== Stage.ready) this.presentView = this.createView();
-    this.isDeparting = this.judgeDeparture();
+    if (stage !== Stage.ready) this.currentView = this.createView();
+    this.isDeparting = this.computeIsDeparting();
   }
 
-  private judgeDeparture(): boolean {
+  private computeIsDeparting(): boolean {
     const { self, history, changes } = this;
-    const { settled, planned } = this.presentView;
+    const { settled, planned } = this.currentView;
     const isSelf = ({ address }: { readonly address: ActorAddress }) => address === self;
     const isDeparture = ({ request }: RingChange) => request.type === 'depart' && isSelf(request);
     if (settled.members.some(isSelf)) {
@@ -396,13 +398,13 @@ export class Membership {
 
   /** The members that have to agree: those of both rings, without removed ones. */
   private electorate(): readonly ActorAddress[] {
-    const { presentView } = this;
-    if (this.voters?.view !== presentView) {
-      const { settled, planned, removed } = presentView;
+    const { currentView } = this;
+    if (this.voters?.view !== currentView) {
+      const { settled, planned, removed } = currentView;
       const members = new Set(settled.members.map(({ address }) => address));
       for (const { address } of planned?.members ?? []) members.add(address);
       const list = [...members].filter((member) => !removed.has(member));
-      this.voters = { view: presentView, members: list };
+      this.voters = { view: currentView, members: list };
     }
     return this.voters.members;
   }
@@ -419,7 +421,7 @@ export class Membership {
 }
 
 /** The record of each member of a new cluster: all act by its first ring. */
-export function foundMembership(ring: Ring): MembershipRecord {
+export function initialMembership(ring: Ring): MembershipRecord {
   const progress = { epoch: ring.epoch, changeCount: 0, changeSum: 0, stage: Stage.writing };
   const state = {
     ring,

@@ -16,7 +16,7 @@
  */
 import { NODE_COUNT_MAX } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
-import { arrange, NOBODY } from './arrangement.ts';
+import { arrange, UNASSIGNED } from './arrangement.ts';
 import { divide, roundShares } from './quota.ts';
 import { countCrowded } from './spacing.ts';
 
@@ -93,7 +93,7 @@ function placeInRacks(
   const rackDistance = Math.min(replicationFactor, racks.length, partitionCount);
   const quotas = quotasOf(options, racks, nodeDistance, rackDistance);
 
-  const rackOf = new Uint16Array(weights.length).fill(NOBODY);
+  const rackOf = new Uint16Array(weights.length).fill(UNASSIGNED);
   for (const [rack, { nodes }] of racks.entries()) for (const node of nodes) rackOf[node] = rack;
   const rackOwners = arrange(
     {
@@ -103,7 +103,7 @@ function placeInRacks(
       distance: rackDistance,
       seatDistance: rackDistance,
     },
-    before?.map((node) => rackOf[node] ?? NOBODY) ?? null,
+    before?.map((node) => rackOf[node] ?? UNASSIGNED) ?? null,
   );
   const owners = new Uint16Array(partitionCount);
   const partitions = racks.map((): number[] => []);
@@ -117,7 +117,7 @@ function placeInRacks(
       seatDistance: Math.ceil(nodeDistance / rackDistance),
     };
     if (seats.partitions.length === 0) continue;
-    const own = nodes.length === 1 ? null : arrange(seats, before && placesIn(nodes, before));
+    const own = nodes.length === 1 ? null : arrange(seats, before && indexesIn(nodes, before));
     for (const partition of seats.partitions) owners[partition] = nodes[own?.[partition] ?? 0]!;
   }
   return owners;
@@ -190,7 +190,7 @@ function quotasOf(
 }
 
 /** The owners as indexes in a list of nodes. */
-function placesIn(nodes: readonly number[], owners: Uint16Array): Uint16Array {
-  const places = new Map(nodes.map((node, place) => [node, place]));
-  return owners.map((node) => places.get(node) ?? NOBODY);
+function indexesIn(nodes: readonly number[], owners: Uint16Array): Uint16Array {
+  const indexes = new Map(nodes.map((node, index) => [node, index]));
+  return owners.map((node) => indexes.get(node) ?? UNASSIGNED);
 }

@@ -57,7 +57,7 @@ export function compareChanges(a: RingChange, b: RingChange): number {
 }
 
 /** Keeps each change once, where it comes first. */
-export function withoutRepeats(changes: readonly RingChange[]): readonly RingChange[] {
+export function withoutDuplicates(changes: readonly RingChange[]): readonly RingChange[] {
   const ids = new Set<number>();
   return changes.filter(({ id }) => {
     const isFirst = !ids.has(id);
@@ -87,13 +87,13 @@ export function addressIn(request: ChangeRequest): ActorAddress | null {
 }
 
 /** The members that join by these changes. */
-export function joiningBy(changes: readonly RingChange[]): RingMember[] {
+export function joiningMembers(changes: readonly RingChange[]): RingMember[] {
   return changes.flatMap(({ request }) => (request.type === 'join' ? [request.member] : []));
 }
 
 /** The ring after these changes, which are applied in this order. */
 export function applyChanges(ring: Ring, repeated: readonly RingChange[]): Ring {
-  const changes = withoutRepeats(repeated);
+  const changes = withoutDuplicates(repeated);
   const members = membersAfter(ring.members, changes);
   const placed = hasSamePlacement(ring.members, members)
     ? { ...ring, members, epoch: ring.epoch + 1 }
@@ -106,7 +106,7 @@ export function applyChanges(ring: Ring, repeated: readonly RingChange[]): Ring 
 }
 
 /** The ring after the changes that are under way; the same ring if there are none. */
-export function ringToCome(ring: Ring, changes: readonly RingChange[]): Ring {
+export function ringAfter(ring: Ring, changes: readonly RingChange[]): Ring {
   return changes.length === 0 ? ring : applyChanges(ring, changes);
 }
 

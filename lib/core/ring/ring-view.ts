@@ -30,7 +30,7 @@ interface MergedFallbacks {
 /** The preference lists that one node goes by. {@link update} sets what follows from its view. */
 export class RingView {
   /** Each view is another object. */
-  present!: MembershipView;
+  current!: MembershipView;
   /** The ring whose owners are read from. */
   ring!: Ring;
   /** The members of both rings, in the order of their addresses. */
@@ -59,7 +59,7 @@ export class RingView {
 
   update(view: MembershipView): void {
     const { settled, planned, isReading, removed } = view;
-    this.present = view;
+    this.current = view;
     this.ring = isReading && planned !== null ? planned : settled;
     this.members = membersOf(view);
     this.disks = RingDisks.of(this.members);
@@ -127,7 +127,7 @@ export class RingView {
   }
 
   private get read(): PreferenceLists {
-    return this.present.isReading && this.planned !== null ? this.planned : this.settled;
+    return this.current.isReading && this.planned !== null ? this.planned : this.settled;
   }
 
   /** The lists of both rings. The ring that is read from comes first. */
@@ -139,9 +139,9 @@ export class RingView {
     const id = partition * (PRIMARY_COUNT_MAX + 1) + n;
     const known = this.merged.get(id);
     if (known !== undefined) return known;
-    const present = this.withoutRemoved(this.all.flatMap((lists) => [...lists.of(partition, n)]));
+    const current = this.withoutRemoved(this.all.flatMap((lists) => [...lists.of(partition, n)]));
     // If every owner was removed, the next nodes of the list take over.
-    const owners = present.length > 0 ? present : this.othersOf(partition, n).slice(0, n);
+    const owners = current.length > 0 ? current : this.othersOf(partition, n).slice(0, n);
     const reading = this.withoutRemoved(this.read.of(partition, n));
     const merged = { owners, readers: reading.length > 0 ? reading : owners };
     this.merged.set(id, merged);
@@ -167,7 +167,7 @@ export class RingView {
 
   /** Each node once. */
   private withoutRemoved(nodes: List): List {
-    const { removed } = this.present;
+    const { removed } = this.current;
     return Object.freeze([...new Set(nodes)].filter((node) => !removed.has(node)));
   }
 }

@@ -40,7 +40,7 @@ export class RingAgreement {
     if (!plan.isWithinModel || plan.faults.includes('remove')) return;
     for (const node of world.nodes) {
       if (!world.isUp(node)) continue;
-      const { settled } = world.node(node).ring.present;
+      const { settled } = world.node(node).ring.current;
       const first = this.rings.get(settled.epoch);
       if (first === undefined) this.rings.set(settled.epoch, settled);
       else if (first !== settled && first.owners.some((owner, at) => owner !== settled.owners[at]))
@@ -90,7 +90,7 @@ export class RingAgreement {
   private describeStages(): string {
     const { world } = this.run;
     const stages = world.nodes.map((node) => {
-      const { present } = world.node(node).ring;
+      const { current: present } = world.node(node).ring;
       const stage =
         present.planned === null
           ? ''

@@ -21,7 +21,7 @@ import type { Durability } from '../../core/config/durability.ts';
 import { isRingletError, messageOf } from '../../core/errors.ts';
 import { memberStatus } from '../../core/protocol/messages.ts';
 import { diskOf } from '../../core/ring/disks.ts';
-import { foundMembership, type MembershipRecord } from '../../core/ring/membership.ts';
+import { initialMembership, type MembershipRecord } from '../../core/ring/membership.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import { RingCache } from '../../core/ring/ring-cache.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
@@ -103,7 +103,7 @@ export class NodeHost {
 
   constructor(options: NodeHostOptions) {
     this.options = options;
-    this.membership = foundMembership(options.ring);
+    this.membership = initialMembership(options.ring);
     if (options.ring.members.every((member) => diskOf(member) === null)) return;
     this.diskWatch = new DiskWatch({
       ...options,

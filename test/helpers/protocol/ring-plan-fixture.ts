@@ -9,7 +9,7 @@ import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.t
 import { assert } from '../../../lib/core/base/assert.ts';
 import { createHashSeed } from '../../../lib/core/base/hash.ts';
 import type { ProposedChange } from '../../../lib/core/protocol/messages.ts';
-import { foundMembership, type MembershipState } from '../../../lib/core/ring/membership.ts';
+import { initialMembership, type MembershipState } from '../../../lib/core/ring/membership.ts';
 import { createMembers, createRing } from '../../../lib/core/ring/ring.ts';
 import {
   applyChanges,
@@ -37,7 +37,7 @@ export function membershipWith(
   const hashSeed = createHashSeed(1);
   const ring = createRing({ members, partitionCount: 64, replicationFactor: 3, hashSeed });
   const changes = requests.map((request, index) => changeOf({ id: index + 1, request }));
-  return { ...foundMembership(ring).state, changes };
+  return { ...initialMembership(ring).state, changes };
 }
 
 function changeOf({ id, request }: ProposedChange): RingChange {

@@ -16,7 +16,7 @@ import {
 } from '../../../lib/core/clock/version-set.ts';
 import { createActorId } from '../../../lib/core/clock/version-vector.ts';
 import * as messages from '../../../lib/core/protocol/messages.ts';
-import { foundMembership } from '../../../lib/core/ring/membership.ts';
+import { initialMembership } from '../../../lib/core/ring/membership.ts';
 import { encodeMembershipState, encodeRing } from '../../../lib/core/ring/membership-codec.ts';
 import { createRing } from '../../../lib/core/ring/ring.ts';
 import { equalMembers } from './ring-members.ts';
@@ -48,7 +48,7 @@ const ring = createRing({
 });
 const leave = { type: 'leave', address: node } as const;
 const changes = [{ id: 1, issuer: node, issuedMs: 5, request: leave }];
-const state = encodeMembershipState({ ...foundMembership(ring).state, changes });
+const state = encodeMembershipState({ ...initialMembership(ring).state, changes });
 
 const place = { requestId, partition, key };
 const range = { partition, replicationFactor: 3 };

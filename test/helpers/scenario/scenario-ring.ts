@@ -41,7 +41,7 @@ function ask(scenario: Scenario, request: ChangeRequest, { via, id: again }: Opt
 /** The epoch of a node's ring, and how far the node is with the next ring. */
 function stageOf({ world }: Scenario, node: ActorAddress): string {
   if (!world.isUp(node)) return 'down';
-  const { settled, planned, isReading } = world.node(node).ring.present;
+  const { settled, planned, isReading } = world.node(node).ring.current;
   if (planned === null) return String(settled.epoch);
   return `${settled.epoch}${isReading ? ' reads' : ' writes'} ${planned.epoch}`;
 }

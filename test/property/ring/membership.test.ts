@@ -8,7 +8,7 @@ import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { createHashSeed } from '../../../lib/core/base/hash.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import {
-  foundMembership,
+  initialMembership,
   Membership,
   type MembershipRecord,
   type MembershipState,
@@ -67,7 +67,7 @@ class Gossiping {
       replicationFactor: 3,
       hashSeed: createHashSeed(seed),
     });
-    const record = foundMembership(ring);
+    const record = initialMembership(ring);
     this.peers = ring.members.map(({ address }) => this.createPeer(address, record));
     this.nextAddress = this.peers.length;
   }

@@ -8,7 +8,7 @@ import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { createHashSeed } from '../../../lib/core/base/hash.ts';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
-import { foundMembership } from '../../../lib/core/ring/membership.ts';
+import { initialMembership } from '../../../lib/core/ring/membership.ts';
 import { createMembers, createRing } from '../../../lib/core/ring/ring.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
@@ -51,7 +51,7 @@ function openThread(storePath: string) {
   const start = () =>
     thread.startNode({
       node: { address, id: 'a', ...files, durability: 'full', writesDirectly: false, note: null },
-      membership: { state: foundMembership(ring).state, plan: [] },
+      membership: { state: initialMembership(ring).state, plan: [] },
       peers: 'some',
       arePaused: false,
       life: 1,

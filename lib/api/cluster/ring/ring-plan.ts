@@ -28,7 +28,7 @@ import {
   changeMembers,
   changeProblem,
   type RingChange,
-  ringToCome,
+  ringAfter,
 } from '../../../core/ring/ring-change.ts';
 import type { Client } from '../../client/client.ts';
 import { unknownNodeError } from '../node-names.ts';
@@ -298,7 +298,7 @@ export class RingPlan {
   private resolve(): ResolvedPlan {
     const { host } = this.scope;
     const { ring, changes } = host.membership;
-    const before = ringToCome(ring, changes);
+    const before = ringAfter(ring, changes);
     const free = host.freeAddresses(this.joining.length);
     const disks = host.disksWith?.(this.joining) ?? null;
     const steps = [...movesToDisks(before.members, disks), ...this.steps];

@@ -6,7 +6,7 @@ import type { Ring, RingMember } from '../../../core/ring/ring.ts';
 import {
   addressIn,
   type ChangeRequest,
-  joiningBy,
+  joiningMembers,
   type RingChange,
 } from '../../../core/ring/ring-change.ts';
 import type { RingHost } from '../../../core/runtime/host.ts';
@@ -79,7 +79,7 @@ export function nodeNames({
   membership,
 }: Pick<RingHost, 'founders' | 'nodes' | 'membership'>): (address: ActorAddress) => string {
   const { ring, changes, history } = membership;
-  const joined = joiningBy([...history, ...changes]);
+  const joined = joiningMembers([...history, ...changes]);
   const names = new Map(
     [...founders, ...joined, ...nodes, ...ring.members].map(({ address, id }) => [address, id]),
   );
@@ -99,7 +99,10 @@ export function describeRing(
   const isMember = ({ address }: RingMember) => ring.members.some((m) => m.address === address);
   const owned = new Map<number, number>();
   for (const owner of ring.owners) owned.set(owner, (owned.get(owner) ?? 0) + 1);
-  const members = [...ring.members, ...joiningBy(changes).filter((member) => !isMember(member))];
+  const members = [
+    ...ring.members,
+    ...joiningMembers(changes).filter((member) => !isMember(member)),
+  ];
   return {
     epoch: ring.epoch,
     partitionCount: ring.partitionCount,

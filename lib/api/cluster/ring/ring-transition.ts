@@ -16,7 +16,7 @@ import {
   addressIn,
   type ChangeRequest,
   membersAfter,
-  ringToCome,
+  ringAfter,
 } from '../../../core/ring/ring-change.ts';
 import type { RingHost } from '../../../core/runtime/host.ts';
 import type { TransferAction } from '../../../core/runtime/transfer.ts';
@@ -95,7 +95,7 @@ export class RingTransition {
     const changes = changesUnderWay(host.membership);
     if (changes.length === 0) return null;
     if (last?.isOf(changes) === true) return last;
-    const after = ringToCome(before, pending);
+    const after = ringAfter(before, pending);
     const moves = movesBetween(before, after, config.replication, nodeNames(host));
     const transition = new RingTransition({ ...scope, moves, before });
     transition.changes = changes;
