@@ -1,6 +1,6 @@
 /**
- * `ringlet try`: runs the tests of a program while requests meet the faults of production, and names the lines that do not
- * bear them.
+ * The `ringlet try` command. It runs an application's tests with injected production faults, and
+ * reports each call site that mishandles one. The implementation is in `lib/try/`.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -28,7 +28,7 @@ import {
 import { type Run, RunClusters } from '../try/run.ts';
 import type { SuiteOptions } from '../try/suite-runner.ts';
 
-/** The options, as commander parses them. */
+/** The command's options, as commander parses them. */
 export interface TryArguments {
   readonly only?: readonly string[];
   readonly mixed?: number;
@@ -40,15 +40,18 @@ export interface TryArguments {
   readonly json?: boolean;
 }
 
-/** Runs with several faults, if they are asked for. */
+/** The number of runs with mixed faults if `--only` names `mixed` and `--mixed` is not given. */
 const MIXED_COUNT = 3;
 
-/** The longest first run, and the shortest time that each later one may take. */
+/** The default timeout of the baseline run. */
 const BASELINE_TIMEOUT_MS = 3_600_000;
-/** After this time a first run may hang. */
+/** If the baseline run takes longer than this, the command warns that the tests may be hanging. */
 const HINT_MS = 60_000;
 const LATER_TIMEOUT_MS = 60_000;
-/** Faults make tests slower, and this many times is taken to be for ever. */
+/**
+ * Faults slow tests down, so a later run times out only after this multiple of the baseline run's
+ * duration.
+ */
 const SLOWDOWN_MAX = 10;
 
 export async function tryCommand(
@@ -148,7 +151,7 @@ function openDirectory(given: string | undefined): string {
       'Pass a writable directory with --logs, or set TMPDIR.',
     );
   }
-  // Tests may run in other folders.
+  // The path must be absolute, because tests may run in other working directories.
   const directory = path.resolve(given);
   asInput(
     `Cannot create the log directory ${quote(directory)}`,
@@ -164,10 +167,14 @@ function openDirectory(given: string | undefined): string {
 const NO_REQUEST =
   "The tests sent no requests to Ringlet's server. Make the application read its endpoint from AWS_ENDPOINT_URL_DYNAMODB or REDIS_URL, or pass the port that it uses with --port or --redis-port.";
 
-/** Messages of shells and npm about a command or a script that is not there. */
+/** Matches the messages of shells and npm about a missing command or script. */
 const NOT_BEGUN = /not found|not recognized as|missing script|no test specified/i;
 
-/** @param isFree The command has chosen the port. @throws {InputError} if later runs would say nothing */
+/**
+ * Checks that the baseline run is usable for comparison with later runs.
+ * @param isFree True if the user did not pass `--port`.
+ * @throws {InputError} if the tests did not complete or sent no requests
+ */
 function checkBaseline(run: Run, isFree: boolean): void {
   const { outcome, signal, failed, lastLines, output, met, logFile, port } = run;
   const hasRequests = met.requestCount > 0;
@@ -175,12 +182,14 @@ function checkBaseline(run: Run, isFree: boolean): void {
   const noRequest = isTaken
     ? `${NO_REQUEST} The usual DynamoDB port, ${DYNAMO_PORT}, is in use by another process.`
     : NO_REQUEST;
-  // Without its server most programs fail, but not before they begin.
+  // Most applications fail if they cannot reach their server, so that is the likely cause unless
+  // the command did not start at all.
   const advice =
     hasRequests || NOT_BEGUN.test(lastLines.join('\n'))
       ? 'Make the command pass on its own first.'
       : noRequest;
-  // Some commands end with an error after all tests have passed.
+  // A nonzero exit status is acceptable if the tests ran, because some commands fail even after all
+  // tests have passed.
   const isNamed = failed.length > 0 || reportsPasses(output);
   const isComplete = outcome === 'failed' && signal === null && isNamed;
   const isUsable = outcome === 'passed' || (isComplete && hasRequests);
@@ -194,7 +203,10 @@ function checkBaseline(run: Run, isFree: boolean): void {
   if (!hasRequests) throw new InputError(noRequest);
 }
 
-/** The command that runs only this plan. @param only Some of its faults. */
+/**
+ * Returns the command line that reruns only this plan.
+ * @param only The comma-separated faults to include, by default all faults of the plan.
+ */
 function reproductionCommand(
   command: readonly string[],
   { port, redisPort }: TryArguments,

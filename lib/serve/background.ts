@@ -1,9 +1,15 @@
-/** Work in the background, which outlasts nodes that are down and ends with a signal. */
+/**
+ * Helpers for the servers' periodic background tasks, which tolerate node outages and stop when a
+ * signal is aborted.
+ */
 import { hostTime } from '../../workers/system/host-time.ts';
 import { untilAborted } from '../core/base/until-aborted.ts';
 import { isRingletError } from '../core/errors.ts';
 
-/** Does something that may fail, since the next attempt may find the nodes up again. @returns false if the cluster is closed */
+/**
+ * Runs a task once and ignores a RingletError, because a later run may find the nodes up again.
+ * @returns false if the cluster is closed
+ */
 export async function tryOnce(work: () => Promise<void>): Promise<boolean> {
   try {
     await work();
@@ -14,16 +20,19 @@ export async function tryOnce(work: () => Promise<void>): Promise<boolean> {
   return true;
 }
 
-/** Sleeps, at most until the signal aborts. The process may end meanwhile. */
+/**
+ * Sleeps for `durationMs` or until the signal is aborted. The timer does not keep the process
+ * alive.
+ */
 export function sleepUnlessAborted(durationMs: number, signal: AbortSignal): Promise<void> {
   return untilAborted(hostTime.sleep(durationMs, true), signal).catch(() => {});
 }
 
 /**
- * Does the same again and again, until the signal aborts or the cluster is closed.
- *
- * @param intervalMs The shortest pause between two times.
- * @param factor After long work the pause is this many times as long.
+ * Runs a task repeatedly until the signal is aborted or the cluster is closed.
+ * @param intervalMs The minimum delay between two runs.
+ * @param factor The delay is at least this multiple of the last run's duration, which limits the
+ * task's load.
  */
 export async function runPeriodically(
   work: () => Promise<void>,

@@ -1,23 +1,24 @@
 /**
- * Lets tests in any language change faults and empty the tables, by requests to the port of DynamoDB's
- * API:
+ * The HTTP control API, through which tests in any language set faults and delete data. It shares
+ * the port of the DynamoDB API.
  *
- * | request | does |
+ * | Request | Effect |
  * | --- | --- |
- * | `GET /ringlet/faults` | answers with the present faults |
- * | `GET /ringlet/faults/met` | answers with what requests have met |
- * | `PUT /ringlet/faults` | replaces them by those in the body; `{}` heals |
- * | `DELETE /ringlet/items` | empties all tables, and deletes Redis's keys |
+ * | `GET /ringlet/faults` | Returns the current faults. |
+ * | `GET /ringlet/faults/met` | Returns the report of injected faults. |
+ * | `PUT /ringlet/faults` | Replaces the faults with those in the body. `{}` turns them off. |
+ * | `DELETE /ringlet/items` | Empties all tables and deletes all Redis keys. |
  *
- * Invariant: a web page can do none of this, whoever looks at it. Browsers send an `Origin` with all
- * requests that could change something, also if the page's own name leads to this server.
+ * Invariant: no web page can change the server (CSRF protection). Requests with an `Origin` header
+ * are rejected, and browsers send one with every request that could change something, even after
+ * DNS rebinding.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isRingletError, messageOf } from '../core/errors.ts';
 import { RequestBodies } from './dynamo/request-memory.ts';
 import type { FaultOptions, FaultsMet } from './fault-options.ts';
 
-/** The served cluster, as far as requests can change it. */
+/** The operations of a served cluster that the control API can call. */
 export interface Controlled {
   readonly faults: FaultOptions;
   setFaults(faults: FaultOptions): Promise<void>;
@@ -27,7 +28,7 @@ export interface Controlled {
 
 const JSON_TYPE = /^application\/json *(?:;|$)/i;
 
-/** Codes of errors that the sender can correct. */
+/** Matches the error codes that indicate invalid input, which get HTTP status 400. */
 const INPUT_CODE = /^RINGLET_(?:OPTION|FAULT|NODE_UNKNOWN)/;
 
 const bodyProblems = {
@@ -45,7 +46,7 @@ class ControlError extends Error {
   }
 }
 
-/** Returns what answers the requests. They wait until there is something to control. */
+/** Returns the request handler of the control API. Requests wait until `controlled` resolves. */
 export function createControl(controlled: Promise<Controlled>) {
   const bodies = new RequestBodies();
   return async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
@@ -60,7 +61,10 @@ export function createControl(controlled: Promise<Controlled>) {
   };
 }
 
-/** @throws {ControlError} */
+/**
+ * Executes a control request, and returns the body of its response.
+ * @throws {ControlError} if the request is rejected
+ */
 async function respondTo(
   controlled: Controlled,
   request: IncomingMessage,

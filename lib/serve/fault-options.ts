@@ -67,7 +67,7 @@ export interface FaultOptions {
   readonly cutOff?: readonly string[] | undefined;
 }
 
-/** Shares, which are drawn for each request. */
+/** The faults that have a rate, and are drawn at random for each request. */
 export const drawnFaults = [
   'staleReads',
   'throttled',

@@ -1,9 +1,11 @@
 /**
- * The faults of a served cluster on command. Nodes and links fail in the cluster itself. The rest is
- * drawn for each request: a share of them is refused, or gets no answer.
+ * Fault injection for a served cluster. Node and link faults are applied to the cluster itself. The
+ * other faults, such as throttling or lost responses, are drawn at random for each request at the
+ * configured rates.
  *
- * Invariant: the same seed and the same requests for an item in the same order give the same draws, whatever
- * other requests there are, as long as few of them wait for their second attempt. Each kind has draws of its own, so switching one on does not change another.
+ * Invariant: the same seed and the same sequence of requests for an item produce the same faults,
+ * regardless of requests for other items, as long as few requests are awaiting a retry. Each kind
+ * of fault has its own random sequence, so turning one on does not change another.
  */
 import { hostTime } from '../../workers/system/host-time.ts';
 import {
@@ -28,52 +30,56 @@ import {
 import type { FaultSelector } from './fault-selector.ts';
 import type { Sender } from './sender.ts';
 
-/** Decides what requests meet. */
+/** The interface through which the servers find out which faults to inject into a request. */
 export interface FaultDraws {
   readonly options: FaultOptions;
-  /** Single requests may meet faults. Otherwise nobody has to {@link begin} them. */
+  /** True if any per-request fault is set. Otherwise the servers can skip {@link begin}. */
   readonly isOn: boolean;
-  /** Counts all requests. */
+  /** The fault log, in which the servers count every request. */
   readonly log: Pick<FaultLog, 'requestCount'>;
   /**
-   * @param operation Such as `GetItem`.
-   * @param about The item, or what else the request is about.
+   * Registers a request, and returns the object that draws its faults.
+   * @param operation The request's operation, such as `GetItem`.
+   * @param about The request's target, such as a table and a key.
    */
   begin(operation: string, about: string, sender?: Sender | null): DrawnRequest;
-  /** Whether a change of a table comes from somebody who may meet faults. */
+  /**
+   * True if this fault may be applied to a table operation from this sender. Under `ringlet try`,
+   * test code is exempt.
+   */
   mayInject(fault: FaultName, sender: Sender | null): boolean;
 }
 
-/** A request that may meet faults. */
+/** Draws and records the faults of one request. */
 export interface DrawnRequest {
   /**
-   * Decides whether it meets this fault.
-   *
-   * @param part Names a part of the request that is drawn for itself, such as an item of a batch.
+   * Draws at random whether to inject this fault into the request.
+   * @param part Identifies a part of the request that has its own draw, such as one item of a
+   * batch.
    */
   draw(kind: DrawnFault, part?: string): boolean;
   /** Tosses a seeded coin, for the details of a fault that was drawn. */
   toss(): boolean;
   /**
-   * Notes that it met a fault: one that was not drawn, or a stale read that found an old value.
-   *
-   * @returns false if the fault shall not take place
+   * Records a fault that `draw` does not record: one without a rate, or one that counts only when
+   * it has an effect, such as a stale read.
+   * @returns false if the fault must not be injected
    */
   inject(fault: FaultName): boolean;
-  /** Whether it may meet a fault that is not drawn. */
+  /** True if a fault that has no rate, such as index lag, may be injected into this request. */
   mayInject(fault: FaultName): boolean;
-  /** Whether a read that is old may miss this change. */
+  /** True if a stale read by this request may miss the given write. */
   mayMiss(change: { readonly writer: Sender | null }): boolean;
   /**
-   * It belongs to a program that `ringlet try` runs. What such a request has missed once is known from then on, and no answer
-   * gets lost without harm.
+   * True if the request is part of a run of `ringlet try`. A write that such a request has missed
+   * once is visible from then on, and responses are lost only where that can cause harm.
    */
   readonly isTried: boolean;
-  /** Tells how it was answered: `ok`, or the name of an error. */
+  /** Records the result of the request: `ok`, or the name of an error. */
   end(outcome: string): void;
 }
 
-/** A request that meets nothing. */
+/** A request into which no fault is ever injected. */
 export const undisturbed: DrawnRequest = {
   draw: () => false,
   toss: () => false,
@@ -92,10 +98,13 @@ export const noFaults: FaultDraws = {
   mayInject: () => false,
 };
 
-/** The part of a cluster that faults use. */
+/** The part of the cluster API that fault injection uses. */
 export type FaultyCluster = Pick<Cluster, 'network' | 'node' | 'nodeIds'>;
 
-/** Stale reads miss what was written since then. */
+/**
+ * The maximum staleness of an injected stale read. It misses only the writes of this many
+ * milliseconds.
+ */
 export const STALE_MS = 1000;
 
 export function lagsOf(options: FaultOptions): Lags {
@@ -108,10 +117,10 @@ const LAG_RULE = 'serve: late copies';
 
 const LATENCY_MS_MAX = 60_000;
 const BURST_SECONDS_MAX = 300;
-/** Some days, as with the service. */
+/** The maximum of `expiryLagMs`. DynamoDB itself may take a few days to delete an expired item. */
 const EXPIRY_LAG_MS_MAX = 7 * 24 * 3_600_000;
 
-/** Faults after which SDKs send the same request again. */
+/** The faults after which an SDK automatically retries the request. */
 const retriedBySdk: ReadonlySet<DrawnFault> = new Set(['lostAnswers', 'throttled']);
 
 /** Faults that do not fail a request, and count only if they turn out to have an effect. */
@@ -125,15 +134,21 @@ export class Faults implements FaultDraws {
   private readonly cluster: FaultyCluster;
   private readonly seed: number;
   private sampler: FaultSampler;
-  /** Requests, and parts of them, that met a fault: see {@link FaultOptions.retriesSucceed}. */
+  /**
+   * The requests and batch items whose retries must succeed. See
+   * {@link FaultOptions.retriesSucceed}.
+   */
   private readonly exemptions = new RetryExemptions();
   private readonly selector: FaultSelector | null;
   options: FaultOptions = {};
   isOn = false;
   log = new FaultLog();
-  /** The faults that {@link log} are about. */
+  /** The faults that were set when the current {@link log} was started. */
   private loggedFaults: FaultOptions = {};
-  /** Nodes that were killed here, and not by the program itself. */
+  /**
+   * The nodes that fault injection has killed. Nodes that the application killed itself are not
+   * restarted.
+   */
   private readonly killed = new Set<string>();
   private changing: Promise<void> = Promise.resolve();
 
@@ -145,8 +160,7 @@ export class Faults implements FaultDraws {
   }
 
   /**
-   * Replaces all faults by these, and begins the draws anew. Without any everything heals.
-   *
+   * Replaces all faults and restarts the random sequences. Empty options heal all nodes and links.
    * @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_INVALID, RINGLET_FAULT_SPEC
    */
   set(options: FaultOptions = {}): Promise<void> {
@@ -174,7 +188,7 @@ export class Faults implements FaultDraws {
     const selection = selector?.begin(operation, about, sender, hostTime.wallMs) ?? null;
     const met = new Map<FaultName, boolean>();
     const inject = (fault: FaultName) => {
-      // A request counts once, however many of its parts met the fault.
+      // A request is counted once per fault, however many of its parts the fault affects.
       if (!met.has(fault)) {
         met.set(fault, selection?.inject(fault) ?? true);
         this.log.add(fault, operation, about);
@@ -201,7 +215,8 @@ export class Faults implements FaultDraws {
       isTried: selection !== null,
       end: (outcome) => {
         selection?.end(outcome);
-        // Its first attempt may be in its way. Whoever begins anew, as with a lock, must come to an end too.
+        // A retry can fail because its first attempt was applied. The next request is then exempt
+        // too, so that an application that starts over, as with a lock, also finishes.
         if (isExempt && outcome !== 'ok') exemptions.add(name);
       },
     };
@@ -214,12 +229,14 @@ export class Faults implements FaultDraws {
     );
   }
 
-  /** The program that is being tried; `null` outside of `ringlet try`. */
+  /**
+   * The selector of `ringlet try`, or `null` outside of it and while a test has set its own faults.
+   */
   private get activeSelector(): FaultSelector | null {
     return this.selector?.isPaused ? null : this.selector;
   }
 
-  /** What requests met since the last time that any faults were set, or since the start. */
+  /** The report of the faults that were injected since faults were last set, or since startup. */
   get met(): FaultsMet {
     return this.log.read(this.loggedFaults);
   }
@@ -248,15 +265,15 @@ export class Faults implements FaultDraws {
     this.isOn = selector.burstSeconds !== undefined || perRequest.some((name) => selector[name]);
     this.sampler = new FaultSampler(this.seed);
     this.exemptions.clear();
-    // After a test has ended and all is healed, people may still ask what it met.
+    // Turning faults off keeps the log, so that it can still be read after a test has ended.
     if (Object.keys(selector).length === 0) return;
     this.log = new FaultLog();
     this.loggedFaults = selector;
   }
 
   /**
-   * Makes copies late that each node sends to the next one. So every write still reaches two of three
-   * nodes at once. Nodes do not compare their copies meanwhile, which would bring some earlier.
+   * Delays the replication from each node to the next one, so that every write still reaches two of
+   * three nodes immediately. Anti-entropy is blocked, because it would deliver some writes early.
    */
   private async delayReplication(): Promise<void> {
     const { nodeIds, network } = this.cluster;
@@ -266,18 +283,23 @@ export class Faults implements FaultDraws {
       const filter = { from: [from], to: [to], kinds: ['ReplicaPut'] } as const;
       await network.rule(`${LAG_RULE} from ${from}`, filter, verdict);
     }
-    // Also those that have begun.
+    // Dropping all three message kinds also stops anti-entropy exchanges that are already in
+    // progress.
     const kinds = ['SyncRoots', 'SyncLeaves', 'SyncKeys'] as const;
     await network.rule('serve: no comparisons', { kinds }, { type: 'drop' });
   }
 }
 
-/** The rows that were used last. An older one begins anew. */
+/**
+ * The maximum number of draw sequences that are kept. The least recently used one is evicted, and
+ * restarts if it is needed again.
+ */
 const SEQUENCE_COUNT_MAX = 10_000;
 
 /**
- * Draws which requests meet a fault, from a seed. Each row of requests has draws of its own: those for the same
- * item and operation. So what one test does changes nothing for another that runs beside it.
+ * Seeded random sampling of the requests that get a fault. Each combination of fault, operation and
+ * item has its own sequence of draws, so one test's requests do not affect a test that runs
+ * concurrently.
  */
 class FaultSampler {
   private readonly random: Prng;
@@ -287,10 +309,14 @@ class FaultSampler {
     this.random = new Prng(seed);
   }
 
-  /** @param rate The same for all draws of a row. */
+  /**
+   * Returns the next draw of the sequence `key`, which is true if the fault should be injected.
+   * @param rate The fraction of draws that are true. It must be the same for all draws of a
+   * sequence.
+   */
   next(key: string, rate: number): boolean {
     const sampler = this.sequences.get(key) ?? new DrawSequence(this.random.split(key), rate);
-    // The last row of a `Map` is the one that was set last.
+    // Reinserting the key keeps the Map in least-recently-used order.
     this.sequences.delete(key);
     this.sequences.set(key, sampler);
     if (this.sequences.size > SEQUENCE_COUNT_MAX)
@@ -302,14 +328,18 @@ class FaultSampler {
 const GROUP_SIZE = 5;
 
 /**
- * Draws in shuffled groups of five, each of which has its share of faults. So a test that sends a request a few
- * times meets about as many as its share says.
+ * One sequence of draws, stratified in shuffled groups of five that each contain the expected
+ * number of faults. A test that sends a request only a few times therefore still sees about the
+ * configured rate.
  */
 class DrawSequence {
   private readonly random: Prng;
   private readonly rate: number;
   private group: boolean[] = [];
-  /** The part of a fault that earlier groups left over, since a group has whole ones. */
+  /**
+   * The fractional fault that is carried over from earlier groups, because each group has a whole
+   * number of faults.
+   */
   private remainder: number;
 
   constructor(random: Prng, rate: number) {
@@ -330,29 +360,41 @@ class DrawSequence {
   }
 }
 
-/** Older ones are forgotten. */
+/** The maximum number of exemptions that are kept. The oldest are evicted first. */
 const COUNT_MAX = 10_000;
 
 /**
- * SDKs allow only so many second attempts at a time: with more, some requests would fail for good.
+ * The maximum number of failed requests that may be awaiting their retry. SDKs have a retry quota,
+ * so with more, some requests would fail permanently.
  */
 const AWAITED_COUNT_MAX = 20;
-/** SDKs wait for up to a second before they try again, and longer on a busy machine. */
+/** How long a retry is awaited. SDKs back off for up to a second, and longer on a busy machine. */
 const AWAITED_MS = 10_000;
 
 /**
- * Requests that met a fault and go through when they come again, for `retriesSucceed`. SDKs name each request, so one that
- * comes again is known among others for the same item. Until then the next request for the item is spared too.
+ * Implements `retriesSucceed`: after a fault is injected into a request, its retry is exempt from
+ * faults. An SDK sends the same invocation id with every attempt, which distinguishes a retry from
+ * other requests for the item. Until the retry arrives, the next request for the item is exempt
+ * too.
  */
 class RetryExemptions {
   private readonly names = new Set<string>();
-  /** Requests whose second attempt has not come yet, with the time of the first. */
+  /**
+   * The invocation ids of the requests whose retry has not arrived yet, with the time of the failed
+   * attempt.
+   */
   private readonly awaited = new Map<string, number>();
 
-  /** @param name Requests for the same item have the same. @param sender Missing if a program itself has to try again. */
+  /**
+   * Exempts the retry of a request that has failed.
+   * @param name The request's operation and item.
+   * @param sender The request's sender if its SDK retries automatically, or `null` if the
+   * application must retry.
+   */
   add(name: string, sender: Sender | null = null): void {
     const invocation = sender?.invocation;
-    // The SDK may not try again, but the program.
+    // The item is always exempted by name, because the application may retry with a new invocation
+    // id.
     this.names.add(name);
     if (invocation != null) {
       this.names.add(invocation);
@@ -364,7 +406,10 @@ class RetryExemptions {
     }
   }
 
-  /** Whether a request is spared. One with a name may come several times. */
+  /**
+   * Returns true if a request is exempt, and consumes the exemption of its item. An invocation id
+   * stays exempt for all of its retries.
+   */
   take(name: string, sender: Sender | null = null): boolean {
     const invocation = sender?.invocation;
     if (invocation != null && this.names.has(invocation)) {
@@ -375,7 +420,7 @@ class RetryExemptions {
     return this.names.delete(name);
   }
 
-  /** No further request may fail now. */
+  /** True if so many retries are outstanding that no further request may be failed now. */
   get isFull(): boolean {
     if (this.awaited.size < AWAITED_COUNT_MAX) return false;
     const sinceMs = hostTime.wallMs - AWAITED_MS;
@@ -392,10 +437,13 @@ class RetryExemptions {
 const LAST_COUNT_MAX = 1000;
 const SHOWN_LENGTH_MAX = 300;
 
-/** Faults that no single request has. */
+/** The faults that affect the whole cluster, and therefore count for every request. */
 const clusterWide = ['killed', 'cutOff', 'latencyMs', 'expiryLagMs'] as const;
 
-/** Counts the faults that requests have met since faults were set, and keeps the last ones. */
+/**
+ * The log of injected faults. It counts them by kind since faults were last set, and keeps the most
+ * recent ones.
+ */
 export class FaultLog {
   requestCount = 0;
   private readonly counts = new Map<FaultName, number>();
@@ -408,7 +456,10 @@ export class FaultLog {
     if (this.last.length > 2 * LAST_COUNT_MAX) this.last = this.last.slice(-LAST_COUNT_MAX);
   }
 
-  /** @param options The faults since these notes began. */
+  /**
+   * Returns the log as a report.
+   * @param options The faults that have been set since this log was started.
+   */
   read(options: FaultOptions): FaultsMet {
     const { requestCount } = this;
     const met = clusterWide.filter((name) => {

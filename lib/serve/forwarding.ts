@@ -1,4 +1,4 @@
-/** Lets clients reach a server at further ports. */
+/** TCP port forwarding, which makes a local server reachable on additional ports. */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { closeServer, listenLocally } from './loopback.ts';
 
@@ -6,7 +6,10 @@ export class Forwarding {
   private readonly servers: Server[] = [];
   private readonly sockets = new Set<Socket>();
 
-  /** Ports that somebody else has are left out. @param to The port of the server, on the loopback interface. */
+  /**
+   * Starts forwarding from each of the ports, and skips those that are in use.
+   * @param to The server's port on the loopback interface.
+   */
   static async open(ports: readonly number[], to: number): Promise<Forwarding> {
     const forwarding = new Forwarding();
     for (const port of ports) {

@@ -1,23 +1,23 @@
 /**
- * Listens on the loopback interface, unless another address is asked for. The interface has an address
- * of IPv4 and one of IPv6. `localhost` may mean either, so a server has the same port on both.
+ * Starts servers on the loopback interface, unless another address is given. `localhost` may
+ * resolve to IPv4 or IPv6, so a server listens on the same port of both loopback addresses.
  */
 import { type AddressInfo, isIPv6, type Server } from 'node:net';
 
-/** Free ports of one address that are tried for the other. */
+/** The number of free IPv4 ports that are tried to find one that is also free on IPv6. */
 const ATTEMPT_COUNT_MAX = 10;
 
 export interface ListenOptions {
-  /** 0 takes a free one. */
+  /** The port to listen on. 0 selects a free port. */
   readonly port: number;
-  /** @default the loopback interface */
+  /** The address to listen on. @default the loopback interface */
   readonly host?: string | undefined;
 }
 
 /**
- * Returns a server for each address. Machines without IPv6 have only the first.
- *
- * @throws what `listen` of Node.js reports, such as EADDRINUSE
+ * Listens on each address, and returns their servers. A machine without IPv6 gets only the IPv4
+ * server.
+ * @throws the error from Node.js's `listen`, such as EADDRINUSE
  */
 export async function listenLocally<S extends Server>(
   create: () => S,
@@ -37,7 +37,7 @@ export async function listenLocally<S extends Server>(
   }
 }
 
-/** The address and the port of a server, as they are written in a URL. */
+/** Returns a server's address and port as they are written in a URL. */
 export function authorityOf(server: Server): string {
   const { address, port } = server.address() as AddressInfo;
   return `${isIPv6(address) ? `[${address}]` : address}:${port}`;
@@ -47,7 +47,7 @@ function portOf(server: Server): number {
   return (server.address() as AddressInfo).port;
 }
 
-/** Takes no more connections, and waits until those that are open have ended. */
+/** Stops accepting connections, and waits until the open ones have closed. */
 export function closeServer(server: Server): Promise<void> {
   return new Promise((resolve) => server.close(() => resolve()));
 }

@@ -1,11 +1,11 @@
 /**
- * The bytes that a server holds for its clients: their requests, the replies, and what is read for
- * them.
+ * A server's memory budget, which provides backpressure. It counts the bytes of its clients'
+ * requests, of the replies, and of the reads in flight.
  *
  * Invariants:
- * 1. What is being read counts before it is there, with the most that it may have. If nobody knows that, it
- *    counts with the size of the largest values that were read lately. Without room for it the read waits.
- * 2. One read may always go on, so that nobody waits for ever.
+ * 1. A read reserves its maximum size before it starts. If that size is unknown, it is estimated
+ *    from the largest recent values. A read waits until its reservation fits.
+ * 2. One read may always proceed, so the server cannot deadlock.
  */
 
 interface Waiting {
@@ -14,7 +14,10 @@ interface Waiting {
   readonly begin: (bytes: number) => void;
 }
 
-/** How fast a large value is forgotten: after this many small ones a third of its size is left. */
+/**
+ * The decay of the size estimate. After this many small values, about a third of a large value's
+ * size remains.
+ */
 const REMEMBERED_COUNT = 32;
 
 const BYTES_MAX = 256 * 1024 * 1024;
@@ -23,29 +26,35 @@ export class MemoryBudget {
   readonly bytesMax: number;
   private held = 0;
   private reading = 0;
-  /** Bytes that the next value may have. */
+  /** The estimated size of the next value: a decaying maximum of recent sizes. */
   private expected: number;
   private readonly waiting: Waiting[] = [];
 
-  /** @param valueBytesMax The most that a value can have whose size nobody knows. */
+  /** @param valueBytesMax The maximum size of a value, which is the initial size estimate. */
   constructor(bytesMax = BYTES_MAX, valueBytesMax = 0) {
     this.bytesMax = bytesMax;
     this.expected = valueBytesMax;
   }
 
-  /** More is held than there is room for: see {@link change}. */
+  /** True if connections hold more bytes than the budget allows, which {@link change} can cause. */
   get isExceeded(): boolean {
     return this.held > this.bytesMax;
   }
 
-  /** Counts bytes if there is room for them. {@link change} gives them back. */
+  /**
+   * Adds bytes to the budget's count and returns true, unless they do not fit. Release them with
+   * {@link change}.
+   */
   hold(bytes: number): boolean {
     if (this.held + bytes > this.bytesMax) return false;
     this.held += bytes;
     return true;
   }
 
-  /** Counts what connections hold, more or less than before. @returns false if that is too much */
+  /**
+   * Adjusts the bytes that connections hold by a positive or negative amount.
+   * @returns false if an increase has exceeded the budget
+   */
   change(bytes: number): boolean {
     this.held += bytes;
     if (bytes <= 0) this.resumeWaiting();
@@ -53,11 +62,10 @@ export class MemoryBudget {
   }
 
   /**
-   * Takes room for values that are to be read, or waits for it. {@link release} must follow, and before
-   * it {@link observeSize} for each value.
-   *
-   * @param valueBytes The size of each value, if that is known.
-   * @returns the bytes that were taken
+   * Reserves memory for reading `count` values, and waits if it does not fit. The caller must then
+   * call {@link observeSize} for each value, and finally {@link release}.
+   * @param valueBytes The size of each value, if it is known.
+   * @returns the number of bytes reserved
    */
   reserve(count: number, valueBytes?: number): number | Promise<number> {
     const bytes = this.waiting.length === 0 ? this.take(count, valueBytes) : null;
@@ -65,23 +73,26 @@ export class MemoryBudget {
     return new Promise((begin) => this.waiting.push({ count, valueBytes, begin }));
   }
 
-  /** @param bytes As {@link reserve} has returned them. */
+  /** Releases a reservation, given the number of bytes that {@link reserve} returned. */
   release(bytes: number): void {
     this.reading -= bytes;
     this.resumeWaiting();
   }
 
-  /** Tells whether this many values may be too large to be read at once. */
+  /** True if this many values of the estimated size would exceed the whole budget. */
   mayExceed(count: number): boolean {
     return count * this.expected > this.bytesMax;
   }
 
-  /** Learns the size of a value that was read. */
+  /** Updates the size estimate with the size of a value that was read. */
   observeSize(bytes: number): void {
     this.expected = Math.max(bytes, this.expected * (1 - 1 / REMEMBERED_COUNT));
   }
 
-  /** @returns the bytes; `null` if there is no room for them */
+  /**
+   * Reserves memory for a read and returns the number of bytes, or returns `null` if they do not
+   * fit.
+   */
   private take(count: number, valueBytes = this.expected): number | null {
     const bytes = Math.min(Math.ceil(count * valueBytes), this.bytesMax);
     const hasRoom = this.reading === 0 || this.held + this.reading + bytes <= this.bytesMax;

@@ -1,6 +1,7 @@
 /**
- * A cluster that is there to be served, for `ringlet serve` and `ringlet/testing`. In the package this
- * module and all that it needs are in few files, because both should start soon.
+ * Opens the dedicated cluster of `ringlet serve`, `ringlet try` and `ringlet/testing`, with
+ * settings that suit a local test server. The package bundles this module and its dependencies into
+ * few files for a fast startup.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -10,51 +11,67 @@ export { type FaultOptions, type ServedCluster, type ServeOptions, serve } from 
 export { openServed } from './served-cluster.ts';
 
 /**
- * Programs and their tests start together with the server, and may leave it hardly any processor time.
- * With more, requests would take longer to fail while most nodes are cut off on command.
+ * The default request timeout. It is long because applications and tests that start with the server
+ * may leave it little CPU time. A longer one would delay errors while a majority of nodes is
+ * partitioned by an injected fault.
  */
 const REQUEST_TIMEOUT_MS = 20_000;
 
 interface OwnClusterOptions {
-  /** Keeps the tables. Without it they end with the cluster. */
+  /**
+   * The data directory in which tables persist. Without it, they are lost when the cluster closes.
+   */
   readonly dataDir?: string | undefined;
-  /** Keeps the tables in memory, which has to have room for them. @default in files */
+  /**
+   * True to keep all tables in memory instead of in files. They must then fit in memory. @default
+   * false
+   */
   readonly isInMemory?: boolean | undefined;
-  /** Decides which nodes have a key. A folder has a seed of its own. */
+  /**
+   * The seed that determines which nodes store a key. It is ignored with `dataDir`, which stores
+   * its own seed.
+   */
   readonly seed: number;
-  /** Memory for items that were read lately: see `limits.sharedBytesMax`. @default as much as for any cluster */
+  /**
+   * The size of the read cache. See `limits.sharedBytesMax`. @default the same as for any cluster
+   */
   readonly sharedBytesMax?: number;
-  /** As those of `Cluster.open`, for very busy machines. */
+  /** The timeouts of `Cluster.open`, which can be raised for very busy machines. */
   readonly requestTimeoutMs?: number | undefined;
   readonly controlTimeoutMs?: number | undefined;
 }
 
 /**
- * For tests. In one thread and without files the cluster opens in half of the
- * processor time, and each request takes less. A node that is killed on command has its items again when it
- * comes back.
+ * The cluster options for tests. Without worker threads and files, the cluster opens in half the
+ * CPU time, and each request costs less. A node that is killed by fault injection still has its
+ * items when it restarts.
  */
 const inMemory = {
   threads: 0,
   durability: 'memory',
-  // The least that there can be. A list of a table's items asks each of them.
+  // This is the minimum number of partitions. Fewer are faster, because a table scan queries each
+  // one.
   partitions: 8,
 } as const;
 
-/** @throws {RingletError} as `Cluster.open` */
+/**
+ * Opens a cluster for the servers. A new cluster has three nodes.
+ * @throws {RingletError} the same errors as `Cluster.open`
+ */
 export function openOwnCluster(given: OwnClusterOptions): Promise<Cluster> {
   const { dataDir, seed, requestTimeoutMs = REQUEST_TIMEOUT_MS } = given;
   const { controlTimeoutMs, sharedBytesMax } = given;
   const options = {
     requestTimeoutMs,
     ...(controlTimeoutMs !== undefined && { controlTimeoutMs }),
-    // A folder with a cluster keeps its nodes.
+    // An existing data directory keeps the nodes that it already has.
     ...(dataDir !== undefined && hasCluster(dataDir) ? {} : { nodes: 3 }),
-    // DynamoDB's keys have up to 3 KB, and some bytes become two.
+    // DynamoDB keys can be up to 3 KB, and the key encoding escapes some bytes as two.
     limits: { keyBytesMax: 8192, ...(sharedBytesMax !== undefined && { sharedBytesMax }) },
   };
   if (given.isInMemory) return Cluster.open({ ...options, ...inMemory, seed });
-  // The servers use another core. More threads take longer to start.
+  // One worker thread lets the nodes and the servers use different cores. More threads would slow
+  // down the startup.
   const inFiles = { ...options, threads: 1, durability: 'normal' } as const;
   if (dataDir === undefined) return Cluster.open({ ...inFiles, seed });
   return Cluster.open({ ...inFiles, dataDir, shared: true });

@@ -1,33 +1,50 @@
 /**
- * The sender of a request. SDKs name each request in a header, the same for all attempts. `ringlet try` also lets the
- * programs that it runs say which lines a request comes from: see `preload.ts`.
+ * Identifies the sender of a request. AWS SDKs send an invocation id in a header, which is the same
+ * for all attempts. Under `ringlet try`, requests also carry their call sites and test (see
+ * `lib/try/preload/`).
  */
 
 export interface Sender {
-  /** The same for all attempts of a request. */
+  /** The SDK's invocation id, which is the same for all attempts of a request. */
   readonly invocation: string | null;
   readonly caller: Caller | null;
 }
 
-/** The part of a program that a request comes from. */
+/**
+ * The code and the test that a request comes from. Test processes send it to the server as JSON.
+ */
 export interface Caller {
-  /** Its own lines, the innermost first, such as `/srv/shop/src/cart.ts:12`: those of packages are left out. */
+  /**
+   * The call sites in the project, innermost first, such as `/srv/shop/src/cart.ts:12`. Frames in
+   * dependencies are omitted.
+   */
   readonly places: readonly string[];
-  /** The first of them that were noted when an SDK was called; the others when the request left. */
+  /**
+   * The number of leading `places` that were captured when the SDK was called. The rest were
+   * captured when the request was sent.
+   */
   readonly calledCount: number;
-  /** The full name of the test that runs, as its runner builds it. '' if none is known. */
+  /**
+   * The full name of the running test as its runner builds it, or an empty string if it is unknown.
+   */
   readonly test: string;
-  /** The file of that test, or ''. */
+  /** The path of the running test's file, or an empty string if it is unknown. */
   readonly file: string;
-  /** The request to the program's own server that led here, a name of its own for each; '' outside of them. */
+  /**
+   * A unique id of the incoming HTTP request that the application was handling, or an empty string
+   * if there was none.
+   */
   readonly call: string;
 }
 
 export const CALLER_HEADER = 'x-ringlet-caller';
-/** Has the address that a tried program would have asked. */
+/** The header with the address that a request had before `ringlet try` redirected it. */
 export const ADDRESS_HEADER = 'x-ringlet-address';
 export const INVOCATION_HEADER = 'amz-sdk-invocation-id';
-/** Followed by a {@link Caller} as text. It is about all commands that the connection sends until the next one. */
+/**
+ * The Redis command whose argument is an encoded {@link Caller}. That caller applies to the
+ * connection's following commands, until the next such command.
+ */
 export const CALLER_COMMAND = 'ringlet.caller';
 
 export interface SenderHeaders {
@@ -36,7 +53,7 @@ export interface SenderHeaders {
   readonly [INVOCATION_HEADER]?: string | readonly string[] | undefined;
 }
 
-/** `null` if the headers say nothing. */
+/** Reads the sender from a request's headers, or returns `null` if they do not identify one. */
 export function readSender(headers: SenderHeaders): Sender | null {
   const invocation = headers[INVOCATION_HEADER];
   const caller = headers[CALLER_HEADER];
@@ -51,7 +68,10 @@ export function writeCaller(caller: Caller): string {
   return encodeURIComponent(JSON.stringify(caller));
 }
 
-/** `null` if it is none: anybody may send such a header. */
+/**
+ * Parses an encoded caller, or returns `null` if it is malformed. Any client can send the header,
+ * so it is validated.
+ */
 export function readCaller(text: string): Caller | null {
   try {
     const { places, calledCount, test, file, call } = JSON.parse(

@@ -1,4 +1,4 @@
-/** The servers of a cluster, one for each protocol, and the faults that both have. */
+/** Starts and stops the DynamoDB and Redis servers of a cluster, which share one fault injector. */
 import { checkOneOf, invalidOption, readOptions } from '../core/base/check.ts';
 import type { Cluster } from '../index.ts';
 import { createControl } from './control.ts';
@@ -59,8 +59,9 @@ const serveOptionNames = {
 } as const;
 
 /**
- * @param selector Decides which requests meet faults, if a program is being tried.
- * @throws as `serve`
+ * Starts both servers.
+ * @param selector Under `ringlet try`, decides which requests get faults.
+ * @throws the same errors as `serve`
  */
 export async function openServed(
   cluster: Cluster,
@@ -70,13 +71,14 @@ export async function openServed(
   const given = readOptions('serve option', options, serveOptionNames);
   const { port = DYNAMO_PORT, host, seed = 1 } = given;
   const { redisPort = port === 0 ? 0 : REDIS_PORT } = given;
-  // Node.js takes an empty address for all that the machine has.
+  // Node.js would treat an empty host as all network interfaces.
   if (host === '') throw invalidOption('host', host, 'a host name or an IP address');
   const like = checkOneOf('like', given.like ?? 'dynamodb', ['dynamodb', 'alternator']);
   const reads = checkOneOf('redisReads', given.redisReads ?? 'last', ['last', 'any']);
   const check = like === 'alternator' ? checkAlternatorSupport : undefined;
   const faults = new Faults(cluster, seed, selector);
-  // Without the option the cluster keeps what its program has done to links and nodes.
+  // Setting faults heals the network first. Without the option, link faults that the application
+  // set itself must remain.
   if (given.faults !== undefined) await faults.set(given.faults);
   const served = Promise.withResolvers<ServedCluster>();
   const control = createControl(served.promise);
@@ -88,7 +90,8 @@ export async function openServed(
     });
     const listen = (at: number) => RedisServer.listen(cluster, { port: at, host, reads, faults });
     const redis = await listen(redisPort).catch((error: NodeJS.ErrnoException) => {
-      // A Redis may run there, and the program may want DynamoDB alone.
+      // A real Redis may be using the default port while the application needs only DynamoDB, so a
+      // free port is used instead.
       if (given.redisPort !== undefined || error.code !== 'EADDRINUSE') throw error;
       return listen(0);
     });
@@ -96,7 +99,8 @@ export async function openServed(
     return served.promise;
   } catch (error) {
     await dynamo?.close();
-    // The caller gets no server with which to restart the nodes and heal the links.
+    // The faults are undone here, because the caller gets no server with which to restart the nodes
+    // and heal the links.
     if (given.faults !== undefined) await faults.set().catch(() => {});
     throw error;
   }

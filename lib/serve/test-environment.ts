@@ -1,15 +1,19 @@
 /**
- * The environment variables by which clients find the server of `ringlet/testing`.
+ * Sets the environment variables through which clients find the server of `ringlet/testing` or
+ * `ringlet try`.
  *
- * Invariant: a client that goes to AWS in spite of them is refused there. Old releases of the SDK do
- * not know the variable for the address, and would write to real tables with the keys of whoever runs
- * the tests. So no way is left by which an SDK finds other keys.
+ * Invariant: AWS rejects any client that reaches it despite these variables. Old SDK releases
+ * ignore the endpoint variable, and would write to real tables with the developer's credentials.
+ * Every other source of credentials is therefore removed from the environment.
  */
 import os from 'node:os';
 
 type Environment = Record<string, string | undefined>;
 
-/** Where the SDK would find other credentials, or reasons to pass over the address. */
+/**
+ * Variables through which the SDK could find real credentials, or that would make it ignore the
+ * endpoint.
+ */
 const removedNames = [
   'AWS_PROFILE',
   'AWS_DEFAULT_PROFILE',
@@ -32,19 +36,23 @@ const removedNames = [
 const testCredentials = {
   AWS_ACCESS_KEY_ID: 'test',
   AWS_SECRET_ACCESS_KEY: 'test',
-  // Files that exist and hold nothing: an SDK may insist on reading them.
+  // The null device acts as an empty file, because an SDK may insist on reading these files.
   AWS_SHARED_CREDENTIALS_FILE: os.devNull,
   AWS_CONFIG_FILE: os.devNull,
   AWS_EC2_METADATA_DISABLED: 'true',
 } as const;
 
 /**
- * Names the process that has set the addresses, and which. Programs that tests start inherit them, and Vitest may load
- * this module once more in the same thread.
+ * The marker variable, which records who set the endpoint variables and to which URLs. It is needed
+ * because child processes of tests inherit them, and Vitest may load this module again in the same
+ * thread.
  */
 const MARK = 'RINGLET_TESTING';
 
-/** {@link MARK} of `ringlet try`, whose server tests may replace by one of their own. */
+/**
+ * The name that `ringlet try` writes into {@link MARK}. A test process may replace its server with
+ * one of its own.
+ */
 export const TRY_MARK = 'try';
 
 const addressNames = [
@@ -53,12 +61,15 @@ const addressNames = [
   'REDIS_URL',
 ] as const;
 
-/** Forgets where clients would go. */
+/** Removes the endpoint variables and their marker from an environment. */
 export function clearAddresses(env: Environment): void {
   for (const name of [MARK, ...addressNames]) delete env[name];
 }
 
-/** The addresses of DynamoDB's API and of Redis that requests shall go to; none if nobody leads them. */
+/**
+ * Returns the URLs of the DynamoDB and Redis test servers, or an empty array if the environment
+ * names no test server.
+ */
 export function markedServers(env: Environment): readonly string[] {
   return env[MARK]?.split(' ').slice(1) ?? [];
 }
@@ -69,11 +80,10 @@ interface Addresses {
 }
 
 /**
- * Leads clients to the server. Where somebody has set an address before, tests go there on purpose, and
- * with credentials of their own.
- *
- * @param thread A name for the thread that has the server, without spaces.
- * @returns the variables that somebody else has set
+ * Points clients at the server. An endpoint variable that the user has already set is assumed to be
+ * intentional, and is kept along with its credentials.
+ * @param thread A name without spaces for the thread that owns the server.
+ * @returns the names of the endpoint variables that the user has set
  */
 export function redirectClients(
   env: Environment,
@@ -82,7 +92,7 @@ export function redirectClients(
 ): readonly string[] {
   const [marker, ...marked] = (env[MARK] ?? '').split(' ');
   const isMarked = (name: string) => marked.includes(env[name] ?? '');
-  // An empty variable is none: the SDK would go to AWS.
+  // An empty variable counts as unset, because the SDK would then connect to AWS.
   const isReplaced = marker === thread || marker === TRY_MARK;
   const given = addressNames.filter((name) => env[name] && !(isMarked(name) && isReplaced));
   if (!given.includes('AWS_ENDPOINT_URL_DYNAMODB')) {
@@ -91,12 +101,12 @@ export function redirectClients(
     Object.assign(env, testCredentials);
   }
   if (!given.includes('AWS_ENDPOINT_URL_DYNAMODB_STREAMS')) {
-    // Without it the SDK's client for streams would ask the service itself.
+    // Without this variable, the SDK's Streams client would connect to AWS.
     env.AWS_ENDPOINT_URL_DYNAMODB_STREAMS = env.AWS_ENDPOINT_URL_DYNAMODB;
   }
   if (!given.includes('REDIS_URL')) env.REDIS_URL = redisUrl;
   env.AWS_REGION ||= 'local';
-  // For boto3, which does not know the other one.
+  // boto3 reads this variable instead of `AWS_REGION`.
   env.AWS_DEFAULT_REGION ||= env.AWS_REGION;
   env.AWS_ACCESS_KEY_ID ||= 'test';
   env.AWS_SECRET_ACCESS_KEY ||= 'test';

@@ -1,9 +1,10 @@
 /**
- * A server for the tests of a process, in a thread of its own. It is there as soon as this module is
- * loaded, so that a client which is made at the top of another module finds its address.
+ * The test server of one process, which runs in a worker thread. It starts synchronously when this
+ * module is loaded, so that a client that another module creates at load time already finds its
+ * address.
  *
- * Invariant: nothing here awaits and nothing heavy is imported. In the package this module is a single
- * CommonJS file, because Jest loads no others.
+ * Invariant: this module has no top-level `await` and no heavy imports. The package ships it as a
+ * single CommonJS file, because Jest cannot load ES modules.
  */
 import fs from 'node:fs';
 import type { TestContext } from 'node:test';
@@ -23,17 +24,20 @@ import { readRunConfig } from '../try/trial/run-config.ts';
 import type { TestAddresses, TestCall, TestCallResult, TestThreadData } from './test-calls.ts';
 
 /**
- * Which tests run now, and what happens after them. Tests of a process may run side by side, and in
- * `node:test` a test has parts, which are tests as well.
+ * Tracks the running tests of a process, and resets the test server after them. Tests may run
+ * concurrently, and in `node:test` they may have subtests.
  *
- * Invariant: nothing is emptied while a test runs.
+ * Invariant: data is never deleted while a test is running.
  */
 export class TestRuns {
-  /** Tests empty the tables themselves. */
+  /** True if data is kept between tests, as `server.keepItems()` requests. */
   keepsItems = false;
-  /** The runner tells of each test file that follows, also where they share a process. */
+  /**
+   * True once the runner has been patched to install the hooks for later test files in the same
+   * process.
+   */
   knowsLaterFiles = false;
-  /** Something for each test, by which its runner names it. */
+  /** The tests that are running, each represented by the id or object that its runner uses. */
   private readonly running = new Set<unknown>();
   private readonly heal: () => Promise<void>;
   private readonly reset: () => Promise<void>;
@@ -50,20 +54,29 @@ export class TestRuns {
     await this.ready;
   }
 
-  /** A test that has ended already is ignored. */
+  /**
+   * Records the end of a test, and resets the server if no other test is running. A second call for
+   * the same test does nothing.
+   */
   async end(test: unknown): Promise<void> {
     if (!this.running.delete(test) || this.running.size > 0) return;
     await this.restore(this.keepsItems ? this.heal : this.reset);
   }
 
-  /** Where files share a process, the next one finds empty tables, and decides for itself. */
+  /**
+   * Deletes kept data and turns `keepsItems` off at the end of a test file, because the next file
+   * may share the process.
+   */
   async endFile(): Promise<void> {
     if (!this.keepsItems) return;
     this.keepsItems = false;
     await this.restore(this.reset);
   }
 
-  /** If this fails, the test that has ended fails, and not the next one. */
+  /**
+   * Runs a reset, for which the next test waits. If it fails, the test that just ended fails
+   * instead of the next one.
+   */
   private async restore(restore: () => Promise<void>): Promise<void> {
     const restored = restore();
     this.ready = restored.catch(() => {});
@@ -73,7 +86,10 @@ export class TestRuns {
 
 export type { FaultName, FaultOptions, FaultsMet, MetFault } from '../serve/fault-options.ts';
 
-/** A busy machine may need some seconds. */
+/**
+ * The timeout for the server's startup. It is generous because a busy machine may need several
+ * seconds.
+ */
 const START_MS_MAX = 60_000;
 const REPORT_MS_MAX = 5000;
 
@@ -85,7 +101,10 @@ class TestServer {
   readonly redisUrl: string;
   private readonly worker: Worker;
   private readonly removeFiles: () => void;
-  /** Tells `ringlet try` what requests met, if it has started the tests. */
+  /**
+   * Makes the server write its report for `ringlet try`, and blocks until it has. It does nothing
+   * outside of `ringlet try`.
+   */
   private readonly report: () => void;
 
   constructor() {
@@ -96,7 +115,8 @@ class TestServer {
     this.worker = new Worker(file, {
       workerData: { responses: port2, hasResponded, runConfig } satisfies TestThreadData,
       transferList: [port2],
-      // With the options of this process, the thread could load this module too.
+      // The thread must not inherit this process's Node.js options, which could make it load this
+      // module again.
       execArgv: [],
       env: { ...process.env, NODE_OPTIONS: '' },
     });
@@ -117,7 +137,7 @@ class TestServer {
       try {
         fs.rmSync(dataDir, { recursive: true, force: true, maxRetries: 3, retryDelay: 10 });
       } catch {
-        // Where open files cannot be removed, a later start does it.
+        // Some platforms cannot delete open files. A later startup removes the directory then.
       }
     };
     this.report = () => {
@@ -199,18 +219,18 @@ class TestServer {
     const closed = new RingletError('RINGLET_CLOSED', `${name}(): the test server is closed`, {
       advice: 'Call server.close() only after the last test that uses the server.',
     });
-    // Node.js drops what is sent to a thread that has ended.
+    // Node.js silently drops messages to a thread that has exited, so the call would never settle.
     if (this.worker.threadId === -1) throw closed;
     const { port1, port2 } = new MessageChannel();
     this.worker.postMessage({ name, faults, port: port2 } satisfies TestCall, [port2]);
     return new Promise((resolve, reject) => {
-      // While something listens, the port keeps the process alive.
+      // The port keeps the process alive for as long as it has a listener.
       port1.once('message', (result: TestCallResult) => {
         port1.close();
         if ('met' in result) resolve(result.met);
         else reject(new RingletError(result.code, result.problem, { advice: result.advice }));
       });
-      // If the thread ends, so does the other side of the port.
+      // If the thread exits, its side of the channel closes, and the call fails.
       port1.once('close', () => reject(closed));
     });
   }
@@ -224,20 +244,29 @@ class TestServer {
  */
 export const server = new TestServer();
 
-/** The tests of this process, for runners that {@link server} is not told of here. */
+/**
+ * Tracks the tests of this process. It is exported for runners whose hooks are installed in another
+ * module.
+ */
 export const testRuns = new TestRuns({
   heal: () => server.setFaults().catch(ignoreClosed),
   reset: () => server.reset().catch(ignoreClosed),
 });
 
-/** A test, or what comes after the last one, may have closed the server: nothing is left to empty. */
+/**
+ * Ignores the error from resetting a closed server. A test or a final hook may have closed it, and
+ * then there is nothing to reset.
+ */
 function ignoreClosed(error: unknown): void {
   if (!isRingletError(error, 'RINGLET_CLOSED')) throw error;
 }
 
 const { env } = process;
 const given = redirectClients(env, server, `${process.pid}.${threadId}`);
-/** Jest loads this module for each test file, but Node.js's own modules once. */
+/**
+ * The key that records that the warning below was printed. It is kept in `node:worker_threads`,
+ * because Jest reloads this module for each test file, but not the built-in modules.
+ */
 const SAID = 'ringlet/testing: said where tests go';
 if (given.length > 0 && getEnvironmentData(SAID) === undefined) {
   setEnvironmentData(SAID, true);
@@ -249,18 +278,20 @@ if (given.length > 0 && getEnvironmentData(SAID) === undefined) {
 
 type Hook = (run: () => Promise<void>) => void;
 
-/** Jest loads this module anew for each test file, and has global functions. */
+/** Jest reloads this module for each test file, and provides its hooks as globals. */
 const jest = globalThis as { readonly afterEach?: Hook; readonly afterAll?: Hook };
 
 if (env.JEST_WORKER_ID !== undefined) {
-  // Hooks are not called for tests that run side by side there.
+  // Jest does not call hooks for concurrent tests, so no test is running when this hook is called.
   jest.afterEach?.(() => testRuns.begin(jest).then(() => testRuns.end(jest)));
   jest.afterAll?.(() => server.close());
 } else if (env.NODE_TEST_CONTEXT !== undefined || process.execArgv.includes('--test')) {
-  // `node:test` begins to report as soon as it is used, so other programs must not use it.
+  // `node:test` prints a report as soon as it is used, so it is loaded only in its own test
+  // processes.
   process.getBuiltinModule('node:test').beforeEach((context) => {
     const test = context as TestContext;
-    // This comes after the hooks of `afterEach`, which may look at what the test has written.
+    // `test.after` runs after the `afterEach` hooks, which may still inspect what the test has
+    // written.
     test.after(() => testRuns.end(test));
     return testRuns.begin(test);
   });

@@ -1,6 +1,7 @@
 /**
- * The thread of `ringlet/testing`: a cluster with its servers. It tells their addresses once, and then
- * does what the program asks for. It ends with the program, which may be killed at any time.
+ * The worker thread of `ringlet/testing`, which runs an in-memory cluster and its servers. It posts
+ * their addresses once, and then handles calls from the test process. It has no shutdown of its
+ * own, and may be killed with the process at any time.
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { adviceOf, isRingletError, messageOf, problemOf } from '../core/errors.ts';
@@ -14,17 +15,29 @@ import { EMPTY_REPORT, writeReport } from '../try/trial/server-reports.ts';
 import { Trial } from '../try/trial/trial.ts';
 import type { TestAddresses, TestCall, TestCallResult, TestThreadData } from './test-calls.ts';
 
-/** Each page of this memory takes time when it is first used, and tests have few items. */
+/**
+ * The size of the read cache. It is small because tests have few items, and each memory page costs
+ * time on first use.
+ */
 const SHARED_BYTES = 4 * 1024 * 1024;
 
 const { responses, hasResponded, runConfig } = workerData as TestThreadData;
 const trial = runConfig === null ? null : new Trial(runConfig.trial);
-/** Names the notes of what requests met, which begin anew when faults are set. */
+/**
+ * The number of the current fault report. Setting faults starts a new fault log, and so a new
+ * report file.
+ */
 let faultLogCount = 0;
-/** Names the reports of what was asked for, each with what is new. */
+/**
+ * The number of the latest report of recorded requests. Each has only new requests, and the numbers
+ * are negative so that they differ from those of fault reports.
+ */
 let requestReportCount = 0;
 
-/** Tells `ringlet try` what requests have met, if it has started the tests. */
+/**
+ * Writes the injected faults and recorded requests for `ringlet try`. It does nothing outside of
+ * `ringlet try`.
+ */
 function report(server: ServedCluster): void {
   if (runConfig === null) return;
   try {
@@ -38,13 +51,16 @@ function report(server: ServedCluster): void {
   }
 }
 
-/** Tests that set no faults have those of `ringlet try`, and each has them from the start. */
+/**
+ * Sets a test's own faults. If it has none, the faults of `ringlet try` are set again, which
+ * restarts their random draws for each test.
+ */
 async function setFaults(server: ServedCluster, faults: FaultOptions = {}): Promise<void> {
   const isOwn = Object.keys(faults).length > 0;
   if (trial !== null) trial.isPaused = isOwn;
   const all = isOwn ? faults : (runConfig?.faults ?? {});
   await server.setFaults(all);
-  // To heal begins no new notes.
+  // Turning faults off does not start a new fault log.
   if (Object.keys(all).length > 0) faultLogCount++;
 }
 
@@ -60,7 +76,8 @@ async function run(server: ServedCluster, { name, faults, port }: TestCall): Pro
     return;
   }
   try {
-    // Runners call this after each test, and may kill the process after the last one.
+    // The report is written on every call, because runners call this after each test and may kill
+    // the process after the last one.
     report(server);
     if (name === 'setFaults' || name === 'reset') await setFaults(server, faults);
     if (name === 'clear' || name === 'reset') await server.clear();

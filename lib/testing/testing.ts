@@ -15,7 +15,8 @@ export type { FaultName, FaultOptions } from '../serve/fault-options.ts';
 export { server } from './test-server.ts';
 
 if (process.env.VITEST !== undefined) {
-  // By default Vitest has no global functions. Vite finds the module by reading this line.
+  // Vitest has no global hooks by default, so they are imported. Vite resolves the module from this
+  // literal specifier.
   const vitest = (await import('vitest')) as unknown as Vitest;
   hook(vitest);
   if (!testRuns.knowsLaterFiles) hookLaterFiles(vitest, vitest.TestRunner ?? (await olderRunner()));
@@ -28,8 +29,8 @@ function hook({ beforeEach, afterEach, afterAll }: Vitest): void {
 }
 
 /**
- * Hooks belong to one test file. With `isolate: false` the files of a process share this module, so it
- * is not loaded again for the next one.
+ * Patches Vitest's runner to install the hooks for each later test file. Hooks belong to one file,
+ * and with `isolate: false` this module is loaded only once for all files of a process.
  */
 function hookLaterFiles(vitest: Vitest, { prototype }: Runner): void {
   const { importFile } = prototype;
@@ -40,7 +41,7 @@ function hookLaterFiles(vitest: Vitest, { prototype }: Runner): void {
   testRuns.knowsLaterFiles = true;
 }
 
-/** Before Vitest 4.1 the class is elsewhere. */
+/** Returns the runner class of Vitest releases before 4.1, which export it from another module. */
 async function olderRunner(): Promise<Runner> {
   const name = 'vitest/runners';
   return ((await import(name)) as { readonly VitestTestRunner: Runner }).VitestTestRunner;

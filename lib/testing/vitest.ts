@@ -1,6 +1,6 @@
 /**
- * The parts of Vitest that `testing.ts` uses. `tsconfig.json` names this file as the types of the package, which only
- * its users have.
+ * Type declarations for the parts of Vitest that `testing.ts` uses. `tsconfig.json` maps the
+ * `vitest` package to this file, because only Ringlet's users install Vitest.
  */
 
 /** The argument that Vitest passes to hooks. */

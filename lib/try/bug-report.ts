@@ -9,11 +9,16 @@ import { MIXED, type Plan, planNames } from './plans.ts';
 import { firstOf, nameOfFault } from './report.ts';
 import type { RequestEvent } from './trial/trial.ts';
 
-/** Requests that are told before the first one that met the fault, and from there on. */
+/**
+ * The number of requests that a bug report lists before the first injected fault, and from that
+ * fault onward.
+ */
 const BEFORE_COUNT_MAX = 3;
 const AFTER_COUNT_MAX = 9;
 const TEXT_LINE_COUNT_MAX = 25;
-/** A batch names all of its items. */
+/**
+ * A request's target is truncated to this length, because a batch request names all of its items.
+ */
 const ABOUT_LENGTH_MAX = 200;
 
 const REPORT_FILE = new RegExp(`^\\d+-(?:${planNames.join('|')})(?:-\\d+)?\\.md$`);
@@ -21,17 +26,17 @@ const REPORT_FILE = new RegExp(`^\\d+-(?:${planNames.join('|')})(?:-\\d+)?\\.md$
 export interface BugReportOptions {
   readonly directory: string;
   readonly number: number;
-  /** The command that shows it again. */
+  /** The command that reproduces the finding. */
   readonly repeat: string;
 }
 
-/** An earlier run may have left some in the same folder. */
+/** Deletes the bug reports that an earlier invocation left in the log directory. */
 export function removeBugReports(directory: string): void {
   const names = fs.readdirSync(directory).filter((name) => REPORT_FILE.test(name));
   for (const name of names) fs.rmSync(path.join(directory, name));
 }
 
-/** @returns the file */
+/** Writes the bug report for a finding, and returns its path. */
 export function writeBugReport(
   finding: Finding,
   { directory, number, repeat }: BugReportOptions,
@@ -98,7 +103,10 @@ function failureOf({ tests, text, error }: Finding): string[] {
   ];
 }
 
-/** Redis commands are written in capitals, and DynamoDB operations are not. */
+/**
+ * True if the request is a Redis command. Those are written in capitals, and DynamoDB operations
+ * are not.
+ */
 function isRedis(request: string): boolean {
   return /^[A-Z]+\b/.test(request);
 }
@@ -141,20 +149,21 @@ function outcomeOf({ request, faults: [fault], outcome }: RequestEvent): string 
   return outcomes[fault ?? ''] ?? (outcome === 'ok' ? 'succeeded' : `failed with ${outcome}`);
 }
 
-// Why each fault occurs in production, where it is documented, and how to handle it.
+// The explanations in bug reports: why each fault occurs in production, where it is documented, and
+// how to handle it.
 
 interface Explanation {
   /** A noun phrase that completes "mishandles ..." and "fails on ...". */
   readonly condition: string;
   readonly what: string;
-  /** A page of the service's documentation. */
+  /** The URL of the service's documentation for this behavior. */
   readonly page?: string;
   readonly fix: string;
 }
 
 const GUIDE = 'https://docs.aws.amazon.com/amazondynamodb/latest/developerguide';
 
-/** For applications that use DynamoDB. */
+/** The explanation of each fault for applications that use DynamoDB. */
 const explanations: Readonly<Partial<Record<FaultName, Explanation>>> = {
   lostAnswers: {
     condition: 'a retry after a lost response',
@@ -228,7 +237,7 @@ const explanations: Readonly<Partial<Record<FaultName, Explanation>>> = {
   },
 };
 
-/** For applications that use Redis. */
+/** The explanation for applications that use Redis, which is always about a lost response. */
 const redisExplanation: Explanation = {
   condition: 'a retry after a lost response',
   what: 'A Redis connection can close after the server has executed a command but before the client receives the response. Clients such as ioredis then reconnect and resend the command, so it runs twice.',
@@ -236,7 +245,10 @@ const redisExplanation: Explanation = {
   fix: 'Make the command idempotent. For example, give each request a unique ID, and let a Lua script change the counter only if `SET` with `NX` of that ID succeeds.',
 };
 
-/** For a run that injects several faults at once, and so cannot blame one of them. */
+/**
+ * Returns the explanation for a run that injects several faults at once, and so cannot blame one of
+ * them.
+ */
 function mixedExplanation({ kinds }: Plan): Explanation {
   const names = kinds.map(({ name }) => name);
   const conditions = kinds.map(({ name, fault }) => explanations[fault]?.condition ?? name);

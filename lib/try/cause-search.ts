@@ -1,17 +1,19 @@
 /**
- * Finds out which faults at which places make a test fail, by further runs in which each failed test meets only some of
- * those that it has met before.
+ * Isolates the faults that make a test fail, by bisection. A *suspect* is one kind of fault at one
+ * call site. The search reruns each failed test with ever smaller subsets of its suspects injected.
+ * Each step has two independent runs, and all failed tests share them.
  *
  * Invariants:
- * 1. A cause was seen alone: the test fails when nothing else goes wrong.
- * 2. A cause is confirmed by {@link RUN_COUNT} runs with it, and as many without it.
+ * 1. A cause has been observed in isolation: the test fails when no other fault is injected.
+ * 2. A cause is confirmed by {@link RUN_COUNT} failing runs with it, and as many passing runs
+ *    without it.
  */
 import { keyOf, type RecordedRequest, type Suspect, type TestSuspect } from './trial/trial.ts';
 
-/** Runs with a fault, and runs without it, until a cause is confirmed. */
+/** The number of runs with a fault, and also of runs without it, that confirm it as a cause. */
 export const RUN_COUNT = 3;
 
-/** The name of a test that stands for the whole run, because the output names none. */
+/** The placeholder test name for a run that failed although its output names no failed test. */
 export const WHOLE_RUN = '';
 
 export interface Tally {
@@ -27,26 +29,35 @@ export interface Cause {
   readonly without: Tally;
 }
 
-/** The faults that failed tests meet in a run. */
+/** One rerun of the search: the tests to run, and the only faults to inject into them. */
 export interface Round {
   readonly only: readonly TestSuspect[];
-  /** The tests that have to run. */
+  /** The names of the tests that must be part of the rerun. */
   readonly tests: readonly string[];
 }
 
-/** The suspects that a case meets in each of the two runs of a step. */
+/** The suspects that are injected for one case in each of the two runs of a search step. */
 type Probes = readonly [readonly Suspect[], readonly Suspect[]];
 
-/** A test that has failed; several if nobody knows which of them a request belongs to. */
+/**
+ * The search state of one failed test. Failed tests whose requests cannot be told apart share one
+ * case.
+ */
 interface Case {
   readonly tests: readonly string[];
-  /** The names by which its requests know the test; {@link EVERY_TEST} if they know none. */
+  /**
+   * The test names under which the case's requests were recorded, or {@link EVERY_TEST} if they
+   * have none.
+   */
   readonly recordedAs: readonly string[];
-  /** Suspects that are not judged yet, in groups that are tried as a whole, the likeliest first. */
+  /**
+   * The suspects that have not been ruled in or out, in groups that are injected together. The
+   * likeliest group is first.
+   */
   candidates: readonly (readonly Suspect[])[];
-  /** Those that were found here. */
+  /** The causes that were first found through this case. */
   readonly causes: Cause[];
-  /** Runs in which it met none of its causes. */
+  /** The results of the runs in which none of the case's causes was injected. */
   readonly without: Tally;
 }
 
@@ -60,14 +71,16 @@ export function isConfirmed({ withFault, without }: Cause): boolean {
 export class CauseSearch {
   readonly causes: Cause[] = [];
   private readonly cases: readonly Case[];
-  /** The suspects that were met when the tests failed first. */
+  /** The keys of the suspects that were injected in the run in which the tests first failed. */
   private readonly injectedFirst: ReadonlySet<string>;
   private currentProbes = new Map<Case, Probes>();
 
   /**
-   * @param met What requests met in the run in which the tests failed.
-   * @param injectable What they could meet if no earlier fault ended their test.
-   * @param isLikely Whether the output of a failed test speaks of a place.
+   * @param met The requests of the run in which the tests failed, with the faults that were
+   * injected.
+   * @param injectable The requests of the baseline run, with the faults that could be injected if
+   * no earlier fault ended their test.
+   * @param isLikely Returns true if a failed test's output mentions the suspect's call site.
    */
   constructor(
     failed: readonly string[],
@@ -91,7 +104,7 @@ export class CauseSearch {
         recordedAs,
         candidates: [first === undefined ? [] : [first], others].filter(({ length }) => length > 0),
         causes: [],
-        // It passed without faults.
+        // The baseline run counts as the first passing run without faults.
         without: { runs: 1, failed: 0 },
       };
     };
@@ -104,18 +117,25 @@ export class CauseSearch {
     this.cases = [...named, ...(unnamed.length > 0 ? [caseOf(unnamed, all, EVERY_TEST)] : [])];
   }
 
-  /** A test failed without any fault, as it did not when all tests ran. */
+  /**
+   * True if a test failed in a rerun without faults, which suggests that it depends on tests that
+   * were not rerun.
+   */
   get needsOtherTests(): boolean {
     return this.cases.some(({ without }) => without.failed > 0);
   }
 
-  /** Decides what the next two runs try. They do not depend on each other. `null`: there is nothing left to find out. */
+  /**
+   * Returns the next two runs, which are independent of each other, or `null` if the search is
+   * complete.
+   */
   next(): readonly Round[] | null {
     const probed = this.cases.flatMap((one) => {
       const probes = this.probesOf(one);
       return probes === null ? [] : [[one, probes] as const];
     });
-    // Suspects that all tests meet would disturb the search for others.
+    // The case of unidentified tests goes last, because its faults affect every test and would
+    // disturb the other cases.
     const named = probed.filter(([{ recordedAs }]) => recordedAs !== EVERY_TEST);
     this.currentProbes = new Map(named.length > 0 ? named : probed);
     if (this.currentProbes.size === 0) return null;
@@ -134,7 +154,10 @@ export class CauseSearch {
     return causes.length > 0 && without.runs < RUN_COUNT ? [[], []] : null;
   }
 
-  /** @param failed The tests that failed in each of the runs that {@link next} has asked for. */
+  /**
+   * Records the results of the runs that {@link next} returned.
+   * @param failed For each run, the tests that failed.
+   */
   record(failed: readonly ReadonlySet<string>[]): void {
     for (const [one, probes] of this.currentProbes) {
       const isSearch = one.candidates.length > 0;
@@ -147,11 +170,14 @@ export class CauseSearch {
     }
   }
 
-  /** @param tests Those that failed while they met nothing but the suspects. */
+  /**
+   * Narrows a case down after a run in which only this group of suspects was injected.
+   * @param tests The case's tests that failed in that run.
+   */
   private evaluate(one: Case, suspects: readonly Suspect[], tests: readonly string[]): void {
     one.candidates = one.candidates.filter((group) => group !== suspects);
     if (tests.length === 0) {
-      // None of them is a cause, so this was a run without any.
+      // No suspect in the group is a cause, so the run counts as a passing run without the cause.
       one.without.runs++;
       return;
     }
@@ -172,7 +198,10 @@ export class CauseSearch {
     one.causes.push(cause);
   }
 
-  /** Divides a group. Suspects that explain another test are the likeliest, and are tried alone. */
+  /**
+   * Splits a group of suspects in half. Suspects that already explain another test are the
+   * likeliest, so they are tried individually instead.
+   */
   private split(suspects: readonly Suspect[]): readonly (readonly Suspect[])[] {
     const known = suspects.filter((suspect) => this.causeOf(suspect) !== undefined);
     const others = suspects.filter((suspect) => !known.includes(suspect));
@@ -191,7 +220,10 @@ function count(tally: Tally, failed: readonly string[]): void {
   if (failed.length > 0) tally.failed++;
 }
 
-/** The faults that requests have met, the last one first: what a test does not bear often ends it. */
+/**
+ * Returns the faults that were injected into the requests, most recent first, because a mishandled
+ * fault often ends its test.
+ */
 function suspectsOf(recorded: readonly RecordedRequest[]): Suspect[] {
   const suspects = new Map<string, Suspect>();
   for (const { request, place, met } of recorded.toSorted((a, b) => b.timeMs - a.timeMs)) {
@@ -206,7 +238,7 @@ function suspectsOf(recorded: readonly RecordedRequest[]): Suspect[] {
   return found.filter((suspect) => suspect.place !== '' || !isKnown(suspect));
 }
 
-/** Whether the first test of a cause met its fault and no other. */
+/** True if the cause's fault was the only one that was injected into its first test. */
 export function wasOnlyFault(
   recorded: readonly RecordedRequest[],
   { suspect, tests: [first = WHOLE_RUN] }: Pick<Cause, 'suspect' | 'tests'>,
@@ -217,17 +249,21 @@ export function wasOnlyFault(
 }
 
 /**
- * Whether a request belongs to a test, or to a group of it. Runners join the names of groups and tests in ways of their
- * own when they print them, and some leave out the groups.
+ * True if a request that was recorded under one name belongs to the printed test, or to a suite
+ * that contains it. The match is fuzzy because runners join suite and test names in different ways,
+ * and some omit the suites.
  */
 export function isPartOf(recordedAs: string, printed: string): boolean {
-  // Outside of tests a request may belong to any.
+  // A request that was sent outside of any test may affect every test.
   if (recordedAs === '') return true;
   const [recorded, shown] = [` ${wordsOf(recordedAs)} `, ` ${wordsOf(printed)} `];
   return shown.includes(recorded) || recorded.includes(shown);
 }
 
-/** Whether a test has the name by which a request knows it. */
+/**
+ * True if the name that a request recorded and the name that the runner printed refer to the same
+ * test.
+ */
 export function isSameTest(recordedAs: string, printed: string): boolean {
   const [recorded, shown] = [` ${wordsOf(recordedAs)}`, ` ${wordsOf(printed)}`];
   return shown.endsWith(recorded) || recorded.endsWith(shown);

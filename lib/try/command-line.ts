@@ -26,7 +26,10 @@ export interface Launch {
  */
 const PERCENT_VARIABLE = 'RINGLET_PERCENT';
 
-/** @throws {InputError} if cmd.exe would have to pass on a line break */
+/**
+ * Returns the arguments of `spawn` that start a command on the given platform.
+ * @throws {InputError} if cmd.exe would have to pass on a line break
+ */
 export function launchOf(
   command: readonly string[],
   env: NodeJS.ProcessEnv,
@@ -64,9 +67,10 @@ export function quoteForSh(word: string): string {
 }
 
 /**
- * A batch file parses its arguments a second time when it passes them on. Doubling a quotation mark
- * keeps `&`, `|` and `>` inside quotes in both passes, which `\"` would not. The program's C runtime
- * treats backslashes as escapes only before a quotation mark, so only those are doubled.
+ * Quotes an argument for cmd.exe. A batch file parses its arguments a second time when it passes
+ * them on. Doubling a quotation mark keeps `&`, `|` and `>` inside quotes in both passes, which
+ * `\"` would not. The program's C runtime treats backslashes as escapes only before a quotation
+ * mark, so only those are doubled.
  */
 function quoteForCmd(word: string): string {
   if (/^[\w@+:./\\-]+$/.test(word)) return word;
@@ -74,7 +78,10 @@ function quoteForCmd(word: string): string {
   return `"${escaped}"`;
 }
 
-/** Searches as cmd.exe does: in the current directory and then in PATH, with each of PATHEXT. */
+/**
+ * Finds a program as cmd.exe does: in the current directory and then in PATH, with each extension
+ * in PATHEXT.
+ */
 function findOnWindows(program: string, env: NodeJS.ProcessEnv): string | null {
   const listOf = (name: string, fallback: string) =>
     (variableOf(env, name) ?? fallback).replaceAll('"', '').split(';').filter(Boolean);

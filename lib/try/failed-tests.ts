@@ -1,42 +1,50 @@
-/** Finds the names of failed tests in what runners print. */
+/**
+ * Parses the output of common test runners for the names of failed tests and their error messages.
+ */
 import { stripVTControlCharacters } from 'node:util';
 import { shorten } from '../core/base/check.ts';
 
 const DURATION = /\s+\(?[\d.]+\s?m?s\)?$/;
 
-/** Each takes the name from a line, for one runner or several. */
+/** Patterns that capture the name of a failed test from one line of output. */
 const patterns: readonly RegExp[] = [
-  // Vitest
+  // A failed test in Vitest.
   /^\s*FAIL\s+(?:\|[^|]+\|\s+)?(\S+ > .+)$/,
-  // A file of it that cannot be loaded
+  // A test file that Vitest cannot load.
   /^\s*FAIL\s+(?:\|[^|]+\|\s+)?(\S+) \[ .+ \]$/,
-  // Jest
+  // A failed test in Jest.
   /^\s*● (.+ › .+|(?!Console|Test suite failed).+)$/,
-  // AVA
+  // A failed test in AVA.
   /^\s*✘ \[fail\]: (.+)$/,
-  // Mocha, while it runs
+  // A failed test in Mocha's progress output.
   /^\s{4,}\d+\) (.+)$/,
-  // pytest
+  // A failed test in pytest.
   /^(?:FAILED|ERROR) (\S+::.+?)(?: - .*)?$/,
-  // unittest
+  // A failed test in Python's unittest.
   /^(?:FAIL|ERROR): (\w+ \(.+\))$/,
-  // Go
+  // A failed test in `go test`.
   /^\s*--- FAIL: (\S+)/,
-  // Cargo
+  // A failed test in `cargo test`.
   /^test (\S+) \.\.\. FAILED$/,
 ];
 
-/** In these outputs a group fails after its tests, and is indented less. */
+/**
+ * Patterns for formats that also report a suite as failed, after its tests and with less
+ * indentation.
+ */
 const grouped: readonly RegExp[] = [
-  // node:test and other reporters of specs
+  // A failure in `node:test` and other spec-style reporters.
   /^\s*✖ (?!failing tests:)(.+)$/,
-  // TAP
+  // A failure in TAP output.
   /^\s*not ok \d+ (?:- )?(?!.*# TODO\b)(.+?)(?: # .*)?$/i,
 ];
 
 const PATH = /^(?:file:\/\/)?[^\s:>]*[\\/][^\s:>]*\.\w+$/;
 
-/** Each name once, in the order of the output. Empty if no runner is known by it. */
+/**
+ * Returns the distinct names of the failed tests in order of appearance. It is empty if the
+ * output's format is not recognized.
+ */
 export function failedTests(output: string): string[] {
   const names = new Set<string>();
   let lastIndent = 0;
@@ -51,7 +59,8 @@ export function failedTests(output: string): string[] {
     lastIndent = indent;
   }
   const all = [...names];
-  // Runners also report the file of a test, or the group that it is part of.
+  // Runners also report the file or the parent of a failed test as failed, so those names are
+  // dropped.
   const tests = all.filter((name) => !PATH.test(name));
   return (tests.length > 0 ? tests : all).filter(
     (name) => !all.some((other) => other.startsWith(`${name}/`)),
@@ -60,24 +69,27 @@ export function failedTests(output: string): string[] {
 
 const PASSED = /\b[1-9]\d* (?:passed|passing)\b|^(?:#|ℹ) pass [1-9]|^ok\s/m;
 
-/** Whether a runner says that tests have passed. */
+/** True if the output contains a runner's summary of passed tests. */
 export function reportsPasses(output: string): boolean {
   return PASSED.test(stripVTControlCharacters(output));
 }
 
-/** The lines after the name of a failed test that may say why. */
+/** The maximum number of lines after a failed test's name that are searched for its error. */
 const REASON_LINE_COUNT_MAX = 40;
 const REASON = /^\s*(?:E\s+|→ )?((?:Uncaught )?[\w.]*(?:Error|Exception)\b.*|expect\(.*)$/;
 const COMPARED = /^\s*((?:Expected|Received)\b.*?: .+)$/;
-/** The summary of Vitest and Jest begins so, after the failures. */
+/** Matches the start of the summary that Vitest and Jest print after the failures. */
 const SUMMARY = /^\s*(?:⎯{3,}|(?:Test Files|Test Suites:|Tests:?|Snapshots:|Time:)\s{2,})/;
-/** Jest shows what differs so. */
+/** Matches a changed line in one of Jest's diffs. */
 const DIFFERENT = /^\s*([+-] (?!Expected|Received).*\S)/;
-/** Mocha begins each failure of its summary so, with the group of the test. */
+/** Matches the start of a failure in Mocha's summary, which names the test's suite. */
 const NUMBERED = /^ {2}\d+\) (.+)$/;
 const SUMMED_UP = /^(?:FAILED|ERROR) \S+::.+? - (.+)$/;
 
-/** Finds the reason that a runner prints for a failed test, with all that follows; empty if it prints none. */
+/**
+ * Returns a failed test's error message and the full text that the runner printed for it. Both are
+ * empty if there is none.
+ */
 export function reasonOf(output: string, name: string): { error: string; text: string } {
   const lines = stripVTControlCharacters(output).split(/\r?\n/);
   const isHead = (line: string) =>
@@ -94,14 +106,14 @@ export function reasonOf(output: string, name: string): { error: string; text: s
     const length = Math.min(end === -1 ? rest.length : end, REASON_LINE_COUNT_MAX);
     const own = rest.slice(0, length);
     const error = SUMMED_UP.exec(line)?.[1] ?? errorIn(own);
-    // Runners name a test several times, and the error only once.
+    // Runners print a test's name several times, but its error only once.
     if (error !== '') found = { error: shorten(error, LINE_LENGTH_MAX), text: dedented(own) };
   }
   return found;
 }
 
 function dedented(lines: readonly string[]): string {
-  // `node:test` names the place of the next test.
+  // `node:test` prints the location of the next test here, which is not part of this error.
   const own = lines.filter((line) => !line.startsWith('test at '));
   const indents = own.filter((line) => line.trim() !== '').map((line) => line.search(/\S/));
   const indent = Math.min(...indents);
@@ -113,7 +125,7 @@ function dedented(lines: readonly string[]): string {
 
 function errorIn(lines: readonly string[]): string {
   const index = lines.findIndex((line) => REASON.test(line));
-  // Jest leaves out the name of a plain error.
+  // Jest omits the class name of a plain Error, so the first nonblank line is used.
   if (index === -1) return lines.find((line) => line.trim() !== '')?.trim() ?? '';
   const first = REASON.exec(lines[index]!)![1]!.replace(' [ERR_ASSERTION]', '').trim();
   const rest = lines.slice(index + 1);
@@ -125,7 +137,7 @@ function errorIn(lines: readonly string[]): string {
     return different.length > 0 ? `Different: ${different.join(' ').replace(/\s+/g, ' ')}` : first;
   }
   if (!first.endsWith(':')) return first;
-  // The difference is on further lines, up to the stack trace.
+  // A message that ends with a colon continues with a diff, up to the stack trace.
   const end = rest.findIndex((line) => TRACE_LINE.test(line));
   const told = rest
     .slice(0, Math.max(end, 0))
@@ -138,15 +150,24 @@ function firstMatch(candidates: readonly RegExp[], line: string): string | undef
   return candidates.map((pattern) => pattern.exec(line)?.[1]).find(Boolean);
 }
 
-/** A stack trace of Node.js, and what it prints of the error, may be longer than what else is said. */
+/**
+ * The number of final output lines that are searched for an uncaught error. It must cover a Node.js
+ * stack trace and the error's properties.
+ */
 const TRACE_LINE_COUNT_MAX = 50;
 const ERROR_LINE = /^\s*(?:Uncaught )?[\w.]*(?:Error|Exception)\b.*:/;
 const TRACE_LINE = /^\s+at /;
 
-/** Some reporters print all that they know as one line. */
+/**
+ * Output lines are truncated to this length, because some reporters print their whole report on one
+ * line.
+ */
 const LINE_LENGTH_MAX = 200;
 
-/** The last lines that say something, for output without names. If it ends with a stack trace, they are its error. */
+/**
+ * Returns the last nonblank lines of an output that names no failed test. If the output ends with a
+ * stack trace, it returns that error's message instead.
+ */
 export function lastLines(output: string, count: number): string[] {
   const lines = stripVTControlCharacters(output)
     .split(/\r?\n/)

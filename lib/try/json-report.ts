@@ -1,11 +1,18 @@
-/** The runs of `ringlet try` as JSON: an entry for each fault, also if several shared a run. */
+/**
+ * Builds the `runs` array of `ringlet try --json`. It has one entry for each fault, even if several
+ * faults shared a run.
+ */
 import { round } from '../terminal/output.ts';
 import { WHOLE_RUN } from './cause-search.ts';
 import type { PlanResult } from './plan-runner.ts';
 import { type FaultKind, MIXED, type Plan } from './plans.ts';
 import type { Run } from './run.ts';
 
-/** @param wanted Also those that were not tried, because no request could meet their faults. */
+/**
+ * Returns the JSON entries for all requested faults.
+ * @param wanted All requested plans, including those that were skipped because their faults applied
+ * to no request.
+ */
 export function describeRuns(
   wanted: readonly Plan[],
   results: readonly PlanResult[],
@@ -24,7 +31,10 @@ export function describeRuns(
   });
 }
 
-/** @param kind `null`: all faults of the plan together. */
+/**
+ * Returns the JSON entry for one fault of a plan, or for all of its faults together if `kind` is
+ * `null`.
+ */
 function describeKind(result: PlanResult, kind: FaultKind | null) {
   const { plan, run, failed, findings } = result;
   const isAlone = kind === null || plan.kinds.length === 1;
@@ -53,17 +63,23 @@ function faultsOf(plan: Plan, kind: FaultKind | null) {
   return kind === null ? plan.kinds.map(({ fault }) => fault) : [kind.fault];
 }
 
-/** How many requests met a fault. */
+/**
+ * Returns the number of requests that a fault was injected into. A `kind` of `null` means all
+ * faults of the plan.
+ */
 export function injectedCountOf(
   { plan, run, injectedCounts }: PlanResult,
   kind: FaultKind | null,
 ): number {
   const total = faultsOf(plan, kind).reduce((sum, fault) => sum + (injectedCounts[fault] ?? 0), 0);
-  // In a run with several faults a request may meet two of them, and counts for each.
+  // The sum is capped because a request with two injected faults is counted for each of them.
   return Math.min(total, run.met.requestCount);
 }
 
-/** A plan may have been tried without those of its faults that no request could meet. */
+/**
+ * Finds the result for a fault. It matches by fault kind, because a plan may have run without the
+ * faults that applied to no request.
+ */
 export function resultOf(
   results: readonly PlanResult[],
   plan: Plan,
@@ -73,12 +89,18 @@ export function resultOf(
   return results.find((one) => one.plan.isByRequest && one.plan.kinds.includes(kind));
 }
 
-/** Tests that failed once, and not each time again with one of the faults. */
+/**
+ * Returns the tests that failed with faults, but whose failure could not be reproduced with any
+ * single fault.
+ */
 export function unexplainedIn({ searched, findings }: PlanResult): string[] {
   return searched.filter((test) => !findings.some(({ tests }) => tests.includes(test)));
 }
 
-/** Something is wrong, although nobody knows with which line. */
+/**
+ * True if the test command as a whole failed with faults, and the failure could not be traced to a
+ * call site.
+ */
 export function hasEndedBadly(result: PlanResult): boolean {
   return unexplainedIn(result).includes(WHOLE_RUN);
 }

@@ -1,6 +1,7 @@
 /**
- * Tries a program: a run without faults, which tells what its requests could meet, one for each plan, and further ones that
- * find out what made tests fail.
+ * Orchestrates the runs of `ringlet try`. A baseline run without faults records which faults apply
+ * to which requests. Each plan then runs once with all of its faults. If tests fail, further runs
+ * isolate the causes (`cause-search.ts`).
  */
 import type { FaultName, FaultsMet } from '../serve/fault-options.ts';
 import {
@@ -20,7 +21,10 @@ import type { Run } from './run.ts';
 import { type SuiteOptions, SuiteRunner } from './suite-runner.ts';
 import { keyOf, type RecordedRequest, type Suspect } from './trial/trial.ts';
 
-/** A cause, and what was printed when it was last met alone. */
+/**
+ * A confirmed cause of a test failure, with the last run in which it was the only injected fault,
+ * and the error that this run printed.
+ */
 export interface Finding extends Cause {
   readonly plan: Plan;
   readonly run: Run;
@@ -28,31 +32,37 @@ export interface Finding extends Cause {
   readonly text: string;
 }
 
-/** What a plan has shown. */
+/** The result of running one plan and analyzing its failures. */
 export interface PlanResult {
   readonly plan: Plan;
-  /** The run in which all requests could meet its faults. */
+  /** The plan's first run, in which its faults were injected wherever possible. */
   readonly run: Run;
-  /** Tests that passed without faults and failed in it. */
+  /** The tests that passed in the baseline run but failed with the plan's faults. */
   readonly failed: readonly string[];
-  /** Those of them whose causes were looked for. */
+  /** The failed tests whose causes were searched for. */
   readonly searched: readonly string[];
   readonly findings: readonly Finding[];
-  /** How many requests met each fault, in the run in which most did: one that ends a test hides others. */
+  /**
+   * For each fault, the highest number of requests that it affected in any one run. The first run
+   * may undercount, because a fault that ends a test hides later ones.
+   */
   readonly injectedCounts: FaultsMet['counts'];
 }
 
-/** Tests whose causes are looked for. More fail only if all do, and for the same reasons. */
+/**
+ * The maximum number of failed tests whose causes are searched for. If more fail, they almost
+ * certainly share the same causes.
+ */
 const SEARCHED_COUNT_MAX = 200;
 
-/** No search takes so many steps, unless tests fail by chance. */
+/** The maximum number of steps in a search. Only flaky tests make a search this long. */
 const STEP_COUNT_MAX = 40;
 
 export class PlanRunner {
   private readonly suite: SuiteRunner;
   private readonly onFinding: (finding: Finding) => void;
   private baseline: Run | null = null;
-  /** Those of the present plan. */
+  /** The findings of the plan that is currently running. */
   private findings: Finding[] = [];
   private injectedCounts: Partial<Record<FaultName, number>> = {};
 
@@ -62,18 +72,25 @@ export class PlanRunner {
     this.onFinding = onFinding;
   }
 
-  /** Runs the tests without faults. @param laterTimeoutMs Decides how long each later run may take. */
+  /**
+   * Runs the tests without faults.
+   * @param laterTimeoutMs Returns the timeout of later runs, given the duration of the baseline
+   * run.
+   */
   async runBaseline(laterTimeoutMs: (durationMs: number) => number): Promise<Run> {
     this.baseline = await this.suite.runBaseline(laterTimeoutMs);
     return this.baseline;
   }
 
-  /** Whether any request could meet a fault. */
+  /** True if the baseline run had a request that this fault can be injected into. */
   isInjectable(fault: FaultName): boolean {
     return this.suite.meetsTests || this.injectable.some(({ met }) => met[fault] !== undefined);
   }
 
-  /** What the requests of tests could meet that pass without faults. */
+  /**
+   * The requests of the baseline run with their applicable faults, excluding those of tests that
+   * fail even without faults.
+   */
   private get injectable(): readonly RecordedRequest[] {
     const { asked, failed } = this.baseline!;
     return asked.filter(
@@ -96,7 +113,8 @@ export class PlanRunner {
       !(await this.search(plan, run, searched)) &&
       this.suite.canSelect
     ) {
-      // The tests of other files have prepared something for them.
+      // The tests seem to depend on setup in other test files, so the plan is repeated with all
+      // files.
       this.suite.canSelect = false;
       return this.run(plan);
     }
@@ -105,7 +123,11 @@ export class PlanRunner {
     return result;
   }
 
-  /** Runs the tests again until it is known which requests make them fail. @returns false if they need others to pass */
+  /**
+   * Reruns the failed tests until the faults and requests that make them fail are isolated.
+   * @returns false if a test also failed without faults, which suggests that it depends on other
+   * tests
+   */
   private async search(plan: Plan, first: Run, tests: readonly string[]): Promise<boolean> {
     const isLikely = (test: string, { place }: Suspect) =>
       place !== '' && reasonOf(first.output, test).text.includes(place);
@@ -130,7 +152,10 @@ export class PlanRunner {
     return !search.needsOtherTests;
   }
 
-  /** A line may write to several tables, and has the same bug in each. */
+  /**
+   * Adds a finding, or merges it into one with the same fault, call site and operation. A line that
+   * accesses several tables has only one bug.
+   */
   private add(next: Finding): void {
     const { findings } = this;
     const [operation, table = ''] = next.suspect.request.split(' ');
@@ -168,7 +193,8 @@ export class PlanRunner {
       const known = [...failedIn(first), ...failedIn(this.baseline!)];
       const isDisturbed = ended.some((run) => failedIn(run).some((test) => !known.includes(test)));
       if (!isDisturbed) return ended;
-      // They may have wanted the same port, or the same file.
+      // The concurrent runs may have competed for a port or a file, so runs are sequential from now
+      // on.
       suite.canRunInParallel = false;
     }
     const ended: Run[] = [];
@@ -176,7 +202,10 @@ export class PlanRunner {
     return ended;
   }
 
-  /** For faults that no single request meets: with all of them, and without any. */
+  /**
+   * Confirms failures under faults that cannot be traced to one request, by alternating runs with
+   * all of the plan's faults and with none.
+   */
   private async confirmClusterWide(
     plan: Plan,
     first: Run,
@@ -207,7 +236,10 @@ export class PlanRunner {
     return { ...cause, plan, run, error: error || endOf(run), text };
   }
 
-  /** The files whose tests could meet the faults of a plan; `null` for all. */
+  /**
+   * Returns the test files that have requests to which the plan's faults apply, or `null` for all
+   * files.
+   */
   private filesOf({ kinds, isByRequest }: Plan): readonly string[] | null {
     if (!isByRequest || this.suite.meetsTests) return null;
     if (kinds.some(({ fault }) => !(fault in defaultFaults))) return null;
@@ -238,7 +270,7 @@ function countInjected(counts: Partial<Record<FaultName, number>>, { met }: Run)
   }
 }
 
-/** How a run ended whose output names no reason. */
+/** Describes how a run ended, for when its output has no error message for the test. */
 function endOf({ outcome, signal, lastLines }: Run): string {
   if (outcome === 'timeout') return 'the tests timed out';
   return signal === null

@@ -1,32 +1,41 @@
-/** The runs of `ringlet try`. Faults that do not disturb each other share one. */
+/**
+ * Turns the options of `ringlet try` into plans. A plan is a set of faults that are injected in one
+ * run of the tests. Faults that do not interfere with each other share a plan.
+ */
 import { Prng } from '../core/base/prng.ts';
 import type { FaultName, FaultOptions } from '../serve/fault-options.ts';
 
-/** A fault as users know it. */
+/** A fault as it is named on the command line, with the server options that inject it. */
 export interface FaultKind {
-  /** Such as `stale-reads`. */
+  /** The name for `--only`, such as `stale-reads`. */
   readonly name: string;
   readonly fault: FaultName;
   readonly options: FaultOptions;
 }
 
 export interface Plan {
-  /** Names its files. */
+  /** The plan's name, which is also the base name of its log files. */
   readonly name: string;
   readonly kinds: readonly FaultKind[];
   readonly faults: FaultOptions;
   readonly seed: number;
-  /** Single requests meet its faults, so it can be found out which of them a test does not bear. */
+  /**
+   * True if the plan's faults are injected into individual requests, so a failure can be traced to
+   * one request.
+   */
   readonly isByRequest: boolean;
 }
 
 /**
- * The SDK waits a quarter of a second on average after a request was refused as one too many. If all were, tests would take
- * too long for their runner.
+ * The fraction of requests that are throttled. The SDK backs off for 250 ms on average after each,
+ * so throttling all requests would make tests exceed their runner's timeout.
  */
 const THROTTLED_RATE = 0.2;
 
-/** Shares are as large as a program must bear: whoever tries again comes to an end. */
+/**
+ * All fault kinds. Their rates are as high as a correct application must tolerate: retries succeed,
+ * so one that retries always finishes.
+ */
 const kinds: readonly FaultKind[] = [
   { name: 'partial-batches', fault: 'partialBatches', options: { partialBatches: 1 } },
   { name: 'conflicts', fault: 'conflicts', options: { conflicts: 1 } },
@@ -41,7 +50,10 @@ const kinds: readonly FaultKind[] = [
   { name: 'slow-links', fault: 'latencyMs', options: { latencyMs: 10 } },
 ];
 
-/** The kinds that share a run. All others are tried on request, each alone. */
+/**
+ * The faults that are tested by default, in one shared run. Every other fault runs alone, and only
+ * if `--only` names it.
+ */
 const defaultNames: readonly string[] = [
   'partial-batches',
   'conflicts',
@@ -50,7 +62,7 @@ const defaultNames: readonly string[] = [
   'late-indexes',
   'stale-reads',
 ];
-/** Names the files of their run, unless it has one kind alone. */
+/** The name of a plan that combines several of the default faults. */
 const USUAL = 'usual';
 
 const clusterWideNames: readonly string[] = ['dead-node', 'slow-links', 'late-expiry'];
@@ -58,12 +70,15 @@ const clusterWideNames: readonly string[] = ['dead-node', 'slow-links', 'late-ex
 export const MIXED = 'mixed';
 export const planNames: readonly string[] = [...kinds.map(({ name }) => name), MIXED];
 
-/** The usual faults together. While none takes place, it is noted which requests could meet them. */
+/**
+ * The server options for all default faults. The baseline run sets them to record which requests
+ * they apply to, without injecting them.
+ */
 export const defaultFaults: FaultOptions = optionsOf(
   kinds.filter(({ name }) => defaultNames.includes(name)),
 );
 
-/** A plan with those of its faults that requests can meet; `null` if there are none. */
+/** Returns the plan without the faults that apply to no request, or `null` if none remain. */
 export function narrow(plan: Plan, isInjectable: (fault: FaultName) => boolean): Plan | null {
   if (!plan.isByRequest) return plan;
   const left = plan.kinds.filter(({ fault }) => !(fault in defaultFaults) || isInjectable(fault));
@@ -73,7 +88,11 @@ export function narrow(plan: Plan, isInjectable: (fault: FaultName) => boolean):
   return planOf(names, plan.seed);
 }
 
-/** @param only Names, or `null` for the usual ones. @param mixedCount Runs with several faults, each from a seed of its own. */
+/**
+ * Returns the plans to run.
+ * @param only The fault names from `--only`, or `null` for the default faults.
+ * @param mixedCount The number of runs with a random mix of faults, each from its own seed.
+ */
 export function plansOf(only: readonly string[] | null, seed: number, mixedCount: number): Plan[] {
   const isWanted = (name: string) => only === null || only.includes(name);
   const shared = planOf(defaultNames.filter(isWanted), seed);

@@ -1,22 +1,28 @@
-/** Finds out where the tests of a project expect DynamoDB: which ports, and which variables have its address. */
+/**
+ * Reads a project's configuration files to find the ports on which its tests expect DynamoDB, and
+ * the environment variables that hold its endpoint.
+ */
 import fs from 'node:fs';
 import path from 'node:path';
 
 export interface ProjectSettings {
   readonly ports: readonly number[];
-  /** Names of environment variables. */
+  /** The names of the environment variables that hold the DynamoDB endpoint. */
   readonly variables: readonly string[];
 }
 
-/** For a command that names the port itself. */
+/** The settings when `--port` is given, in which case no configuration files are read. */
 export const NO_SETTINGS: ProjectSettings = { ports: [], variables: [] };
 
-/** Larger files are no settings. */
+/** Files above this size are assumed not to be configuration files, and are skipped. */
 const FILE_BYTES_MAX = 1024 * 1024;
 
 const PORT_MAX = 65_535;
 
-/** For each kind of file a pattern that finds ports, if the file also has the word. */
+/**
+ * For each kind of configuration file: its name, a word that it must contain, and a pattern that
+ * captures its ports.
+ */
 const kinds: readonly (readonly [name: RegExp, word: RegExp, port: RegExp])[] = [
   [/^jest-dyna\w+-config\.\w+$/, /port/, /\bport['"]?\s*:\s*(\d+)/g],
   [/^(?:docker-)?compose[\w.-]*\.ya?ml$/, /dynamodb-local/, /\b(\d+):8000\b/g],
@@ -26,10 +32,15 @@ const kinds: readonly (readonly [name: RegExp, word: RegExp, port: RegExp])[] = 
 const VARIABLE =
   /^\s*(?:export\s+)?(\w*DYNAMO\w*(?:URL|ENDPOINT)\w*|\w*ENDPOINT\w*DYNAMO\w*)\s*=/gim;
 
-/** These are common, and mean nothing else. */
+/**
+ * Variables that are always set to the endpoint, because they are common and have no other meaning.
+ */
 const usualVariables = ['DYNAMODB_ENDPOINT', 'DYNAMODB_URL', 'DYNAMODB_ENDPOINT_URL'] as const;
 
-/** @param root The folder in which the tests are started. */
+/**
+ * Reads the settings from the configuration files in `root`, the directory in which the tests are
+ * started.
+ */
 export function readSettings(root: string): ProjectSettings {
   const ports = new Set<number>();
   const variables = new Set<string>(usualVariables);
@@ -56,7 +67,7 @@ function listFiles(root: string): string[] {
   }
 }
 
-/** What cannot be read says nothing. */
+/** Returns a file's text, or an empty string if the file is unreadable or too large. */
 function readText(file: string): string {
   try {
     return fs.statSync(file).size > FILE_BYTES_MAX ? '' : fs.readFileSync(file, 'utf8');

@@ -1,4 +1,4 @@
-/** What `ringlet try` prints for people. */
+/** Formats the human-readable console output of `ringlet try`. */
 import path from 'node:path';
 import { shorten } from '../core/base/check.ts';
 import { formatCount, plural } from '../terminal/output.ts';
@@ -10,7 +10,7 @@ import { MIXED, type Plan } from './plans.ts';
 import type { Run } from './run.ts';
 import type { RecordedRequest } from './trial/trial.ts';
 
-/** Tests that are named. */
+/** The maximum number of test names in one list of the output. */
 export const NAMED_COUNT_MAX = 5;
 
 /**
@@ -23,10 +23,10 @@ const staleReadFaults: Readonly<Record<string, RegExp>> = {
   'stale-reads': /^(?:(?:Batch)?(?:GetItem|ExecuteStatement)|Query|Scan|read) /,
 };
 
-/** The story has all of it. */
+/** The console shows at most this many characters of an error. The bug report has the full text. */
 const ERROR_LENGTH_MAX = 100;
 
-/** The name by which users know the fault of a finding. */
+/** Returns the command-line name of a finding's fault, such as `stale-reads`. */
 export function nameOfFault({ plan, suspect }: Finding): string {
   if (plan.name.startsWith(MIXED)) return plan.name;
   return plan.kinds.find(({ fault }) => fault === suspect.fault)?.name ?? plan.name;
@@ -55,7 +55,9 @@ export function lineOfFinding(finding: Finding): string {
 }
 
 /**
- * @param wanted Also those that were not tried, because no request could meet their faults.
+ * Returns the summary that is printed after all runs.
+ * @param wanted All requested plans, including those that were skipped because their faults applied
+ * to no request.
  * @param missesEarlierCalls See `TrialOptions`.
  * @param recorded The requests of the baseline run.
  */
@@ -105,7 +107,10 @@ function linesOfUnexplained(result: PlanResult): string[] {
   ];
 }
 
-/** Which faults requests have met, and which they could not meet: the tests say nothing of those. */
+/**
+ * Lists the faults that were injected, and those that remain untested because they applied to no
+ * request.
+ */
 function linesOfInjected(
   wanted: readonly Plan[],
   results: readonly PlanResult[],
@@ -139,7 +144,10 @@ function linesOfInjected(
   ];
 }
 
-/** @param mark Begins each line. */
+/**
+ * Formats the first few names as lines that start with `mark`, followed by the number of the
+ * others.
+ */
 export function firstOf(names: readonly string[], mark = ' '): string[] {
   const others = names.length - NAMED_COUNT_MAX;
   return [

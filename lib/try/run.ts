@@ -1,4 +1,7 @@
-/** A run of the tried command: a new cluster with the faults of a plan, and what the command made of it. */
+/**
+ * Executes the test command once. A run starts servers on a fresh cluster with the faults of a
+ * plan, spawns the command, and collects its outcome, its failed tests and the recorded requests.
+ */
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
@@ -21,51 +24,60 @@ import { addReports, readReports, type ServerReport } from './trial/server-repor
 import { Trial, type TrialOptions } from './trial/trial.ts';
 
 export interface RunOptions {
-  /** The program and its arguments; a single text is for the shell. */
+  /** The program and its arguments. A single string is run by the shell. */
   readonly command: readonly string[];
-  /** 0 takes a free one, `null` that which most programs expect, if it is free. */
+  /**
+   * The DynamoDB port. 0 selects a free port, and `null` selects the standard port 8000 if it is
+   * free.
+   */
   readonly port: number | null;
   readonly redisPort: number;
   readonly settings: ProjectSettings;
   readonly timeoutMs: number;
-  /** Gets the output of each run, and what its requests met. */
+  /** The log directory, which receives each run's output and its list of injected faults. */
   readonly directory: string;
   readonly signal: AbortSignal;
   readonly clusters: RunClusters;
 }
 
 export interface RunPlan {
-  /** Names its files. */
+  /** The run's name, which is the base name of its log files. */
   readonly name: string;
   readonly faults: FaultOptions;
   readonly seed: number;
   readonly trial: TrialOptions;
-  /** The files whose tests shall run, for runners that can choose; `null` for all. */
+  /** The test files to run if the runner supports selecting files, or `null` for all. */
   readonly files: readonly string[] | null;
 }
 
 export interface Run extends ServerReport {
-  /** `timeout`: it was ended. */
+  /** How the command ended. `timeout` means that it was killed for exceeding its time limit. */
   readonly outcome: 'passed' | 'failed' | 'timeout';
   /** The signal that ended the command, such as `SIGKILL`; `null` if none did. */
   readonly signal: string | null;
-  /** Empty if the output does not name them. */
+  /** The names of the failed tests. The array is empty if the output names none. */
   readonly failed: readonly string[];
   /** The end of the output, if it names no failed test. */
   readonly lastLines: readonly string[];
-  /** All that was printed, or the end of it. */
+  /** The command's output, or only its end if it is very long. */
   readonly output: string;
   readonly durationMs: number;
   readonly logFile: string;
-  /** That of DynamoDB's requests. */
+  /** The port on which the server accepted DynamoDB requests. */
   readonly port: number;
 }
 
-/** The end of a long output has the names. */
+/**
+ * Only this many bytes at the end of the output are parsed, since runners list their failed tests
+ * last.
+ */
 const READ_BYTES_MAX = 4 * 1024 * 1024;
 const LAST_LINE_COUNT = 5;
 
-/** Each run has a cluster of its own. That of the next one is opened while the present run goes on. */
+/**
+ * Provides a fresh cluster for each run of the test command. The next run's cluster is opened in
+ * the background during the current run.
+ */
 export class RunClusters {
   private readonly seed: number;
   private next: Promise<Cluster>;
@@ -75,7 +87,7 @@ export class RunClusters {
     this.next = this.open();
   }
 
-  /** The caller closes it. */
+  /** Returns a fresh cluster, which the caller must close. */
   take(): Promise<Cluster> {
     const taken = this.next;
     this.next = this.open();
@@ -84,7 +96,7 @@ export class RunClusters {
 
   private open(): Promise<Cluster> {
     const opened = openOwnCluster({ isInMemory: true, seed: this.seed });
-    // Whoever takes it gets the error.
+    // This prevents an unhandled rejection. The caller of `take` still receives the error.
     opened.catch(() => {});
     return opened;
   }
@@ -95,12 +107,16 @@ export class RunClusters {
   }
 }
 
-/** @throws {InputError} if a port is in use, or the command cannot be started */
+/**
+ * Runs the test command once against a fresh cluster with the plan's faults.
+ * @throws {InputError} if a port is in use, or the command cannot be started
+ */
 export async function runPlan(plan: RunPlan, options: RunOptions): Promise<Run> {
   const { port, redisPort, directory, signal, clusters, settings } = options;
   const { name, faults, seed, trial: trialOptions, files } = plan;
   const logFile = path.join(directory, `${name}.log`);
-  // Hidden, because people only look for the other files.
+  // The directory for the test servers' reports is hidden, because users only need the logs and bug
+  // reports.
   const reports = fs.mkdtempSync(path.join(directory, `.${name}-`));
   using _removal = { [Symbol.dispose]: () => removeReports(reports) };
   const trial = new Trial(trialOptions);
@@ -127,7 +143,8 @@ export async function runPlan(plan: RunPlan, options: RunOptions): Promise<Run> 
   writeFaultLog(met, path.join(directory, `${name}.faults`));
   const output = readEnd(logFile);
   const failed = failedTests(output);
-  // Tests that end their process can hide that others have failed.
+  // The exit status alone is not enough, because a test that calls `process.exit(0)` can hide
+  // earlier failures.
   const isPassed = status === 0 && failed.length === 0;
   const outcome = isPassed ? 'passed' : status === null ? 'timeout' : 'failed';
   const last = failed.length > 0 ? [] : lastLines(output, LAST_LINE_COUNT);
@@ -154,7 +171,7 @@ function removeReports(directory: string): void {
   }
 }
 
-/** Shells tell of a signal by a status above this. */
+/** Shells report death by a signal as this number plus the signal's number. */
 const SIGNALLED = 128;
 
 function signalOf(status: number | null): string | null {
@@ -164,7 +181,10 @@ function signalOf(status: number | null): string | null {
   return name;
 }
 
-/** @returns its exit status, as a shell tells it; `null` if it took too long */
+/**
+ * Runs the command, and returns its exit status as a shell would report it, or `null` if it timed
+ * out.
+ */
 async function runCommand(
   { command, timeoutMs, signal }: RunOptions,
   env: NodeJS.ProcessEnv,
@@ -189,7 +209,8 @@ async function runCommand(
   } finally {
     clearTimeout(timer);
     signal.removeEventListener('abort', end);
-    // A server that the tests have left behind would disturb the next run.
+    // Leftover processes are killed, because a server that the tests left running would disturb the
+    // next run.
     end();
   }
 }
@@ -222,7 +243,8 @@ function killProcessTree(child: ChildProcess): void {
   const { pid } = child;
   if (pid === undefined) return;
   if (process.platform === 'win32') {
-    // Windows reuses pids quickly, so that of an exited command may belong to another program.
+    // Windows reuses pids quickly, so the pid of an exited command may already belong to another
+    // program.
     if (child.exitCode !== null || child.signalCode !== null) return;
     spawnSync('taskkill', ['/pid', `${pid}`, '/T', '/F']);
     child.kill();
@@ -231,7 +253,7 @@ function killProcessTree(child: ChildProcess): void {
   try {
     process.kill(-pid, 'SIGKILL');
   } catch {
-    // All of them have ended.
+    // All processes of the group have already exited.
   }
 }
 
@@ -248,7 +270,7 @@ function readEnd(file: string): string {
   return bytes.toString();
 }
 
-/** Writes a line for each fault that a request met. */
+/** Writes a file with one line for each injected fault. */
 function writeFaultLog({ last }: FaultsMet, file: string): void {
   const lines = last.map(({ timeMs, fault, operation, about }) => {
     const time = new Date(timeMs).toISOString().slice(11, -1);
@@ -257,8 +279,9 @@ function writeFaultLog({ last }: FaultsMet, file: string): void {
   fs.writeFileSync(file, lines.join(''));
 }
 
-// The environment of the tried command: how its programs find the server, whatever settings a project has, and which module
-// all processes of Node.js load first.
+// Builds the environment of the test command. It points all clients at the server of `ringlet try`,
+// whatever the project has configured, and makes every Node.js and Python process load a preload
+// module first.
 
 type Environment = NodeJS.ProcessEnv;
 
@@ -267,12 +290,15 @@ interface Addresses {
   readonly redisUrl: string;
 }
 
-/** Has a module that Python loads first. */
+/**
+ * The directory with `sitecustomize.py`, which Python loads at startup if it is on `PYTHONPATH`.
+ */
 const PYTHON_DIRECTORY = fileURLToPath(new URL('./preload/python', import.meta.url));
 
 /**
- * Lets tools run tests that they have run before with the same files, and keep no result of runs with faults. A daemon
- * would hand on the environment of this run to later ones.
+ * Returns variables that make Turborepo and Nx rerun unchanged tests, and keep results with faults
+ * out of their caches. The Nx daemon is disabled because it would pass this run's environment to
+ * later runs.
  */
 const withoutCaches = (directory: string) => ({
   TURBO_FORCE: 'true',
@@ -283,9 +309,10 @@ const withoutCaches = (directory: string) => ({
 });
 
 /**
- * @param given What the processes shall know, besides the addresses.
- * @param directory That of the run.
- * @param names Further variables that have the address of DynamoDB's API in this project.
+ * Returns the environment variables for the test command.
+ * @param given Variables to set in addition to the server's addresses.
+ * @param directory The run's directory.
+ * @param names Further variables in which this project expects the DynamoDB endpoint.
  */
 function environmentOf(
   server: Addresses,
@@ -297,7 +324,7 @@ function environmentOf(
   clearAddresses(env);
   redirectClients(env, server, TRY_MARK);
   for (const name of names) env[name] = server.url;
-  // Python's clients would ask a proxy for this machine too.
+  // Python's clients would otherwise send even loopback requests through a configured proxy.
   for (const name of ['NO_PROXY', 'no_proxy'])
     env[name] = joined(process.env[name], ',', '127.0.0.1,localhost');
   env.PYTHONPATH = joined(PYTHON_DIRECTORY, path.delimiter, env.PYTHONPATH ?? '');
@@ -317,10 +344,13 @@ function joined(first: string | undefined, separator: string, second: string): s
 }
 
 /**
- * Some tools hand on few variables, but this one. So the file that it names has the others. It stays beside the folder,
- * since a process that has outlived its run could start no other without it.
+ * Writes a loader for the preload module, and returns the Node.js option that runs it. Some tools
+ * pass on `NODE_OPTIONS` but few other variables, so the loader restores the others. It is stored
+ * next to the run's directory and is not deleted, because a process that outlives the run could not
+ * start Node.js without it.
  *
- * Sources run only in releases of Node.js that read TypeScript. In the package there is a single file for all releases.
+ * The source form needs a Node.js release that runs TypeScript. The package has a single file for
+ * all releases.
  */
 function preloadOption(env: Environment, directory: string): [flag: string, value: string] {
   const isSource = import.meta.url.endsWith('.ts');
@@ -337,10 +367,9 @@ function preloadOption(env: Environment, directory: string): [flag: string, valu
 }
 
 /**
- * Scripts may replace `NODE_OPTIONS`, as those with `--experimental-vm-modules` for Jest do. So a `node` that comes first in
- * `PATH` starts the next one there with the option.
- *
- * @returns its folder
+ * Writes a `node` shim for the front of `PATH`, and returns its directory. The shim starts the real
+ * `node` with the preload option, which is needed when a script overwrites `NODE_OPTIONS`, as is
+ * common for Jest's `--experimental-vm-modules`.
  */
 function writeNodeShim(directory: string, option: readonly string[]): string {
   const own = `${directory}.bin`;
@@ -361,7 +390,10 @@ exit 127
   return own;
 }
 
-/** Node.js splits the variable at spaces, and takes backslashes for escapes within quotes. */
+/**
+ * Quotes a path for `NODE_OPTIONS`. Node.js splits that variable at spaces, and treats backslashes
+ * inside quotes as escapes.
+ */
 function quoted(file: string): string {
   return `"${file.replace(/["\\]/g, '\\$&')}"`;
 }

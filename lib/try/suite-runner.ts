@@ -1,4 +1,7 @@
-/** Runs the tests of a program, with what is known of it from earlier runs. */
+/**
+ * Runs a project's test suite repeatedly. The baseline run, which has no faults, shows how the
+ * application sends its requests, and later runs use that knowledge.
+ */
 import path from 'node:path';
 import type { FaultName } from '../serve/fault-options.ts';
 import { DYNAMO_PORT } from '../serve/ports.ts';
@@ -14,20 +17,26 @@ import {
 } from './trial/trial.ts';
 
 export interface SuiteOptions extends RunOptions {
-  /** The folder of the project. */
+  /** The project's root directory. */
   readonly root: string;
   readonly seed: number;
-  /** See {@link TrialOptions}. */
+  /**
+   * True if a stale read may also miss the writes of earlier calls into the application. See
+   * {@link TrialOptions}.
+   */
   readonly missesEarlierCalls: boolean;
 }
 
-/** A part of a plan, or all of it. */
+/** Limits one run of a plan to some of its faults and test files. */
 export interface RunScope {
-  /** Names its files. */
+  /** The run's name, which is the base name of its log files. */
   readonly name: string;
-  /** The requests that meet faults; `null` for all that can. */
+  /**
+   * The only faults to inject, each with its request and test, or `null` to inject wherever
+   * possible.
+   */
   readonly only: readonly TestSuspect[] | null;
-  /** The files whose tests have to run, relative to the project; `null` for all. */
+  /** The test files to run, relative to the project's root, or `null` for all. */
   readonly files: readonly string[] | null;
 }
 
@@ -36,18 +45,31 @@ const PORT_IN_USE = /EADDRINUSE|address already in use|port is already allocated
 export class SuiteRunner {
   private options: SuiteOptions;
   private wrappers: readonly string[] = [];
-  /** The tests ask the server themselves, and there is no program between. */
+  /**
+   * True if test code sends all requests itself, with no application in between. Faults are then
+   * injected into the tests' own requests.
+   */
   meetsTests = false;
-  /** Two runs may take place at a time. Programs that only know a port need it for themselves. */
+  /**
+   * True if two runs may execute concurrently. It is false if some requests bypass the preload
+   * module, because their clients may need a fixed port.
+   */
   canRunInParallel = false;
-  /** The runner runs some files alone, and their tests need no others. */
+  /**
+   * True while a subset of the test files can be run: the runner supports it, and the tests do not
+   * depend on other files.
+   */
   canSelect = true;
 
   constructor(options: SuiteOptions) {
     this.options = options;
   }
 
-  /** Runs the tests without faults, and learns how the program asks. @param laterTimeoutMs How long each later run may take. */
+  /**
+   * Runs the tests without faults, and records how the application sends requests.
+   * @param laterTimeoutMs Returns the timeout of later runs, given the duration of the baseline
+   * run.
+   */
   async runBaseline(laterTimeoutMs: (durationMs: number) => number): Promise<Run> {
     const faults = Object.keys(defaultFaults) as FaultName[];
     const start = () => {
@@ -63,7 +85,8 @@ export class SuiteRunner {
     };
     let run = await start();
     if (run.outcome === 'failed' && PORT_IN_USE.test(run.output)) {
-      // The tests start a server of their own there.
+      // The tests probably start their own server on the port, so the run is repeated without
+      // occupying it.
       const settings = { ...this.options.settings, ports: [] };
       this.options = { ...this.options, port: this.options.port ?? 0, settings };
       run = await start();
@@ -75,10 +98,15 @@ export class SuiteRunner {
     return run;
   }
 
-  /** @param hasPorts Of two runs at a time only one has them. */
+  /**
+   * Runs the tests with the faults of a plan.
+   * @param hasPorts False to listen on free ports. Only one of two concurrent runs can use the
+   * configured ports.
+   */
   async run(plan: Plan, { name, only, files }: RunScope, hasPorts = true): Promise<Run> {
     const { options } = this;
-    // Such faults have no single request that could be spared.
+    // Cluster-wide faults cannot be vetoed per request, so a run without them must omit their
+    // options.
     const isWithout = !plan.isByRequest && only?.length === 0;
     const faults = plan.kinds.map(({ fault }) => fault);
     const given = {
@@ -92,7 +120,7 @@ export class SuiteRunner {
     const run = await runPlan(given, { ...options, ...ports });
     if (run.met.requestCount > 0 || run.outcome !== 'passed') return run;
     if (given.files !== null) {
-      // The runner has found no tests.
+      // The runner found no tests in the selected files, so this run and later ones use all files.
       this.canSelect = false;
       return this.run(plan, { name, only, files }, hasPorts);
     }
@@ -122,12 +150,16 @@ export class SuiteRunner {
   }
 }
 
-/** Lines that send different requests, such as the one of a function that all others use. */
+/**
+ * Returns the wrappers: source lines that send several different requests, such as a shared
+ * database helper. A finding names their callers instead.
+ */
 function wrappersIn(recorded: readonly RecordedRequest[]): string[] {
   const requests = new Map<string, Set<string>>();
   for (const { places, request } of recorded) {
     const lines = places.map(lineOf);
-    // The line next to the test has nobody else to name.
+    // A line that a test calls directly is never a wrapper, because it has no caller in the
+    // application to blame.
     for (const [index, line] of lines.entries()) {
       const next = lines[index + 1];
       if (next === undefined || isInTest(next)) continue;

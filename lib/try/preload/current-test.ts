@@ -1,14 +1,20 @@
-/** Finds out which test runs now, for the runners of Node.js. */
+/** Determines which test is currently running in Vitest, Jest, Mocha or `node:test`. */
 import module from 'node:module';
 
 export interface CurrentTest {
-  /** The names of its groups and its own, with spaces between. '' if none runs, or the runner is not known. */
+  /**
+   * The names of the test's suites and its own name, joined by spaces. It is empty if no test is
+   * running or the runner is unknown.
+   */
   readonly test: string;
-  /** '' if it is not known. */
+  /** The path of the test file, or an empty string if it is unknown. */
   readonly file: string;
 }
 
-/** The global object of the code that asks. Jest runs tests in a context that has its own. */
+/**
+ * The global object of the code that sends a request. Jest runs each test file in a VM context with
+ * its own globals.
+ */
 export type Realm = typeof globalThis & {
   readonly [JEST_STATE]?: { readonly state?: { currentTestName?: string; testPath?: string } };
   readonly __vitest_worker__?: { readonly current?: VitestTask; readonly filepath?: string };
@@ -30,7 +36,7 @@ interface Runnable {
   fullTitle(): string;
 }
 
-/** Of Mocha or `node:test`, which tell when a test begins. */
+/** The current test of Mocha or `node:test`, which a hook sets whenever a test starts. */
 let tracked: CurrentTest = { test: '', file: '' };
 
 export function currentTest({ __vitest_worker__: vitest, [JEST_STATE]: jest }: Realm): CurrentTest {
@@ -47,10 +53,16 @@ function namesOf(task: VitestTask | undefined): string[] {
   return [...namesOf(task.suite), task.name];
 }
 
-/** The first process of `node:test` for a file. Programs that a test starts inherit the variable. */
+/**
+ * The variable that marks the process that `node:test` started for a test file. Child processes of
+ * a test inherit it, and so do not install the hook again.
+ */
 const FIRST = 'RINGLET_TRY_TEST';
 
-/** With options for Node.js it starts its second file. */
+/**
+ * Matches Mocha's entry files. When it is given Node.js options, Mocha respawns itself as
+ * `lib/cli/cli.js`.
+ */
 const MOCHA = /[\\/](?:_?mocha(?:\.c?js)?|mocha[\\/]lib[\\/]cli[\\/]cli\.js)$/;
 
 export function trackTests(program: string): void {
@@ -59,7 +71,8 @@ export function trackTests(program: string): void {
     trackMocha();
   } else if (env.NODE_TEST_CONTEXT !== undefined && env[FIRST] === undefined) {
     env[FIRST] = String(process.pid);
-    // An `import` of it would make each program report like a test. Older releases than 20.16 cannot do this.
+    // A static import of `node:test` would make every process print a test report. Node.js releases
+    // before 20.16 lack `getBuiltinModule`, so their tests are not tracked.
     process.getBuiltinModule?.('node:test').beforeEach((context) => {
       const { name, fullName = name } = context as { name: string; fullName?: string };
       tracked = { test: fullName.replaceAll(' > ', ' '), file: program };

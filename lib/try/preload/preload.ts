@@ -1,13 +1,15 @@
 /**
- * Loaded first in each process of Node.js that `ringlet try` starts, also by runners of tests. Each request to DynamoDB's
- * API says in a header which lines it comes from, and in which test. It goes to the server of `ringlet try`, whatever
- * address the program has.
+ * The module that `ringlet try` preloads into every Node.js process of the test command, including
+ * those that test runners start. It redirects each DynamoDB request to the server of `ringlet try`,
+ * whatever endpoint the application has configured, and adds a header with the request's call sites
+ * and test.
  *
  * Invariants:
- * 1. No request to DynamoDB's API leaves the machine.
- * 2. Nothing else changes, and nothing here fails: the program must not notice.
+ * 1. No DynamoDB request leaves the machine.
+ * 2. Nothing else changes and nothing here throws, so the application cannot notice the module.
  *
- * In the package this module is a single CommonJS file, for all releases of Node.js that a project may have.
+ * The package bundles this directory into one CommonJS file, which runs on any Node.js release that
+ * a project may use.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
@@ -24,20 +26,24 @@ import { readRunConfig } from '../trial/run-config.ts';
 import { currentTest, type Realm, trackTests } from './current-test.ts';
 import { hookRedis } from './redis-callers.ts';
 
-// Remembers which lines have called an SDK. Where a program is compiled to older JavaScript, nothing else tells, as soon as
-// the SDK has waited for something: only for `await` itself does Node.js know who waits.
+// Hooks into the AWS SDKs to record the call sites of each SDK call. Node.js keeps async stack
+// traces only across a native `await`. In code that is compiled to older JavaScript, the call sites
+// would therefore be lost by the time the request is sent.
 //
-// The SDKs are changed while they are loaded, since Jest loads them in a way of its own. A release that looks different
-// stays as it is.
+// The SDKs' source is patched as it is compiled, because Jest has its own module loader. An SDK
+// release with a different layout is left unchanged.
 
 const callers = new AsyncLocalStorage<readonly string[]>();
 
-/** The lines that called the SDK for the present request. */
+/** Returns the call sites that were recorded when the SDK was called for the current request. */
 function sdkCallSites(): readonly string[] {
   return callers.getStore() ?? [];
 }
 
-/** Under this name all contexts of the process find {@link remember}. */
+/**
+ * The name of the symbol on `node:http` through which code in any VM context finds the function
+ * that installs the hook.
+ */
 const NAME = 'ringlet.try';
 
 type Method = (this: unknown, ...given: unknown[]) => unknown;
@@ -51,7 +57,10 @@ const sdkModules = [
   { file: /[\\/]aws-sdk[\\/]lib[\\/]request\.js$/, owner: 'AWS.Request', method: 'runTo' },
 ] as const;
 
-/** @param capture Finds the lines that have led to a call. */
+/**
+ * Patches the SDKs that are loaded from now on, so that each call records its call sites.
+ * @param capture Returns the call sites in the current stack.
+ */
 function hookSdks(capture: () => readonly string[]): void {
   const remember = (owner: { readonly prototype: Record<string, Method> }, method: string) => {
     const { [method]: call } = owner.prototype;
@@ -71,64 +80,80 @@ function hookSdks(capture: () => readonly string[]): void {
   vm.Script = class extends Script {
     constructor(code: string, options?: vm.ScriptOptions | string) {
       const end = hookCodeFor(typeof options === 'object' ? options.filename : options);
-      // Jest has put the module into a function already.
+      // Jest has already wrapped the module in a function, so the hook goes before the wrapper's
+      // end.
       super(end === '' ? code : code.replace(/\}\}\);?\s*$/, (last) => `${end}${last}`), options);
     }
   };
 }
 
-/** The code that follows a module of an SDK; '' for all others. */
+/**
+ * Returns the code to append to a file to hook it, or an empty string if the file is not an SDK
+ * module.
+ */
 function hookCodeFor(file: unknown): string {
   const part = sdkModules.find((one) => typeof file === 'string' && one.file.test(file));
   if (part === undefined) return '';
   const { owner, method } = part;
-  // A test may have replaced the module.
+  // The generated code checks that the hook exists, because a test may have mocked `http`.
   const remember = `require('http')[Symbol.for('${NAME}')]`;
   return `\n;if (${owner} && ${remember}) ${remember}(${owner}, '${method}');\n`;
 }
 
-// Lets a runner of tests run some files alone. Runners take them as arguments, which nobody else can add: the command that
-// starts one may be hidden in scripts.
+// Restricts a test runner to the given test files. Runners take files as arguments, but the
+// runner's command may be hidden in a script, so the arguments are changed inside the runner's
+// process.
 //
-// Invariant: what was chosen before stays chosen. A runner that is not known, or whose arguments name files, runs
-// more than it has to.
+// Invariant: no required test is dropped. An unknown runner, or one whose arguments already name
+// files, only runs more tests than necessary.
 
-/** The first arguments that name a command of Vitest. */
+/** Vitest's subcommands. File arguments must be inserted after them. */
 const VITEST_COMMANDS = ['run', 'watch', 'dev', 'related', 'bench'];
 
-/** @param files Absolute paths; `null` for all. */
+/**
+ * Makes the current process run only these test files, if it belongs to a known runner.
+ * @param files Absolute paths, or `null` for all files.
+ */
 function selectTests(program: string, files: readonly string[] | null): void {
   const { argv, env } = process;
   if (/[\\/]vitest(?:\.m?js)?$/.test(program)) {
     argv.splice(VITEST_COMMANDS.includes(argv[2] ?? '') ? 3 : 2, 0, ...(files ?? []));
-    // A test that is tried again passes in spite of a fault.
+    // Vitest's retries are disabled, because a retried test would pass despite the fault.
     argv.push('--retry=0');
   } else if (files === null) {
     return;
   } else if (/[\\/]jest(?:\.js)?$/.test(program)) {
-    // It takes patterns.
+    // Jest treats its file arguments as regular expressions, so the paths are escaped.
     argv.splice(2, 0, ...files.map((file) => file.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')));
   } else if (env.NODE_TEST_CONTEXT !== undefined && env.RINGLET_TRY_TEST === undefined) {
-    // The runner has started a process for this file, which passes without a test.
+    // `node:test` starts one process per file. If that process exits immediately, the file passes
+    // without running a test.
     if (!files.includes(program)) process.exit();
   }
 }
 
-// Finds the lines of a project in stack traces.
+// Captures call sites: the locations in the current stack trace that belong to the project, rather
+// than to its dependencies.
 
-/** Deep enough for programs with many layers. */
+/** The stack trace limit during a capture. It is high enough for applications with many layers. */
 const STACK_DEPTH = 200;
-/** The lines that are told of a request. */
+/** The maximum number of call sites that one stack capture returns. */
 const CALL_SITE_COUNT_MAX = 12;
 
 const FOREIGN = /[\\/](?:node_modules|\.yarn|\.pnp\.[cm]?js)(?:[\\/]|$)/;
-/** `at name (place)` or `at place`. Folders may have brackets in their names. */
+/**
+ * A stack frame is `at name (location)` or `at location`. Directory names may contain parentheses
+ * too.
+ */
 const NAMED =
   /^\s*at (?!async (?:file:|[\\/]|[A-Za-z]:[\\/])|file:|[\\/]|[A-Za-z]:[\\/]).*? \((.+)\)$/;
 const PLAIN = /^\s*at (?:async )?(.+)$/;
 const CALL_SITE = /^((?:file:\/\/)?(?:[\\/]|[A-Za-z]:[\\/]).*):(\d+:\d+)$/;
 
-/** Such as `/srv/shop/cart.ts:12:5`; `null` for a line without a file. */
+/**
+ * Returns the location in a line of a stack trace, such as `/srv/shop/cart.ts:12:5`, or `null` if
+ * the line names no file.
+ */
 export function callSiteIn(line: string): string | null {
   const found = NAMED.exec(line)?.[1] ?? PLAIN.exec(line)?.[1] ?? '';
   const [, file, position] = CALL_SITE.exec(found) ?? [];
@@ -148,10 +173,10 @@ function readStack(): string[] {
   return String(stack).split('\n');
 }
 
-/** All modules that are loaded into a program are in the folder of this one. */
+/** The directory of the preloaded modules, whose frames are not call sites. */
 const ownDirectory = (callSiteIn(readStack()[1] ?? '') ?? '').replace(/[^\\/]*$/, '');
 
-/** The lines of the project that have led here, the innermost first. */
+/** Returns the project's call sites in the current stack, innermost first. */
 function currentCallSites(): string[] {
   return readStack()
     .flatMap((line) => callSiteIn(line) ?? [])
@@ -166,7 +191,10 @@ type Options = Omit<RequestOptions, 'headers'> & { readonly headers: Headers };
 const LOOPBACK: readonly string[] = ['127.0.0.1', 'localhost', '::1', '[::1]'];
 const TARGET = /^DynamoDB(?:Streams)?_/;
 
-/** Requests to the program's own servers, which tests call one after the other. */
+/**
+ * The id of the incoming HTTP request that the application is handling. It groups the DynamoDB
+ * requests of one call from a test.
+ */
 const calls = new AsyncLocalStorage<string>();
 let callCount = 0;
 
@@ -191,12 +219,12 @@ function trackIncomingRequests({ prototype }: { readonly prototype: { emit: Emit
   };
 }
 
-/** The global object of whoever has made an object. */
+/** Returns the global object of the VM context in which an object was created. */
 function realmOf(made: object): Realm {
   try {
     return (made.constructor.constructor as FunctionConstructor)('return globalThis')();
   } catch {
-    // The program allows no code that is made from text.
+    // The process disallows code generation from strings.
     return globalThis;
   }
 }
@@ -212,25 +240,28 @@ function hasHeaders(given: unknown): given is Options {
   );
 }
 
-/** A library that plays the server itself, as msw does. */
+/** True if a mocking library such as msw handles the request itself. */
 function isMocked({ agent }: Options): boolean {
   return typeof agent === 'object' && /^Mock/.test(agent.constructor.name);
 }
 
-/** The server at the start, for programs that change their environment. */
+/**
+ * The server's URL at startup, which is the fallback if the application changes its environment
+ * variables.
+ */
 const [first = ''] = markedServers(process.env);
 
 /**
- * Where a request goes, and the headers that tell where it comes from.
- *
- * @param address Where it would go, if that is another server.
+ * Returns the URL to which a request is redirected, and its headers with the caller added.
+ * @param address The host and port that the application addressed. They are sent along if they are
+ * not the server's.
  */
 function redirectOf(
   realm: Realm,
   headers: Headers,
   address: string,
 ): { url: URL; headers: Headers } {
-  // Jest's tests have an environment of their own, which may lack what this process has.
+  // Each Jest test file has its own `process.env`, which may differ from that of the real process.
   const [server = first] = markedServers(realm.process?.env ?? process.env);
   const url = new URL(server);
   const redirected: Headers = { ...headers, [CALLER_HEADER]: writeCaller(currentCaller(realm)) };
@@ -241,7 +272,7 @@ function redirectOf(
   return { url, headers: redirected };
 }
 
-/** Replaces `request` of `node:http` or `node:https`. */
+/** Wraps `request` of `node:http` or `node:https` so that it redirects DynamoDB requests. */
 function redirectingRequest(
   original: RequestFunction,
   httpRequest: RequestFunction,
@@ -268,7 +299,7 @@ function redirectingRequest(
   };
 }
 
-/** The same for clients that use `fetch`. */
+/** Wraps `fetch` so that it redirects DynamoDB requests. */
 function redirectingFetch(original: typeof fetch): typeof fetch {
   return (input, init) => {
     const given = Object.fromEntries(new Headers(init?.headers ?? (input as Request).headers));

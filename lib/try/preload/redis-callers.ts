@@ -1,12 +1,16 @@
 /**
- * Tells the server which lines send commands to Redis. Its protocol has no headers, so a command without a reply comes
- * before them.
+ * Reports the call sites of Redis commands to the server. The Redis protocol has no headers, so
+ * each write of commands is preceded by an extra command that carries the call sites and gets no
+ * reply.
  */
 import net from 'node:net';
 import type { Caller } from '../../serve/sender.ts';
 import { CALLER_COMMAND, writeCaller } from '../../serve/sender.ts';
 
-/** How a command begins. Clients may send its further parts by themselves. */
+/**
+ * Matches the start of a RESP command. A client may send the rest of the command in separate
+ * writes.
+ */
 const START = /^\*\d+\r\n\$\d+\r\n/;
 const START_LENGTH_MAX = 40;
 
@@ -17,7 +21,10 @@ function startsCommand(bytes: unknown): boolean {
 
 type Write = (this: net.Socket, ...given: unknown[]) => boolean;
 
-/** @param portOf The port of the server that shall be told; `null` for none. */
+/**
+ * Patches sockets so that commands to the test server are preceded by their caller.
+ * @param portOf Returns the port of the server's Redis protocol, or `null` if there is none.
+ */
 export function hookRedis(portOf: () => number | null, capture: () => Caller): void {
   const { prototype } = net.Socket as unknown as { prototype: { write: Write } };
   const { write } = prototype;

@@ -1,28 +1,37 @@
-/** What `ringlet try` tells the processes that it starts: a file, which an environment variable names. */
+/**
+ * The configuration of a run, which `ringlet try` passes to its child processes as a JSON file. An
+ * environment variable names the file's directory.
+ */
 import fs from 'node:fs';
 import path from 'node:path';
 import type { FaultOptions } from '../../serve/fault-options.ts';
 import type { TrialOptions } from './trial.ts';
 
-/** Names the folder of the run. What the file has would be too long for a variable. */
+/**
+ * The variable that names the run's directory. The configuration itself would be too long for a
+ * variable.
+ */
 const VARIABLE = 'RINGLET_TRY';
 const FILE = 'tried';
 
 export interface RunConfig {
-  /** What requests may meet in all tests that set no faults themselves. */
+  /** The faults to inject in every test that does not set its own. */
   readonly faults: FaultOptions;
   readonly seed: number;
   readonly trial: TrialOptions;
-  /** The files whose tests shall run, for runners that can choose; `null` for all. */
+  /** The test files to run if the runner supports selecting files, or `null` for all. */
   readonly files: readonly string[] | null;
 }
 
 export interface LoadedRunConfig extends RunConfig {
-  /** Gets files of JSON from the server of each process that has one: see `server-reports.ts`. */
+  /** The run's directory, in which each test server writes its reports. See `server-reports.ts`. */
   readonly directory: string;
 }
 
-/** @returns the variables that lead to it */
+/**
+ * Writes the configuration file, and returns the environment variables through which child
+ * processes find it.
+ */
 export function writeRunConfig(
   directory: string,
   runConfig: RunConfig,
@@ -31,7 +40,10 @@ export function writeRunConfig(
   return { [VARIABLE]: directory };
 }
 
-/** `null` for tests that run by themselves, also if a process has outlived the run that started it. */
+/**
+ * Reads the run's configuration. It returns `null` outside of `ringlet try`, and in a process that
+ * has outlived its run.
+ */
 export function readRunConfig(
   env: Readonly<Record<string, string | undefined>>,
 ): LoadedRunConfig | null {

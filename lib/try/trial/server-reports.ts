@@ -1,7 +1,9 @@
 /**
- * What the servers of `ringlet/testing` tell `ringlet try` after each test, and when their process ends.
+ * The report files through which the servers of `ringlet/testing` pass their requests and injected
+ * faults to `ringlet try`. A server writes them after each test and when its process exits.
  *
- * Invariant: what a server has told is there, however its process ends. Vitest kills the processes of its tests.
+ * Invariant: a report that has been written survives however its process ends. This matters because
+ * Vitest kills its test processes.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -18,10 +20,14 @@ export interface ServerReport extends TrialReport {
 const NO_FAULTS: FaultsMet = { requestCount: 0, counts: {}, last: [] };
 export const EMPTY_REPORT: ServerReport = { met: NO_FAULTS, asked: [], events: [] };
 
-/** A file without it may have been written in part. */
+/** The extension of a complete report. A file without it may be only partly written. */
 const ENDING = '.json';
 
-/** @param part What the server of this thread has told of the same part before is replaced. */
+/**
+ * Writes a report atomically.
+ * @param part Identifies the report within this thread. An earlier report with the same number is
+ * replaced.
+ */
 export function writeReport(
   { directory }: LoadedRunConfig,
   part: number,
@@ -32,7 +38,7 @@ export function writeReport(
   renameFile(file, `${file}${ENDING}`);
 }
 
-/** The sum of what all servers have told. */
+/** Reads and merges the reports of all servers. */
 export function readReports(directory: string): ServerReport {
   const names = fs.readdirSync(directory).filter((name) => name.endsWith(ENDING));
   return names

@@ -1,87 +1,112 @@
 /**
- * The requests of a program whose tests run under `ringlet try`: which of them may meet a fault, and where each came from.
+ * A trial is the fault selector for one run of `ringlet try`. It records each request with its call
+ * site and test, and decides which faults may be injected into it. The options and the recorded
+ * requests are shared with test processes as JSON.
  *
  * Invariants:
- * 1. A test's own requests meet no fault, since production has no tests: it reads the last writes, and the
- *    program knows at once what a test has written.
- * 2. A change that a read has missed once is known from then on. So a test that waits for it comes to an end.
+ * 1. No fault is injected into a request from test code, because production has no such requests. A
+ *    test reads the latest writes, and the application immediately sees what a test has written.
+ * 2. Once a read has missed a write, later reads see that write. A test that polls for it therefore
+ *    terminates.
  */
 import path from 'node:path';
 import type { FaultName } from '../../serve/fault-options.ts';
 import type { FaultSelector, RequestSelection } from '../../serve/fault-selector.ts';
 import type { Sender } from '../../serve/sender.ts';
 
-/** A fault at one place of the program. */
+/**
+ * A possible cause of a test failure: one kind of fault, injected into one kind of request at one
+ * call site.
+ */
 export interface Suspect {
   readonly fault: FaultName;
-  /** Operation and table, such as `GetItem carts`. */
+  /** The operation and the table, such as `GetItem carts`. */
   readonly request: string;
-  /** Such as `src/cart.ts:12`; '' if it is unknown. */
+  /** The call site, such as `src/cart.ts:12`, or an empty string if it is unknown. */
   readonly place: string;
 }
 
-/** Equal suspects have the same. A line that is known may have a table of its own in each test. */
+/**
+ * Returns a string that is the same for equal suspects. The table is ignored if the call site is
+ * known, because each test may use its own table.
+ */
 export function keyOf({ fault, request, place }: Suspect): string {
   return JSON.stringify([fault, place === '' ? request : request.split(' ', 1)[0], place]);
 }
 
 const ANY_CALL_SITE = '*';
 
-/** A suspect in one test alone. */
+/** A suspect that is injected in only one test. */
 export interface TestSuspect extends Suspect {
   readonly test: string;
 }
 
 export interface TrialOptions {
-  /** The folder of the project. */
+  /** The project's root directory. */
   readonly root: string;
-  /** Requests meet none of the faults, but it is noted which they could have met. */
+  /**
+   * True in the baseline run, which injects no faults but records which faults apply to each
+   * request.
+   */
   readonly isRehearsal: boolean;
-  /** The ports at which its programs expect the usual server. */
+  /** The local ports at which the application expects its one shared DynamoDB server. */
   readonly ports: readonly number[];
-  /** The faults that requests may meet. */
+  /** The faults that may be injected in this run. */
   readonly faults: readonly FaultName[];
-  /** Lines through which a program sends different requests. Their callers are the place of a request. */
+  /**
+   * Source lines that send several different requests, such as a shared database helper. Their
+   * callers count as the call site instead.
+   */
   readonly wrappers: readonly string[];
   /**
-   * A read may also miss what an earlier call of the program has written. In production there is some time between two calls,
-   * and old data mostly less old.
+   * True if a stale read may also miss the writes of an earlier call into the application. It is
+   * off by default, because in production the time between two calls usually exceeds the
+   * replication lag.
    */
   readonly missesEarlierCalls: boolean;
-  /** The tests meet faults too: there is no program between them and the server. */
+  /**
+   * True if faults are also injected into requests from test code, because there is no application
+   * between the tests and the server.
+   */
   readonly meetsTests: boolean;
-  /** Nothing else meets a fault. `null`: all may. */
+  /** The only suspects to inject, or `null` to inject faults wherever possible. */
   readonly only: readonly TestSuspect[] | null;
 }
 
-/** Requests of one kind from one place in one test. */
+/** The aggregated record of all requests of one kind from one call site in one test. */
 export interface RecordedRequest extends Omit<Suspect, 'fault'> {
   readonly test: string;
   readonly file: string;
-  /** All lines of the project that led to the request, the innermost first. */
+  /** All call sites in the project that led to the request, innermost first. */
   readonly places: readonly string[];
   readonly isByTest: boolean;
-  /** The program says where its requests come from. */
+  /** True if the request reported its caller, which means that a preload module intercepted it. */
   readonly isKnown: boolean;
   count: number;
-  /** How many of them met each fault, or could have. */
+  /**
+   * For each fault, the number of requests that it was injected into, or in the baseline run that
+   * it applied to.
+   */
   readonly met: Partial<Record<FaultName, number>>;
-  /** The item of the last request that met one. */
+  /** The target of the most recent request with an injected fault, such as its table and key. */
   about: string;
   timeMs: number;
 }
 
-/** A request, as it went in a run that only some of them may fail in. */
+/**
+ * One request and its outcome, for the timeline in a bug report. Events are recorded only in runs
+ * that inject selected suspects.
+ */
 export interface RequestEvent {
   readonly request: string;
   readonly about: string;
   readonly place: string;
   readonly test: string;
   readonly isByTest: boolean;
-  /** The SDK has sent it before. */
+  /** True if the request is an automatic retry by the SDK. */
   readonly isAgain: boolean;
   readonly faults: readonly FaultName[];
-  /** `ok`, or the name of an error. */
+  /** The result of the request: `ok`, or the name of an error. */
   readonly outcome: string;
 }
 
@@ -91,8 +116,9 @@ export interface TrialReport {
 }
 
 /**
- * Faults that a program would not notice if the answer to the same request got lost: the second attempt goes through. These
- * requests may come twice, so the loss alone does no harm.
+ * For each operation, the fault that a lost response would mask, because the SDK's retry would
+ * succeed. These operations are idempotent, so a lost response alone is harmless and is not
+ * injected alongside that fault.
  */
 const hiddenByLoss: Readonly<Record<string, FaultName>> = {
   BatchWriteItem: 'partialBatches',
@@ -101,21 +127,26 @@ const hiddenByLoss: Readonly<Record<string, FaultName>> = {
 
 const EVENT_COUNT_MAX = 1000;
 
-/** Tests may give each table a name by chance. */
+/**
+ * Matches the random parts of table names that tests generate, so that such names compare equal
+ * across runs.
+ */
 const RANDOM = /[0-9a-f-]{16,}|\d{6,}/gi;
 
-/** Further requests of a kind that is not known are not told apart. */
+/**
+ * The maximum number of distinct kinds of request that are recorded. It bounds the trial's memory.
+ */
 const RECORDED_COUNT_MAX = 20_000;
 
-/** Folders of tests and of what they use, anywhere in a project. */
+/** Matches directories of tests and test helpers at any depth of a project. */
 const TEST_DIRECTORY =
   /(?:^|\/)(?:__\w+__|specs?|e2e|test(?:s|ing)?(?:[-_]?(?:utils?|helpers?|support|data|lib|kit|fixtures?|setup|common))?)\//i;
-/** Folders that only mean that at the top. */
+/** Matches directories that hold test support code only if they are at the project's top level. */
 const TOP_DIRECTORY = /^(?:support|scripts|seeds?|fixtures?|mocks?)\//i;
 const TEST_FILE =
   /[._-](?:tests?|specs?|e2e)\.[cm]?(?:[jt]sx?|py|go)$|^(?:conftest|test_\w+)\.py$|^(?:jest|vitest)[.-]/i;
 
-/** @param place Relative to the project. */
+/** True if a call site, given relative to the project's root, is in test code. */
 export function isInTest(place: string): boolean {
   const file = place.replace(/(?::\d+)+$/, '');
   const name = path.posix.basename(file);
@@ -124,15 +155,15 @@ export function isInTest(place: string): boolean {
 
 export class Trial implements FaultSelector {
   readonly options: TrialOptions;
-  /** A test has set faults of its own. */
+  /** True while a test has set its own faults, in which case the server ignores this selector. */
   isPaused = false;
-  /** The members of `only` by name. */
+  /** The lookup keys of the suspects in `options.only`. */
   private readonly wanted: ReadonlySet<string>;
   private readonly requests = new Map<string, RecordedRequest>();
   private readonly events: RequestEvent[] = [];
-  /** Requests that SDKs may send again. */
+  /** The SDK invocation ids that have been seen, which identify automatic retries. */
   private readonly sent = new Set<string>();
-  /** Where each request came from when it was sent last. */
+  /** The most recent call sites of each request, keyed by its operation and target. */
   private readonly lastCallSites = new Map<string, readonly string[]>();
 
   constructor(options: TrialOptions) {
@@ -146,25 +177,27 @@ export class Trial implements FaultSelector {
   }
 
   /**
-   * A program that asks other ports of this machine than its settings name has servers of its own, which share no tables:
-   * one for each process of its tests, as jest-dynalite starts them.
+   * Returns the table namespace for the address that a client used. A local port that is not in the
+   * project's settings gets its own namespace, because such a project expects a separate server per
+   * test process, as jest-dynalite starts them.
    */
   readonly spaceOf = (address: string): string => {
     const [, port] = /^(?:localhost|127\.0\.0\.1|\[?::1\]?):(\d+)$/.exec(address) ?? [];
     return port === undefined || this.options.ports.includes(Number(port)) ? '' : port;
   };
 
-  /** Whether {@link TrialOptions.only} has a request with this fault. */
+  /** True if {@link TrialOptions.only} selects this fault for this request. */
   private isWanted(fault: FaultName, { request, place, test }: RecordedRequest): boolean {
     const isThere = (from: string) => {
       const key = keyOf({ fault, request, place: from });
       return ['', test].some((name) => this.wanted.has(JSON.stringify([key, name])));
     };
-    // Clients keep requests until they are connected, and nobody knows any more who has sent them.
+    // A client that queues requests until it is connected loses their call sites, so a request
+    // without one matches any call site.
     return isThere(place) || (place === '' && isThere(ANY_CALL_SITE));
   }
 
-  /** The requests since the last report. */
+  /** Returns and clears the requests and events that were recorded since the last report. */
   report(): TrialReport {
     const recorded = [...this.requests.values()];
     this.requests.clear();
@@ -203,7 +236,10 @@ export class Trial implements FaultSelector {
     return this.follow(recorded, { about, timeMs, isAgain }, this.callOf(sender));
   }
 
-  /** @param call The call of the program that the request belongs to: see {@link callOf}. */
+  /**
+   * Returns the object that selects and records the faults of one request.
+   * @param call The call into the application that the request belongs to. See {@link callOf}.
+   */
   private follow(
     recorded: RecordedRequest,
     {
@@ -242,7 +278,10 @@ export class Trial implements FaultSelector {
     };
   }
 
-  /** Clients that send a request again do it by themselves, and no line of the program leads there. */
+  /**
+   * Fills in missing call sites from the last identical request. A client's automatic retry has no
+   * application code in its stack.
+   */
   private withCallSites(name: string, sender: Sender | null): Sender | null {
     if (sender?.caller == null) return sender;
     const { caller } = sender;
@@ -258,18 +297,19 @@ export class Trial implements FaultSelector {
   }
 
   /**
-   * Names the call of the program that a request belongs to: that of a test, or a request to the program's server. `null`:
-   * it is not known.
+   * Identifies the call into the application that a request belongs to: an incoming HTTP request,
+   * or a function call in a test. It returns `null` if the call is unknown.
    */
   private callOf(sender: Sender | null): string | null {
     const { call = '', places = [], calledCount = 0, test = '' } = sender?.caller ?? {};
     if (call !== '') return call;
-    // A call has another column while it runs than while somebody waits for it.
+    // Only frames from the time of sending are used, because a call's column differs between
+    // synchronous and async stack traces.
     const from = places.slice(calledCount).find((place) => isInTest(this.relative(place)));
     return from === undefined ? null : `${test} ${from}`;
   }
 
-  /** Whether a test itself has sent a request, and not the program. */
+  /** True if test code sent the request, rather than the application under test. */
   isByTest(sender: Sender | null): boolean {
     return this.originOf(sender).isByTest;
   }
@@ -278,7 +318,8 @@ export class Trial implements FaultSelector {
     const { places: given = [], test = '' } = sender?.caller ?? {};
     const places = [...new Set(given.map((place) => this.relative(place)))];
     const [first] = places;
-    // A tool that prepares tables before the tests has no line in the project.
+    // A setup tool that creates tables before the tests has no call site in the project, and counts
+    // as test code.
     const isTool = first === undefined && sender?.caller != null && test === '';
     const isByTest = isTool || (first !== undefined && isInTest(first));
     return { places, isByTest: isByTest && !this.options.meetsTests };
@@ -289,7 +330,11 @@ export class Trial implements FaultSelector {
   }
 }
 
-/** The line that a request is said to come from; '' if none is known. @param places All that led to it, the innermost first. */
+/**
+ * Returns the source line to blame for a request, which is the innermost one that is not a wrapper.
+ * It returns an empty string if none is known.
+ * @param places All call sites of the request, innermost first.
+ */
 function callSiteOf(
   places: readonly string[],
   { wrappers, meetsTests }: Pick<TrialOptions, 'wrappers' | 'meetsTests'>,
@@ -299,7 +344,7 @@ function callSiteOf(
   return own.find((line) => !wrappers.includes(line)) ?? own[0] ?? '';
 }
 
-/** A place without its column. */
+/** Removes the column from a call site. */
 export function lineOf(place: string): string {
   return place.replace(/^(.*:\d+):\d+$/, '$1');
 }
