@@ -197,9 +197,9 @@ export class RangeComparison {
 
   /** Aborts the comparison and reports all remaining ranges as unsynced. */
   fail(): void {
-    const asked = this.request?.step ?? this.step;
-    if (asked?.type === 'roots') this.unsynced.push(...asked.ranges);
-    else if (asked !== null) this.unsynced.push(asked.range);
+    const sent = this.request?.step ?? this.step;
+    if (sent?.type === 'roots') this.unsynced.push(...sent.ranges);
+    else if (sent !== null) this.unsynced.push(sent.range);
     const suspected = this.suspected.map(({ range }) => range);
     this.unsynced.push(...this.different, ...suspected, ...this.repeated);
     this.request = null;
@@ -372,11 +372,11 @@ export class RangeComparison {
    * were not sent to it.
    * @returns the number of such keys
    */
-  private addPeerCorruption(wanted: readonly RecordKey[], asked: Message): number {
-    const named = new Set(asked.kind === MessageKind.SyncKeys ? asked.keys : []);
-    const damaged = wanted.filter((key) => !named.has(key));
-    for (const key of damaged) this.damagedKeys.add(key);
-    return damaged.length;
+  private addPeerCorruption(wanted: readonly RecordKey[], sent: Message): number {
+    const named = new Set(sent.kind === MessageKind.SyncKeys ? sent.keys : []);
+    const corruptKeys = wanted.filter((key) => !named.has(key));
+    for (const key of corruptKeys) this.damagedKeys.add(key);
+    return corruptKeys.length;
   }
 
   /**

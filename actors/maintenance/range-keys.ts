@@ -219,8 +219,8 @@ export class RangeKeys {
 
   private markCorrupt(context: Context, partition: PartitionId, key: RecordKey): void {
     // Marking the key makes the scrub rescan the partition and schedule its repair.
-    const isNews = this.options.trees.markCorrupt(partition, key);
-    context.probe.sometimes('anti-entropy: found a damaged record', isNews);
+    const isNew = this.options.trees.markCorrupt(partition, key);
+    context.probe.sometimes('anti-entropy: found a damaged record', isNew);
   }
 }
 

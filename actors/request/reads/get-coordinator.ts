@@ -140,8 +140,9 @@ export class GetCoordinator {
     const request = this.createRequest(context, client, message, owners);
     this.targets.readLocally(context, request);
     const isSampled = fanout !== 'copy' && context.random.chance(readRepairSample);
-    const asksAll = fanout === 'all' || isSampled || context.probe.buggify('coordinator: ask all');
-    if (asksAll) this.targets.queryAll(context, request);
+    const queriesAll =
+      fanout === 'all' || isSampled || context.probe.buggify('coordinator: ask all');
+    if (queriesAll) this.targets.queryAll(context, request);
 
     // 4. Query as many nodes as the quorum still needs. The requests are sent at the end of the
     //    turn.
@@ -189,18 +190,18 @@ export class GetCoordinator {
 
   onReplicaGetReply(context: Context, source: ActorAddress, reply: ReplicaGetReply): void {
     const { status, first, answers } = reply;
-    const isRefused = status !== 'read';
+    const isRejected = status !== 'read';
     const message = this.batches.matchReply(context, source, reply, answers.length);
     context.probe.sometimes('coordinator: a reply to a read came twice', message === null);
     if (message === null) return;
     const { waiters } = message;
-    const end = isRefused ? waiters.length : first + answers.length;
+    const end = isRejected ? waiters.length : first + answers.length;
     for (let index = first; index < end; index++) {
       const { request, core, slot } = waiters[index]!;
       // The reply may belong to a read that has since ended or restarted.
       if (request.state === 'ended' || request.core !== core) continue;
       if (status === 'moved') request.awaitsRing = true;
-      const answer = isRefused ? null : answers[index - first]!;
+      const answer = isRejected ? null : answers[index - first]!;
       this.onResponse(context, source, request, slot, answer);
     }
   }
@@ -375,9 +376,9 @@ export class GetCoordinator {
       return this.statusOf(context, request);
     }
     const fallbackCount = ring.readFallbacks(partition, replicationFactor).length;
-    const isEveryoneHeard = core.tally.succeeded === owners.length + fallbackCount;
-    context.probe.sometimes('coordinator: a read is behind its session', !isEveryoneHeard);
-    if (!isEveryoneHeard) return 'behind';
+    const hasEveryReply = core.tally.succeeded === owners.length + fallbackCount;
+    context.probe.sometimes('coordinator: a read is behind its session', !hasEveryReply);
+    if (!hasEveryReply) return 'behind';
     if (fallbackCount === 0) return mayBeCollected(request) ? status : 'behind';
     return this.queryOwnersAgain(context, request);
   }
@@ -489,9 +490,9 @@ export class GetCoordinator {
       following = request.next;
       if (request.isSearching ? request.sentMs > beforeMs : request.isHedged) continue;
       request.isHedged = true;
-      const isAsked = this.targets.queryOneMore(context, request);
-      context.probe.sometimes('coordinator: a read is hedged', isAsked);
-      if (!isAsked) continue;
+      const isQueried = this.targets.queryOneMore(context, request);
+      context.probe.sometimes('coordinator: a read is hedged', isQueried);
+      if (!isQueried) continue;
       this.shared.counters.hedgeCount++;
       this.advance(context, request);
     }

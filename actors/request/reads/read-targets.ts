@@ -73,11 +73,11 @@ export class ReadTargets {
     const { tally } = request.core;
     while (quorumOutcome(tally) === 'short') {
       const ownersLeft = tally.primariesSucceeded + tally.primariesOutstanding;
-      const isAsked =
+      const isQueried =
         ownersLeft < tally.primariesNeeded
           ? this.queryOwner(context, request)
           : this.queryNext(context, request);
-      if (!isAsked) return;
+      if (!isQueried) return;
     }
   }
 
@@ -96,8 +96,8 @@ export class ReadTargets {
    * @returns `false` if there is none
    */
   queryOwner(context: Context, request: CoordinatedGet): boolean {
-    const unasked = unqueriedOwners(this.shared, request.owners, request.core.tally);
-    const candidates = this.preferSecondDisk(request, unasked);
+    const unqueried = unqueriedOwners(this.shared, request.owners, request.core.tally);
+    const candidates = this.preferSecondDisk(request, unqueried);
     if (candidates.length === 0) return false;
     const node = context.probe.buggify('coordinator: ask regardless of load')
       ? candidates[0]!
@@ -117,10 +117,10 @@ export class ReadTargets {
     const { self, ring } = this.shared;
     const { disks } = ring;
     if (disks === null || !message.isStrict) return candidates;
-    const isAsked = owners.some(
+    const isQueried = owners.some(
       (owner, slot) => disks.areApart(self, owner) && core.tally.states[slot] !== ReplyState.unsent,
     );
-    const apart = isAsked ? [] : candidates.filter((node) => disks.areApart(self, node));
+    const apart = isQueried ? [] : candidates.filter((node) => disks.areApart(self, node));
     return apart.length > 0 ? apart : candidates;
   }
 

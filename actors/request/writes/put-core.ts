@@ -49,10 +49,10 @@ export interface PutCore {
  * ring. If some are unresponsive, W acknowledgments are enough unless the write is strict.
  */
 export function putQuorum(
-  asked: Pick<ClientPut, 'replicationFactor' | 'writeQuorum' | 'primaryQuorum' | 'isStrict'>,
+  requested: Pick<ClientPut, 'replicationFactor' | 'writeQuorum' | 'primaryQuorum' | 'isStrict'>,
   ownerCount: number,
 ): PutQuorum {
-  const { replicationFactor, writeQuorum, primaryQuorum, isStrict } = asked;
+  const { replicationFactor, writeQuorum, primaryQuorum, isStrict } = requested;
   const extraCount = Math.max(0, ownerCount - replicationFactor);
   const needed = writeQuorum + extraCount;
   const primariesNeeded = primaryQuorum === 0 ? 0 : primaryQuorum + extraCount;
