@@ -128,8 +128,8 @@ export class PageServer {
     const result = await (typeof code === 'string'
       ? this.journal.note(code, () => run(argument))
       : run(argument));
-    const answer = JSON.stringify({ result });
-    response.writeHead(200, { 'content-type': 'application/json' }).end(`${answer}\n`);
+    const body = JSON.stringify({ result });
+    response.writeHead(200, { 'content-type': 'application/json' }).end(`${body}\n`);
   }
 
   private addPage(response: ServerResponse): void {

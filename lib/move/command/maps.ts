@@ -18,12 +18,12 @@ import { type OpenPlace, openPlace, type Place } from './places.ts';
 /** @param names None: all maps. */
 export async function moveBetween(
   names: readonly string[],
-  places: Sides<Place>,
+  locations: Sides<Place>,
   given: MoveArguments,
   terminal: Terminal,
 ): Promise<ExitStatus> {
   try {
-    return await run(names, places, given, terminal);
+    return await run(names, locations, given, terminal);
   } catch (error) {
     const isRefused = error instanceof RefusedMoveError || error instanceof ProgressFileError;
     throw isRefused ? new InputError(error.message) : error;
@@ -32,19 +32,19 @@ export async function moveBetween(
 
 async function run(
   names: readonly string[],
-  places: Sides<Place>,
+  locations: Sides<Place>,
   { quiet, replace: isReplacing = false, progress: file }: MoveArguments,
   terminal: Terminal,
 ): Promise<ExitStatus> {
   const { output, signal } = terminal;
   const startMs = performance.now();
   const quietMs = quiet * 1000;
-  const progress = ProgressFile.open(file, places.from.name, places.to.name);
+  const progress = ProgressFile.open(file, locations.from.name, locations.to.name);
   using ownItems = new OwnItems(`${file}.items`, progress.isGoingOn);
   const opening = { ...terminal, returnMs: quietMs };
-  await using from = await openPlace(places.from, { ...opening, isTarget: false });
+  await using from = await openPlace(locations.from, { ...opening, isTarget: false });
   await checkNames(names, from);
-  await using to = await openPlace(places.to, { ...opening, isTarget: true });
+  await using to = await openPlace(locations.to, { ...opening, isTarget: true });
   using display = createDisplay(quiet, output);
   const work = moveMaps({
     ...display,

@@ -126,8 +126,8 @@ function createChart({ title, maxOf, marksOf, series }: ChartKind) {
       markedMax = max;
       for (const [index, { heightOf, textOf }] of series.entries()) {
         setText(values[index]!, textOf(last));
-        const points = moments.map((moment, place) => ({
-          x: WIDTH * (1 - agesMs[place]! / (minutes * 60_000)),
+        const points = moments.map((moment, momentIndex) => ({
+          x: WIDTH * (1 - agesMs[momentIndex]! / (minutes * 60_000)),
           height: heightOf(moment, max),
         }));
         setAttribute(lines[index]!, 'd', linePath(points));

@@ -39,12 +39,12 @@ class Moves {
   private readonly owners = new Map<string, { readonly id: string; readonly untilMs: number }>();
 
   /** @returns true for some time after the owner has changed */
-  note(place: string, id: string): boolean {
-    const before = this.owners.get(place);
+  note(segment: string, id: string): boolean {
+    const before = this.owners.get(segment);
     const nowMs = performance.now();
     if (before?.id === id) return nowMs < before.untilMs;
     const untilMs = before === undefined ? 0 : nowMs + MOVED_MS;
-    this.owners.set(place, { id, untilMs });
+    this.owners.set(segment, { id, untilMs });
     return untilMs > 0;
   }
 }
