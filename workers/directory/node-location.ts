@@ -3,7 +3,7 @@
  * directory, whether the cluster is open or not. `directory-names.ts` names the files in it.
  */
 import { quote } from '../../lib/core/errors.ts';
-import type { FolderTrouble } from '../../lib/core/runtime/host.ts';
+import type { DirectoryProblem } from '../../lib/core/runtime/host.ts';
 
 interface WithNodes {
   readonly nodes: readonly string[];
@@ -11,7 +11,7 @@ interface WithNodes {
 
 interface ListedDirectory extends WithNodes {
   readonly path: string;
-  readonly trouble: FolderTrouble | null;
+  readonly trouble: DirectoryProblem | null;
 }
 
 /** The directories of an open or closed cluster. */

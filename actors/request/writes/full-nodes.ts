@@ -3,7 +3,7 @@
  * host must know of the problem (see `second-disk.ts`), so a brief rejection is retried instead.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
-import type { CopyStatus } from '../../../lib/core/protocol/messages.ts';
+import type { ReplicaWriteStatus } from '../../../lib/core/protocol/messages.ts';
 import { CONFIRMED_DOWN_MS } from '../../replica/failure-detector.ts';
 
 /** Tracks since when each node has been rejecting writes because its disk is full. */
@@ -14,7 +14,7 @@ export class FullNodes {
    * Records a node's reply to a replicated write.
    * @returns `true` if the node's disk has been full for long enough that the host knows
    */
-  onResponse(node: ActorAddress, status: CopyStatus, nowMs: number): boolean {
+  onResponse(node: ActorAddress, status: ReplicaWriteStatus, nowMs: number): boolean {
     if (status === 'stored' && this.sinceMs.size > 0) this.sinceMs.delete(node);
     if (status !== 'disk-full') return false;
     const sinceMs = this.sinceMs.get(node) ?? nowMs;

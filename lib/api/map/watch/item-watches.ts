@@ -142,7 +142,7 @@ export class ItemWatches {
     if (this.sequencer.isClosed) queue.close(closedError('watch'));
     if (isInitial) void this.list(open);
     else open.areExpiriesLoaded = this.loadExpiries(open);
-    return { take: () => queue.acquire(), close: () => queue.close(null) };
+    return { take: () => queue.take(), close: () => queue.close(null) };
   }
 
   private remove(open: OpenWatch): void {
