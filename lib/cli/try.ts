@@ -25,7 +25,8 @@ import {
   NAMED_COUNT_MAX,
   nameOfFault,
 } from '../try/report.ts';
-import { type Run, RunClusters } from '../try/run.ts';
+import type { Run } from '../try/run.ts';
+import { RunClusters } from '../try/run-clusters.ts';
 import type { SuiteOptions } from '../try/suite-runner.ts';
 
 /** The command's options, as commander parses them. */

@@ -7,10 +7,8 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import type { Cluster } from '../index.ts';
 import type { FaultOptions, FaultsMet } from '../serve/fault-options.ts';
 import { Forwarding } from '../serve/forwarding.ts';
-import { openOwnCluster } from '../serve/own-cluster.ts';
 import { DYNAMO_PORT } from '../serve/ports.ts';
 import { type InputError, inputErrorOf } from '../terminal/exit.ts';
 import { listen } from '../terminal/listen.ts';
@@ -18,6 +16,7 @@ import { environmentOf } from './child-environment.ts';
 import { launchOf } from './command-line.ts';
 import { failedTests, lastLines } from './failed-tests.ts';
 import type { ProjectSettings } from './project-settings.ts';
+import type { RunClusters } from './run-clusters.ts';
 import { writeRunConfig } from './trial/run-config.ts';
 import { addReports, readReports, type ServerReport } from './trial/server-reports.ts';
 import { Trial, type TrialOptions } from './trial/trial.ts';
@@ -72,39 +71,6 @@ export interface Run extends ServerReport {
  */
 const READ_BYTES_MAX = 4 * 1024 * 1024;
 const LAST_LINE_COUNT = 5;
-
-/**
- * Provides a fresh cluster for each run of the test command. The next run's cluster is opened in
- * the background during the current run.
- */
-export class RunClusters {
-  private readonly seed: number;
-  private next: Promise<Cluster>;
-
-  constructor(seed: number) {
-    this.seed = seed;
-    this.next = this.open();
-  }
-
-  /** Returns a fresh cluster, which the caller must close. */
-  take(): Promise<Cluster> {
-    const taken = this.next;
-    this.next = this.open();
-    return taken;
-  }
-
-  private open(): Promise<Cluster> {
-    const opened = openOwnCluster({ isInMemory: true, seed: this.seed });
-    // This prevents an unhandled rejection. The caller of `take` still receives the error.
-    opened.catch(() => {});
-    return opened;
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    const last = await this.next.catch(() => null);
-    await last?.close();
-  }
-}
 
 /**
  * Runs the test command once against a fresh cluster with the plan's faults.
