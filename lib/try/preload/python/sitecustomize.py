@@ -1,7 +1,8 @@
-"""Loaded first in each Python process that `ringlet try` starts.
+"""The module that `ringlet try` preloads into every Python process of the test command.
 
-Requests of boto3 to DynamoDB say which lines they come from and in which test, and go to the server of `ringlet try`,
-whatever address the program has. Nothing here may fail: the program must not notice.
+It redirects boto3's DynamoDB requests to the server of `ringlet try`, whatever endpoint the
+application has configured, and adds a header with the request's call sites and test. Nothing here
+may raise an exception, so that the application cannot notice the module.
 """
 import importlib.abc
 import importlib.util
@@ -10,18 +11,18 @@ import os
 import sys
 import urllib.parse
 
-FOLDER = os.path.dirname(os.path.abspath(__file__))
-# The standard library, and the programs that a package installs.
-LIBRARIES = (FOLDER, os.path.dirname(os.__file__), os.path.dirname(os.path.abspath(sys.executable)))
+DIRECTORY = os.path.dirname(os.path.abspath(__file__))
+# Frames in this directory, in the standard library and in installed scripts are not call sites.
+LIBRARIES = (DIRECTORY, os.path.dirname(os.__file__), os.path.dirname(os.path.abspath(sys.executable)))
 FOREIGN = ("site-packages", "dist-packages")
-PLACE_COUNT_MAX = 12
+CALL_SITE_COUNT_MAX = 12
 
 
-def places():
-    """The lines of the project that have led here, the innermost first."""
+def call_sites():
+    """Returns the project's call sites in the current stack, innermost first."""
     found = []
     frame = sys._getframe(1)
-    while frame is not None and len(found) < PLACE_COUNT_MAX:
+    while frame is not None and len(found) < CALL_SITE_COUNT_MAX:
         file = os.path.abspath(frame.f_code.co_filename)
         is_own = not file.startswith(LIBRARIES) and not any(part in file for part in FOREIGN)
         if is_own and os.path.isfile(file):
@@ -31,32 +32,32 @@ def places():
 
 
 def caller():
-    # Such as `tests/test_cart.py::test_total (call)`.
+    # pytest sets this variable to a value such as `tests/test_cart.py::test_total (call)`.
     test = os.environ.get("PYTEST_CURRENT_TEST", "").rsplit(" (", 1)[0]
     file = os.path.abspath(test.split("::", 1)[0]) if "::" in test else ""
-    told = {"places": places(), "calledCount": 0, "test": test, "file": file, "call": ""}
-    return urllib.parse.quote(json.dumps(told))
+    fields = {"places": call_sites(), "calledCount": 0, "test": test, "file": file, "call": ""}
+    return urllib.parse.quote(json.dumps(fields))
 
 
-def lead(module):
+def patch(module):
     make_request = module.Endpoint.make_request
 
-    def led(self, operation_model, request_dict):
+    def redirect(self, operation_model, request_dict):
         if operation_model.service_model.service_name.startswith("dynamodb"):
             try:
                 request_dict["headers"]["x-ringlet-caller"] = caller()
             except OSError:
-                pass  # The present folder may be gone.
+                pass  # The working directory may have been deleted.
             server = os.environ.get("RINGLET_TESTING", "").split(" ")[1:2]
             if server:
                 request_dict["url"] = server[0] + urllib.parse.urlsplit(request_dict["url"]).path
         return make_request(self, operation_model, request_dict)
 
-    module.Endpoint.make_request = led
+    module.Endpoint.make_request = redirect
 
 
 class Finder(importlib.abc.MetaPathFinder):
-    """Waits for the module that sends the requests, so that other programs load nothing."""
+    """Patches botocore when it is imported, so that other programs need not load it."""
 
     def find_spec(self, name, path, target=None):
         if name != "botocore.endpoint":
@@ -65,18 +66,18 @@ class Finder(importlib.abc.MetaPathFinder):
         spec = importlib.util.find_spec(name)
         load = spec.loader.exec_module
 
-        def load_and_lead(module):
+        def load_and_patch(module):
             load(module)
-            lead(module)
+            patch(module)
 
-        spec.loader.exec_module = load_and_lead
+        spec.loader.exec_module = load_and_patch
         return spec
 
 
 sys.meta_path.insert(0, Finder())
 
-# Python loads only one module of this name, and the machine may have another.
-sys.path[:] = [folder for folder in sys.path if os.path.abspath(folder) != FOLDER]
+# Python loads only the first `sitecustomize` on its path, so the system's own is loaded here.
+sys.path[:] = [directory for directory in sys.path if os.path.abspath(directory) != DIRECTORY]
 own = sys.modules.pop("sitecustomize")
 try:
     import sitecustomize  # noqa: F401
