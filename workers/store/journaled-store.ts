@@ -152,23 +152,23 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
    * In `records` a place is the number of a partition, so callers pass a partition: see
    * `lib/core/store/keyspace-id.ts`.
    */
-  put(place: KeyspaceId, key: RecordKey, record: Uint8Array): boolean {
+  put(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array): boolean {
     assert(this.state === 'open', 'a failed or closed store takes no puts');
     assert(!isRemoval(record), 'no record is empty');
     if (this.isReadOnly) return false;
     // The buffer copies the record into the row of the next commit, and reads find it there at once.
-    this.current.put(place, key, record);
+    this.current.put(keyspaceId, key, record);
     this.putCount++;
     this.hasUncommitted = true;
     if (!this.defersFsync) this.isUrgent = true;
     return true;
   }
 
-  remove(place: KeyspaceId, key: RecordKey): boolean {
+  remove(keyspaceId: KeyspaceId, key: RecordKey): boolean {
     assert(this.state === 'open', 'a failed or closed store removes nothing');
     if (this.isReadOnly) return false;
-    if (!this.has(place, key)) return true;
-    this.current.put(place, key, REMOVAL);
+    if (!this.has(keyspaceId, key)) return true;
+    this.current.put(keyspaceId, key, REMOVAL);
     this.hasUncommitted = true;
     if (!this.defersFsync) this.isUrgent = true;
     return true;
@@ -245,13 +245,13 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
 
   // ---------------------------------------------------------------------------------- reading
 
-  get(place: KeyspaceId, key: RecordKey): StoredRecord {
+  get(keyspaceId: KeyspaceId, key: RecordKey): StoredRecord {
     this.getCount++;
-    const buffered = this.getBuffered(place, key);
+    const buffered = this.getBuffered(keyspaceId, key);
     if (buffered !== null) return isRemoval(buffered) ? null : buffered;
     assert(this.state === 'open', 'a failed or closed store is not read');
     try {
-      const found = this.tables.get(place, key);
+      const found = this.tables.get(keyspaceId, key);
       if (found === CORRUPT) this.corruptCount++;
       return found;
     } catch (error) {
@@ -259,25 +259,27 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
     }
   }
 
-  private getBuffered(place: KeyspaceId, key: RecordKey): Uint8Array | null {
-    return this.current.get(place, key) ?? this.writer.old?.buffer.get(place, key) ?? null;
+  private getBuffered(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
+    return (
+      this.current.get(keyspaceId, key) ?? this.writer.old?.buffer.get(keyspaceId, key) ?? null
+    );
   }
 
-  private has(place: KeyspaceId, key: RecordKey): boolean {
-    const buffered = this.getBuffered(place, key);
+  private has(keyspaceId: KeyspaceId, key: RecordKey): boolean {
+    const buffered = this.getBuffered(keyspaceId, key);
     if (buffered !== null) return !isRemoval(buffered);
-    return this.attempt('read', () => this.tables.has(place, key));
+    return this.attempt('read', () => this.tables.has(keyspaceId, key));
   }
 
   entries(
-    place: KeyspaceId,
+    keyspaceId: KeyspaceId,
     after: RecordKey | null,
     countMax: number,
     order?: KeyOrder,
   ): StoreEntry[] {
     if (this.isStarting) this.tellProgress();
     const found = this.attempt('read', () =>
-      layeredEntries(this.layers(), place, after, countMax, order),
+      layeredEntries(this.layers(), keyspaceId, after, countMax, order),
     );
     // A record that a buffer replaces may be half gone in the tables, and that is no damage.
     for (const { record } of found) if (record === CORRUPT) this.corruptCount++;

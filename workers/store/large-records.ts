@@ -45,19 +45,19 @@ export class LargeRecords {
   }
 
   /** The sealed record; `undefined` if there is none. */
-  get(place: KeyspaceId, keyBytes: Uint8Array): Buffer | undefined {
-    return this.statements?.select.get(place, keyBytes) as Buffer | undefined;
+  get(keyspaceId: KeyspaceId, keyBytes: Uint8Array): Buffer | undefined {
+    return this.statements?.select.get(keyspaceId, keyBytes) as Buffer | undefined;
   }
 
   /** Keeps a record if it belongs here, and forgets the one before it. */
-  change({ place, key, record }: LogRecord): void {
+  change({ keyspaceId, key, record }: LogRecord): void {
     const belongsHere = !isRemoval(record) && isLarge(key, record);
     if (!belongsHere && this.isEmpty) return;
     const keyBytes = Buffer.from(key, 'latin1');
     if (belongsHere) {
-      this.statements!.upsert.run(place, keyBytes, sealRecord(place, keyBytes, record));
+      this.statements!.upsert.run(keyspaceId, keyBytes, sealRecord(keyspaceId, keyBytes, record));
       this.isEmpty = false;
-    } else this.statements!.remove.run(place, keyBytes);
+    } else this.statements!.remove.run(keyspaceId, keyBytes);
   }
 }
 

@@ -54,7 +54,7 @@ export function createTableSql(space: SpaceName): string {
 }
 
 type Row = [key: Buffer, sealed: Buffer];
-type PlacedRow = [partition: number, key: Buffer, sealed: Buffer];
+type PartitionRow = [partition: number, key: Buffer, sealed: Buffer];
 
 /** A row of a table, sound or damaged. */
 interface TableRow {
@@ -94,7 +94,7 @@ export class OrderedTables implements Layer {
    * The long records in ordered tables, as files of format 1 have them. They are noted here when
    * they are read.
    */
-  private readonly misplaced = new Map<string, { place: KeyspaceId; key: RecordKey }>();
+  private readonly misplaced = new Map<string, { keyspaceId: KeyspaceId; key: RecordKey }>();
   private readonly statements: Readonly<Record<SpaceName, TableStatements>>;
   /** Ordered tables without rows. Those of large stores stay empty, and need not be searched. */
   private readonly emptyTables = new Set<SpaceName>();
@@ -115,33 +115,33 @@ export class OrderedTables implements Layer {
     }
   }
 
-  get(place: KeyspaceId, key: RecordKey): StoredRecord {
+  get(keyspaceId: KeyspaceId, key: RecordKey): StoredRecord {
     const keyBytes = Buffer.from(key, 'latin1');
     if (this.runs.runs.length > 0) {
-      const recent = this.runs.get(place, keyBytes, key);
+      const recent = this.runs.get(keyspaceId, keyBytes, key);
       if (recent === CORRUPT) return CORRUPT;
       if (recent !== null) {
-        const record = this.find(place, keyBytes, recent);
+        const record = this.find(keyspaceId, keyBytes, recent);
         return record === null ? CORRUPT : isRemoval(record) ? null : record;
       }
     }
-    const space = spaceOf(place);
+    const space = spaceOf(keyspaceId);
     if (this.emptyTables.has(space)) return null;
-    const sealed = this.statements[space].select.get(partitionOfKeyspace(place), keyBytes);
-    if (sealed !== undefined) return this.unseal(place, keyBytes, sealed as Buffer);
+    const sealed = this.statements[space].select.get(partitionOfKeyspace(keyspaceId), keyBytes);
+    if (sealed !== undefined) return this.unseal(keyspaceId, keyBytes, sealed as Buffer);
     // Where all rows are in order, nothing can have misled the search.
-    return this.order.sound.has(space) ? null : this.absent(place, keyBytes);
+    return this.order.sound.has(space) ? null : this.absent(keyspaceId, keyBytes);
   }
 
   /**
    * Decides what it means that a key was not found. A damaged row beside its position may be the
    * wanted one, or may have misled the search.
    */
-  private absent(place: KeyspaceId, keyBytes: Buffer): null | typeof CORRUPT {
-    const space = spaceOf(place);
+  private absent(keyspaceId: KeyspaceId, keyBytes: Buffer): null | typeof CORRUPT {
+    const space = spaceOf(keyspaceId);
     for (const [partition, key, sealed] of this.order.around(
       space,
-      partitionOfKeyspace(place),
+      partitionOfKeyspace(keyspaceId),
       keyBytes,
     )) {
       if (sealed === null) continue;
@@ -152,55 +152,59 @@ export class OrderedTables implements Layer {
   }
 
   /** True if there is a row for the key, even a damaged one. */
-  has(place: KeyspaceId, key: RecordKey): boolean {
+  has(keyspaceId: KeyspaceId, key: RecordKey): boolean {
     const keyBytes = Buffer.from(key, 'latin1');
-    const recent = this.runs.get(place, keyBytes, key);
-    if (recent !== null) return recent === CORRUPT || !isRemovalSealed(place, keyBytes, recent);
-    if (this.hasListedDamage && this.runs.runs.some((run) => run.search(place, keyBytes) !== null))
+    const recent = this.runs.get(keyspaceId, keyBytes, key);
+    if (recent !== null)
+      return recent === CORRUPT || !isRemovalSealed(keyspaceId, keyBytes, recent);
+    if (
+      this.hasListedDamage &&
+      this.runs.runs.some((run) => run.search(keyspaceId, keyBytes) !== null)
+    )
       return true;
-    const { find } = this.statements[spaceOf(place)];
-    return find.get(partitionOfKeyspace(place), keyBytes) !== undefined;
+    const { find } = this.statements[spaceOf(keyspaceId)];
+    return find.get(partitionOfKeyspace(keyspaceId), keyBytes) !== undefined;
   }
 
   entries(
-    place: KeyspaceId,
+    keyspaceId: KeyspaceId,
     after: RecordKey | null,
     countMax: number,
     order?: KeyOrder,
   ): StoreEntry[] {
     const { runs } = this.runs;
-    const layers = this.emptyTables.has(spaceOf(place)) ? runs : [...runs, this.rest];
+    const layers = this.emptyTables.has(spaceOf(keyspaceId)) ? runs : [...runs, this.rest];
     const entries =
       runs.length === 0
-        ? this.sealedEntries(place, after, countMax, order)
-        : mergedPage(layers, place, after, countMax, order ?? 'ascending');
+        ? this.sealedEntries(keyspaceId, after, countMax, order)
+        : mergedPage(layers, keyspaceId, after, countMax, order ?? 'ascending');
     return entries.map(({ key, record: sealed }) => {
-      const record = this.unseal(place, Buffer.from(key, 'latin1'), sealed as Buffer);
+      const record = this.unseal(keyspaceId, Buffer.from(key, 'latin1'), sealed as Buffer);
       if (record === CORRUPT) this.hasListedDamage = true;
       return { key, record };
     });
   }
 
   private sealedEntries(
-    place: KeyspaceId,
+    keyspaceId: KeyspaceId,
     after: RecordKey | null,
     countMax: number,
     order: KeyOrder = 'ascending',
   ): StoreEntry[] {
-    const space = spaceOf(place);
+    const space = spaceOf(keyspaceId);
     const { selectFirst, selectAfter } = this.statements[space][order];
     const afterBytes = after === null ? null : Buffer.from(after, 'latin1');
     const rows = (
       afterBytes === null
-        ? selectFirst.all(partitionOfKeyspace(place), countMax)
-        : selectAfter.all(partitionOfKeyspace(place), afterBytes, countMax)
+        ? selectFirst.all(partitionOfKeyspace(keyspaceId), countMax)
+        : selectAfter.all(partitionOfKeyspace(keyspaceId), afterBytes, countMax)
     ) as Row[];
     checkOrder(order === 'ascending' ? rows : rows.toReversed());
     if (!this.order.sound.has(space)) {
       // A damaged row may have made the listing begin or end too early, so the rows at both ends
       // are checked.
       for (const key of [afterBytes ?? NO_KEY, rows.at(-1)?.[0] ?? NO_KEY]) {
-        this.order.around(space, partitionOfKeyspace(place), key);
+        this.order.around(space, partitionOfKeyspace(keyspaceId), key);
       }
     }
     return rows.map(([key, sealed]) => ({
@@ -218,26 +222,32 @@ export class OrderedTables implements Layer {
 
   /** Writes or removes a record in the ordered tables. A run that has the key hides it. */
   write(change: LogRecord): void {
-    const { place, key, record } = change;
+    const { keyspaceId, key, record } = change;
     const keyBytes = Buffer.from(key, 'latin1');
     const isLong = isLarge(key, record);
     if (isLong || !this.large.isEmpty) this.large.change(change);
-    if (isRemoval(record)) this.remove(place, keyBytes);
+    if (isRemoval(record)) this.remove(keyspaceId, keyBytes);
     else {
-      const sealed = isLong ? sealPointer(place, keyBytes) : sealRecord(place, keyBytes, record);
-      this.emptyTables.delete(spaceOf(place));
-      this.statements[spaceOf(place)].upsert.run(partitionOfKeyspace(place), keyBytes, sealed);
+      const sealed = isLong
+        ? sealPointer(keyspaceId, keyBytes)
+        : sealRecord(keyspaceId, keyBytes, record);
+      this.emptyTables.delete(spaceOf(keyspaceId));
+      this.statements[spaceOf(keyspaceId)].upsert.run(
+        partitionOfKeyspace(keyspaceId),
+        keyBytes,
+        sealed,
+      );
     }
   }
 
   /** Removes from the ordered tables what a run says is gone. */
-  forget({ place, key }: SealedRow): void {
-    this.remove(place, Buffer.from(key, 'latin1'));
+  forget({ keyspaceId, key }: SealedRow): void {
+    this.remove(keyspaceId, Buffer.from(key, 'latin1'));
   }
 
-  private remove(place: KeyspaceId, keyBytes: Buffer): void {
-    this.order.onRemove(spaceOf(place), partitionOfKeyspace(place), keyBytes);
-    this.statements[spaceOf(place)].remove.run(partitionOfKeyspace(place), keyBytes);
+  private remove(keyspaceId: KeyspaceId, keyBytes: Buffer): void {
+    this.order.onRemove(spaceOf(keyspaceId), partitionOfKeyspace(keyspaceId), keyBytes);
+    this.statements[spaceOf(keyspaceId)].remove.run(partitionOfKeyspace(keyspaceId), keyBytes);
   }
 
   /**
@@ -246,12 +256,12 @@ export class OrderedTables implements Layer {
    */
   moveMisplaced(countMax: number): void {
     let [count, bytes] = [0, 0];
-    for (const [name, { place, key }] of this.misplaced) {
+    for (const [name, { keyspaceId, key }] of this.misplaced) {
       if (count++ >= countMax || bytes >= MOVE_BYTES_MAX) return;
-      const record = this.get(place, key);
+      const record = this.get(keyspaceId, key);
       // A damaged record stays where it is, so that reads and the scrub find the damage.
       if (record instanceof Uint8Array) {
-        this.write({ place, key, record });
+        this.write({ keyspaceId, key, record });
         bytes += record.length;
       }
       this.misplaced.delete(name);
@@ -262,57 +272,61 @@ export class OrderedTables implements Layer {
   /** The newest row of every key, those of runs last. */
   *rows(space: SpaceName): Generator<TableRow> {
     for (const row of this.statements[space].selectAll.iterate()) {
-      const [partition, key, sealed] = row as PlacedRow;
+      const [partition, key, sealed] = row as PartitionRow;
       // A row with an impossible partition number is damaged.
       if (!isPossible(partition)) {
         yield { partition, key, record: null };
         continue;
       }
-      const place = keyspaceIdOf(space, partition);
-      if (this.runs.get(place, key, key.toString('latin1') as RecordKey) !== null) continue;
-      yield { partition, key, record: this.find(place, key, sealed) };
+      const keyspaceId = keyspaceIdOf(space, partition);
+      if (this.runs.get(keyspaceId, key, key.toString('latin1') as RecordKey) !== null) continue;
+      yield { partition, key, record: this.find(keyspaceId, key, sealed) };
     }
     for (const run of this.runs.runs) {
       const cursor = new RunCursor(run, keyspaceIdOf(space, 0 as PartitionId), NO_KEY);
-      for (; cursor.row !== null && spaceOf(cursor.row.place) === space; cursor.next()) {
-        const { place, key, sealed } = cursor.row;
+      for (; cursor.row !== null && spaceOf(cursor.row.keyspaceId) === space; cursor.next()) {
+        const { keyspaceId, key, sealed } = cursor.row;
         const keyBytes = Buffer.from(key, 'latin1');
-        if (this.runs.isReplaced(run, place, keyBytes, key)) continue;
-        const record = this.find(place, keyBytes, sealed);
+        if (this.runs.isReplaced(run, keyspaceId, keyBytes, key)) continue;
+        const record = this.find(keyspaceId, keyBytes, sealed);
         if (record !== null && isRemoval(record)) continue;
-        yield { partition: partitionOfKeyspace(place), key: keyBytes, record };
+        yield { partition: partitionOfKeyspace(keyspaceId), key: keyBytes, record };
       }
     }
   }
 
-  private unseal(place: KeyspaceId, key: Buffer, sealed: Uint8Array): Uint8Array | typeof CORRUPT {
-    const record = this.find(place, key, sealed);
+  private unseal(
+    keyspaceId: KeyspaceId,
+    key: Buffer,
+    sealed: Uint8Array,
+  ): Uint8Array | typeof CORRUPT {
+    const record = this.find(keyspaceId, key, sealed);
     if (record === null) return CORRUPT;
     if (
       !isRemoval(record) &&
       sealed.length === record.length + SEAL_BYTES &&
       isLarge(key, record)
     ) {
-      this.noteMisplaced(place, key);
+      this.noteMisplaced(keyspaceId, key);
     }
     return record;
   }
 
   /** The record in a row; `null` if it is damaged, and a `REMOVAL` if a run says that it is gone. */
-  private find(place: KeyspaceId, key: Buffer, sealed: Uint8Array): Uint8Array | null {
-    const record = unsealRecord(place, key, sealed);
-    if (record === null) return isRemovalSealed(place, key, sealed) ? REMOVAL : null;
+  private find(keyspaceId: KeyspaceId, key: Buffer, sealed: Uint8Array): Uint8Array | null {
+    const record = unsealRecord(keyspaceId, key, sealed);
+    if (record === null) return isRemovalSealed(keyspaceId, key, sealed) ? REMOVAL : null;
     if (!isRemoval(record)) return record;
-    const apart = this.large.get(place, key);
-    const found = apart === undefined ? null : unsealRecord(place, key, apart);
+    const apart = this.large.get(keyspaceId, key);
+    const found = apart === undefined ? null : unsealRecord(keyspaceId, key, apart);
     return found === null || isRemoval(found) ? null : found;
   }
 
-  private noteMisplaced(place: KeyspaceId, keyBytes: Buffer): void {
+  private noteMisplaced(keyspaceId: KeyspaceId, keyBytes: Buffer): void {
     if (this.misplaced.size >= MISPLACED_COUNT_MAX) return;
     this.hasMisplaced = true;
     const key = keyBytes.toString('latin1') as RecordKey;
-    this.misplaced.set(`${place} ${key}`, { place, key });
+    this.misplaced.set(`${keyspaceId} ${key}`, { keyspaceId, key });
   }
 }
 

@@ -26,7 +26,7 @@ const ROW_HEAD_BYTES = 2 * NUMBER_BYTES;
 
 /** A row of a table: a record with its checksum. */
 export interface SealedRow {
-  readonly place: KeyspaceId;
+  readonly keyspaceId: KeyspaceId;
   readonly key: RecordKey;
   readonly sealed: Uint8Array;
 }
@@ -47,7 +47,7 @@ export class RowPacker {
   }
 
   /** @returns `false` if there is no room for the row */
-  add(place: KeyspaceId, key: Uint8Array, sealed: Uint8Array): boolean {
+  add(keyspaceId: KeyspaceId, key: Uint8Array, sealed: Uint8Array): boolean {
     const start = this.end;
     const end = start + ROW_HEAD_BYTES + key.length + sealed.length;
     const needed = end + END_BYTES * (this.count + 1);
@@ -55,7 +55,7 @@ export class RowPacker {
       if (this.count > 0) return false;
       this.bytes = Buffer.alloc(Math.ceil(needed / this.bytes.length) * this.bytes.length);
     }
-    this.bytes.writeUIntLE(place, start, NUMBER_BYTES);
+    this.bytes.writeUIntLE(keyspaceId, start, NUMBER_BYTES);
     this.bytes.writeUIntLE(key.length, start + NUMBER_BYTES, NUMBER_BYTES);
     this.bytes.set(key, start + ROW_HEAD_BYTES);
     this.bytes.set(sealed, start + ROW_HEAD_BYTES + key.length);
@@ -101,28 +101,28 @@ export class PackedRows {
   }
 
   /** The first row that does not come before this position; `count` if there is none. */
-  find(place: KeyspaceId, key: Uint8Array): number {
-    return firstIndexWhere(this.count, (index) => this.compare(index, place, key) >= 0);
+  find(keyspaceId: KeyspaceId, key: Uint8Array): number {
+    return firstIndexWhere(this.count, (index) => this.compare(index, keyspaceId, key) >= 0);
   }
 
   /**
    * True if a damaged row may have misled {@link find}, or may be the row that it did not find. Looks only at the rows that
    * it has compared: the two beside the result are among them, and no row is between these.
    */
-  hasMisled(place: KeyspaceId, key: Uint8Array): boolean {
+  hasMisled(keyspaceId: KeyspaceId, key: Uint8Array): boolean {
     let hasDamage = false;
     firstIndexWhere(this.count, (index) => {
       hasDamage ||= this.isDamaged(index);
-      return this.compare(index, place, key) >= 0;
+      return this.compare(index, keyspaceId, key) >= 0;
     });
     return hasDamage;
   }
 
   /** Negative if the row comes before this position, 0 if it is there. */
-  compare(index: number, place: KeyspaceId, key: Uint8Array): number {
+  compare(index: number, keyspaceId: KeyspaceId, key: Uint8Array): number {
     const { bytes } = this;
     const start = this.startOf(index);
-    const difference = uint24(bytes, start) - place;
+    const difference = uint24(bytes, start) - keyspaceId;
     if (difference !== 0) return difference;
     // Most keys differ in their first bytes, so a loop is faster than a call of `Buffer.compare`.
     const keyStart = start + ROW_HEAD_BYTES;
@@ -135,7 +135,7 @@ export class PackedRows {
     return length - key.length;
   }
 
-  placeAt(index: number): KeyspaceId {
+  keyspaceIdAt(index: number): KeyspaceId {
     return uint24(this.bytes, this.startOf(index)) as KeyspaceId;
   }
 
@@ -149,10 +149,12 @@ export class PackedRows {
   }
 
   private isDamaged(index: number): boolean {
-    const place = this.placeAt(index);
+    const keyspaceId = this.keyspaceIdAt(index);
     const key = this.bytes.subarray(this.startOf(index) + ROW_HEAD_BYTES, this.keyEnd(index));
     const sealed = this.sealedAt(index);
-    return unsealRecord(place, key, sealed) === null && !isRemovalSealed(place, key, sealed);
+    return (
+      unsealRecord(keyspaceId, key, sealed) === null && !isRemovalSealed(keyspaceId, key, sealed)
+    );
   }
 
   private startOf(index: number): number {

@@ -101,9 +101,9 @@ export class RunMerge {
       }
       if (first === null) break;
       // A row with an impossible place is damaged, and no read finds it.
-      if (first.place < KEYSPACE_COUNT) rows.push(first);
+      if (first.keyspaceId < KEYSPACE_COUNT) rows.push(first);
       for (const cursor of this.cursors) {
-        if (cursor.row?.key !== first.key || cursor.row.place !== first.place) continue;
+        if (cursor.row?.key !== first.key || cursor.row.keyspaceId !== first.keyspaceId) continue;
         cursor.next();
         this.restCount--;
         this.paidCount--;
@@ -118,9 +118,14 @@ export class RunMerge {
 }
 
 function isBefore(one: SealedRow, other: SealedRow): boolean {
-  return one.place < other.place || (one.place === other.place && one.key < other.key);
+  return (
+    one.keyspaceId < other.keyspaceId ||
+    (one.keyspaceId === other.keyspaceId && one.key < other.key)
+  );
 }
 
-function isRemoved({ place, key, sealed }: SealedRow): boolean {
-  return sealed.length === SEAL_BYTES && isRemovalSealed(place, Buffer.from(key, 'latin1'), sealed);
+function isRemoved({ keyspaceId, key, sealed }: SealedRow): boolean {
+  return (
+    sealed.length === SEAL_BYTES && isRemovalSealed(keyspaceId, Buffer.from(key, 'latin1'), sealed)
+  );
 }

@@ -122,24 +122,24 @@ export class RunTables {
 
   /** The sealed record in the newest of these runs that has the key; `null` if none has it. */
   get(
-    place: KeyspaceId,
+    keyspaceId: KeyspaceId,
     keyBytes: Uint8Array,
     key: RecordKey,
     runs = this.runs,
   ): Uint8Array | typeof CORRUPT | null {
     if (runs.length === 0) return null;
-    const hash = hashOf(place, key);
+    const hash = hashOf(keyspaceId, key);
     for (const run of runs) {
-      const sealed = run.get(place, keyBytes, hash);
+      const sealed = run.get(keyspaceId, keyBytes, hash);
       if (sealed !== null) return sealed;
     }
     return null;
   }
 
   /** True if a newer run has the key too. */
-  isReplaced(run: Run, place: KeyspaceId, keyBytes: Uint8Array, key: RecordKey): boolean {
+  isReplaced(run: Run, keyspaceId: KeyspaceId, keyBytes: Uint8Array, key: RecordKey): boolean {
     const newer = this.runs.slice(0, this.runs.indexOf(run));
-    return this.get(place, keyBytes, key, newer) !== null;
+    return this.get(keyspaceId, keyBytes, key, newer) !== null;
   }
 
   /** True if the ordered tables stay small when they take a buffer. */

@@ -22,7 +22,7 @@ const START_BYTES = 16;
 const NOTHING = new Uint8Array(0);
 
 interface RowName {
-  readonly place: KeyspaceId;
+  readonly keyspaceId: KeyspaceId;
   readonly key: RecordKey;
 }
 
@@ -84,8 +84,8 @@ export class RunWriter {
     let packer = new RowPacker(BLOCK_BYTES);
     let [rowCount, wornCount, wornInBlock] = [0, 0, 0];
     const endBlock = () => {
-      const { place, key } = rows[rowCount]!;
-      starts.push({ place, key });
+      const { keyspaceId, key } = rows[rowCount]!;
+      starts.push({ keyspaceId, key });
       rowCount += packer.count;
       wornCount += wornInBlock;
       wornInBlock = 0;
@@ -95,11 +95,11 @@ export class RunWriter {
     for (const row of rows) {
       const keyBytes = Buffer.from(row.key, 'latin1');
       const sealed = seal(row, keyBytes);
-      const hash = hashOf(row.place, row.key);
+      const hash = hashOf(row.keyspaceId, row.key);
       this.filter.add(hash);
-      if (!packer.add(row.place, keyBytes, sealed)) {
+      if (!packer.add(row.keyspaceId, keyBytes, sealed)) {
         endBlock();
-        packer.add(row.place, keyBytes, sealed);
+        packer.add(row.keyspaceId, keyBytes, sealed);
       }
       wornInBlock += countWorn(row, sealed, hash, this.older);
     }
@@ -144,7 +144,8 @@ export class RunWriter {
     if (starts.length === 0) return null;
     const size = starts.reduce((sum, { key }) => sum + key.length + START_BYTES, START_BYTES);
     const packer = new RowPacker(size);
-    for (const { place, key } of starts) packer.add(place, Buffer.from(key, 'latin1'), NOTHING);
+    for (const { keyspaceId, key } of starts)
+      packer.add(keyspaceId, Buffer.from(key, 'latin1'), NOTHING);
     const packed = packer.finish(seedOfStarts(this.number));
     const ends = Uint32Array.from([...this.ends, ...this.endsOf(last)]);
     return {

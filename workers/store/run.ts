@@ -61,13 +61,13 @@ export function seedOfStarts(runNumber: number): number {
 
 /** How many rows a merge with these runs would probably save for a row: an older one, and itself if it is a removal. */
 export function countWorn(
-  { place, key }: Pick<SealedRow, 'place' | 'key'>,
+  { keyspaceId, key }: Pick<SealedRow, 'keyspaceId' | 'key'>,
   sealed: Uint8Array,
   hash: number,
   older: readonly Run[],
 ): number {
   const isRemoval =
-    sealed.length === SEAL_BYTES && isRemovalSealed(place, Buffer.from(key, 'latin1'), sealed);
+    sealed.length === SEAL_BYTES && isRemovalSealed(keyspaceId, Buffer.from(key, 'latin1'), sealed);
   return Number(isRemoval) + Number(older.some((run) => run.mayHave(hash)));
 }
 
@@ -112,9 +112,9 @@ export class Run implements Layer {
   }
 
   /** The block that has a position, or ends before it. */
-  blockOf(place: KeyspaceId, key: Uint8Array): number {
-    const next = this.starts.find(place, key);
-    const isStart = next < this.blockCount && this.starts.compare(next, place, key) === 0;
+  blockOf(keyspaceId: KeyspaceId, key: Uint8Array): number {
+    const next = this.starts.find(keyspaceId, key);
+    const isStart = next < this.blockCount && this.starts.compare(next, keyspaceId, key) === 0;
     return isStart ? next : Math.max(0, next - 1);
   }
 
@@ -155,8 +155,8 @@ export class Run implements Layer {
     for (let sample = 0; sample < SAMPLE_COUNT; sample++) {
       const rows = this.readBlock(Math.floor(((sample + 0.5) * this.blockCount) / SAMPLE_COUNT));
       for (let index = 0; index < rows.count; index++) {
-        const row = { place: rows.placeAt(index), key: rows.keyAt(index) };
-        wornCount += countWorn(row, rows.sealedAt(index), hashOf(row.place, row.key), older);
+        const row = { keyspaceId: rows.keyspaceIdAt(index), key: rows.keyAt(index) };
+        wornCount += countWorn(row, rows.sealedAt(index), hashOf(row.keyspaceId, row.key), older);
       }
       seenCount += rows.count;
     }
@@ -168,8 +168,8 @@ export class Run implements Layer {
    *
    * @param hash That of place and key.
    */
-  get(place: KeyspaceId, key: Uint8Array, hash: number): Uint8Array | typeof CORRUPT | null {
-    return this.mayHave(hash) ? this.search(place, key) : null;
+  get(keyspaceId: KeyspaceId, key: Uint8Array, hash: number): Uint8Array | typeof CORRUPT | null {
+    return this.mayHave(hash) ? this.search(keyspaceId, key) : null;
   }
 
   /** False if no key with this hash has a row. */
@@ -178,17 +178,17 @@ export class Run implements Layer {
   }
 
   /** As {@link get}, but finds a row by its damaged key too, which the filter does not know. */
-  search(place: KeyspaceId, key: Uint8Array): Uint8Array | typeof CORRUPT | null {
-    const rows = this.peekBlock(this.blockOf(place, key));
-    const index = rows.find(place, key);
-    if (index < rows.count && rows.compare(index, place, key) === 0) {
+  search(keyspaceId: KeyspaceId, key: Uint8Array): Uint8Array | typeof CORRUPT | null {
+    const rows = this.peekBlock(this.blockOf(keyspaceId, key));
+    const index = rows.find(keyspaceId, key);
+    if (index < rows.count && rows.compare(index, keyspaceId, key) === 0) {
       return Buffer.from(rows.sealedAt(index));
     }
-    return rows.hasMisled(place, key) ? CORRUPT : null;
+    return rows.hasMisled(keyspaceId, key) ? CORRUPT : null;
   }
 
   entries(
-    place: KeyspaceId,
+    keyspaceId: KeyspaceId,
     after: RecordKey | null,
     countMax: number,
     order: KeyOrder = 'ascending',
@@ -196,16 +196,20 @@ export class Run implements Layer {
     const isAscending = order === 'ascending';
     const key = after === null ? NO_KEY : Buffer.from(after, 'latin1');
     const isFromEnd = !isAscending && after === null;
-    const cursor = new RunCursor(this, isFromEnd ? ((place + 1) as KeyspaceId) : place, key);
+    const cursor = new RunCursor(
+      this,
+      isFromEnd ? ((keyspaceId + 1) as KeyspaceId) : keyspaceId,
+      key,
+    );
     if (!isAscending) cursor.back();
-    else if (after !== null && cursor.row?.place === place && cursor.row.key === after) {
+    else if (after !== null && cursor.row?.keyspaceId === keyspaceId && cursor.row.key === after) {
       cursor.next();
     }
     const found: StoreEntry[] = [];
     let last = after;
     for (; found.length < countMax; isAscending ? cursor.next() : cursor.back()) {
       const { row } = cursor;
-      if (row === null || row.place !== place) break;
+      if (row === null || row.keyspaceId !== keyspaceId) break;
       if (last !== null && (isAscending ? row.key <= last : row.key >= last)) {
         throw new DisorderError();
       }
@@ -220,7 +224,7 @@ export class Run implements Layer {
       after === null ? keyspaceIdOf(space, 0 as PartitionId) : keyspaceIdOf(space, after) + 1;
     const { row } = new RunCursor(this, first as KeyspaceId, NO_KEY);
     const end = keyspaceIdOf(space, 0 as PartitionId) + PARTITION_COUNT_MAX;
-    return row === null || row.place >= end ? null : partitionOfKeyspace(row.place);
+    return row === null || row.keyspaceId >= end ? null : partitionOfKeyspace(row.keyspaceId);
   }
 }
 
@@ -238,11 +242,11 @@ export class RunCursor {
   }
 
   /** At the first row that does not come before this position. */
-  constructor(run: Run, place: KeyspaceId, key: Uint8Array) {
+  constructor(run: Run, keyspaceId: KeyspaceId, key: Uint8Array) {
     this.run = run;
-    this.blockIndex = run.blockOf(place, key);
+    this.blockIndex = run.blockOf(keyspaceId, key);
     this.block = run.readBlock(this.blockIndex);
-    this.rowIndex = this.block.find(place, key);
+    this.rowIndex = this.block.find(keyspaceId, key);
     if (this.rowIndex === this.block.count) this.enterBlock(1);
     this.read();
   }
@@ -271,7 +275,7 @@ export class RunCursor {
     const isInside = rowIndex >= 0 && rowIndex < block.count;
     this.row = isInside
       ? {
-          place: block.placeAt(rowIndex),
+          keyspaceId: block.keyspaceIdAt(rowIndex),
           key: block.keyAt(rowIndex),
           sealed: block.sealedAt(rowIndex),
         }

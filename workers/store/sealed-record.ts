@@ -27,12 +27,12 @@ export function isLarge(key: Uint8Array | RecordKey, record: Uint8Array): boolea
 
 /** @returns Bytes that are valid until the next call. */
 export function sealRecord(
-  place: KeyspaceId,
+  keyspaceId: KeyspaceId,
   keyBytes: Uint8Array,
   record: Uint8Array,
 ): Uint8Array {
   scratch.reset();
-  scratch.uint32(recordChecksum(place, keyBytes, record));
+  scratch.uint32(recordChecksum(keyspaceId, keyBytes, record));
   scratch.raw(record);
   return scratch.peek();
 }
@@ -44,44 +44,45 @@ export function sealRecord(
  * @param sealed Of a damaged file it may be anything.
  */
 export function unsealRecord(
-  place: KeyspaceId,
+  keyspaceId: KeyspaceId,
   keyBytes: Uint8Array,
   sealed: unknown,
 ): Uint8Array | null {
   if (!(sealed instanceof Uint8Array) || sealed.length < SEAL_BYTES) return null;
   const record = sealed.subarray(SEAL_BYTES);
   const checksum = new DataView(sealed.buffer, sealed.byteOffset).getUint32(0, true);
-  return checksum === recordChecksum(place, keyBytes, record) ? record : null;
+  return checksum === recordChecksum(keyspaceId, keyBytes, record) ? record : null;
 }
 
 /** Stands for a record that is in a table of its own. */
-export function sealPointer(place: KeyspaceId, keyBytes: Uint8Array): Uint8Array {
-  return sealRecord(place, keyBytes, REMOVAL);
+export function sealPointer(keyspaceId: KeyspaceId, keyBytes: Uint8Array): Uint8Array {
+  return sealRecord(keyspaceId, keyBytes, REMOVAL);
 }
 
 /**
  * Stands for a removed record in a run. {@link sealPointer} takes an empty record.
  */
-export function sealRemoval(place: KeyspaceId, keyBytes: Uint8Array): Uint8Array {
-  return sealRecord(removedPlace(place), keyBytes, REMOVAL);
+export function sealRemoval(keyspaceId: KeyspaceId, keyBytes: Uint8Array): Uint8Array {
+  return sealRecord(removalKeyspaceId(keyspaceId), keyBytes, REMOVAL);
 }
 
 /** True for the result of {@link sealRemoval}. */
 export function isRemovalSealed(
-  place: KeyspaceId,
+  keyspaceId: KeyspaceId,
   keyBytes: Uint8Array,
   sealed: Uint8Array,
 ): boolean {
   return (
-    sealed.length === SEAL_BYTES && unsealRecord(removedPlace(place), keyBytes, sealed) !== null
+    sealed.length === SEAL_BYTES &&
+    unsealRecord(removalKeyspaceId(keyspaceId), keyBytes, sealed) !== null
   );
 }
 
 /** No record has this place, so nothing else has such a checksum. */
-function removedPlace(place: KeyspaceId): KeyspaceId {
-  return (place + KEYSPACE_COUNT) as KeyspaceId;
+function removalKeyspaceId(keyspaceId: KeyspaceId): KeyspaceId {
+  return (keyspaceId + KEYSPACE_COUNT) as KeyspaceId;
 }
 
-function recordChecksum(place: KeyspaceId, keyBytes: Uint8Array, record: Uint8Array): number {
-  return crc32(record, crc32(keyBytes, place));
+function recordChecksum(keyspaceId: KeyspaceId, keyBytes: Uint8Array, record: Uint8Array): number {
+  return crc32(record, crc32(keyBytes, keyspaceId));
 }

@@ -400,7 +400,9 @@ export class TableWriter {
 }
 
 /** @returns Bytes that are valid until the next call. */
-function sealForRun({ place, key, record }: LogRecord, keyBytes: Uint8Array): Uint8Array {
-  if (isRemoval(record)) return sealRemoval(place, keyBytes);
-  return isLarge(key, record) ? sealPointer(place, keyBytes) : sealRecord(place, keyBytes, record);
+function sealForRun({ keyspaceId, key, record }: LogRecord, keyBytes: Uint8Array): Uint8Array {
+  if (isRemoval(record)) return sealRemoval(keyspaceId, keyBytes);
+  return isLarge(key, record)
+    ? sealPointer(keyspaceId, keyBytes)
+    : sealRecord(keyspaceId, keyBytes, record);
 }

@@ -36,7 +36,7 @@ const MOVE_COUNT = 2;
 /** An entry of the table: eight words of 32 bits. */
 const ENTRY_WORDS = 8;
 const HASH = 0;
-const PLACE = 1;
+const KEYSPACE_ID = 1;
 /** The number of the entry before it of the same place, or -1. */
 const PREVIOUS = 2;
 /** The number of the block that has the key and the record, and their offsets and lengths in it. */
@@ -72,7 +72,7 @@ export class JournalBuffer implements Layer {
   private slots = new Int32Array(2 * 128);
   /** The last question to {@link find} and its answer: a record is mostly read and then written. */
   private foundKey: RecordKey | null = null;
-  private foundPlace = 0;
+  private foundKeyspaceId = 0;
   private foundHash = 0;
   private foundEntry = -1;
   /** Where the search ended: the slot of the entry, or a free one. */
@@ -99,9 +99,9 @@ export class JournalBuffer implements Layer {
 
   // ---------------------------------------------------------------------------------------- keys
 
-  get(place: KeyspaceId, key: RecordKey): Uint8Array | null {
+  get(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
     const { table } = this;
-    const entry = this.find(place, key);
+    const entry = this.find(keyspaceId, key);
     if (entry < 0) return null;
     const start = table[entry + RECORD_START]!;
     const block = this.blocks[table[entry + BLOCK]!]!;
@@ -109,12 +109,12 @@ export class JournalBuffer implements Layer {
   }
 
   /** Adds a record to the row that is being put together. This is the only copy of its bytes on their way to the log. */
-  put(place: KeyspaceId, key: RecordKey, record: Uint8Array): void {
+  put(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array): void {
     const needed = RECORD_HEAD_BYTES_MAX + key.length + record.length;
     if (this.rowEnd + needed > this.block.length) this.beginBlock(needed);
 
     // The row has place, key and record, as `log-file.ts` says.
-    this.varint(place);
+    this.varint(keyspaceId);
     this.varint(key.length);
     const keyStart = this.rowEnd;
     writeBinaryString(this.block, keyStart, key);
@@ -125,8 +125,8 @@ export class JournalBuffer implements Layer {
     this.rowEnd += record.length;
 
     // The table tells where they are. The record before is no longer found.
-    let entry = this.find(place, key);
-    if (entry < 0) entry = this.add(place, key);
+    let entry = this.find(keyspaceId, key);
+    if (entry < 0) entry = this.add(keyspaceId, key);
     const { table } = this;
     this.bytes += record.length - table[entry + RECORD_LENGTH]!;
     table[entry + BLOCK] = this.blockNumber;
@@ -139,22 +139,22 @@ export class JournalBuffer implements Layer {
   }
 
   /** @returns where the entry of a key is in the table, or -1 */
-  private find(place: KeyspaceId, key: RecordKey): number {
-    if (key === this.foundKey && place === this.foundPlace) return this.foundEntry;
+  private find(keyspaceId: KeyspaceId, key: RecordKey): number {
+    if (key === this.foundKey && keyspaceId === this.foundKeyspaceId) return this.foundEntry;
     const { slots, table } = this;
-    const hash = hashOf(place, key);
+    const hash = hashOf(keyspaceId, key);
     const mask = slots.length - 1;
     let found = -1;
     let slot = (hash << 1) & mask;
     for (; slots[slot + 1] !== 0; slot = (slot + 2) & mask) {
       if (slots[slot] !== hash) continue;
       const entry = (slots[slot + 1]! - 1) * ENTRY_WORDS;
-      if (table[entry + PLACE] !== place || !this.hasKey(entry, key)) continue;
+      if (table[entry + KEYSPACE_ID] !== keyspaceId || !this.hasKey(entry, key)) continue;
       found = entry;
       break;
     }
     this.foundKey = key;
-    this.foundPlace = place;
+    this.foundKeyspaceId = keyspaceId;
     this.foundHash = hash;
     this.foundEntry = found;
     this.foundSlot = slot;
@@ -174,7 +174,7 @@ export class JournalBuffer implements Layer {
   }
 
   /** Adds an entry for the key that {@link find} has just missed. */
-  private add(place: KeyspaceId, key: RecordKey): number {
+  private add(keyspaceId: KeyspaceId, key: RecordKey): number {
     const number = this.count++;
     const entry = number * ENTRY_WORDS;
     if (entry === this.table.length) {
@@ -183,20 +183,20 @@ export class JournalBuffer implements Layer {
       this.table = table;
     }
     this.table[entry + HASH] = this.foundHash;
-    this.table[entry + PLACE] = place;
-    this.table[entry + PREVIOUS] = this.lastOf.get(place) ?? -1;
+    this.table[entry + KEYSPACE_ID] = keyspaceId;
+    this.table[entry + PREVIOUS] = this.lastOf.get(keyspaceId) ?? -1;
     this.table[entry + KEY_LENGTH] = key.length;
     this.slots[this.foundSlot] = this.foundHash;
     this.slots[this.foundSlot + 1] = number + 1;
     if (4 * this.count > this.slots.length) this.growSlots();
     this.foundKey = null;
-    this.lastOf.set(place, number);
+    this.lastOf.set(keyspaceId, number);
     this.bytes += key.length;
-    const sorted = this.sorted.get(place);
+    const sorted = this.sorted.get(keyspaceId);
     if (sorted === undefined) return entry;
     // Transfers come in the order of keys, and look between two batches at what is there.
     if (sorted.keys.at(-1)! < key) sorted.keys.push(key);
-    else if (sorted.late.push(key) > LATE_COUNT_MAX) this.sorted.delete(place);
+    else if (sorted.late.push(key) > LATE_COUNT_MAX) this.sorted.delete(keyspaceId);
     return entry;
   }
 
@@ -297,32 +297,32 @@ export class JournalBuffer implements Layer {
   // ------------------------------------------------------------------------------------ in order
 
   /** Places with keys, in order. */
-  places(): KeyspaceId[] {
+  keyspaceIds(): KeyspaceId[] {
     return [...this.lastOf.keys()].sort((a, b) => a - b);
   }
 
   /** The keys of one place, in order. */
-  sortedKeys(place: KeyspaceId): readonly RecordKey[] {
-    const known = this.sorted.get(place);
+  sortedKeys(keyspaceId: KeyspaceId): readonly RecordKey[] {
+    const known = this.sorted.get(keyspaceId);
     if (known !== undefined) {
       for (const key of known.late.splice(0))
         known.keys.splice(upperBound(known.keys, key), 0, key);
       return known.keys;
     }
-    const keys = this.keysOf(place);
-    if (keys.length > 0) this.sorted.set(place, { keys, late: [] });
+    const keys = this.keysOf(keyspaceId);
+    if (keys.length > 0) this.sorted.set(keyspaceId, { keys, late: [] });
     return keys;
   }
 
-  private keysOf(place: KeyspaceId): RecordKey[] {
-    const { keys } = this.keysFrom(this.lastEntryOf(place), Number.POSITIVE_INFINITY);
+  private keysOf(keyspaceId: KeyspaceId): RecordKey[] {
+    const { keys } = this.keysFrom(this.lastEntryOf(keyspaceId), Number.POSITIVE_INFINITY);
     // The default order compares UTF-16 code units, which are bytes in a binary string.
     return keys.sort();
   }
 
   /** The number of a place's newest entry, or -1. */
-  lastEntryOf(place: KeyspaceId): number {
-    return this.lastOf.get(place) ?? -1;
+  lastEntryOf(keyspaceId: KeyspaceId): number {
+    return this.lastOf.get(keyspaceId) ?? -1;
   }
 
   /**
@@ -346,13 +346,13 @@ export class JournalBuffer implements Layer {
   }
 
   entries(
-    place: KeyspaceId,
+    keyspaceId: KeyspaceId,
     after: RecordKey | null,
     countMax: number,
     order: KeyOrder = 'ascending',
   ): StoreEntry[] {
-    const keys = keysAfter(this.sortedKeys(place), after, countMax, order);
-    return keys.map((key) => ({ key, record: this.get(place, key)! }));
+    const keys = keysAfter(this.sortedKeys(keyspaceId), after, countMax, order);
+    return keys.map((key) => ({ key, record: this.get(keyspaceId, key)! }));
   }
 
   nextPartition(space: SpaceName, after: PartitionId | null): PartitionId | null {
@@ -361,8 +361,8 @@ export class JournalBuffer implements Layer {
 }
 
 /** 32 bits. Keys that an application chooses to collide cost time, as in any such table, and nothing else. */
-export function hashOf(place: KeyspaceId, key: RecordKey): number {
-  let hash = place ^ 0x811c9dc5;
+export function hashOf(keyspaceId: KeyspaceId, key: RecordKey): number {
+  let hash = keyspaceId ^ 0x811c9dc5;
   for (let index = 0; index < key.length; index++) {
     hash = Math.imul(hash ^ key.charCodeAt(index), 0x01000193);
   }

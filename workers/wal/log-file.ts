@@ -109,7 +109,7 @@ export function rowAt(file: Uint8Array, start: number, seed: number): LogRow | n
 }
 
 export interface LogRecord {
-  readonly place: KeyspaceId;
+  readonly keyspaceId: KeyspaceId;
   readonly key: RecordKey;
   /** A `REMOVAL` if it was removed. */
   readonly record: Uint8Array;
@@ -121,10 +121,10 @@ export function readRecords(bytes: Uint8Array): LogRecord[] | null {
     const reader = new ByteReader(bytes);
     const records: LogRecord[] = [];
     while (!reader.isAtEnd) {
-      const place = reader.varint() as KeyspaceId;
-      if (place >= KEYSPACE_COUNT) return null;
+      const keyspaceId = reader.varint() as KeyspaceId;
+      if (keyspaceId >= KEYSPACE_COUNT) return null;
       const key = reader.binaryString() as RecordKey;
-      records.push({ place, key, record: reader.blob() });
+      records.push({ keyspaceId, key, record: reader.blob() });
     }
     return records;
   } catch (error) {

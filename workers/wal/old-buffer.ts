@@ -24,16 +24,16 @@ export class OldBuffer {
   readonly lastNumber: number;
   /** Records written. */
   writtenCount = 0;
-  private readonly places: readonly KeyspaceId[];
-  private placeIndex = 0;
+  private readonly keyspaceIds: readonly KeyspaceId[];
+  private keyspaceIndex = 0;
   private keyIndex = 0;
   /** Keys of places that are not written yet, by the numbers of the places. */
-  private readonly keys = new Map<number, PlaceKeys>();
+  private readonly keys = new Map<number, KeyspaceKeys>();
 
   constructor(buffer: JournalBuffer, lastNumber: number) {
     this.buffer = buffer;
     this.lastNumber = lastNumber;
-    this.places = buffer.places();
+    this.keyspaceIds = buffer.keyspaceIds();
   }
 
   /**
@@ -43,17 +43,17 @@ export class OldBuffer {
    */
   sortNext(): boolean {
     // A slice may end in the place after the present one.
-    for (const index of [this.placeIndex, this.placeIndex + 1]) {
-      if (index < this.places.length && this.keysAt(index).sortNext()) return true;
+    for (const index of [this.keyspaceIndex, this.keyspaceIndex + 1]) {
+      if (index < this.keyspaceIds.length && this.keysAt(index).sortNext()) return true;
     }
     return false;
   }
 
-  private keysAt(placeIndex: number): PlaceKeys {
-    let keys = this.keys.get(placeIndex);
+  private keysAt(keyspaceIndex: number): KeyspaceKeys {
+    let keys = this.keys.get(keyspaceIndex);
     if (keys === undefined) {
-      keys = new PlaceKeys(this.buffer, this.places[placeIndex]!);
-      this.keys.set(placeIndex, keys);
+      keys = new KeyspaceKeys(this.buffer, this.keyspaceIds[keyspaceIndex]!);
+      this.keys.set(keyspaceIndex, keys);
     }
     return keys;
   }
@@ -63,13 +63,13 @@ export class OldBuffer {
     const slice: LogRecord[] = [];
     let bytes = 0;
     let keyIndex = this.keyIndex;
-    for (let index = this.placeIndex; index < this.places.length; index++) {
-      const place = this.places[index]!;
+    for (let index = this.keyspaceIndex; index < this.keyspaceIds.length; index++) {
+      const keyspaceId = this.keyspaceIds[index]!;
       const keys = this.keysAt(index);
       for (let key = keys.at(keyIndex); key !== undefined; key = keys.at(++keyIndex)) {
         if (slice.length >= countMax || bytes >= bytesMax) return slice;
-        const record = this.buffer.get(place, key)!;
-        slice.push({ place, key, record });
+        const record = this.buffer.get(keyspaceId, key)!;
+        slice.push({ keyspaceId, key, record });
         bytes += record.length;
       }
       keyIndex = 0;
@@ -86,15 +86,15 @@ export class OldBuffer {
   advance(slice: readonly LogRecord[]): void {
     assert(this.writtenCount + slice.length <= this.buffer.count, 'more written than held');
     this.writtenCount += slice.length;
-    for (const { place } of slice) {
-      if (place !== this.places[this.placeIndex]) this.leavePlace();
+    for (const { keyspaceId } of slice) {
+      if (keyspaceId !== this.keyspaceIds[this.keyspaceIndex]) this.nextKeyspace();
       this.keyIndex++;
     }
   }
 
-  private leavePlace(): void {
-    this.keys.delete(this.placeIndex);
-    this.placeIndex++;
+  private nextKeyspace(): void {
+    this.keys.delete(this.keyspaceIndex);
+    this.keyspaceIndex++;
     this.keyIndex = 0;
   }
 }
@@ -109,7 +109,7 @@ interface SortedPart {
  * The keys of one place of a full buffer, in order. They are sorted in parts, and the parts are merged
  * as far as somebody reads: sorting the keys of a large place at once stops the thread for many milliseconds.
  */
-class PlaceKeys {
+class KeyspaceKeys {
   private readonly buffer: JournalBuffer;
   private readonly partCount: number;
   private readonly parts: SortedPart[] = [];
@@ -117,10 +117,10 @@ class PlaceKeys {
   /** The next entry of the buffer that is in no part; -1 if there is none. */
   private nextEntry: number;
 
-  constructor(buffer: JournalBuffer, place: KeyspaceId) {
+  constructor(buffer: JournalBuffer, keyspaceId: KeyspaceId) {
     this.buffer = buffer;
     this.partCount = Math.max(PART_COUNT_MIN, Math.ceil(buffer.count / PARTS_MAX));
-    this.nextEntry = buffer.lastEntryOf(place);
+    this.nextEntry = buffer.lastEntryOf(keyspaceId);
   }
 
   /** Sorts another part. @returns `false` if all were sorted */

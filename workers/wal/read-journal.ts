@@ -44,7 +44,7 @@ export interface JournalContent {
 export function replay(
   rows: Iterable<JournalRow>,
   writtenNumber: number,
-  buffer: { put(place: KeyspaceId, key: RecordKey, record: Uint8Array): void },
+  buffer: { put(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array): void },
   onRow: () => void = () => {},
 ): JournalContent {
   const damaged: number[] = [];
@@ -60,7 +60,8 @@ export function replay(
     ) {
       damaged.push(commitNumber);
     }
-    for (const { place, key, record } of row.records ?? []) buffer.put(place, key, record);
+    for (const { keyspaceId, key, record } of row.records ?? [])
+      buffer.put(keyspaceId, key, record);
     rowCount++;
     bytes += row.bytes;
     lastNumber = row.commitNumber;

@@ -41,7 +41,7 @@ testProp(
     }
     t.is(buffer.count, model.count);
     t.is(buffer.bytes, model.bytes);
-    t.deepEqual(buffer.places(), model.keyspaceIds());
+    t.deepEqual(buffer.keyspaceIds(), model.keyspaceIds());
     for (const place of places) {
       t.deepEqual(buffer.sortedKeys(place), model.sortedKeys(place));
       t.deepEqual(buffer.entries(place, null, 1000), model.entries(place, null, 1000));

@@ -44,7 +44,7 @@ function append(log: CommitLog, count: number): number[] {
 function read(t: ExecutionContext, store: string, after = 0, syncedNumber = all): number[] {
   return [...openLog(store).read(after, syncedNumber)].map(({ commitNumber, records }) => {
     t.deepEqual(
-      records?.map(({ place, key, record }) => [place, key, record.length]),
+      records?.map(({ keyspaceId: place, key, record }) => [place, key, record.length]),
       [[commitNumber, `k${commitNumber}`, commitNumber]],
     );
     return commitNumber;

@@ -27,7 +27,7 @@ for (const sortsEvery of [0, 1, 3]) {
       const slice = old.slice(700);
       // A writer may take fewer than it was given.
       const taken = slice.slice(0, Math.ceil(slice.length * 0.9));
-      found.push(...taken.map(({ place, key }) => `${place}/${key}`));
+      found.push(...taken.map(({ keyspaceId: place, key }) => `${place}/${key}`));
       old.advance(taken);
     }
     t.deepEqual(found, expected);
