@@ -45,7 +45,7 @@ export interface NodeStoreOptions {
   /** Called at least twice a second while opening has long work left, so that a deadline can count from the last call. @default no calls */
   readonly onProgress?: () => void;
   /** Syncs the store's log, with those of other stores. @default its own, in the background */
-  readonly syncs?: ThreadSyncs;
+  readonly fsyncScheduler?: ThreadSyncs;
   /**
    * Every commit writes its records to the tables, as a store without an object buffer has to: the paper's comparison, and a simpler
    * store that must hold the same. Not for a file that lost a part of its journal. @default false

@@ -98,7 +98,12 @@ function openJournaled(
   mark: HighWaterMarkFile,
 ): NodeStore {
   const { database: connection, meta } = file;
-  const log = new CommitLog(options.path, options.clusterId, options.nodeId, options.syncs);
+  const log = new CommitLog(
+    options.path,
+    options.clusterId,
+    options.nodeId,
+    options.fsyncScheduler,
+  );
   const tellProgress = tellerOf(options.onProgress);
   let runs: RunTables | undefined;
   try {

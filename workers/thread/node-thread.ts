@@ -85,7 +85,7 @@ export class NodeThread {
   private readonly lives = new Map<ActorAddress, number>();
   private readonly verdicts: VerdictCollector;
   private readonly backups = new StoreBackups();
-  private readonly syncs = new ThreadSyncs();
+  private readonly fsyncScheduler = new ThreadSyncs();
   /** Set while a backup holds the turns. It lets them continue if the host does not. */
   private hold: HostTimer | null = null;
   private isTurnScheduled = false;
@@ -142,7 +142,7 @@ export class NodeThread {
       task: this.task,
       rings: this.rings,
       needsOtherThread: (other) => !this.router.isLocal(other),
-      syncs: this.syncs,
+      fsyncScheduler: this.fsyncScheduler,
       onProgress: this.tellProgress,
       storeOptions: {
         ...(this.task.config.threads === 0 && { image: this.imageOf(address) }),
@@ -271,7 +271,7 @@ export class NodeThread {
       router.arrivalMs = null;
       if (nowMs >= ringNews.dueMs) ringNews.send(nowMs, runner.all());
       router.releaseDue(nowMs);
-      if (this.isLight) this.syncs.isGathering = true;
+      if (this.isLight) this.fsyncScheduler.isGathering = true;
       runner.run(nowMs, hostTime.wallMs);
       router.flush();
       // A quiet network has no observers.
@@ -290,7 +290,7 @@ export class NodeThread {
 
   /** Syncs what the turn has stored, and sends what has waited for it. */
   private runSyncs(): void {
-    if (this.syncs.run(this.isLight)) this.router.flush();
+    if (this.fsyncScheduler.run(this.isLight)) this.router.flush();
   }
 
   /** Clients wait for nodes of this thread. */

@@ -26,7 +26,7 @@ interface NodeSurroundings {
   /** True for a node on another thread. */
   readonly needsOtherThread: (other: ActorAddress) => boolean;
   /** Syncs the logs of all the thread's stores. */
-  readonly syncs: ThreadSyncs;
+  readonly fsyncScheduler: ThreadSyncs;
   /** Called again and again while the store is opened or closed. */
   readonly onProgress: () => void;
   /** Changes to the options of the store, for tests. */
@@ -68,7 +68,7 @@ export function openNode(
 function openStore(
   { node, peers, isSuspect }: NodeStart,
   random: Prng,
-  { task, syncs, onProgress, storeOptions }: NodeSurroundings,
+  { task, fsyncScheduler, onProgress, storeOptions }: NodeSurroundings,
 ): NodeStore {
   const { config, clusterId, bootId } = task;
   return openNodeStore({
@@ -86,7 +86,7 @@ function openStore(
     bootId,
     isSuspect,
     onProgress,
-    syncs,
+    fsyncScheduler,
     ...storeOptions,
   });
 }

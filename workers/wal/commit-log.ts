@@ -74,7 +74,7 @@ export class CommitLog implements LogSyncListener {
     storePath: string,
     clusterId: string,
     nodeId: string,
-    syncs: ThreadSyncs = new ThreadSyncs(),
+    fsyncScheduler: ThreadSyncs = new ThreadSyncs(),
   ) {
     this.storePath = storePath;
     this.nodeId = nodeId;
@@ -82,7 +82,7 @@ export class CommitLog implements LogSyncListener {
     const [first, second] = logSuffixes.map((suffix) => new LogFile(storePath + suffix, seed));
     this.files = [first!, second!];
     this.current = this.files[0];
-    this.background = new LogSync(syncs, this);
+    this.background = new LogSync(fsyncScheduler, this);
   }
 
   /** Called when a sync has ended. */

@@ -15,7 +15,7 @@ export interface LogSyncListener {
  * thread.
  */
 export class LogSync implements AskedSync {
-  private readonly syncs: ThreadSyncs;
+  private readonly fsyncScheduler: ThreadSyncs;
   private readonly listener: LogSyncListener;
   /** Files with commits that no sync covers yet. */
   private descriptors: number[] = [];
@@ -26,8 +26,8 @@ export class LogSync implements AskedSync {
   /** Called once the files may be closed; `null` until {@link close}. */
   private onIdle: (() => void) | null = null;
 
-  constructor(syncs: ThreadSyncs, listener: LogSyncListener) {
-    this.syncs = syncs;
+  constructor(fsyncScheduler: ThreadSyncs, listener: LogSyncListener) {
+    this.fsyncScheduler = fsyncScheduler;
     this.listener = listener;
   }
 
@@ -46,7 +46,7 @@ export class LogSync implements AskedSync {
 
   private ask(): void {
     this.state = 'asked';
-    this.syncs.add(this);
+    this.fsyncScheduler.add(this);
   }
 
   /** The sync begins. @returns the files; none if they are closed */

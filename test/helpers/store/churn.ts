@@ -22,7 +22,7 @@ export function createRunFile(t: ExecutionContext, change: Partial<NodeStoreOpti
   const created = createFile(t, {
     durability: 'normal',
     limits,
-    syncs,
+    fsyncScheduler: syncs,
     writesRuns: true,
     ...change,
   });

@@ -47,7 +47,7 @@ test('the file of blocks shrinks when the records do, and only its owner can rea
 function openRewritten(t: ExecutionContext, keyCount: number) {
   const syncs = new ThreadSyncs(Number.POSITIVE_INFINITY);
   const limits = { bufferCountMax: keyCount, bufferBytesMax: 2 ** 22 };
-  const created = createRunFile(t, { limits, syncs });
+  const created = createRunFile(t, { limits, fsyncScheduler: syncs });
   const keys = Array.from({ length: keyCount }, (_, index) => `k${index}`);
   const textOf = (key: string) => key.padEnd(1500, 'x');
   const store = created.open();

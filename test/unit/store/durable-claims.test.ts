@@ -22,7 +22,7 @@ function createDisk(t: ExecutionContext) {
   const files = new SyncedFiles(t, folder);
   const syncs = new ThreadSyncs(Number.POSITIVE_INFINITY);
   const limits = { bufferCountMax: BUFFER_COUNT, bufferBytesMax: 2 ** 20 };
-  const open = () => openNodeStore(storeOptions(file, { limits, syncs }));
+  const open = () => openNodeStore(storeOptions(file, { limits, fsyncScheduler: syncs }));
 
   /** Makes durable commits, each with a new key. */
   const write = (store: NodeStore, count: number) => {

@@ -277,7 +277,9 @@ test('a store at rest gives back the space of what was removed, without further 
   const file = path.join(temporaryFolder(t), 'a.db');
   const limits = { bufferCountMax: 5000, bufferBytesMax: 2 ** 21 };
   const syncs = new ThreadSyncs(Number.POSITIVE_INFINITY);
-  const store = openNodeStore(storeOptions(file, { limits, syncs, writesRuns: true }));
+  const store = openNodeStore(
+    storeOptions(file, { limits, fsyncScheduler: syncs, writesRuns: true }),
+  );
   const change = (count: number, work: (key: RecordKey) => void) => {
     for (let index = 0; index < count; index++) work(keyOf(`key ${index}`));
     syncs.isGathering = true;
