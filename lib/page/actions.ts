@@ -1,11 +1,15 @@
 /**
- * The effects of clicks on a cluster, and the code that does the same.
+ * The actions that the web UI can apply to a cluster, such as killing a node or partitioning the
+ * network, and the equivalent application code for each.
  *
- * Invariant: for each action `code` and `run` make the same calls.
+ * Invariant: for each action, `code` shows the same calls that `run` makes.
  */
 import type { LinkSettings } from '../simulator.ts';
 
-/** The part of a cluster that actions use. A simulated one has it too, and answers at once. */
+/**
+ * The subset of a cluster that actions use. A simulated cluster implements it too, and its node
+ * methods are synchronous.
+ */
 export interface ActionTarget {
   readonly nodeIds: readonly string[];
   node(id: string): Readonly<Record<NodeMethod, () => unknown>>;
@@ -16,7 +20,7 @@ export interface ActionTarget {
     heal(): Promise<void>;
     link(from: string, to: string): { set(settings: Partial<LinkSettings>): Promise<void> };
   };
-  /** The ring of a simulated cluster stays as it is. */
+  /** Starts a membership change. Missing in a simulated cluster, whose ring is fixed. */
   plan?(): Plan;
 }
 
@@ -43,12 +47,12 @@ const kinds = {
   wipe: onEachNode('wipe'),
   pause: onEachNode('pause'),
   resume: onEachNode('resume'),
-  /** Cuts the links between these nodes and all others. */
+  /** Partitions the given nodes from all other nodes. */
   isolate: {
     code: (ids) => `await cluster.network.partition([${listOf(ids)}]);`,
     run: ({ network }, ids) => network.partition([ids]),
   },
-  /** Cuts the links among these nodes. */
+  /** Blocks the links among the given nodes. */
   block: {
     code: (ids) => `await cluster.network.block(${listOf(ids)}, ${listOf(ids)});`,
     run: ({ network }, ids) => network.block(ids, ids),
@@ -57,7 +61,7 @@ const kinds = {
     code: (ids) => `await cluster.network.unblock(${listOf(ids)}, ${listOf(ids)});`,
     run: ({ network }, ids) => network.unblock(ids, ids),
   },
-  /** Changes all links of these nodes, in both directions. */
+  /** Applies the link settings to all links of the given nodes, in both directions. */
   slow: {
     code: (ids, settings) => `for (const from of cluster.nodeIds)
   for (const to of cluster.nodeIds)
@@ -72,14 +76,14 @@ const kinds = {
       }
     },
   },
-  /** Ends all faults of links, also those that programs made. */
+  /** Removes all network faults, including those that the application injected. */
   heal: {
     code: () => 'await cluster.network.heal();',
     run: ({ network }) => network.heal(),
   },
-  /** Starts new nodes, which are given their share of the partitions. */
+  /** Starts new nodes and rebalances partitions onto them. */
   join: changeOfRing('join'),
-  /** Moves the partitions of these nodes to the others, and stops them. */
+  /** Transfers the partitions of the given nodes to the other nodes, then stops the given nodes. */
   leave: changeOfRing('leave'),
 } satisfies Record<string, ActionKind>;
 
@@ -87,20 +91,22 @@ export type ActionType = keyof typeof kinds;
 
 export interface Action {
   readonly type: ActionType;
-  /** The nodes that it is done to. */
+  /** The IDs of the nodes that the action applies to. */
   readonly nodes: readonly string[];
-  /** For `slow`. */
+  /** The link settings of a `slow` action. */
   readonly settings?: Partial<LinkSettings>;
 }
 
-/** The lines of a program that do the same. */
+/** Returns the application code that is equivalent to an action. */
 export function codeOf({ type, nodes, settings = {} }: Action): string {
   return kinds[type].code(nodes, settings);
 }
 
 /**
+ * Applies an action to the cluster.
+ *
  * @throws {RingletError} RINGLET_NODE_UNKNOWN, RINGLET_NODE_ID, RINGLET_FAULT_SPEC,
- * RINGLET_RING_CHANGE, and what the cluster reports
+ * RINGLET_RING_CHANGE, or any other error from the cluster.
  */
 export async function runAction(
   target: ActionTarget,

@@ -1,6 +1,6 @@
 /**
- * The calls of the page to a cluster, besides its views. Behind a server each call is a POST, and
- * in the browser's own simulator it is a plain call.
+ * The remote procedure calls that the web UI can make to a cluster. With a server, each call is a
+ * POST request. With the in-browser simulator, it is a plain function call.
  */
 import type { Clocks } from '../core/base/time.ts';
 import { RingletError } from '../core/errors.ts';
@@ -19,20 +19,20 @@ import {
   type RequestTarget,
 } from './requests/request-calls.ts';
 
-/** Arguments and results are JSON. */
+/** All calls of the web UI. Their arguments and results must be JSON-serializable. */
 export interface Calls extends ItemCalls, RequestCalls, FaultCalls, JobCalls {
-  /** Does something to nodes or links. */
+  /** Applies an action to nodes, links or the ring. */
   act(action: Action): Promise<void>;
-  /** Switches on or off a load of the page's own. It pauses while no page is open. */
+  /** Starts or stops the sample load. The load pauses while no browser is connected. */
   load(isOn: boolean): Promise<void>;
 }
 
 export type CallName = keyof Calls;
 
-/** The parts of a cluster, running or simulated, that the calls use. */
+/** The subset of a real or simulated cluster that the calls use. */
 export type CallTarget = ActionTarget & ItemTarget & RequestTarget;
 
-/** The page's own load, which `load.ts` makes. */
+/** Starts and stops the web UI's load generator. */
 interface LoadSwitch {
   switch(isOn: boolean): void;
 }
@@ -40,16 +40,19 @@ interface LoadSwitch {
 interface CallOptions {
   readonly served?: ServedStores;
   readonly load?: LoadSwitch;
-  /** Missing in a browser, where queues cannot run. */
+  /** The job queue calls. Missing in the browser's simulator, because queues need Node.js. */
   readonly jobs?: JobCalls;
-  /** `null` if nobody serves the cluster. */
+  /** The cluster's DynamoDB and Redis server, or `null` if it has none. */
   readonly server?: FaultyServer | null;
 }
 
 const refuseJobs = () => Promise.reject(mistake('A simulated cluster does not support job queues'));
 const noJobs: JobCalls = { listQueues: refuseJobs, readQueue: refuseJobs, changeJobs: refuseJobs };
 
-/** Every call checks its argument, which any program on this machine can send. */
+/**
+ * Creates the call handlers. Each validates its argument, because any local process can send
+ * requests.
+ */
 export function createCalls(
   cluster: CallTarget,
   time: Clocks,

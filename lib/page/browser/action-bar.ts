@@ -1,4 +1,7 @@
-/** Buttons that do something to the chosen nodes, their links or the ring, with the code that does the same. */
+/**
+ * The action bar of the web UI: buttons that act on the selected nodes, their links or the ring,
+ * with a preview of the equivalent code.
+ */
 import { type Action, type ActionType, codeOf } from '../actions.ts';
 import type { ClusterView, NodeView } from '../view.ts';
 import { html, setAttribute, setText } from './dom.ts';
@@ -6,15 +9,19 @@ import { html, setAttribute, setText } from './dom.ts';
 interface ButtonKind {
   readonly type: ActionType;
   readonly label: string;
-  /** The tooltip. */
+  /** The button's tooltip. */
   readonly title: string;
-  /** The nodes that it is done to. @param coming Ids of nodes that are being added. */
+  /**
+   * Returns the IDs of the nodes that the action applies to.
+   *
+   * @param coming The IDs of nodes that are being added and are not in the view yet.
+   */
   readonly of: (
     chosen: readonly NodeView[],
     all: readonly NodeView[],
     coming: readonly string[],
   ) => readonly string[];
-  /** With fewer there is nothing to do. */
+  /** The button is disabled if the action applies to fewer nodes than this. */
   readonly countMin: number;
 }
 
@@ -128,8 +135,10 @@ const groups: readonly { readonly name: string; readonly buttons: readonly Butto
 ];
 
 /**
- * @param act Resolves with what went wrong, or with `null`.
- * @param impossible Actions that are not offered.
+ * Creates the action bar.
+ *
+ * @param act Runs an action. Resolves to an error message, or to `null` on success.
+ * @param impossible The actions that get no button.
  */
 export function createActionBar(
   place: HTMLElement,
@@ -171,7 +180,8 @@ export function createActionBar(
     });
     button.addEventListener('pointerenter', preview);
     button.addEventListener('focus', preview);
-    // A disabled button would lose the focus of the keyboard when its node changes.
+    // The button uses `aria-disabled`, because `disabled` would drop the keyboard focus when the
+    // state of the node changes.
     const update = () => setAttribute(button, 'aria-disabled', String(!isPossible()));
     update();
     return { button, update };
@@ -219,7 +229,10 @@ export function createActionBar(
   };
 }
 
-/** Such as `b is leaving. The membership change is waiting for d to run again.` */
+/**
+ * Returns a status text such as `b is leaving. The membership change is waiting for d to run
+ * again.`
+ */
 function describeWaiting(nodes: readonly NodeView[], awaited: readonly string[]): string {
   const changes = nodes.flatMap(({ id, change }) =>
     change === undefined ? [] : `${id} is ${change}`,
@@ -239,7 +252,9 @@ function numberField(
   };
 }
 
-/** The next letter; once they are used up, numbers. */
+/**
+ * Returns an unused node ID: the next letter, or a numbered ID such as `n27` if no letter is next.
+ */
 function freeId(ids: readonly string[]): string {
   const letters = 'abcdefghijklmnopqrstuvwxyz'.split('');
   const last = letters.findLastIndex((letter) => ids.includes(letter));

@@ -1,4 +1,7 @@
-/** Many elements that are a single stop for Tab: arrows lead from one to the next. */
+/**
+ * Keyboard navigation with a roving tabindex: a group of elements is a single Tab stop, and the
+ * arrow keys move the focus within the group.
+ */
 const steps: Readonly<Record<string, number>> = {
   ArrowLeft: -1,
   ArrowUp: -1,
@@ -7,9 +10,10 @@ const steps: Readonly<Record<string, number>> = {
 };
 
 /**
- * Enter and Space click those that are no buttons of HTML.
+ * Enables arrow-key navigation in a container. Enter and Space click the focused member if it is an
+ * SVG element, which lacks native button behavior.
  *
- * @param members Returns them in their order.
+ * @param members Returns the focusable members in order.
  */
 export function leadByArrows(
   place: Element,

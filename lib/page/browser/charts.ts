@@ -1,34 +1,37 @@
-/** Requests, their latencies and their errors over the last minutes. */
+/** Line charts of the request rate, latency and error rate over the last few minutes. */
 import { roundStep } from '../../core/base/round-steps.ts';
 import type { RequestRates } from '../view.ts';
 import { html, setAttribute, setText, svg } from './dom.ts';
 import { formatCount, formatMs } from './format.ts';
 
-/** How far the charts go back: the first that has room for all, and then the last. */
+/** The possible time spans of the charts. The shortest span that fits all samples is used. */
 const periodMinutes = [1, 2, 5] as const;
 const PERIOD_MS_MAX = 5 * 60_000;
 const WIDTH = 300;
 const HEIGHT = 70;
-/** The range of latencies. Their scale is logarithmic, so that a slow moment does not flatten all others. */
+/**
+ * The range of the latency axis. The axis is logarithmic so that one spike does not flatten the
+ * rest.
+ */
 const [LATENCY_MS_MIN, LATENCY_MS_MAX] = [0.1, 10_000];
 
 interface Moment extends RequestRates {
   readonly atMs: number;
 }
 
-/** A line of a chart. */
+/** One line in a chart. */
 interface Series {
   readonly name: string;
-  /** From 0 to 1; `null` where there is nothing to draw. */
+  /** Returns the height of a sample from 0 to 1, or `null` if there is nothing to draw. */
   readonly heightOf: (moment: Moment, max: number) => number | null;
   readonly textOf: (moment: Moment) => string;
 }
 
 interface ChartKind {
   readonly title: string;
-  /** The top of the chart. */
+  /** Returns the value at the top of the y axis. */
   readonly maxOf: (moments: readonly Moment[]) => number;
-  /** Heights from 0 to 1, and what they mean. */
+  /** Returns the labels of the y axis, each with its height from 0 to 1. */
   readonly marksOf: (max: number) => readonly (readonly [height: number, text: string])[];
   readonly series: readonly Series[];
 }
@@ -54,7 +57,7 @@ const latency = (name: string, of: (moment: Moment) => number | null): Series =>
 });
 
 const rateScale = (of: (moment: Moment) => number): Pick<ChartKind, 'maxOf' | 'marksOf'> => ({
-  // The scale seldom changes.
+  // The maximum is rounded so that the scale rarely changes.
   maxOf: (moments) => roundStep(Math.max(10, ...moments.map(of))),
   marksOf: (max) => [[1, formatCount(max)]],
 });
@@ -142,7 +145,7 @@ function createScaleMark([height, text]: readonly [number, string]): HTMLElement
   return mark;
 }
 
-/** The line has a gap where there is no height. */
+/** Returns the SVG path through the points, with a gap wherever the height is `null`. */
 function linePath(
   points: readonly { readonly x: number; readonly height: number | null }[],
 ): string {

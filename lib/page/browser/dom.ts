@@ -1,12 +1,13 @@
 /**
- * Makes and changes elements.
+ * Helpers that create and update DOM elements.
  *
- * Invariant: texts become text. Nothing here, and nothing that uses it, parses HTML.
+ * Invariant: strings always become text nodes. Neither these helpers nor their callers parse HTML,
+ * so stored data cannot inject markup.
  */
 
 type Attributes = Readonly<Record<string, string | number>>;
 
-/** An element of the page's own HTML. */
+/** Returns an element of the static HTML by its ID, and throws if it is missing. */
 export function byId(id: string): HTMLElement {
   const found = document.getElementById(id);
   if (found === null) throw new Error(`The web UI has no element with the ID #${id}`);
@@ -49,13 +50,13 @@ function fill<E extends Element>(
   return element;
 }
 
-/** Leaves an element alone that has the value already: to set it would have the browser draw it again. */
+/** Sets an attribute only if its value differs, to avoid a needless repaint. */
 export function setAttribute(element: Element, name: string, value: string | number): void {
   const text = String(value);
   if (element.getAttribute(name) !== text) element.setAttribute(name, text);
 }
 
-/** The same for its text. */
+/** Sets an element's text only if it differs, to avoid a needless repaint. */
 export function setText(element: Element, text: string): void {
   if (element.textContent !== text) element.textContent = text;
 }

@@ -1,4 +1,4 @@
-/** Numbers as people read them. */
+/** Formats counts, percentages and durations for display. */
 
 const counts = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
 const digits = new Intl.NumberFormat('en', { maximumSignificantDigits: 2 });
@@ -14,7 +14,7 @@ export function formatCount(count: number): string {
   return counts.format(count);
 }
 
-/** Such as `1.2K`, where there is little room. */
+/** Formats a count compactly, such as `1.2K`. */
 export function formatShort(count: number): string {
   return short.format(count);
 }

@@ -1,9 +1,11 @@
-/** The page of a cluster behind a server, as `ringlet start --page` opens it. */
+/**
+ * The browser entry point of the web UI for a real cluster, as opened by `ringlet start --page`.
+ */
 
 import type { ViewSource } from '../view.ts';
 import { showCluster } from './page.ts';
 
-/** A cluster behind the server that the page came from. */
+/** Returns a view source that talks to the HTTP server that served this page. */
 function openServerSource(): ViewSource {
   return {
     canHaveJobs: true,
@@ -12,7 +14,8 @@ function openServerSource(): ViewSource {
       port.onmessage = ({ data }) => listener(data);
       const end = () => port.postMessage(null);
       addEventListener('pagehide', end);
-      // The browser may keep the page, and show it again when a person goes back.
+      // A page that is restored from the back/forward cache has lost its subscription, so it
+      // reloads.
       addEventListener('pageshow', ({ persisted }) => persisted && location.reload());
       return end;
     },

@@ -1,6 +1,6 @@
 /**
- * The nodes as a list of buttons, which also serves the keyboard and small screens: Tab leads into the list and out of it,
- * arrows go from node to node.
+ * The list of nodes as clickable tiles, which also serves keyboard users and small screens. The
+ * list is a single Tab stop, and the arrow keys move between nodes.
  */
 import type { ClusterView, NodeView } from '../view.ts';
 import { leadByArrows } from './arrow-keys.ts';
@@ -9,10 +9,10 @@ import { formatCount, plural } from './format.ts';
 import type { ChooseNodes } from './ring/node-mark.ts';
 import { colorOf, fullLoadOf, ownersOfHints, stateOf } from './ring/node-mark.ts';
 
-/** With more nodes the tiles have less text. */
+/** With more nodes than this, the tiles are compact and show less text. */
 const LARGE_TILES_NODE_COUNT_MAX = 12;
 
-/** Some messages always wait for a moment. */
+/** The mailbox length from which a tile reports queued messages. Short queues are normal. */
 const WAITING_COUNT_MIN = 100;
 
 export function createNodeTiles(place: HTMLElement, choose: ChooseNodes) {
@@ -79,7 +79,7 @@ function createTile(id: string, index: number, choose: ChooseNodes) {
 
 const symbols = { running: '', paused: '‖', down: '×' } as const;
 
-/** Notes on the present state of a node. A node at rest has none. */
+/** Returns the status notes for a node's tile. An idle node has none. */
 function notesOn({ hintCount, transfers, waitingCount, change }: NodeView): string[] {
   return [
     ...(change === undefined ? [] : [change]),

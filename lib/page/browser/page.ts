@@ -1,4 +1,7 @@
-/** Puts the parts of the page together: what is shown, which nodes are chosen, and what is done to them. */
+/**
+ * Assembles the web UI. It passes each cluster view to the components, tracks the selected nodes,
+ * and sends actions to the cluster.
+ */
 import { messageOf } from '../../core/errors.ts';
 import { type Action, codeOf } from '../actions.ts';
 import type { JournalEntry } from '../journal.ts';
@@ -85,12 +88,13 @@ export function showCluster(source: ViewSource): void {
     }
     const isFirst = view === null;
     view = next;
-    // People who test a program look for its items and faults, not for nodes.
+    // Users of `ringlet serve` are testing an application, so its items and faults come before the
+    // nodes.
     if (isFirst && next.isServed === true) {
       panels.lead(['keys', 'faults']);
       document.querySelector('main')!.prepend(byId('panels').parentElement!);
     }
-    // A node may have left the cluster.
+    // Nodes that have left the cluster are dropped from the selection.
     chosen = new Set(next.nodes.map(({ id }) => id).filter((id) => chosen.has(id)));
     setText(byId('summary'), summaryOf(next));
     if (next.journal !== null) showJournal(byId('journal'), next.journal);
@@ -99,7 +103,10 @@ export function showCluster(source: ViewSource): void {
   });
 }
 
-/** Such as ` · some writes may be on one disk only, /disk2/shop is missing`. */
+/**
+ * Returns the disk status for the summary line, such as ` · some writes may be on one disk only,
+ * /disk2/shop is missing`.
+ */
 function describeDisks({ folders, isOnOneDisk }: NonNullable<ClusterView['disks']>): string {
   const troubles = folders.filter(({ status }) => status !== 'ok');
   const texts = troubles.map(({ path, status }) =>
@@ -116,7 +123,7 @@ function summaryOf({ nodes, owners, disks, replication: { n, r, w } }: ClusterVi
   return `${upCount} of ${nodes.length} nodes running${exception} · ${owners.length} partitions · N=${n}, R=${r}, W=${w}${disks === undefined ? '' : describeDisks(disks)}`;
 }
 
-/** The list of what happened, the latest first. */
+/** Renders the activity log, newest entry first. */
 function showJournal(list: HTMLElement, entries: readonly JournalEntry[]): void {
   list.replaceChildren(...entries.map(createItem).reverse());
 }
@@ -139,7 +146,10 @@ const CODE = `const carts = cluster.bucket('ringlet-load', { codec: json(), ttlM
 const { siblings, context } = await carts.get('cart:7');
 await carts.put('cart:7', [...siblings.flat(), 'tea'], { context }); // 12 clients repeat this with random carts.`;
 
-/** Switches on and off a load, so that the charts of a cluster without a program show something. */
+/**
+ * Creates the button that starts and stops the sample load, which gives the charts data when no
+ * application uses the cluster.
+ */
 function createLoadButton(place: HTMLElement, { call }: ViewSource) {
   const button = html('button', {
     type: 'button',
@@ -149,7 +159,8 @@ function createLoadButton(place: HTMLElement, { call }: ViewSource) {
   let isOn = false;
   button.addEventListener('click', () => {
     const code = isOn ? undefined : CODE;
-    // The next view tells whether it worked, and another sign shows that the cluster does not answer.
+    // Errors are ignored, because the next view shows the result and the header reports an
+    // unreachable cluster.
     call('load', !isOn, code).catch(() => {});
   });
   place.prepend(button);

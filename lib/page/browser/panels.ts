@@ -1,18 +1,22 @@
-/** Header. */
+/**
+ * The tabbed panels beside the ring, of which one is visible at a time. A panel is created when it
+ * is first shown, so unopened panels send no requests. The URL fragment (such as `#keys`) selects
+ * the panel, which makes it linkable.
+ */
 
 import { byId, html, setAttribute } from './dom.ts';
 
 interface PanelKind {
-  /** Names it in the address. */
+  /** The panel's name in the URL fragment. */
   readonly id: string;
   readonly title: string;
-  /** Hidden unless it leads. */
+  /** True if the panel's tab is hidden until it is passed to `lead`. */
   readonly isOptional?: boolean;
-  /** Fills it. Called once. */
+  /** Renders the panel into its container. Called once. */
   readonly create: (place: HTMLElement) => void;
 }
 
-/** The first panel is shown if the address names none, or the first of those that lead. */
+/** Creates the tabs and shows the panel that the URL names, or the first tab by default. */
 export function createPanels(kinds: readonly PanelKind[]) {
   const links = kinds.map(({ id, title }) => html('a', { href: `#${id}` }, title));
   for (const [index, { isOptional = false }] of kinds.entries()) links[index]!.hidden = isOptional;
@@ -35,7 +39,10 @@ export function createPanels(kinds: readonly PanelKind[]) {
   addEventListener('hashchange', show);
   show();
   return {
-    /** Puts these panels before the others, also optional ones. */
+    /**
+     * Moves the given tabs to the front, reveals them if they are optional, and makes the first one
+     * the default.
+     */
     lead(ids: readonly string[]): void {
       const indexes = ids.map((id) => kinds.findIndex((kind) => kind.id === id));
       for (const index of indexes) links[index]!.hidden = false;

@@ -1,10 +1,12 @@
 /**
- * Gets the views of a cluster for all tabs that show it. Browsers open six connections to a server, and a stream of views takes
- * one for as long as it lasts.
+ * A shared worker that receives the stream of cluster views once and forwards it to all tabs.
+ * Browsers allow only six connections per server, and a stream for each tab would exhaust them.
  */
 import type { ClusterView } from '../view.ts';
 
-/** A part of `SharedWorkerGlobalScope`, which the types of pages do not have. */
+/**
+ * The needed subset of `SharedWorkerGlobalScope`, which the DOM type definitions do not include.
+ */
 const scope = globalThis as unknown as {
   onconnect: (event: { readonly ports: readonly [MessagePort] }) => void;
 };
@@ -14,11 +16,12 @@ let last: ClusterView | null = null;
 const views = new EventSource('view');
 views.onmessage = ({ data }) => {
   const view = JSON.parse(data) as ClusterView;
-  // The server tells what happened only when there is something new. A tab that is opened later needs it too.
+  // The server sends the activity log only when it changes, so the worker keeps it for tabs that
+  // open later.
   last = { ...view, journal: view.journal ?? last?.journal ?? null };
   for (const tab of tabs) tab.postMessage(view);
 };
-// The browser connects again by itself.
+// Tabs are told that the connection is lost. `EventSource` reconnects automatically.
 views.onerror = () => {
   for (const tab of tabs) tab.postMessage(null);
 };
@@ -26,6 +29,6 @@ views.onerror = () => {
 scope.onconnect = ({ ports: [tab] }) => {
   tabs.add(tab);
   if (last !== null) tab.postMessage(last);
-  // A tab says so when it is closed.
+  // A tab posts a message only when it closes.
   tab.onmessage = () => tabs.delete(tab);
 };

@@ -1,7 +1,8 @@
 /**
- * The panel "Faults": the faults of a served cluster, which a person sets and heals here, and the requests that met them.
+ * The Faults panel, where the user injects and clears faults of the DynamoDB and Redis server, and
+ * sees which requests they affected.
  *
- * Invariant: the server is asked only while the panel can be seen.
+ * Invariant: the panel polls the server only while it is visible.
  */
 import { messageOf } from '../../../core/errors.ts';
 import type { FaultName, FaultOptions, MetFault } from '../../../serve/fault-options.ts';
@@ -12,7 +13,7 @@ import { formatCount } from '../format.ts';
 
 const LOOK_MS = 400;
 
-/** Faults as a person reads them, in the table and beside a request that met one. */
+/** The display name of each fault, used in the table and in the list of affected requests. */
 const faultTitles: Readonly<Record<FaultName, string>> = {
   staleReads: 'Stale read',
   lostAnswers: 'Lost response',
@@ -34,7 +35,7 @@ const percent = { text: '%', perUnit: 100, max: 100 };
 const milliseconds = { text: 'ms', perUnit: 1, max: 60_000 };
 const hours = { text: 'h', perUnit: 1 / 3_600_000, max: 168 };
 
-/** Faults that a person sets here, with the units of their fields. */
+/** The faults that the user can set in this panel, with the unit of each input field. */
 const enteredFaults = {
   staleReads: percent,
   lostAnswers: percent,
@@ -51,7 +52,7 @@ const enteredFaults = {
 
 type EnteredFault = keyof typeof enteredFaults;
 
-/** The tooltip of each field. */
+/** The tooltip of each fault's input field. */
 const faultDescriptions: Readonly<Record<EnteredFault, string>> = {
   staleReads: 'Percentage of eventually consistent reads that return an outdated value',
   lostAnswers: 'Percentage of writes that are applied but respond with an error',
@@ -66,7 +67,11 @@ const faultDescriptions: Readonly<Record<EnteredFault, string>> = {
   latencyMs: 'Latency of each message between nodes',
 };
 
-/** @param nodes Returns the nodes as they are now. */
+/**
+ * Creates the Faults panel.
+ *
+ * @param nodes Returns the current state of the nodes.
+ */
 export function createFaultsPanel(
   place: HTMLElement,
   { call }: ViewSource,
@@ -83,7 +88,8 @@ export function createFaultsPanel(
 
   const wanted = (): FaultOptions => {
     const { killed, ...others } = keptFaults(present);
-    // Somebody may have started a node again since it was killed on command.
+    // A node may have been restarted since the `killed` fault stopped it, and must not be killed
+    // again.
     const dead = killed?.filter((id) => nodes().some((node) => node.id === id && isDown(node)));
     const entered = Object.assign({}, ...fields.map(({ read }) => read())) as FaultOptions;
     return { ...entered, ...others, ...(dead?.length ? { killed: dead } : {}) };
@@ -94,7 +100,7 @@ export function createFaultsPanel(
     ({ present, known } = news);
     for (const { update } of fields) update(news);
     const rows = createKeptRows(news);
-    // A person may be reading them, or copying a name.
+    // Unchanged rows are kept, because replacing them would clear the user's text selection.
     const isSame = kept.textContent === rows.map(({ textContent }) => textContent).join('');
     if (!isSame) kept.replaceChildren(...rows);
     setText(requestCount, `Requests affected (of ${formatCount(news.requestCount)})`);
@@ -158,7 +164,7 @@ export function createFaultsPanel(
     list,
   );
   const follow = async (): Promise<void> => {
-    // The page shows elsewhere that the cluster cannot be reached.
+    // Errors are ignored, because the page header already reports an unreachable cluster.
     if (!place.hidden && !document.hidden) await look().catch(() => {});
     setTimeout(follow, LOOK_MS);
   };
@@ -169,7 +175,7 @@ function isDown({ state }: NodeView): boolean {
   return state === 'down';
 }
 
-/** Tests are quick, and their log may have milliseconds too. */
+/** Formats times with milliseconds, so that they can be matched against the log of a fast test. */
 const times = new Intl.DateTimeFormat('en-GB', {
   hour: '2-digit',
   minute: '2-digit',
@@ -177,9 +183,12 @@ const times = new Intl.DateTimeFormat('en-GB', {
   fractionalSecondDigits: 3,
 });
 
-/** The last requests that met a fault, the latest first. Only new ones are drawn, as there may be many each second. */
+/**
+ * Creates the list of recent requests with an injected fault, newest first. An update renders only
+ * the new entries, because there can be many per second.
+ */
 function createMetList(titleId: string) {
-  // With the focus on it the arrows of the keyboard scroll it.
+  // The list is focusable so that the arrow keys can scroll it.
   const list = html('ol', { class: 'met', 'aria-labelledby': titleId, tabindex: 0 });
   return {
     list,
@@ -201,7 +210,10 @@ function createItem({ fault, operation, about, timeMs }: MetFault): HTMLElement 
   );
 }
 
-/** A field follows the present faults until a person changes it, and again once that is set. */
+/**
+ * Creates the table row of one fault. Its input tracks the server's setting, except between an edit
+ * by the user and the moment that edit is applied.
+ */
 function createFieldRow(name: EnteredFault) {
   const { text: unit, perUnit, max } = enteredFaults[name];
   const id = `fault-${name}`;
@@ -228,7 +240,7 @@ function createFieldRow(name: EnteredFault) {
       html('td', { class: 'number' }, input, html('span', { id: `${id}-unit` }, unit)),
       count,
     ),
-    /** Nothing if the fault is off. */
+    /** Returns the entered setting, or an empty object if the fault is off. */
     read(): FaultOptions {
       const value = input.valueAsNumber || 0;
       return value === 0 ? {} : { [name]: rounded(value / perUnit) };
@@ -240,7 +252,10 @@ function createFieldRow(name: EnteredFault) {
       input.value = text;
       filled = text;
     },
-    /** Returns a function to call when the present text has been set. The person may have changed it again by then. */
+    /**
+     * Captures the entered text, and returns a function that marks that text as applied. Edits made
+     * in between stay pending.
+     */
     hold(): () => void {
       const { value } = input;
       return () => {
@@ -250,7 +265,10 @@ function createFieldRow(name: EnteredFault) {
   };
 }
 
-/** Faults that stay as they are when others are set here. Nodes are killed and cut off beside the ring. */
+/**
+ * Returns the faults that have no input in this panel and are preserved on Apply. Nodes are killed
+ * and isolated from the action bar instead.
+ */
 function keptFaults({ burstSeconds, killed, cutOff, retriesSucceed }: FaultOptions) {
   return {
     ...(burstSeconds !== undefined && { burstSeconds }),
@@ -260,7 +278,7 @@ function keptFaults({ burstSeconds, killed, cutOff, retriesSucceed }: FaultOptio
   };
 }
 
-/** Rows for those of them that there are, or that requests met. */
+/** Creates read-only rows for the preserved faults that are active or have affected a request. */
 function createKeptRows({ present, counts }: FaultsNews): HTMLElement[] {
   const { burstSeconds, killed = [], cutOff = [], retriesSucceed } = keptFaults(present);
   const saved = burstSeconds === undefined ? '' : `${burstSeconds} s of burst capacity`;
@@ -286,7 +304,7 @@ function countText(count: number | undefined): string {
   return count === undefined ? '–' : formatCount(count);
 }
 
-/** 0.07 times 100 is not quite 7. */
+/** Removes floating-point noise, such as in 0.07 * 100 = 7.000000000000001. */
 function rounded(value: number): number {
   return Number(value.toPrecision(12));
 }

@@ -1,8 +1,9 @@
 /**
- * The panel "Jobs": the job queues of the cluster, their counts, and the jobs of one state.
+ * The Jobs panel, which shows the cluster's job queues, their counts by state, and the jobs in the
+ * selected state.
  *
- * Invariant: the cluster is asked only while the panel can be seen, one question at a time, and the less often the longer
- * its answers take.
+ * Invariant: the panel polls only while it is visible, with one request in flight. The poll
+ * interval grows with the response time.
  */
 import { messageOf } from '../../../core/errors.ts';
 import type { JobState } from '../../../jobs/job.ts';
@@ -26,12 +27,17 @@ import type { ViewSource } from '../../view.ts';
 import { createButton, html, setAttribute, setText } from '../dom.ts';
 import { formatCount, plural } from '../format.ts';
 
-/** The pause between two looks. A long queue makes it longer, so that reading takes no more than this share of the time. */
+/**
+ * The bounds of the poll interval. The interval grows for a large queue, so that reading takes at
+ * most `READING_FRACTION_MAX` of the time.
+ */
 const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [1000, 15_000];
 const READING_SHARE_MAX = 1 / 10;
-/** Queues are looked for less often: that reads a key of every map. */
+/**
+ * The poll interval for the list of queues. It is longer because listing reads a key of every map.
+ */
 const QUEUES_MS = 5000;
-/** Jobs that are listed at first, and with each "Show more". */
+/** The number of jobs that are listed initially, and added by each "Show more". */
 const PAGE_COUNT = 50;
 
 const NO_QUEUES =
@@ -40,7 +46,10 @@ const NO_QUEUES =
 const states = Object.keys(changesOf) as JobState[];
 
 export function createJobsPanel(place: HTMLElement, { call }: ViewSource): void {
-  /** The queue is `''` until one is found. Each wish of a person is a new object. */
+  /**
+   * The user's current selection. Every change creates a new object, so identity detects outdated
+   * responses. `queue` is `''` until a queue is found.
+   */
   let wanted: QueueRequest = {
     queue: '',
     state: 'waiting',
@@ -91,11 +100,13 @@ export function createJobsPanel(place: HTMLElement, { call }: ViewSource): void 
       button.classList.toggle('some', stats[state] > 0);
     }
     setText(facts, factsOf(view));
-    // Rows that moved under the mouse would get a click that was meant for another job.
+    // The list is frozen while the mouse is over a row's buttons, so that a click cannot hit
+    // another job.
     if (shown !== wanted || !list.isAimedAt()) list.show(jobs, wanted.opened, wallMs);
     shown = wanted;
     const { state, listedMax, prefix } = wanted;
-    // The buttons change all jobs of the state, also those that the filter hides.
+    // The bulk buttons are hidden while filtering, because they would also change the jobs that the
+    // filter hides.
     all.element.hidden = prefix !== '' || (stats[state] === 0 && !cutStates.includes(state));
     more.hidden = jobs.length < listedMax || listedMax >= Math.min(stats[state], LISTED_COUNT_MAX);
     setText(note, noteOf(view, wanted));
@@ -105,7 +116,7 @@ export function createJobsPanel(place: HTMLElement, { call }: ViewSource): void 
     const found = await call('listQueues', null);
     if (found.length > 0) queuesMs = performance.now();
     if (wanted.queue === '' && found.length > 0) select({ queue: found[0]! });
-    // A queue that has become empty stays while it is chosen.
+    // The selected queue stays in the list even if it has become empty.
     const names = [...new Set([...found, wanted.queue])].sort();
     const present = [...choice.options].map(({ value }) => value);
     if (JSON.stringify(names) === JSON.stringify(present)) return;
@@ -140,7 +151,10 @@ export function createJobsPanel(place: HTMLElement, { call }: ViewSource): void 
     wanted = { ...wanted, ...wish };
     void look();
   };
-  /** Turns to other jobs. The old rows go at once: their buttons would change jobs of the new queue. */
+  /**
+   * Switches to another queue, state or filter. The old rows are removed immediately, because their
+   * buttons would act on jobs of the new queue.
+   */
   const select = (wish: Partial<QueueRequest>): void => {
     wanted = { ...wanted, listedMax: PAGE_COUNT, opened: null, ...wish };
     for (const { state, button } of counts) {
@@ -232,7 +246,10 @@ function labelOfAll(change: JobChange, state: JobState): string {
   return change === 'cancel' ? 'Cancel all' : 'Remove all';
 }
 
-/** The buttons that change all jobs of a state. Each asks first, in its own place, since nothing undoes it. */
+/**
+ * Creates the bulk buttons, which change all jobs in a state. Each asks for confirmation inline,
+ * because the change cannot be undone.
+ */
 function createAllButtons(run: (request: ChangeRequest) => void) {
   const element = html('div', { class: 'buttons', id: 'all-jobs' });
 
@@ -263,14 +280,14 @@ function createAllButtons(run: (request: ChangeRequest) => void) {
     );
     box.addEventListener('keydown', ({ key }) => key === 'Escape' && end());
     element.replaceChildren(box);
-    // A second Enter must not be a yes.
+    // "No" gets the focus so that pressing Enter twice does not confirm the change.
     no.focus();
   };
   return { element, offer };
 }
 
 interface ListOptions {
-  /** Shows the long texts of a job, or the short ones again. */
+  /** Expands or collapses the full texts of a job. */
   readonly toggle: (id: string) => void;
   readonly change: (change: JobChange, job: JobSummary) => void;
 }
@@ -288,9 +305,10 @@ function labelOf(change: JobChange, state: JobState): string {
 }
 
 /**
- * The jobs of a state, each with its buttons.
+ * Creates the list of jobs in one state, each with its buttons.
  *
- * Invariant: a job keeps its row while it is listed, so a refresh takes neither the focus nor a selection of text.
+ * Invariant: a job keeps its row element while it is listed, so a refresh preserves the focus and
+ * the text selection.
  */
 function createJobList(options: ListOptions) {
   const element = html('ol', { class: 'jobs' });
@@ -301,7 +319,10 @@ function createJobList(options: ListOptions) {
   });
   return {
     element,
-    /** True while a mouse is on the buttons of a job. After a touch they would seem so for ever. */
+    /**
+     * True while a mouse hovers over a job's buttons. Touch input is excluded, because `:hover`
+     * sticks after a tap.
+     */
     isAimedAt: () => isMouse && element.querySelector('.buttons:hover') !== null,
     show(jobs: readonly JobSummary[], opened: string | null, wallMs: number): void {
       const before = rows;

@@ -1,4 +1,4 @@
-/** Changes, adds and deletes an item. What would be saved stands below as code. */
+/** The editor that adds, changes and deletes an item, with a preview of the equivalent code. */
 import { messageOf } from '../../../core/errors.ts';
 import { codeOfChange } from '../../items/change-code.ts';
 import { convertValue } from '../../items/convert-value.ts';
@@ -28,24 +28,28 @@ const formats: Readonly<Record<StoreKind, readonly ValueFormat[]>> = {
   redis: ['text', 'json', 'hash', 'base64'],
 };
 
-/** The most rows that show the text at once. A longer text is scrolled. */
+/** The maximum height of the text area in rows. Longer text scrolls. */
 const ROW_COUNT_MAX = 16;
-/** Characters that a row has room for, more or less. */
+/** The approximate number of characters that fit in a row of the text area. */
 const LINE_LENGTH = 80;
 
 interface EditorOptions {
   readonly store: StoreName;
-  /** `null` adds one. */
+  /** The item to edit, or `null` to add a new item. */
   readonly item: ItemView | null;
-  /** The names of the parts of a new key. */
+  /** The names of the key attributes of a new table item. */
   readonly keyNames: readonly string[];
-  /** The format of a new value. */
+  /** The initial format of a new item's value. */
   readonly format?: ValueFormat;
   readonly close: () => void;
   readonly onSaved: () => void;
-  /** @param removal For the call `restoreItem`. */
+  /**
+   * Called after the item was deleted.
+   *
+   * @param removal The ID to pass to `restoreItem` to undo the deletion.
+   */
   readonly onRemoved?: (removal: number, code: string) => void;
-  /** Shows what the item is now, after somebody else has changed it. */
+  /** Reloads the item after a save conflicted with a concurrent change. */
   readonly readAgain?: () => void;
 }
 
@@ -131,7 +135,7 @@ export function createItemEditor(
       key: keyNow(),
       version: item?.version ?? null,
       value: valueNow(),
-      // An end that nobody has changed stays as it was.
+      // An unedited TTL is omitted so that the item keeps its exact expiry time.
       ...(ttl.value === ttlBefore ? {} : { ttlMs: ttlNow() }),
     };
     void change(async (shown) => {
@@ -192,7 +196,10 @@ export function createItemEditor(
   return editor;
 }
 
-/** Concurrent values. The one that is saved replaces all of them. */
+/**
+ * Creates the buttons that switch between siblings (concurrent values). Saving one replaces all of
+ * them.
+ */
 function createSiblings(
   values: readonly ValueText[],
   show: (value: ValueText) => void,

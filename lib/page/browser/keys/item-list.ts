@@ -1,4 +1,7 @@
-/** The items of a store, each a button that opens it. Tab leads into the list and out of it, arrows go from item to item. */
+/**
+ * The list of a store's items, where each item is a button that opens its editor. The list is a
+ * single Tab stop, and the arrow keys move between items.
+ */
 import { messageOf } from '../../../core/errors.ts';
 import type { ItemSummary, ItemView, StoreName } from '../../items/item-view.ts';
 import type { ViewSource } from '../../view.ts';
@@ -109,7 +112,11 @@ function createRow(source: ViewSource, store: StoreName, first: ItemSummary): HT
     const text = html('p', { role: 'status' }, html('b', {}, item.label.join(' ')), ` ${how}`);
     row.replaceChildren(html('div', { class: 'removed' }, text, ...more));
   };
-  /** @param removal What brings the item back. */
+  /**
+   * Replaces the row with a deletion notice and an Undo button.
+   *
+   * @param removal The ID to pass to `restoreItem`.
+   */
   const offerUndo = (removal: number, code: string): void => {
     const undo = html('button', { type: 'button', class: 'undo' }, 'Undo');
     undo.addEventListener('click', async () => {

@@ -1,8 +1,9 @@
 /**
- * The panel "Keys": the buckets, maps and tables of the cluster, and what is in them.
+ * The Keys panel, which browses and edits the cluster's buckets, maps, DynamoDB tables and Redis
+ * databases.
  *
- * Invariant: the cluster is asked for one page of items at a time, and only after a person has done something,
- * or nodes have gone or come back.
+ * Invariant: the panel does not poll. It requests one page of items at a time, and only after a
+ * user action or after the read quorum was lost or regained.
  */
 import { messageOf } from '../../../core/errors.ts';
 import type { StoreKind, StoreName } from '../../items/item-view.ts';
@@ -12,15 +13,17 @@ import { stateOf } from '../ring/node-mark.ts';
 import { createItemEditor } from './item-editor.ts';
 import { createItemList } from './item-list.ts';
 
-/** A person may still be typing. */
+/** The debounce delay between typing in a filter and reloading the list. */
 const TYPING_MS = 200;
-/** Most answers come sooner. After this a person wants to know why nothing is there. */
+/** The delay before "Loading…" is shown. Most responses arrive sooner. */
 const PATIENCE_MS = 400;
 
-/** Until what failed is asked for again. */
+/** The delay before a failed read is retried. */
 const AGAIN_MS = 1000;
 
-/** The map of the prompt of `ringlet start`, for a cluster that has nothing yet. */
+/**
+ * The store that is offered if the cluster is empty: the default map of the `ringlet start` REPL.
+ */
 const FIRST_STORE: StoreName = { kind: 'map', name: 'entries' };
 
 const kindNames: Readonly<Record<StoreKind, string>> = {
@@ -33,7 +36,11 @@ const kindNames: Readonly<Record<StoreKind, string>> = {
 const ONE_COPY =
   'Too many nodes are unreachable for a quorum read. Values are read from a single replica and may be stale.';
 
-/** @param view `null` until the first one has come. */
+/**
+ * Creates the Keys panel.
+ *
+ * @param view The latest cluster view, or `null` if none has arrived yet.
+ */
 export function createKeysPanel(place: HTMLElement, given: ViewSource, view: ClusterView | null) {
   let isOneCopy = view !== null && lacksCopies(view);
   const call: ViewSource['call'] = (name, argument, code) => {
@@ -63,9 +70,9 @@ export function createKeysPanel(place: HTMLElement, given: ViewSource, view: Clu
   let stores: readonly StoreName[] = [];
   let keyNames: readonly string[] = [];
   let inputs: readonly HTMLInputElement[] = [];
-  /** The inputs for the values of indexes, by the names of these. */
+  /** The filter inputs for index values, by index name. */
   let indexInputs: ReadonlyMap<string, HTMLInputElement> = new Map();
-  /** Counts what was asked for, so that a late answer does not replace a newer one. */
+  /** Numbers the list requests, so that a delayed response cannot replace a newer one. */
   let askedCount = 0;
   let next: unknown = null;
   let isFirstPage = true;
@@ -74,7 +81,10 @@ export function createKeysPanel(place: HTMLElement, given: ViewSource, view: Clu
     const timer = setTimeout(() => setText(status, 'Loading…'), PATIENCE_MS);
     return answer.finally(() => clearTimeout(timer));
   };
-  /** A node may be starting, or taken for alive although it is not. A person who looks here need not ask again. */
+  /**
+   * Shows the error and retries automatically. Failures are often transient, for example while a
+   * node starts or before a failed node is detected.
+   */
   const tryAgain = (error: unknown, read: () => Promise<void>): void => {
     const asked = askedCount;
     setText(status, `${messageOf(error)} Retrying…`);
@@ -117,10 +127,13 @@ export function createKeysPanel(place: HTMLElement, given: ViewSource, view: Clu
     showOrder();
   };
 
-  /** The index that items are looked for by; `undefined`: they are looked for by their keys. */
+  /** Returns the index filter that has a value, or `undefined` if items are filtered by key. */
   const wantedIndex = () => [...indexInputs].find(([, { value }]) => value !== '');
 
-  /** The parts of a key are looked for from the first to the last, or items by one index alone. */
+  /**
+   * Disables the filters that do not apply. Key parts must be filled in from first to last, and an
+   * index filter excludes all others.
+   */
   const showOrder = (): void => {
     const wanted = wantedIndex()?.[1];
     for (const [index, input] of inputs.entries()) {
@@ -161,9 +174,9 @@ export function createKeysPanel(place: HTMLElement, given: ViewSource, view: Clu
       close();
       void readItems(null);
     };
-    // A new value is most likely like those that are there.
+    // A new value defaults to the format of the first listed item.
     const like = await list.readFirst().catch(() => null);
-    // Programs read the values of a map as JSON, unless they have another codec.
+    // JSON is the default codec of maps, so it is the default format for an empty map.
     const format = like?.values[0]?.format ?? (store.kind === 'map' ? 'json' : 'text');
     const editor = createItemEditor(source, {
       store,
@@ -191,7 +204,8 @@ export function createKeysPanel(place: HTMLElement, given: ViewSource, view: Clu
   reload.addEventListener('click', () => void readStores());
   more.addEventListener('click', () => void readItems(next));
   add.addEventListener('click', () => void openNew());
-  // Programs may have written something while the person was away. What the person has begun stays.
+  // Reloads the list, because the application may have written while the panel was in the
+  // background. An open editor or Undo button prevents the reload.
   const refresh = () => {
     const isBusy = place.hidden || place.querySelector('.editor, .undo') !== null;
     if (!isBusy && isFirstPage) void readStores();
@@ -209,7 +223,10 @@ export function createKeysPanel(place: HTMLElement, given: ViewSource, view: Clu
   };
 }
 
-/** True if so many nodes are dead, paused or cut off that some items may have too few copies for a read. */
+/**
+ * True if so many nodes are down, paused or isolated that some items may have too few reachable
+ * replicas for a quorum read.
+ */
 function lacksCopies({ nodes, replication: { n, r } }: ClusterView): boolean {
   const copyCount = Math.min(n, nodes.length);
   const neededCount = Math.max(r, Math.floor(copyCount / 2) + 1);

@@ -1,6 +1,6 @@
 /**
- * The panel "Requests": a key that two clients read and write, each with what it knows, and below them what the nodes did for
- * the last request.
+ * The Requests panel. Two clients read and write one key, each with its own causal context. The
+ * panel shows the key's replicas and a sequence diagram of the last request.
  */
 import {
   type ClientAnswer,
@@ -13,12 +13,19 @@ import { html, setAttribute, setText } from '../dom.ts';
 import { colorOf } from '../ring/node-mark.ts';
 import { createSequencePicture } from './sequence-picture.ts';
 
-/** Time between two looks at the copies, and at a request that is under way. */
+/** The poll interval for the replicas and for the trace of a request in flight. */
 const LOOK_MS = 400;
-/** The first look comes when the last copies of a write have usually been answered. */
+/**
+ * The delay before the first poll of a trace. By then all replicas have usually acknowledged a
+ * write.
+ */
 const FIRST_LOOK_MS = 100;
 
-/** @param nodes Returns the nodes as they are now. */
+/**
+ * Creates the Requests panel.
+ *
+ * @param nodes Returns the current state of the nodes.
+ */
 export function createRequestPanel(
   place: HTMLElement,
   source: ViewSource,
@@ -56,7 +63,7 @@ export function createRequestPanel(
       },
     });
   const boxes = [createBox('Client 1', 'tea'), createBox('Client 2', 'milk')];
-  // The contexts that the clients have read are those of the other key.
+  // The clients' contexts belong to the previous key, so they are discarded.
   key.addEventListener('input', () => {
     for (const { forget } of boxes) forget();
   });
@@ -66,7 +73,7 @@ export function createRequestPanel(
     code,
     picture.figure,
   );
-  // Copies also change by themselves: hints arrive, and nodes compare what they have.
+  // The replicas are polled because hinted handoff and anti-entropy change them in the background.
   const look = async (): Promise<void> => {
     picture.update();
     for (const { update } of boxes) update(nodes());
@@ -76,25 +83,25 @@ export function createRequestPanel(
   look();
 }
 
-/** The page shows elsewhere that the cluster cannot be reached. */
+/** Ignores an error, because the page header already reports an unreachable cluster. */
 function ignoreLoss(): void {}
 
 interface ClientBoxOptions {
   readonly name: string;
-  /** The first text that the client writes. */
+  /** The initial value in the client's input field. */
   readonly text: string;
   readonly key: () => string;
-  /** Shows what a button would do. */
+  /** Shows the code that is equivalent to a request. */
   readonly preview: (request: ClientRequest) => void;
   readonly send: (request: ClientRequest) => Promise<ClientAnswer>;
 }
 
 /**
- * A client of the panel "Requests": what it knows of the key, and its buttons. It behaves as a program that passes on the
- * context of its last request.
+ * Creates one client of the Requests panel, with the values that it has seen and its Read and Write
+ * buttons. Like an application, it passes the context of its last request to its next write.
  */
 function createClientBox({ name, text, key, preview, send }: ClientBoxOptions) {
-  /** The context from the client's last request. */
+  /** The causal context that the client's last request returned. */
   let context: string | undefined;
   let cards: readonly HTMLElement[] = [];
   let isBusy = false;
@@ -117,13 +124,14 @@ function createClientBox({ name, text, key, preview, send }: ClientBoxOptions) {
     setAttribute(box, 'aria-busy', String(next));
   };
   const ask = async (request: ClientRequest): Promise<void> => {
-    // Two writes with one context would be siblings of each other.
+    // Only one request may be in flight, because two writes with the same context would become
+    // siblings.
     if (isBusy) return;
     preview(request);
     setBusy(true);
     try {
       const answer = await send(request);
-      // The key may have been changed meanwhile.
+      // The user may have entered another key while the request was in flight.
       if (request.key !== key()) return;
       if (answer.error !== null) throw new Error(answer.error);
       context = answer.context ?? undefined;
@@ -159,7 +167,7 @@ function createClientBox({ name, text, key, preview, send }: ClientBoxOptions) {
   }
   return {
     box,
-    /** Offers the nodes that there are. */
+    /** Updates the choice of coordinators to the current nodes. */
     update(nodes: readonly NodeView[]): void {
       const next = nodes.map(({ id }) => id).join();
       if (next === ids) return;
@@ -169,7 +177,7 @@ function createClientBox({ name, text, key, preview, send }: ClientBoxOptions) {
       coordinator.replaceChildren(html('option', { value: '' }, 'via any node'), ...options);
       coordinator.value = nodes.some(({ id }) => id === chosen) ? chosen : '';
     },
-    /** The client has read nothing. */
+    /** Resets the client as if it had never read the key. */
     forget(): void {
       context = undefined;
       cards = [];
@@ -182,7 +190,7 @@ function cardsOf(request: ClientRequest, { siblings, context }: ClientAnswer): H
   if (request.type === 'read') {
     return siblings.length === 0 ? [card('no value', 'none')] : siblings.map((text) => card(text));
   }
-  // Without a context there are values that others have written.
+  // A write returns no context if the key has siblings that this client has not read.
   const unread = html(
     'li',
     { class: 'unread', title: 'The key has siblings that this client has not read yet' },
@@ -195,7 +203,10 @@ function card(text: string, kind = 'sibling'): HTMLElement {
   return html('li', { class: kind, title: text }, text);
 }
 
-/** The owners of the key, each with what it holds. One that lacks a write of another has a sign. */
+/**
+ * Creates the list of the key's replica nodes and their values. A replica that is missing a write
+ * is marked.
+ */
 function createCopyList(nodes: () => readonly NodeView[]) {
   const list = html('ul', { class: 'copies', 'aria-label': 'Replicas' });
   let shown = '';

@@ -1,7 +1,10 @@
 /**
- * Draws what the nodes did for a request: a line for each node, time downwards, an arrow for each message and a dashed one for
- * its answer. Each step has the same height, so that steps within a millisecond can be read beside a second of silence, which
- * cuts the lines. A write that a node keeps for another is a bar in that one's colour, with an envelope as in the ring.
+ * Draws the sequence diagram of a request. Each node has a lifeline, time runs downward, requests
+ * are solid arrows and responses are dashed.
+ *
+ * All steps have the same height, so that steps within one millisecond stay readable next to a gap
+ * of a second. A long gap is drawn as a break in the lifelines. A hint is a bar in the color of its
+ * target node, with the same envelope icon as in the ring.
  */
 import type { TraceSpan } from '../../../simulator.ts';
 import { createSequence, type KeptHint, type SequenceStep } from '../../requests/sequence.ts';
@@ -13,12 +16,12 @@ const TIMES_WIDTH = 52;
 const LINE_DISTANCE_MAX = 130;
 const NAME_HEIGHT = 24;
 const STEP_HEIGHT = 27;
-/** A pause of this many milliseconds is drawn as a cut. */
+/** A gap of at least this many milliseconds is drawn as a break in the lifelines. */
 const CUT_MS = 50;
 const CUT_HEIGHT = 14;
-/** About the width of a letter. */
+/** The approximate width of a character in pixels. */
 const LETTER_WIDTH = 6;
-/** Signs of nodes that do not run, as in the list of nodes. */
+/** The symbols for paused and down nodes, which match those of the node tiles. */
 const signs = { running: '', paused: ' ‖', down: ' ×' } as const;
 
 export function createSequencePicture(nodes: () => readonly NodeView[]) {
@@ -27,7 +30,7 @@ export function createSequencePicture(nodes: () => readonly NodeView[]) {
   figure.hidden = true;
   let last: { readonly spans: readonly TraceSpan[]; readonly client: string } | null = null;
   let drawn = '';
-  /** Draws the last request anew if it, the nodes or the width have changed. */
+  /** Redraws the diagram if the trace, the node states or the width have changed. */
   const update = (): void => {
     const { clientWidth: width } = picture;
     if (last === null || width === 0) return;
@@ -102,7 +105,7 @@ function drawSequence(
   picture.replaceChildren(...names, ...bars, ...cuts, ...times, ...arrows, ...envelopes);
 }
 
-/** Tenths of a millisecond tell steps apart, hundredths do not. */
+/** Formats a step's time with at most one decimal, which is enough to tell steps apart. */
 function formatTime(ms: number): string {
   if (ms >= 1000) return `${(ms / 1000).toFixed(1)} s`;
   return `${ms.toFixed(ms > 0 && ms < 10 ? 1 : 0)} ms`;
@@ -144,7 +147,7 @@ function drawStep(step: SequenceStep, xOf: Position, y: number, width: number): 
   return svg(
     'g',
     { class: `step${isAnswer ? ' answer' : ''}${hasFailed ? ' failed' : ''}` },
-    // Its halo hides the lines of nodes, but not the arrow.
+    // The label is drawn first so that its halo covers the lifelines but not the arrow.
     label,
     svg('path', { class: 'arrow', d: `M${from} ${y}H${to - 8 * direction}` }),
     end,

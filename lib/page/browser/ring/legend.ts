@@ -1,4 +1,4 @@
-/** Says what the signs of the ring mean, each drawn as the picture draws it. */
+/** The legend of the ring diagram. Each symbol is drawn with the same styles as in the diagram. */
 import { html, svg } from '../dom.ts';
 
 const signs: readonly (readonly [draw: () => SVGElement, meaning: string])[] = [

@@ -1,6 +1,7 @@
 /**
- * The links as mouse, keyboard and screen reader find them: an invisible line over each one that is drawn. It stays the same
- * element while the link is shown, so that it keeps the focus. To click it chooses both nodes.
+ * Interactive targets for the links in the ring diagram: an invisible line over each drawn link,
+ * for mouse, keyboard and screen reader. A target stays the same element while its link is shown,
+ * so it keeps the focus. Clicking it selects both nodes.
  */
 import type { LinkView } from '../../view.ts';
 import { leadByArrows } from '../arrow-keys.ts';
@@ -27,7 +28,11 @@ export function createLinkTargets(choose: ChooseNodes) {
   };
   return {
     group,
-    /** @param radius Of the nodes, which the lines leave free. */
+    /**
+     * Updates the targets to match the links.
+     *
+     * @param radius The radius of a node. The targets stop short of the nodes.
+     */
     update(
       links: readonly LinkView[],
       places: ReadonlyMap<string, Point>,
@@ -68,7 +73,10 @@ export function createLinkTargets(choose: ChooseNodes) {
   };
 }
 
-/** Without numbers: a name that changes all the time would be read again and again. */
+/**
+ * Returns a link's state for its accessible name. It has no numbers, because screen readers would
+ * announce every change.
+ */
 function stateOf({ isCut, isSlow, loss }: LinkView): string {
   if (isCut) return 'down';
   if (loss > 0) return 'losing messages';

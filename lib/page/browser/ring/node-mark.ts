@@ -1,44 +1,68 @@
 /**
- * A node in the picture of the ring. Its state has a shape, not only a colour: a node that is down is hollow and has a cross, a
- * paused one has two bars. The arc around it is its share of the load. An envelope counts the writes that it keeps for others.
+ * Draws one node in the ring diagram. State is shown by shape as well as color: a down node is
+ * hollow with a cross, and a paused node has two bars. The arc around the node shows its relative
+ * load, and an envelope shows the number of hints that it stores.
  */
 import type { NodeView } from '../../view.ts';
 import { setAttribute, setText, svg } from '../dom.ts';
 import { formatShort, plural } from '../format.ts';
 
-/** Called when a person clicks a node, or a link between two. @param isWithKey A key was held that keeps the other nodes chosen. */
+/**
+ * Called when the user clicks a node, or a link between two nodes.
+ *
+ * @param hasModifierKey True if Shift, Ctrl or Meta was held, which keeps the current selection.
+ */
 export type ChooseNodes = (ids: readonly string[], isWithKey: boolean) => void;
 
-/** Smaller nodes have smaller signs, and no room for a number: the list of nodes has it. */
+/**
+ * A node with a smaller radius gets smaller icons and no hint count. The node's tile still shows
+ * the count.
+ */
 const FULL_RADIUS = 20;
 
-/** Nodes without requests talk to each other too. That is no load, and would make the arcs jump. */
+/**
+ * The minimum message rate for a full load arc. Without it, the background traffic of idle nodes
+ * would make the arcs jump.
+ */
 const FULL_MESSAGES_PER_SECOND_MIN = 100;
 
-/** The state of a node in words. A node that is cut off runs, and clients still reach it. */
+/**
+ * Returns the display name of a node's state. An isolated node is still running and reachable by
+ * clients.
+ */
 export function stateOf({ state, isCutOff }: NodeView): string {
   return state === 'running' && isCutOff ? 'isolated' : state;
 }
 
-/** For whom its hints are, such as ` for b, d`. Nobody can tell for whom a damaged one was. */
+/**
+ * Returns the targets of a node's hints, such as ` for b, d`. The target of a corrupt hint is
+ * unknown.
+ */
 export function ownersOfHints({ hintCount, hintsFor }: NodeView): string {
   return hintCount === 0 ? '' : ` for ${hintsFor.join(', ') || 'other nodes'}`;
 }
 
-/** The messages a second that fill the arc of a node. */
+/** Returns the message rate per second at which a node's load arc is full. */
 export function fullLoadOf(nodes: readonly NodeView[]): number {
   const rates = nodes.map(({ messagesPerSecond }) => messagesPerSecond);
   return Math.max(FULL_MESSAGES_PER_SECOND_MIN, ...rates);
 }
 
-/** The colours repeat, and names and the choice tell nodes apart then. */
+/**
+ * Returns the CSS color class of a node. Colors repeat after eight nodes, which then differ only by
+ * name and selection.
+ */
 export function colorOf(index: number): string {
   return `c${index % 8}`;
 }
 
 export interface NodeMark {
   readonly group: SVGGElement;
-  /** @param fullLoad See {@link fullLoadOf}. */
+  /**
+   * Updates the node's appearance.
+   *
+   * @param fullLoad The result of {@link fullLoadOf}.
+   */
   update(node: NodeView, fullLoad: number, isChosen: boolean): void;
 }
 
@@ -87,7 +111,8 @@ export function createNodeMark(
     group,
     update(node, fullLoad, isChosen) {
       const owners = ownersOfHints(node);
-      // Without their number: a name that changes all the time would be read again and again.
+      // The accessible name omits the hint count, because screen readers would announce every
+      // change.
       const hintsFor = owners === '' ? '' : `, hints${owners}`;
       setAttribute(
         group,

@@ -1,8 +1,9 @@
 /**
- * The ring: around it its partitions, with a track for each copy, and within it the nodes with the links that fail.
+ * The ring diagram. Partitions form the circle, with one track for each replica. The nodes and
+ * their links are drawn inside it.
  *
- * A segment has the colour of the node that keeps the copy, and is hollow while that node is down. So one sees what a dead
- * node takes along, and what the others still have.
+ * A segment has the color of the node that stores the replica, and is hollow while that node is
+ * down. This shows which replicas a node failure takes offline and which remain.
  */
 import type { ClusterView, LinkView, NodeView } from '../../view.ts';
 import { leadByArrows } from '../arrow-keys.ts';
@@ -13,20 +14,26 @@ import type { ChooseNodes } from './node-mark.ts';
 import { colorOf, createNodeMark, fullLoadOf, type NodeMark, stateOf } from './node-mark.ts';
 
 const RADIUS = 250;
-/** The track of the first owners. It has their names if there is room. */
+/**
+ * The width of the outer track, which shows each partition's first replica node, with its name if
+ * that fits.
+ */
 const FIRST_TRACK_WIDTH = 28;
-/** All other tracks together. */
+/** The combined width of the tracks of all other replicas. */
 const OTHER_TRACKS_WIDTH = 34;
 const TRACK_GAP = 2;
 const NAME_WIDTH_MIN = 15;
-/** More nodes than this stand in two circles. */
+/** With more nodes than this, the nodes are arranged in two circles. */
 const CIRCLE_COUNT_MAX = 16;
-/** Between more nodes there is no room for words. */
+/** With more nodes than this, links have no labels, for lack of space. */
 const LABELS_NODE_COUNT_MAX = 8;
-/** On its way from one node to the other. Here the words of up to seven nodes do not cover each other. */
+/**
+ * The position of a link's label as a fraction of the link's length. At this value, labels do not
+ * overlap for up to seven nodes.
+ */
 const LABEL_PLACE = 0.45;
 
-/** The picture shows for this long that a partition has moved. */
+/** How long a replica stays highlighted after it has moved to another node. */
 const MOVED_MS = 5000;
 
 interface Segment {
@@ -34,11 +41,14 @@ interface Segment {
   readonly name: SVGTextElement | null;
 }
 
-/** Remembers for a while which copies have got another owner. */
+/** Tracks which replicas have recently moved to another node. */
 class Moves {
   private readonly owners = new Map<string, { readonly id: string; readonly untilMs: number }>();
 
-  /** @returns true for some time after the owner has changed */
+  /**
+   * Records the current node of a segment, and returns true for `MOVED_MS` after that node has
+   * changed.
+   */
   note(segment: string, id: string): boolean {
     const before = this.owners.get(segment);
     const nowMs = performance.now();
@@ -65,14 +75,17 @@ export function createRingPicture(place: HTMLElement, choose: ChooseNodes) {
   const linkTargets = createLinkTargets(choose);
   leadByArrows(picture, () => [...marks.values()].map(({ group }) => group));
   let moves = new Moves();
-  /** By segment, the node that keeps the copy. */
+  /** Maps each segment element to the ID of the node that stores that replica. */
   let owned: ReadonlyMap<EventTarget | null, string> = new Map();
   picture.addEventListener('click', ({ target, shiftKey, ctrlKey, metaKey }) => {
     const id = owned.get(target);
     if (id) choose([id], shiftKey || ctrlKey || metaKey);
   });
 
-  /** Only the numbers of nodes, partitions and copies change what elements there are. */
+  /**
+   * Recreates the SVG elements if the set of nodes, the partition count or the replica count has
+   * changed.
+   */
   const rebuild = ({ nodes, owners }: ClusterView): void => {
     const copyCount = Math.max(1, ...owners.map((list) => list.length));
     const ids = nodes.map(({ id }) => id);
@@ -101,13 +114,15 @@ export function createRingPicture(place: HTMLElement, choose: ChooseNodes) {
       ),
       links,
       ...[...marks.values()].map(({ group }) => group),
-      // After the nodes, so that Tab comes to them first.
+      // The link targets follow the nodes so that the nodes come first in the Tab order.
       linkTargets.group,
     );
   };
 
   return {
-    /** Others may draw here too, after each update. */
+    /**
+     * The SVG group of the links. Callers may append their own elements, which each update removes.
+     */
     links,
     placeOf: (id: string) => places.get(id),
     update(view: ClusterView, chosen: ReadonlySet<string>): void {
@@ -136,7 +151,7 @@ export function createRingPicture(place: HTMLElement, choose: ChooseNodes) {
       const lines = [drawHints, drawTransfers].flatMap((draw) => draw(nodes, places));
       const drawn = [...drawLinks(view.links, places, chosen), ...lines];
       const isText = (element: SVGElement) => element.tagName === 'text';
-      // Words stand on top of the lines.
+      // Labels are appended last so that they are painted over the lines.
       links.replaceChildren(
         ...drawn.filter((element) => !isText(element)),
         ...drawn.filter(isText),
@@ -155,7 +170,7 @@ function describe(nodes: readonly NodeView[]): string {
 
 // ----------------------------------------------------------------------------------------- partitions
 
-/** A partition's copies, the first owner's outside. */
+/** Creates one segment for each replica of a partition, with the first replica on the outside. */
 function createSegments(partition: number, partitionCount: number, copyCount: number): Segment[] {
   const from = partition / partitionCount;
   const to = (partition + 1) / partitionCount;
@@ -182,7 +197,11 @@ function sectorPath(from: number, to: number, inner: number, outer: number): str
   return `M${a}A${outer} ${outer} 0 ${isLarge} 1 ${b}L${c}A${inner} ${inner} 0 ${isLarge} 0 ${d}Z`;
 }
 
-/** @param share From 0 to 1, clockwise from the top. */
+/**
+ * Returns a point on a circle around the center.
+ *
+ * @param share The fraction of a full turn, clockwise from the top.
+ */
 function pointAt(share: number, radius: number): Point {
   const angle = 2 * Math.PI * share;
   return { x: radius * Math.sin(angle), y: -radius * Math.cos(angle) };
@@ -202,7 +221,10 @@ function placeNodes(count: number): { points: Point[]; radius: number } {
 
 // ---------------------------------------------------------------------------------------------- links
 
-/** Links that are slow, lose messages or belong to a chosen node say how they do. */
+/**
+ * Draws the links. A link gets a label with its latency and loss if it is slow, loses messages or
+ * belongs to a selected node.
+ */
 function drawLinks(
   links: readonly LinkView[],
   places: ReadonlyMap<string, Point>,
@@ -235,8 +257,8 @@ function describeLink({ isCut, replyMs, loss }: LinkView): string {
 }
 
 /**
- * From each node that keeps writes for others to those that are dead or paused. One that answers is given them at once, and
- * links that are cut have a sign of their own.
+ * Draws a line from each node with hints to their targets that are down or paused. Running targets
+ * need no line: they receive their hints immediately, or the broken link is already marked.
  */
 function drawHints(nodes: readonly NodeView[], places: ReadonlyMap<string, Point>): SVGElement[] {
   const silent = nodes.filter(({ state }) => state !== 'running').map(({ id }) => id);
@@ -247,7 +269,7 @@ function drawHints(nodes: readonly NodeView[], places: ReadonlyMap<string, Point
   );
 }
 
-/** Partitions that are copied to a new owner. */
+/** Draws a line for the partition transfers from each source node to each new replica node. */
 function drawTransfers(
   nodes: readonly NodeView[],
   places: ReadonlyMap<string, Point>,

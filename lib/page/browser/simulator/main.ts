@@ -1,6 +1,7 @@
 /**
- * The script of all pages that simulate clusters: the story of a seed, and a cluster to touch. A worker of the first one loads it
- * too.
+ * The browser entry point of the pages that run the simulator: the timeline of a seed
+ * (`story.html`) and the interactive simulated cluster. The timeline page also loads this script in
+ * a web worker to run the seed.
  */
 import { setText } from '../dom.ts';
 import { showCluster } from '../page.ts';
@@ -8,10 +9,10 @@ import { answerPage, openStory } from '../story/open-story.ts';
 import { openSimulatedSource } from './simulated-source.ts';
 
 declare global {
-  /** The version of the package, which the build puts here. */
+  /** The package version, which the bundler substitutes at build time. */
   const RINGLET_VERSION: string;
 
-  /** Members of `Error` that the simulator uses in engines that have them. */
+  /** Nonstandard members of `Error` that the simulator uses if the JavaScript engine has them. */
   interface ErrorConstructor {
     captureStackTrace?(target: object, above?: unknown): void;
     stackTraceLimit: number;

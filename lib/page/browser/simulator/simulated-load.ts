@@ -1,23 +1,26 @@
-/** Header. */
+/** The background load of the simulated cluster in the browser, and its request metrics. */
 
 import { json } from '../../../core/base/json.ts';
 import type { SimulatedCluster } from '../../../simulator.ts';
 import { openShop } from '../../customers.ts';
 import type { RequestMetric } from '../../request-window.ts';
 
-/** In seconds. */
+/** The upper bounds of the latency histogram's buckets, in seconds. */
 const bounds = [0.5, 1, 2, 3, 5, 7, 10, 15, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000].map(
   (ms) => ms / 1000,
 );
 
-/** The load of the simulated cluster. Its requests are counted as a cluster on threads counts those of its application. */
+/**
+ * Runs the cart workload, and reports the same request metrics that a real cluster reports for its
+ * application.
+ */
 export class Load {
   private readonly cluster: SimulatedCluster;
   private readonly counts = bounds.map(() => 0);
   private count = 0;
   private failedCount = 0;
 
-  /** @param cluster Its clients from the second on are the customers'. */
+  /** Starts the workload on all of the cluster's clients except the first, which the panels use. */
   constructor(cluster: SimulatedCluster) {
     this.cluster = cluster;
     const { clients } = cluster.world;
@@ -31,7 +34,7 @@ export class Load {
     });
   }
 
-  /** @returns `null` if the request failed */
+  /** Runs a request and records its latency. Returns `null` if the request failed. */
   private async measure<T>(request: () => Promise<T>): Promise<T | null> {
     const startMs = this.cluster.nowMs;
     try {

@@ -1,4 +1,7 @@
-/** A simulated cluster in the browser, whose time passes as fast as that of the clock on the wall. */
+/**
+ * A view source for a simulated cluster that runs in the browser. Its virtual clock advances at the
+ * speed of real time.
+ */
 import { nodeAddress, splitRecordKey } from '../../../core/base/address.ts';
 import { storedKeys } from '../../../sim/internal.ts';
 import { SimulatedCluster, type TraceOptions } from '../../../simulator.ts';
@@ -15,9 +18,12 @@ import { Load } from './simulated-load.ts';
 
 const VIEW_MS = 400;
 const STEP_MS = 20;
-/** After a pause of the browser the cluster goes on from where it was. */
+/**
+ * The most virtual time that one step may advance, so that the cluster resumes without catching up
+ * after the tab was suspended.
+ */
 const STEP_MS_MAX = 1000;
-/** The settings of links without a fault. */
+/** The settings of a healthy link. */
 const links = { latencyMs: 0.5, jitterMs: 1 };
 
 const browserTime = {
@@ -35,7 +41,7 @@ export function openSimulatedSource(): ViewSource {
     clients: 4,
     syncMs: 2,
     links,
-    // Nodes notice soon whom they do not hear any more.
+    // Short probe intervals make the failure detector react quickly to the user's actions.
     background: { probeMs: 200, idleProbeMs: 500, downMs: 1000 },
   };
   const company = { createFaults: () => null, watch: null, isEndless: true };
@@ -104,7 +110,7 @@ function watched(cluster: SimulatedCluster, load: Load): WatchedCluster<WatchedT
   };
 }
 
-/** The calls that the panels make to a cluster. */
+/** Adapts a simulated cluster to the interface that the panels' calls need. */
 function targetOf(cluster: SimulatedCluster): CallTarget {
   const { config, network, nodeIds, world } = cluster;
   const namesOf = async (wanted: string) => {
@@ -137,7 +143,8 @@ function targetOf(cluster: SimulatedCluster): CallTarget {
     preferenceList: (bucket, key) => cluster.preferenceList(bucket, key),
     trace: <T>(work: () => T | Promise<T>, options?: TraceOptions) =>
       cluster.trace(() => {
-        // A simulated cluster cannot tell whose requests are whose, and would trace the customers' too.
+        // A simulated cluster traces all of its clients, so tracing is switched off for those that
+        // generate the load.
         for (const client of world.clients.slice(1)) client.trace(null);
         return work();
       }, options),

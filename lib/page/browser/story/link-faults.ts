@@ -1,4 +1,7 @@
-/** The faults of links that are in force in a world: in words, and as pairs of nodes that do not hear each other. */
+/**
+ * Describes the active network faults of a simulated world, both as text and as pairs of nodes that
+ * cannot communicate.
+ */
 import type { ActorAddress } from '../../../core/base/address.ts';
 import type { NetworkCommand } from '../../../sim/internal.ts';
 import { describeAddress } from '../../../sim/internal.ts';
@@ -6,11 +9,11 @@ import type { LinkSettings, World } from '../../../simulator.ts';
 
 export interface LinkFault {
   readonly text: string;
-  /** Nothing gets from the first to the second. */
+  /** The directed links on which the fault lets no message through. */
   readonly cut: readonly (readonly [from: number, to: number])[];
 }
 
-/** Links that let nothing through, in one direction. */
+/** A fault that blocks or holds all messages from one set of nodes to another, in one direction. */
 interface Way {
   readonly from: readonly ActorAddress[];
   readonly to: readonly ActorAddress[];
@@ -21,7 +24,8 @@ export function readLinkFaults({ linkFaults, nodes }: World): LinkFault[] {
   const ways = linkFaults.flatMap((command) => wayOf(command, nodes) ?? []);
   return [
     ...linkFaults.flatMap((command) => faultOf(command, nodes) ?? []),
-    // Each link is a command of its own.
+    // The simulator has a separate command for each link, so equivalent commands are merged for
+    // display.
     ...joinDirections(joinWays(joinWays(ways, 'from', 'to'), 'to', 'from')),
   ];
 }
@@ -49,7 +53,7 @@ function wayOf(command: NetworkCommand, nodes: readonly ActorAddress[]): Way | n
   return { from: sources ?? nodes, to: targets ?? nodes, what: 'delayed' };
 }
 
-/** Makes one of all that are equal at one end. */
+/** Merges the faults of the same kind that have the same nodes on the side `equal`. */
 function joinWays(ways: readonly Way[], equal: 'from' | 'to', other: 'from' | 'to'): Way[] {
   const groups = Map.groupBy(ways, (way) => `${way.what} ${way[equal]}`);
   return [...groups.values()].map((group) => {

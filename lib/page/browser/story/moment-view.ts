@@ -1,4 +1,7 @@
-/** A recording at one moment, as the page shows it. */
+/**
+ * A cursor over the recording of a simulated run. It reconstructs the cluster's state at a chosen
+ * moment, in the form that the timeline page displays.
+ */
 import type { RecordKey } from '../../../core/base/address.ts';
 import { describeAddress, describeKey } from '../../../sim/internal.ts';
 import { isCutOff } from '../../link-watch.ts';
@@ -6,7 +9,7 @@ import type { ClusterView, LinkView, NodeView } from '../../view.ts';
 import type { Entry, FaultSpan, Recording, WriteView } from './recording.ts';
 import { DAMAGED, type KeyPlace, RunState } from './run-state.ts';
 
-/** The copy of a key on one owner. */
+/** The contents of a key's replica on one node, as display text. */
 export interface CopyView {
   readonly node: string;
   readonly text: string;
@@ -14,21 +17,24 @@ export interface CopyView {
 
 export interface KeyView {
   readonly key: string;
-  /** The copies of the key's owners, in the order of its preference list. */
+  /** The key's replicas, in the order of its preference list. */
   readonly copies: readonly CopyView[];
 }
 
-/** Virtual time over which the load of nodes is counted. */
+/** The window of virtual time over which a node's message rate is measured. */
 const LOAD_MS = 100;
 const LINKS_NODE_COUNT_MAX = 10;
 
-/** Goes through a recording. Steps forward are quick; a step back begins anew. */
+/**
+ * Seeks through a recording. Moving forward applies only the new changes, while moving back replays
+ * from the start.
+ */
 export class StoryReader {
   readonly recording: Recording;
   index = -1;
   private state = new RunState();
   private changeCount = 0;
-  /** By key and dot. */
+  /** The workload's writes, indexed by key and dot. */
   private readonly writes: ReadonlyMap<string, WriteView>;
 
   constructor(recording: Recording) {
@@ -51,18 +57,21 @@ export class StoryReader {
     return this.recording.moments[this.index]!.timeMs;
   }
 
-  /** The faults that are in force, the latest first. */
+  /** The faults that are active at the current moment, newest first. */
   get faults(): readonly FaultSpan[] {
     const { faults } = this.recording;
     return faults.filter(({ from, to }) => from <= this.index && this.index < to).reverse();
   }
 
-  /** The events of this moment, without requests. */
+  /** The log entries of the current moment, excluding client requests. */
   get entries(): readonly Entry[] {
     return this.entriesOf(this.index, this.index).filter(({ kind }) => kind !== 'request');
   }
 
-  /** The latest answers to clients, the last one first, and whether they came at this moment. */
+  /**
+   * Returns the latest responses to clients, newest first. `isNow` marks those of the current
+   * moment.
+   */
   latestRequests(countMax: number): { text: string; isNow: boolean }[] {
     const { entries, moments } = this.recording;
     const start = moments[this.index - 1]?.entryCount ?? 0;
@@ -74,7 +83,7 @@ export class StoryReader {
     return found;
   }
 
-  /** Writes that have ended, by how they did. */
+  /** Counts the writes that have finished with the given outcome by the current moment. */
   countWrites(outcome: WriteView['outcome']): number {
     const { timeMs } = this;
     const { writes } = this.recording;
@@ -86,9 +95,12 @@ export class StoryReader {
     return entries.slice(moments[first - 1]?.entryCount ?? 0, moments[last]!.entryCount);
   }
 
-  // ------------------------------------------------------------------------------- copies
+  // ------------------------------------------------------------------------------- replicas
 
-  /** Keys of which two owners that run hold different versions. That of a failure is the first. */
+  /**
+   * The keys whose replicas differ between nodes that are up. The key of an invariant violation
+   * comes first.
+   */
   get differingKeys(): KeyView[] {
     const { keys, report } = this.recording;
     const isFailed = ({ key }: KeyView) => report.violation?.message.startsWith(`${key}:`) === true;
@@ -140,7 +152,7 @@ export class StoryReader {
 
   // ------------------------------------------------------------------------------- the ring
 
-  /** As the picture of the ring takes it. */
+  /** The current moment as a cluster view, which the ring diagram can draw. */
   get cluster(): ClusterView {
     const { nodes, owners } = this.state;
     const { n, r, w } = this.recording.report.plan;
@@ -180,7 +192,9 @@ export class StoryReader {
     };
   }
 
-  /** In a large cluster only links that are cut. */
+  /**
+   * The links between nodes that are up. For a large cluster, only the broken links are included.
+   */
   private get links(): LinkView[] {
     const { nodes, linkFaults } = this.state;
     const cut = new Set(linkFaults.flatMap((fault) => fault.cut.map(([a, b]) => `${a} ${b}`)));
@@ -196,7 +210,7 @@ export class StoryReader {
     );
   }
 
-  /** Messages to each node in the last moments. */
+  /** Counts the messages that were sent to each node during the last `LOAD_MS`. */
   private countMessages(): Map<number, number> {
     const { moments } = this.recording;
     let first = this.index;

@@ -1,6 +1,7 @@
 /**
- * Opens the story of a seed. The address has the seed and what differs from its plan, so a link to the page is enough to show
- * somebody a run. The seed is run in the browser, by a worker if there are any.
+ * Opens the timeline (story) of a simulator seed. The URL holds the seed and any overrides of its
+ * plan, so a link is enough to share a run. The seed runs in the browser, in a web worker if one is
+ * available.
  */
 import { messageOf } from '../../../core/errors.ts';
 import { readStoryAddress, storyAddress } from '../../../sim/internal.ts';
@@ -10,16 +11,21 @@ import { byId, createButton, setText } from '../dom.ts';
 import { type Recording, recordSeed } from './recording.ts';
 import { showStory } from './story-page.ts';
 
-/** A short run with a few faults of several kinds, hints and copies that differ. */
+/** The default seed: a short run with several kinds of faults, hints and diverging replicas. */
 const DEFAULT_ADDRESS = 'seed=578';
 const ADDRESS_DELAY_MS = 300;
 
-/** Answers the page from a worker: records each seed that the page sends. */
+/** Runs in the web worker: records each plan that the page posts, and posts the recording back. */
 export function answerPage(): void {
   addEventListener('message', ({ data }) => postMessage(recordSeed(data)));
 }
 
-/** @param script The address of the script, in which a worker calls {@link answerPage}. */
+/**
+ * Shows the run that the URL names, and reruns whenever the URL changes.
+ *
+ * @param script The URL of a script that calls {@link serveRecordings} when it is loaded as a
+ * worker.
+ */
 export function openStory(script: string): void {
   let shown: { stop(): void } | null = null;
   let runCount = 0;
@@ -61,14 +67,17 @@ function hashOf(plan: Plan, version: string): string {
   return storyAddress(plan, version).replace(/^.*#/, '');
 }
 
-/** Puts the moment into the address too, so that a link opens there. Browsers refuse to change addresses all the time. */
+/**
+ * Returns a function that writes the displayed time to the URL, so that a link opens at that
+ * moment. Updates are debounced, because browsers limit the rate of history changes.
+ */
 function createTimeKeeper(hash: string): (timeMs: number) => void {
   let timer: ReturnType<typeof setTimeout> | undefined;
   const before = location.hash;
   return (timeMs) => {
     clearTimeout(timer);
     timer = setTimeout(() => {
-      // Meanwhile a person may have chosen another run.
+      // The user may have opened another run during the delay.
       const isShown = location.hash === before || location.hash.startsWith(`#${hash}`);
       const at = Number(timeMs.toFixed(3));
       if (isShown) history.replaceState(null, '', `#${hash}&at=${at}`);
@@ -76,7 +85,10 @@ function createTimeKeeper(hash: string): (timeMs: number) => void {
   };
 }
 
-/** The faults that the seed has drawn. Each can be switched off, to see whether it matters. */
+/**
+ * Shows a toggle for each kind of fault in the seed's plan, so that the user can test whether the
+ * fault matters.
+ */
 function showFaultKinds(plan: Plan): void {
   const drawn = drawPlan(plan.seed).faults;
   const kinds = faultKinds.filter((kind) => drawn.includes(kind) || plan.faults.includes(kind));
@@ -96,10 +108,13 @@ function versionNote(version: string | null): string {
   return `This link was created by Ringlet ${version}, but this page is version ${RINGLET_VERSION}, so the run may differ.`;
 }
 
-/** Pages that are opened from the disk have no workers in some browsers. Then the run stops the page for a while. */
+/**
+ * Records a run in a web worker. Some browsers allow no workers for `file:` pages, so the fallback
+ * runs on the main thread and blocks the page.
+ */
 function record(plan: Plan, script: string): Promise<Recording> {
   const { promise, resolve } = Promise.withResolvers<Recording>();
-  // The page is drawn first.
+  // The delay lets the browser paint the page before the run blocks it.
   const runHere = () => setTimeout(() => resolve(recordSeed(plan)), 50);
   try {
     const worker = new Worker(script);

@@ -1,10 +1,12 @@
 /**
- * Runs a seed and records its story: all that a page needs to show the run at any moment.
+ * Runs a simulator seed and records everything that the timeline page needs to show the run at any
+ * moment.
  *
- * A moment is an instant of virtual time at which something happened that is worth showing. Its state is the one that a run has
- * which breaks at the step after it. Heartbeats are left out, so that most of the slider is about what matters.
+ * A moment is an instant of virtual time at which something worth showing happened. Its state
+ * equals that of a run with a breakpoint at the following step. Heartbeats are omitted so that they
+ * do not dominate the slider.
  *
- * Invariant: a recording is plain data, so that a worker can send it to its page.
+ * Invariant: a recording is plain data, so that a web worker can post it to the page.
  */
 import type { ActorAddress, RecordKey } from '../../../core/base/address.ts';
 import { problemOf } from '../../../core/errors.ts';
@@ -41,36 +43,38 @@ import {
 
 export interface Moment {
   readonly timeMs: number;
-  /** Steps of the run until then. */
+  /** The number of simulator steps up to this moment. */
   readonly step: number;
-  /** Changes and entries until then. */
+  /**
+   * The number of state changes up to this moment. `entryCount` counts the log entries likewise.
+   */
   readonly changeCount: number;
   readonly entryCount: number;
 }
 
-/** Something that happened. */
+/** One event in the log of a run. */
 export interface Entry {
-  /** `request`: what a client was told. `lost`: a message that did not arrive. */
+  /** The kind of event. `request` is a response to a client, and `lost` is a dropped message. */
   readonly kind: 'message' | 'lost' | 'request' | 'fault' | 'node';
   readonly text: string;
-  /** The sender and the receiver of a message; `null` for other entries. */
+  /** The sender and the receiver of a message, or `null` for other entries. */
   readonly link: readonly [source: ActorAddress, target: ActorAddress] | null;
 }
 
-/** A fault, and the moments at which it begins and ends. */
+/** A fault, with the indexes of the moments at which it starts and ends. */
 export interface FaultSpan {
   readonly text: string;
   readonly from: number;
-  /** The first moment without it. */
+  /** The index of the first moment at which the fault is no longer active. */
   readonly to: number;
 }
 
-/** A write of the workload. */
+/** A write that the simulated workload made. */
 export interface WriteView {
-  /** Such as `w17`, as the stories of violations have it. */
+  /** The write's name as it appears in violation reports, such as `w17`. */
   readonly name: string;
   readonly key: string;
-  /** `null` if no node stored it. */
+  /** The write's dot, or `null` if no node stored the write. */
   readonly dot: string | null;
   readonly outcome: WriteOutcome;
   readonly endedMs: number;
@@ -86,7 +90,7 @@ export interface Recording {
   readonly keys: readonly KeyPlace[];
 }
 
-/** Runs a plan to its end. Takes little longer than the run alone. */
+/** Runs a plan to completion and records it. Recording adds little time to the run. */
 export function recordSeed(plan: Plan): Recording {
   const recorder = new Recorder();
   const report = watchSeed(plan, {
@@ -111,7 +115,9 @@ export function recordSeed(plan: Plan): Recording {
 class Recorder {
   readonly writes: Write[] = [];
   private world: World | null = null;
-  /** The present instant, and the time of the latest entry. */
+  /**
+   * The virtual time of the instant that is being recorded. `entryMs` is that of the latest entry.
+   */
   private nowMs = 0;
   private entryMs = 0;
   private readonly state = new RunState();
@@ -119,15 +125,17 @@ class Recorder {
   private readonly changes: Change[] = [];
   private readonly entries: Entry[] = [];
   private readonly faults: FaultSpan[] = [];
-  /** By text, the moment at which a fault began. */
+  /** Maps the description of each active fault to the moment at which it started. */
   private inForce = new Map<string, number>();
   private readonly places = new Map<RecordKey, KeyPlace>();
   private readonly conditions = new Map<ActorAddress, number>();
-  /** By node, the keys that it may hold otherwise than before. */
+  /** For each node, the keys that it has committed during the current instant. */
   private readonly touched = new Map<ActorAddress, Set<RecordKey>>();
   private ring: unknown = null;
   private links: unknown = null;
-  /** A fault may have changed what disks hold. */
+  /**
+   * True if all replicas must be read again, because a fault or restart may have changed any disk.
+   */
   private isAllTouched = false;
 
   follow(world: World): void {
@@ -139,9 +147,9 @@ class Recorder {
     this.entries.push(entry);
   }
 
-  /** Takes a line of the nemesis or of a session. */
+  /** Records a trace line from the fault injector (nemesis) or from a client. */
   noteLine(line: string): void {
-    // The line before says why.
+    // This line is redundant, because the previous line already gave the reason for the failure.
     if (/^map: o\d+ failed$/.test(line)) return;
     const isRequest = /^(session|map)\b/.test(line);
     const text = line.replace(/^nemesis: /, '');
@@ -173,7 +181,10 @@ class Recorder {
     }
   }
 
-  /** The world stands still. When its clock has moved on, the last instant is complete. */
+  /**
+   * Called between simulator steps. Completes the previous instant if the virtual clock has
+   * advanced.
+   */
   onPause(): void {
     const nowMs = this.world?.nowMs ?? 0;
     if (nowMs === this.nowMs) return;

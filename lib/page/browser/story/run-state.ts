@@ -1,7 +1,9 @@
 /**
- * The state of a simulated cluster as its story shows it, and how it is read from a world.
+ * The state of a simulated cluster as the timeline page shows it, and the functions that read it
+ * from a world.
  *
- * Invariant: a state is the sum of its changes, so a story keeps only these.
+ * Invariant: a state is fully determined by its sequence of changes, so a recording stores only the
+ * changes.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../../core/base/address.ts';
 import {
@@ -15,45 +17,51 @@ import type { World } from '../../../simulator.ts';
 import type { LinkFault } from './link-faults.ts';
 
 export interface NodeState {
-  /** As messages name it. */
+  /** The node's name as it appears in trace messages. */
   readonly id: string;
   readonly state: 'running' | 'paused' | 'down';
-  /** Writes that it keeps for other nodes. */
+  /** The number of hints that the node stores for other nodes. */
   readonly hintCount: number;
-  /** The nodes that it keeps them for, by their addresses. */
+  /** The addresses of the nodes that the hints are for. */
   readonly hintsFor: readonly number[];
-  /** Other problems of the node's machine, in words. */
+  /** Descriptions of other faults on the node's machine, such as a full disk or clock skew. */
   readonly troubles: readonly string[];
 }
 
-/** A key and its place on the ring. */
+/** A key and its partition on the ring. */
 export interface KeyPlace {
   readonly key: RecordKey;
   readonly partition: PartitionId;
-  /** How many nodes should hold it. */
+  /** The key's replication factor. */
   readonly n: number;
 }
 
-/** A copy that cannot be read. No dot is written like this. */
+/** The marker for an unreadable replica. It cannot be confused with a formatted dot. */
 export const DAMAGED = 'corrupt';
 
 export type Change =
-  /** `null`: the node has left for good. */
+  /** A node's new state, or `null` if the node has left the cluster permanently. */
   | { readonly type: 'node'; readonly node: number; readonly state: NodeState | null }
-  /** The dots of the values, those of deletes with a minus; `null` if the node has none. */
+  /**
+   * A replica's new contents. `held` lists the dots of its siblings, with a minus before
+   * tombstones, or is `null` if the node has no record.
+   */
   | {
       readonly type: 'copy';
       readonly node: number;
       readonly key: string;
       readonly held: string | null;
     }
-  /** For each partition its owners, by their addresses. */
+  /** The addresses of the replica nodes of each partition. */
   | { readonly type: 'owners'; readonly owners: readonly (readonly number[])[] }
   | { readonly type: 'links'; readonly faults: readonly LinkFault[] };
 
 export class RunState {
   readonly nodes = new Map<number, NodeState>();
-  /** By key and node: only copies that there are, at nodes that are up. */
+  /**
+   * The contents of each replica, by key and node. Only existing replicas on nodes that are up are
+   * included.
+   */
   readonly copies = new Map<string, Map<number, string>>();
   owners: readonly (readonly number[])[] = [];
   linkFaults: readonly LinkFault[] = [];
@@ -91,7 +99,7 @@ export class RunState {
   }
 }
 
-// ---------------------------------------------------------------------------------- from a world
+// ------------------------------------------------------------------------- reading from a world
 
 export function readNode(world: World, node: ActorAddress): NodeState {
   const id = describeAddress(node);
@@ -108,12 +116,14 @@ function troublesOf(world: World, node: ActorAddress): string[] {
   const skewMs = world.isUp(node) ? world.cell(node).wallSkewMs : 0;
   return [
     ...(world.disk(node).isFull ? ['disk is full'] : []),
-    // How far would change all the time while a clock stands still.
+    // The amount of skew is omitted, because it would change constantly while a clock is stopped.
     ...(skewMs === 0 ? [] : [`clock is ${skewMs > 0 ? 'ahead' : 'behind'}`]),
   ];
 }
 
-/** A number that changes when {@link readNode} has something else to say, copies and hints aside. */
+/**
+ * Returns a number that changes whenever the result of {@link readNode} changes, ignoring hints.
+ */
 export function conditionOf(world: World, node: ActorAddress): number {
   const isFull = world.disk(node).isFull ? 1 : 0;
   if (!world.isUp(node)) return isFull;

@@ -1,4 +1,7 @@
-/** The page of a story: what failed, a slider through the run, and what there was at each moment. */
+/**
+ * The timeline page of a simulated run. It shows any invariant violation, a slider through the run,
+ * and the cluster's state at the selected moment.
+ */
 import { describeAddress, reproduceCommand } from '../../../sim/internal.ts';
 import type { SeedReport, Violation } from '../../../simulator.ts';
 import type { ClusterView } from '../../view.ts';
@@ -11,14 +14,20 @@ import { type KeyView, StoryReader } from './moment-view.ts';
 import type { Entry, Recording } from './recording.ts';
 import { createTimeline, formatTime } from './timeline.ts';
 
-/** Lines of each list. The page must not jump while the slider moves. */
+/**
+ * The maximum number of lines in each list. Fixed limits keep the layout stable while the slider
+ * moves.
+ */
 const [FAULT_COUNT_MAX, KEY_COUNT_MAX, REQUEST_COUNT_MAX, ENTRY_COUNT_MAX] = [6, 5, 6, 12];
-/** A failed run opens this many moments before its end. */
+/** A failed run opens this many moments before its last one. */
 const MOMENTS_BEFORE_FAILURE = 5;
 
 /**
- * @param atMs The moment to open at; `null`: the beginning, or shortly before the failure
- * @param onMoment Is told the time of the moment that is shown.
+ * Renders a recording and returns a handle that stops its playback.
+ *
+ * @param atMs The virtual time to open at. With `null`, the page opens at the start, or shortly
+ * before the violation.
+ * @param onMoment Called with the virtual time of each moment that is shown.
  */
 export function showStory(
   recording: Recording,
@@ -150,12 +159,18 @@ function fill(id: string, items: readonly HTMLElement[], countMax: number, none:
   byId(id).replaceChildren(...shown, ...more, ...empty);
 }
 
-/** Nodes cover the ends of lines. */
+/**
+ * The distance from a node's center at which message arrows start and end, so that the node does
+ * not cover them.
+ */
 const NODE_RADIUS = 33;
-/** Messages of both directions are beside each other. */
+/** The sideways offset of an arrow, which separates messages in opposite directions. */
 const OFFSET = 5;
 
-/** The messages of a moment as arrows between the nodes of the ring's picture. One that is lost ends half-way, with a cross. */
+/**
+ * Draws the messages of a moment as arrows between the nodes of the ring diagram. The arrow of a
+ * lost message ends halfway, with a cross.
+ */
 function drawMessages(
   entries: readonly Entry[],
   placeOf: (id: string) => Point | undefined,
@@ -171,7 +186,7 @@ function drawMessages(
   });
 }
 
-/** Draws an arrow from left to right, and then turns it. */
+/** Draws a horizontal arrow and rotates it to point from one node to the other. */
 function drawArrow(from: Point, to: Point, isLost: boolean): SVGGElement {
   const [x, y] = [to.x - from.x, to.y - from.y];
   const length = Math.hypot(x, y);

@@ -1,13 +1,16 @@
-/** Header. */
+/**
+ * The slider through a recorded run, with a bar for each fault and buttons to step, jump between
+ * faults and play.
+ */
 
 import { createButton, html, setText, svg } from '../dom.ts';
 import type { Recording } from './recording.ts';
 
-/** Time between two pictures while the run plays. */
+/** The time between two frames during playback. */
 const FRAME_MS = 100;
-/** The whole run plays in a minute, if it has this many moments. */
+/** The target number of frames for a whole run, so that a long run plays in about a minute. */
 const FRAME_COUNT = 600;
-/** Rows of bars. Faults for which there is none share the last one. */
+/** The number of rows for fault bars. Faults that find no free row overlap in the last one. */
 const ROW_COUNT = 4;
 const [MARKS_WIDTH, MARKS_HEIGHT] = [1000, 4 * ROW_COUNT];
 
