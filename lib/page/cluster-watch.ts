@@ -1,4 +1,7 @@
-/** Reads what the page shows from a running cluster. Nothing is read, counted or kept while nobody asks. */
+/**
+ * Builds the web UI's view of a running cluster from its statistics and metrics. It works only when
+ * `read` is called, so an unwatched cluster pays nothing.
+ */
 import type { Clocks } from '../core/base/time.ts';
 import type {
   ClusterConfig,
@@ -34,7 +37,7 @@ export interface WatchedThread {
   readonly nodes: readonly WatchedNode[];
 }
 
-/** A cluster on threads has all this. */
+/** The subset of a cluster from which views are built. A real `Cluster` implements it directly. */
 export interface WatchedCluster<Thread extends WatchedThread> {
   readonly config: Pick<ClusterConfig, 'replication'>;
   readonly events: Pick<ClusterEvents, 'on'>;
@@ -50,18 +53,21 @@ export interface WatchedCluster<Thread extends WatchedThread> {
   metricFamilies(threads: readonly Thread[]): Promise<readonly RequestMetric[]>;
 }
 
-/** The number of a node's messages up to an earlier moment. */
+/** A node's total number of handled messages at an earlier time. */
 interface NodeTotals {
   readonly atMs: number;
   readonly messageCount: number;
 }
 
-/** Views over which rates of requests are taken. Those of a single one would jump too much to be read. */
+/**
+ * The number of views over which request rates are averaged. Rates over a single interval would
+ * fluctuate too much to read.
+ */
 const WINDOW_COUNT = 5;
 
 export class ClusterWatch<Thread extends WatchedThread> {
   private readonly cluster: WatchedCluster<Thread>;
-  /** The latest, the oldest first. */
+  /** The request totals of the latest views, oldest first. */
   private readonly requests: RequestTotals[] = [];
   private nodes: ReadonlyMap<string, NodeTotals> = new Map();
   private readonly links: LinkWatch;
@@ -76,7 +82,8 @@ export class ClusterWatch<Thread extends WatchedThread> {
   }
 
   /**
-   * Call it at regular times: rates are those since earlier calls.
+   * Returns the current view. Call it at regular intervals, because rates are measured since
+   * earlier calls.
    *
    * @throws {RingletError} RINGLET_CLOSED
    */
@@ -87,7 +94,8 @@ export class ClusterWatch<Thread extends WatchedThread> {
     const disks = await cluster.disks?.();
     const atMs = this.time.nowMs;
     const stats = new Map(threads.flatMap(({ nodes }) => nodes.map((node) => [node.id, node])));
-    // A thread lists nodes in the order in which they started.
+    // The order comes from `nodeIds`, because a thread lists its nodes in the order in which they
+    // started.
     const running = cluster.nodeIds
       .flatMap((id) => stats.get(id) ?? [])
       .filter(({ id, state }) => state !== 'stopped' && cluster.node(id).isUp);
@@ -105,7 +113,8 @@ export class ClusterWatch<Thread extends WatchedThread> {
       };
     });
     const isChanging = nodes.some(({ change }) => change !== undefined);
-    // A new node may still be starting, and a removed one is not asked.
+    // Only existing and leaving members block a membership change. A joining node may still be
+    // starting, and a removed node takes no part.
     const awaited = nodes.filter(({ id, state }) => {
       const status = statuses.get(id);
       return state !== 'running' && (status === 'member' || status === 'leaving');
@@ -140,7 +149,7 @@ export class ClusterWatch<Thread extends WatchedThread> {
     }
     const { counters, peers, mailboxTakenCount } = stats;
     const before = this.nodes.get(id);
-    // A node that started again counts from 0.
+    // A restarted node counts from 0 again, so the difference can be negative.
     const handled = Math.max(0, mailboxTakenCount - (before?.messageCount ?? mailboxTakenCount));
     const nameOf = (address: number | null) =>
       peers.find(({ peer }) => peer === address)?.id ?? null;

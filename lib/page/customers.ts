@@ -1,4 +1,7 @@
-/** A steady load for a cluster that has none: customers who look into their carts, and put something in. */
+/**
+ * A light, steady sample workload: simulated customers read their shopping carts and sometimes add
+ * a product.
+ */
 import { Prng } from '../core/base/prng.ts';
 import { runOperations } from '../core/base/runner.ts';
 import type { Timing } from '../core/base/time.ts';
@@ -15,11 +18,11 @@ interface Shop {
   readonly clock: Timing;
   cartsOf(customer: number): Bucket<string[]>;
   isStopped(): boolean;
-  /** Makes a request. Returns `null` if it fails. */
+  /** Runs a request, and returns `null` if it fails. */
   ask<T>(request: () => Promise<T>): Promise<T | null>;
 }
 
-/** Customers come until the shop is stopped. */
+/** Starts the customers, which run until `isStopped` returns true. */
 export function openShop({ clock, cartsOf, isStopped, ask }: Shop): void {
   const customers = Array.from({ length: CUSTOMER_COUNT }, (_, customer) => ({
     carts: cartsOf(customer),

@@ -1,6 +1,6 @@
 /**
- * The files of the pages. The package has them as browsers need them. In the project the pages are TypeScript, which esbuild
- * puts together each time, so that a reload shows what was changed.
+ * The static files of the web UI. The published package contains prebuilt scripts. In a source
+ * checkout, esbuild bundles the TypeScript on every request, so a reload shows the latest changes.
  */
 import fs from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
@@ -11,12 +11,12 @@ interface PageFile {
   read(): Promise<Uint8Array>;
 }
 
-/** By their paths in the address. */
+/** Static files by URL path. */
 export type PageFiles = ReadonlyMap<string, PageFile>;
 
 const isPackage = import.meta.url.endsWith('.js');
 
-/** `build.js` makes the same scripts for the package. */
+/** The entry point of each script. `build.js` bundles the same scripts for the package. */
 const entryPoints = {
   main: 'browser/main.ts',
   'view-worker': 'browser/view-worker.ts',
@@ -24,7 +24,10 @@ const entryPoints = {
 } as const;
 
 const clusterPage = fileOf('text/html', 'index.html');
-/** The same page with a cluster of its own. Browsers load no modules from the disk. */
+/**
+ * The main page with an in-browser simulated cluster. It uses a classic script, because browsers do
+ * not load modules from `file:` URLs.
+ */
 const simulatorPage: PageFile = {
   ...clusterPage,
   async read() {
@@ -33,7 +36,9 @@ const simulatorPage: PageFile = {
   },
 };
 
-/** Pages that simulate clusters. They need no server but one of files, nor that if they are opened from the disk. */
+/**
+ * The files of the simulator pages, which work from any static file server or directly from disk.
+ */
 export const staticFiles: PageFiles = new Map([
   ['/', simulatorPage],
   ['/index.html', simulatorPage],
@@ -48,7 +53,7 @@ export const staticFiles: PageFiles = new Map([
   ['/story.css', fileOf('text/css', 'story/story.css')],
 ]);
 
-/** The page of a running cluster, and those to which it links. */
+/** The files of a real cluster's web UI, including the simulator pages that it links to. */
 export const pageFiles: PageFiles = new Map([
   ...staticFiles,
   ['/', clusterPage],

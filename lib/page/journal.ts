@@ -1,54 +1,62 @@
 /**
- * The events of a cluster since its page was opened: what nodes and buckets report, and what people
- * did on any page, as code. Each page that is opened, or loaded again, gets all of it.
+ * The web UI's activity log: an in-memory list of recent cluster events and user actions since the
+ * server started. Actions appear as their equivalent code. Every browser that connects or reloads
+ * receives the whole log.
  */
 import type { Clocks } from '../core/base/time.ts';
 import { messageOf } from '../core/errors.ts';
 import type { ClusterEvent, ClusterEvents } from '../simulator.ts';
 
 export interface JournalEntry {
-  /** By the clock of the cluster's machine. */
+  /** The Unix time of the entry in milliseconds, by the clock of the cluster's machine. */
   readonly atMs: number;
   readonly text: string;
-  /** The error of code that has run; `null` if all went well. Missing while it runs. */
+  /**
+   * The error message of a failed action, or `null` if it succeeded. Missing while the action is in
+   * flight.
+   */
   readonly problem?: string | null;
   readonly isCode: boolean;
 }
 
-/** Older entries go. */
+/** The maximum number of entries. Older entries are dropped. */
 const ENTRY_COUNT_MAX = 100;
-/** Any program on this machine can add entries. */
+/** The maximum length of an entry's code, limited because any local process can add entries. */
 const TEXT_LENGTH_MAX = 10_000;
 
 export class Journal {
   private readonly time: Clocks;
   private entries: readonly JournalEntry[] = [];
   private isRead = false;
-  /** Follows the cluster no more. */
+  /** Unsubscribes from the cluster's events. */
   readonly close: () => void;
 
   constructor(events: Pick<ClusterEvents, 'on'>, time: Clocks) {
     this.time = time;
     this.close = events.on((event) => {
-      // Files that were left in good order are no news: that the node is up is told as well.
+      // A store that opened without problems is not logged, because the node's `up` event already
+      // covers it.
       if (event.type === 'store' && event.detail === '') return;
       this.add({ atMs: this.time.wallMs, text: describeEvent(event), isCode: false });
     });
   }
 
-  /** All entries, the oldest first; `null` if there is nothing that the last call has not returned. */
+  /** Returns all entries, oldest first, or `null` if nothing has changed since the last call. */
   readChanged(): readonly JournalEntry[] | null {
     if (this.isRead) return null;
     this.isRead = true;
     return this.entries;
   }
 
-  /** A page has missed entries: the next call of {@link readChanged} returns all. */
+  /**
+   * Makes the next {@link readChanged} return all entries, for example after a browser has missed
+   * some.
+   */
   repeat(): void {
     this.isRead = false;
   }
 
-  /** Notes the code that does the same as `work`, and what comes of it. */
+  /** Runs an action, and logs its equivalent code and its outcome. */
   async note<T>(code: string, work: () => Promise<T>): Promise<T> {
     const entry = { atMs: this.time.wallMs, text: code.slice(0, TEXT_LENGTH_MAX), isCode: true };
     const settle = (problem: string | null): void => {

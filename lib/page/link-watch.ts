@@ -1,20 +1,20 @@
-/** The links between nodes: how long answers take on them, and what they lose. */
+/** Measures the health of the links between nodes: response time, message loss and reachability. */
 import type { ClusterNetwork, LinkStats, NamedPeerStats } from '../simulator.ts';
 import type { LinkView } from './view.ts';
 
-/** Between more nodes only the links with something to tell are listed. */
+/** With more nodes than this, only the links that are down, slow or lossy are reported. */
 const ALL_LINKS_NODE_COUNT_MAX = 10;
 /**
- * A link is slow if its answers take this long, and this many times as long as those of quick
- * links.
+ * A link is slow if its response time is at least `SLOW_MS`, and at least `SLOW_FACTOR` times that
+ * of the fast links (the lower quartile).
  */
 const SLOW_MS = 20;
 const SLOW_FACTOR = 4;
 
-/** Between two calls there are too few messages to tell what share is lost. */
+/** The number of reads over which the loss rate is measured. One interval has too few messages. */
 const LOSS_CALL_COUNT = 10;
 
-/** A node, and how it sees the others. */
+/** A node and its statistics about its peers. */
 interface WatchedPeers {
   readonly id: string;
   readonly state: 'running' | 'paused' | 'stopped';
@@ -23,21 +23,26 @@ interface WatchedPeers {
 
 export class LinkWatch {
   private readonly network: Pick<ClusterNetwork, 'counters'>;
-  /** The counters of earlier calls, the oldest first. */
+  /** The link counters from earlier reads, oldest first. */
   private earlier: readonly ReadonlyMap<string, LinkStats>[] = [];
 
   constructor(network: Pick<ClusterNetwork, 'counters'>) {
     this.network = network;
   }
 
-  /** Call it several times a second. @param nodes Those that run. */
+  /**
+   * Returns the state of the links. Call it several times per second.
+   *
+   * @param nodes The nodes that are running or paused.
+   */
   async read(nodes: readonly WatchedPeers[]): Promise<readonly LinkView[]> {
     const counters = new Map(
       (await this.network.counters()).map((link) => [keyOf(link.from, link.to), link]),
     );
     const last = this.earlier.at(-1);
     const isCounting = [...counters].some(([key, { sent }]) => sent !== last?.get(key)?.sent);
-    // Links count only while there is a fault. Once all are mended, what was lost is of the past.
+    // The counters advance only while a network fault is active. Once all faults are healed,
+    // earlier losses are discarded.
     if (!isCounting) this.earlier = [];
     const [oldest = counters] = this.earlier;
     const lossOf = (from: string, to: string) =>
@@ -47,7 +52,7 @@ export class LinkWatch {
     );
     const msOf = (a: string, b: string, which: 'replyMs' | 'latestReplyMs') =>
       Math.max(peers.get(a)?.get(b)?.[which] ?? 0, peers.get(b)?.get(a)?.[which] ?? 0);
-    // A paused node hears nobody and does not answer, whatever its links do.
+    // A paused node neither receives nor responds, so its silence says nothing about its links.
     const paused = new Set(nodes.filter(({ state }) => state === 'paused').map(({ id }) => id));
     const isDown = (from: string, to: string) =>
       !paused.has(from) && !paused.has(to) && peers.get(from)?.get(to)?.verdict === 'down';
@@ -65,7 +70,8 @@ export class LinkWatch {
     this.earlier = [...this.earlier, counters].slice(-LOSS_CALL_COUNT);
     const quickMs = quarterOf(links.map(({ nodes }) => msOf(...nodes, 'replyMs')));
     const slowMs = Math.max(SLOW_MS, SLOW_FACTOR * quickMs);
-    // A single late answer makes no slow link, and the mean falls slowly once a link is mended.
+    // Both the latest and the mean response time must be high. The latest alone would flag a single
+    // outlier, and the mean decays slowly after a link heals.
     const judged = links.map((link) => {
       const steadyMs = Math.min(link.replyMs, msOf(...link.nodes, 'replyMs'));
       return { ...link, isSlow: steadyMs >= slowMs };
@@ -75,7 +81,7 @@ export class LinkWatch {
   }
 }
 
-/** True if a node does not hear most of the others that run. */
+/** True if a node's links to a majority of the other running nodes are down. */
 export function isCutOff(
   id: string,
   running: readonly string[],
@@ -87,7 +93,10 @@ export function isCutOff(
   return silent.length > others.length / 2;
 }
 
-/** A quarter of the numbers are smaller. A single slow node among three has two of the three links. */
+/**
+ * Returns the lower quartile. The median would not do, because one slow node out of three affects
+ * two of the three links.
+ */
 function quarterOf(numbers: readonly number[]): number {
   return numbers.toSorted((one, other) => one - other)[numbers.length >> 2] ?? 0;
 }
@@ -96,7 +105,7 @@ function keyOf(from: string, to: string): string {
   return `${from} ${to}`;
 }
 
-/** The share of messages that was lost; 0 if there were none. */
+/** Returns the fraction of messages that were lost between two readings, or 0 if none were sent. */
 function lossBetween(before: LinkStats | undefined, after: LinkStats | undefined): number {
   if (after === undefined) return 0;
   const sent = sentCount(after) - (before === undefined ? 0 : sentCount(before));
@@ -108,7 +117,10 @@ function sentCount({ sent, dropped }: LinkStats): number {
   return sent - dropped.rule;
 }
 
-/** Rules drop certain messages on links that are sound, such as the comparisons of copies while reads are to be old. */
+/**
+ * Counts the messages that a link lost. Drops by rules are excluded, because rules target specific
+ * messages on healthy links, such as anti-entropy while stale reads are injected.
+ */
 function lostCount({ dropped: { rule: _rule, ...byLink } }: LinkStats): number {
   return Object.values(byLink).reduce((sum, count) => sum + count, 0);
 }

@@ -1,4 +1,7 @@
-/** The load that a person switches on, to see a cluster at work that has no program of its own. */
+/**
+ * The load generator behind the web UI's "Start load" button, which shows a cluster at work without
+ * an application.
+ */
 import { hostTime } from '../../workers/system/host-time.ts';
 import { json } from '../core/base/json.ts';
 import { openShop } from './customers.ts';
@@ -10,7 +13,10 @@ const TTL_MS = 60_000;
 
 export class Load {
   private readonly cluster: Pick<RequestTarget, 'bucket'>;
-  /** Counts how often the load was switched, so that customers of an earlier time go home. */
+  /**
+   * Incremented whenever the load is started, stopped or paused, which makes the previous workload
+   * exit.
+   */
   private switchCount = 0;
   private isPaused = false;
   isOn = false;
@@ -25,7 +31,7 @@ export class Load {
     this.sendCustomers();
   }
 
-  /** A load that is paused makes no requests, and stays switched on. */
+  /** Pauses or resumes the load. A paused load sends no requests, but `isOn` stays unchanged. */
   pause(isPaused: boolean): void {
     if (this.isPaused === isPaused) return;
     this.isPaused = isPaused;
@@ -40,7 +46,7 @@ export class Load {
       clock: hostTime,
       cartsOf: () => carts,
       isStopped: () => this.switchCount !== own,
-      // The charts show what fails.
+      // Errors are ignored here, because the charts already show failed requests.
       ask: (request) => request().catch(() => null),
     });
   }

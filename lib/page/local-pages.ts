@@ -1,10 +1,13 @@
 /**
- * A server of pages for browsers on this machine.
+ * An HTTP server on the loopback interface that serves static files and passes other requests to a
+ * handler.
  *
  * Invariants:
- * 1. Only its own pages can use it. Other web pages that are open in the same browser are refused, whatever name leads them here.
- *    A link on another page may lead to a page here.
- * 2. Files are only read.
+ *
+ * 1. Only pages from this server can use it. Requests from other websites in the same browser are
+ *    rejected (CSRF), even if their host name resolves to this machine (DNS rebinding). Other sites
+ *    may only link to its HTML pages.
+ * 2. Static files are read-only.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { isRingletError, messageOf } from '../core/errors.ts';
@@ -12,14 +15,17 @@ import { authorityOf, closeServer, listenLocally } from '../serve/loopback.ts';
 import type { PageFiles } from './files.ts';
 
 interface LocalPagesOptions {
-  /** 0 takes a free one. */
+  /** The TCP port. Port 0 selects a free port. */
   readonly port: number;
   readonly files: PageFiles;
-  /** Answers requests for anything else. @default there is nothing else */
+  /** Handles requests for paths that are not static files. Without it, they get status 404. */
   readonly answer?: (request: IncomingMessage, response: ServerResponse) => Promise<void>;
 }
 
-/** The pages have no part of another origin, and no other page may show them in a frame and have them clicked. */
+/**
+ * Security headers for every response. They forbid content from other origins, and framing by other
+ * pages (clickjacking).
+ */
 const headers = {
   'content-security-policy':
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
@@ -28,10 +34,13 @@ const headers = {
   'cache-control': 'no-store',
 };
 
-/** A tunnel may lead here from another port. A foreign name would be that of another web page. */
+/**
+ * The allowed values of the Host header. Any port is allowed, because a tunnel may forward from
+ * another one. Other host names could indicate DNS rebinding.
+ */
 const LOCAL_HOST = /^(?:127\.0\.0\.1|localhost|\[::1\])(?::\d+)?$/i;
 
-/** Ends a request with this status. */
+/** An error that fails a request with the given HTTP status. */
 export class Refusal extends Error {
   readonly status: number;
 
@@ -46,12 +55,16 @@ export function refuseOtherMethods({ method, url }: IncomingMessage, allowed: st
 }
 
 export class LocalPages {
-  /** Such as `http://127.0.0.1:40123/`. */
+  /** The server's base URL, such as `http://127.0.0.1:40123/`. */
   readonly url: string;
   private readonly servers: readonly Server[];
   private readonly options: LocalPagesOptions;
 
-  /** @throws what `listen` of Node.js reports, such as EADDRINUSE */
+  /**
+   * Starts the server.
+   *
+   * @throws {Error} The Node.js error, such as EADDRINUSE, if the port cannot be opened.
+   */
   static async open(options: LocalPagesOptions): Promise<LocalPages> {
     const opened = Promise.withResolvers<LocalPages>();
     const create = () =>
@@ -66,7 +79,7 @@ export class LocalPages {
     this.url = `http://${authorityOf(servers[0])}/`;
   }
 
-  /** Ends all connections. */
+  /** Stops the server and closes all connections. */
   async close(): Promise<void> {
     const closed = this.servers.map(closeServer);
     for (const server of this.servers) server.closeAllConnections();
@@ -92,13 +105,17 @@ export class LocalPages {
       response.writeHead(200, { 'content-type': file.contentType }).end(body);
     } catch (error) {
       const status = error instanceof Refusal ? error.status : isRingletError(error) ? 400 : 500;
-      // The rest of the body is not read, so the connection cannot be used again.
+      // The connection is closed, because the rest of the request body is not read.
       response.writeHead(status, { 'content-type': 'application/json', connection: 'close' });
       response.end(`${JSON.stringify({ error: messageOf(error) })}\n`);
     }
   }
 
-  /** @throws {Refusal} if another web page sent the request, or the browser was led here by a foreign name */
+  /**
+   * Rejects a request that came from another website or used a non-local host name.
+   *
+   * @throws {Refusal} With status 403.
+   */
   private refuseForeign({ headers, url = '' }: IncomingMessage): void {
     const { host = '', origin = `http://${host}` } = headers;
     if (!LOCAL_HOST.test(host)) {
@@ -107,8 +124,8 @@ export class LocalPages {
         'This host name is not allowed. Open the web UI at localhost, 127.0.0.1 or [::1], on any port.',
       );
     }
-    // Browsers send no origin with some requests, but say in this header whether another page is behind them. Only a link
-    // to a page may be followed from elsewhere.
+    // Browsers omit the Origin header on some requests, but Sec-Fetch-Site still reveals a
+    // cross-site request. Such requests are allowed only for HTML pages, so that links work.
     const site = headers['sec-fetch-site'] ?? 'none';
     const isPage = this.options.files.get(url)?.contentType.startsWith('text/html') === true;
     const isOwn = site === 'none' || site === 'same-origin' || isPage;

@@ -1,9 +1,12 @@
-/** The buckets in which the page itself writes. No program gives its own bucket such a name. */
+/**
+ * The buckets that the web UI itself writes to. The `ringlet-` prefix keeps them apart from an
+ * application's buckets.
+ */
 
-/** Carts of the page's own load. */
+/** The bucket for the carts of the load generator. */
 export const LOAD_BUCKET = 'ringlet-load';
 
-/** Keys that the panel "Requests" writes. */
+/** The bucket for the keys that the Requests panel writes. */
 export const REQUESTS_BUCKET = 'ringlet-page';
 
 export function isOwnBucket(name: string): boolean {

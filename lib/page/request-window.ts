@@ -1,32 +1,32 @@
 /**
- * Rates and latencies of the requests between two moments. A cluster reports its latencies since it was opened, and an hour of
- * quick requests would hide that they take long now.
+ * Computes request rates and latency percentiles over a time window. The cluster's metrics are
+ * cumulative, so an hour of fast requests would otherwise hide a current slowdown.
  */
 import type { RequestRates } from './view.ts';
 
-/** The part of a cluster's metrics that the window uses. */
+/** The subset of a metric family that is needed to compute request rates. */
 export type RequestMetric = { readonly name: string } & (
   | { readonly type: 'counter' | 'gauge'; readonly samples: readonly { readonly value: number }[] }
   | {
       readonly type: 'histogram';
       readonly samples: readonly {
         readonly count: number;
-        /** Bounds are in seconds. */
+        /** The cumulative histogram buckets, with bounds in seconds. */
         readonly buckets: readonly { readonly bound: number; readonly count: number }[];
       }[];
     }
 );
 
-/** Requests since the cluster was opened. */
+/** Cumulative request counts since the cluster was opened. */
 export interface RequestTotals {
   readonly atMs: number;
   readonly count: number;
   readonly failedCount: number;
-  /** For each of the bounds, the requests that took no longer. */
+  /** For each latency bound, the number of requests that took at most that long. */
   readonly buckets: readonly { readonly boundMs: number; readonly count: number }[];
 }
 
-/** Adds up reads and writes. */
+/** Sums the metrics of all request types into one set of totals. */
 export function requestTotals(families: readonly RequestMetric[], atMs: number): RequestTotals {
   const durations = families.find(({ name }) => name === 'request_duration_seconds');
   const failed = families.find(({ name }) => name === 'requests_failed_total');
@@ -59,7 +59,10 @@ export function ratesBetween(before: RequestTotals, after: RequestTotals): Reque
   };
 }
 
-/** Within a bucket the requests are taken to be spread evenly. Beyond the last bound nothing is known, and it is returned. */
+/**
+ * Estimates a percentile by linear interpolation within its histogram bucket. Returns the last
+ * bound if the percentile lies beyond it.
+ */
 function percentileMs(
   buckets: RequestTotals['buckets'],
   count: number,

@@ -1,18 +1,20 @@
 /**
- * Serves the page of a running cluster to browsers on this machine.
+ * The HTTP server of the web UI for a running cluster.
  *
- * | request | answer |
+ * | Request | Response |
  * | --- | --- |
- * | `GET /`, and the files that it names | the page |
- * | `GET /view` | a stream of views (server-sent events) |
- * | `POST /calls/act` | does what the body says, such as `{"argument":{"type":"kill","nodes":["b"]}}` |
- * | `POST /calls/…` | the other calls of `calls.ts` |
+ * | `GET /` and its static files | The web UI |
+ * | `GET /view` | A stream of cluster views (server-sent events) |
+ * | `POST /calls/act` | Applies the action in the body, such as `{"argument":{"type":"kill","nodes":["b"]}}` |
+ * | `POST /calls/…` | The other calls in `calls.ts` |
  *
- * A body may also have the `code` that does the same. The journal tells it to all pages.
+ * A request body may also contain the equivalent `code`, which the activity log shows to all
+ * browsers. The underlying local HTTP server enforces access control.
  *
- * Who may use it is in `local-pages.ts`. Further invariants:
- * 1. Nothing is changed by GET.
- * 2. The cluster is asked for nothing while no page is open.
+ * Invariants:
+ *
+ * 1. GET requests change nothing.
+ * 2. The cluster is not polled while no browser is connected.
  */
 
 import { once } from 'node:events';
@@ -32,23 +34,26 @@ import { Journal } from './journal.ts';
 import { Load } from './load.ts';
 import { LocalPages, Refusal, refuseOtherMethods } from './local-pages.ts';
 
-/** Time between two views. Large clusters, whose views take longer to read, are read less often. */
+/**
+ * The bounds of the interval between views. The interval grows for large clusters, whose views take
+ * longer to read.
+ */
 const [VIEW_MS_MIN, VIEW_MS_MAX] = [400, 1000];
 const READING_SHARE_MAX = 1 / 40;
-/** Pages that are open at the same time. Each takes a connection and a share of the work. */
+/** The maximum number of connected browsers. Each costs a connection and some CPU time. */
 const PAGE_COUNT_MAX = 32;
-/** The greatest value of a key, as JSON. */
+/** The maximum size of a request body, which must fit the largest value of a key as JSON. */
 const BODY_BYTES_MAX = 2 ** 24;
 const CALLS = '/calls/';
 const JSON_TYPE = /^application\/json *(?:;|$)/i;
 
-/** The parts of a cluster that the page uses. */
+/** The subset of a cluster that the web UI uses. */
 type PageCluster = WatchedCluster<ThreadStats> & CallTarget & MapSource & QueueSource;
 
 interface PageServerOptions {
-  /** @default 0, which takes a free one */
+  /** The TCP port. The default of 0 selects a free port. */
   readonly port?: number;
-  /** The server of the cluster, if it has one. @default null */
+  /** The cluster's DynamoDB and Redis server, if it has one. */
   readonly server?: FaultyServer | null;
 }
 
@@ -60,13 +65,13 @@ export class PageServer {
   private readonly journal: Journal;
   private readonly isServed: boolean;
   private readonly pages = new Set<ServerResponse>();
-  /** `null` while no page is open. */
+  /** The loop that sends views, or `null` while no browser is connected. */
   private sending: Promise<void> | null = null;
 
   /**
-   * Serves the page on the loopback interface.
+   * Serves the web UI on the loopback interface.
    *
-   * @throws what `listen` of Node.js reports, such as EADDRINUSE
+   * @throws {Error} The Node.js error, such as EADDRINUSE, if the port cannot be opened.
    * @example await using page = await PageServer.open(cluster);
    */
   static async open(
@@ -97,12 +102,12 @@ export class PageServer {
     this.journal = new Journal(cluster.events, hostTime);
   }
 
-  /** Such as `http://127.0.0.1:40123/`. */
+  /** The URL of the web UI, such as `http://127.0.0.1:40123/`. */
   get url(): string {
     return this.local.url;
   }
 
-  /** Ends all connections. The cluster stays open. */
+  /** Stops the server and closes all connections. The cluster stays open. */
   close(): Promise<void> {
     this.load.switch(false);
     this.journal.close();
@@ -147,7 +152,7 @@ export class PageServer {
     response.on('close', () => {
       this.pages.delete(response);
       if (this.pages.size > 0) return;
-      // The page may only be loaded again.
+      // The load is paused rather than stopped, because the browser may just be reloading.
       this.load.pause(true);
       void this.calls.stopFollowing(null);
     });
@@ -156,7 +161,7 @@ export class PageServer {
     });
   }
 
-  /** Sends views until no page is open any more. */
+  /** Sends views to all connected browsers until the last one disconnects. */
   private async sendViews(): Promise<void> {
     const watch = new ClusterWatch(this.cluster, this.journal, hostTime);
     const { isServed } = this;
@@ -166,7 +171,7 @@ export class PageServer {
         const view = { ...(await watch.read()), hasLoad: this.load.isOn, isServed };
         const event = `data: ${JSON.stringify(view)}\n\n`;
         const readingMs = hostTime.nowMs - beganMs;
-        // A page that is behind misses views, so nothing piles up for it here.
+        // Backpressure: a slow browser skips views, so that they do not pile up in memory.
         for (const page of this.pages) {
           if (page.writableNeedDrain) this.journal.repeat();
           else page.write(event);
@@ -175,13 +180,18 @@ export class PageServer {
         await hostTime.sleep(Math.min(pauseMs, VIEW_MS_MAX), true);
       }
     } catch {
-      // The cluster is closed, or a thread of it has just ended. Pages connect again by themselves.
+      // The cluster was closed, or one of its threads has just exited. Browsers reconnect
+      // automatically.
       for (const page of this.pages) page.end();
     }
   }
 }
 
-/** @throws {Refusal} */
+/**
+ * Reads and parses a JSON request body.
+ *
+ * @throws {Refusal} If the content type is wrong, or the body is too large or invalid.
+ */
 async function readJson(request: IncomingMessage): Promise<unknown> {
   if (!JSON_TYPE.test(request.headers['content-type'] ?? '')) {
     throw new Refusal(415, 'The Content-Type header must be application/json.');

@@ -1,4 +1,4 @@
-/** Where `ringlet page` shows the story of a run. */
+/** Builds the URL at which `ringlet page` shows the timeline of a simulated run. */
 
 import { readVersion } from '../../workers/system/version.ts';
 import { PAGE_PORT } from '../serve/ports.ts';

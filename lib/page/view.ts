@@ -1,29 +1,28 @@
 /**
- * A view of a cluster, as the page shows it, and the source of such views. The page knows nothing
- * else of clusters, so it can show one behind a server as well as one that is simulated in the
- * browser.
+ * The view of a cluster that the web UI displays, and the interface that supplies such views. The
+ * browser code depends only on these types, so it can show both a real cluster behind a server and
+ * a simulated cluster in the browser.
  */
 import type { DiskReport } from '../simulator.ts';
 import type { ActionType } from './actions.ts';
 import type { CallName, Calls } from './calls.ts';
 import type { JournalEntry } from './journal.ts';
 
-/** A cluster to look at and to touch. */
+/** A connection to a cluster, which supplies views and accepts calls. */
 export interface ViewSource {
-  /** Actions that it cannot do. */
+  /** The actions that this cluster does not support. */
   readonly impossible?: readonly ActionType[];
-  /** True if the cluster can have job queues. They need Node.js. */
+  /** True if the cluster supports job queues, which need Node.js. */
   readonly canHaveJobs?: boolean;
   /**
-   * Calls `listener` with a new view several times a second, and with `null` when the cluster cannot be reached.
-   *
-   * @returns a function that ends it
+   * Calls `listener` with a new view several times per second, or with `null` when the cluster is
+   * unreachable. Returns a function that unsubscribes.
    */
   watch(listener: (view: ClusterView | null) => void): () => void;
   /**
-   * Throws an error that says why if the call fails.
+   * Makes a call to the cluster, and rejects with a displayable error if it fails.
    *
-   * @param code What does the same, for the list of what happened.
+   * @param code The equivalent application code, for the activity log.
    */
   call<Name extends CallName>(
     name: Name,
@@ -32,74 +31,81 @@ export interface ViewSource {
   ): Promise<Awaited<ReturnType<Calls[Name]>>>;
 }
 
-/** A cluster at one moment. */
+/** A snapshot of a cluster's state. */
 export interface ClusterView {
   readonly replication: { readonly n: number; readonly r: number; readonly w: number };
   readonly nodes: readonly NodeView[];
-  /** The nodes that keep each partition, the first owner first. */
+  /** The replica nodes of each partition, in preference list order. */
   readonly owners: readonly (readonly string[])[];
-  /** Nodes that do not run, for which a change of the ring waits. */
+  /** The nodes that block a membership change because they are not running. */
   readonly awaited: readonly string[];
-  /** Missing if the cluster has one folder. */
+  /** The state of the cluster's disks. Missing if the cluster has only one data directory. */
   readonly disks?: DiskReport | undefined;
-  /** Between nodes that run or are paused; of a large cluster only those that are cut, slow or lose messages. */
+  /**
+   * The links between running or paused nodes. For a large cluster, only links that are down, slow
+   * or lossy are included.
+   */
   readonly links: readonly LinkView[];
-  /** True while the page's own load is on. Missing where it always is. */
+  /**
+   * True while the load generator is on. Missing for a simulated cluster, whose load is always on.
+   */
   readonly hasLoad?: boolean;
-  /** True if the cluster is served, so that requests may meet faults on command. */
+  /** True if the cluster has a DynamoDB and Redis server, which supports fault injection. */
   readonly isServed?: boolean;
-  /** `null` in the first view: rates need two moments. */
+  /** The request rates, or `null` in the first view, because rates need two samples. */
   readonly requests: RequestRates | null;
-  /** The events until now; `null` if there are none since an earlier view. */
+  /**
+   * The entries of the activity log, or `null` if they have not changed since the previous view.
+   */
   readonly journal: readonly JournalEntry[] | null;
 }
 
-/** The application's requests of the last moments. */
+/** The rates and latencies of the application's requests over the last few views. */
 export interface RequestRates {
   readonly perSecond: number;
   readonly failedPerSecond: number;
-  /** Half of the requests took no longer; `null` if there were none. */
+  /** The median latency, or `null` if there were no requests. */
   readonly p50Ms: number | null;
-  /** 99 % of the requests took no longer; `null` if there were none. */
+  /** The 99th percentile latency, or `null` if there were no requests. */
   readonly p99Ms: number | null;
 }
 
 export interface NodeView {
   readonly id: string;
   readonly state: 'running' | 'paused' | 'down';
-  /** The node runs, but does not hear most of the others that do. */
+  /** True if the node is running but partitioned from a majority of the other running nodes. */
   readonly isCutOff: boolean;
-  /** Messages that it handles. */
+  /** The rate at which the node handles messages. */
   readonly messagesPerSecond: number;
-  /** Messages that wait for it. */
+  /** The number of messages in the node's mailbox. */
   readonly waitingCount: number;
   readonly recordCount: number;
-  /** Writes that it keeps for other nodes until they are back. */
+  /** The number of hints that the node stores for unreachable nodes. */
   readonly hintCount: number;
-  /** The nodes that it keeps them for. */
+  /** The IDs of the nodes that the hints are for. */
   readonly hintsFor: readonly string[];
-  /** Partitions that it is being given. */
+  /** The partition transfers that the node is receiving. */
   readonly transfers: readonly TransferView[];
-  /** The node's part in a change of the ring, which takes time. */
+  /** The node's role in a membership change that is in progress. */
   readonly change?: 'joining' | 'leaving' | undefined;
 }
 
-/** Both directions of a link. The worse one counts. */
+/** The health of a link between two nodes. Each value is that of the worse direction. */
 export interface LinkView {
   readonly nodes: readonly [a: string, b: string];
-  /** One of the nodes does not hear the other. */
+  /** True if either node's failure detector considers the other down. */
   readonly isCut: boolean;
-  /** How long answers take. */
+  /** The latest response time on the link. */
   readonly replyMs: number;
-  /** Answers take much longer than on most links. */
+  /** True if the response time is much higher than on the fast links. */
   readonly isSlow: boolean;
-  /** The share of messages that was lost lately, from 0 to 1. */
+  /** The fraction of recent messages that were lost, from 0 to 1. */
   readonly loss: number;
 }
 
 export interface TransferView {
   readonly partition: number;
-  /** The node that it is copied from; `null` before the first records. */
+  /** The source node of the transfer, or `null` before the first records arrive. */
   readonly from: string | null;
   readonly recordCount: number;
 }

@@ -1,7 +1,8 @@
 /**
- * The calls of the panel "Faults": the faults of a served cluster, and the requests that met them.
+ * The calls of the Faults panel, which set the faults of the DynamoDB and Redis server and report
+ * the requests that they affected.
  *
- * Invariant: a page is told of each request once, however often it asks.
+ * Invariant: a browser receives each affected request only once, however often it polls.
  */
 
 import { checkInteger } from '../../core/base/check.ts';
@@ -10,33 +11,40 @@ import { RingletError } from '../../core/errors.ts';
 import type { FaultOptions, FaultsMet, MetFault } from '../../serve/fault-options.ts';
 import { quoted } from '../code-text.ts';
 
-/** The part of a served cluster that the panel uses. */
+/** The subset of the DynamoDB and Redis server that the Faults panel uses. */
 export interface FaultyServer {
   readonly faults: FaultOptions;
   setFaults(faults: FaultOptions): Promise<void>;
   faultsMet(): FaultsMet;
 }
 
-/** The faults, and the requests that met them since the last call of a page. */
+/** The active faults, and the requests that they affected since the browser's last poll. */
 export interface FaultsNews extends Pick<FaultsMet, 'requestCount' | 'counts'> {
-  /** The present faults. */
+  /** The faults that are currently active. */
   readonly present: FaultOptions;
-  /** The requests that the page does not know, the oldest first. */
+  /** The affected requests that the browser has not received yet, oldest first. */
   readonly met: readonly MetFault[];
-  /** How many of the last requests there still are. The page drops older ones. */
+  /**
+   * The number of recent affected requests that the server still retains. The browser drops older
+   * ones.
+   */
   readonly listedCount: number;
-  /** For the next call. */
+  /** The cursor to pass to the next `faultsMet` call. */
   readonly known: number;
 }
 
 export interface FaultCalls {
-  /** @param known That of the last answer, or 0. */
+  /**
+   * Returns the active faults and the newly affected requests.
+   *
+   * @param known The cursor from the previous response, or 0.
+   */
   faultsMet(known: number): Promise<FaultsNews>;
-  /** Replaces all faults by these. */
+  /** Replaces all active faults with the given ones. */
   setFaults(faults: FaultOptions): Promise<void>;
 }
 
-/** The line of a program that does the same. */
+/** Returns the application code that is equivalent to the `setFaults` call. */
 export function codeOfFaults(faults: FaultOptions): string {
   const members = Object.entries(faults).map(([name, value]) => `${name}: ${codeOfValue(value)}`);
   return `await server.setFaults(${members.length === 0 ? '' : `{ ${members.join(', ')} }`});`;
@@ -46,11 +54,16 @@ function codeOfValue(value: number | boolean | readonly string[]): string {
   return typeof value === 'object' ? `[${value.map(quoted).join(', ')}]` : String(value);
 }
 
-/** @param server `null` if nobody serves the cluster. */
+/**
+ * Creates the handlers of the Faults panel's calls.
+ *
+ * @param server The cluster's DynamoDB and Redis server, or `null` if it has none.
+ */
 export function createFaultCalls(server: FaultyServer | null, time: Clocks): FaultCalls {
   /**
-   * The number of the next request that meets a fault. It begins with the time, because a page may stay open while its
-   * server is started again: what that page knows has lower numbers, and so it gets all of the new ones.
+   * The sequence number of the next affected request. It starts from the current time, so that a
+   * browser that stays open across a server restart has a lower cursor and receives all new
+   * requests.
    */
   let next = time.wallMs * 1000;
   let newest: MetFault | undefined;
@@ -67,7 +80,8 @@ export function createFaultCalls(server: FaultyServer | null, time: Clocks): Fau
       checkInteger('known', known, 0, Number.MAX_SAFE_INTEGER);
       const found = find();
       const { requestCount, counts, last } = found.faultsMet();
-      // If the newest one is gone, faults were set since, or all that are listed are new.
+      // If the previous newest entry is gone, the faults were reset or the list has wrapped. Either
+      // way, all listed entries are new.
       next += last.length - 1 - (newest === undefined ? -1 : last.lastIndexOf(newest));
       newest = last.at(-1) ?? newest;
       const met = last.slice(Math.max(0, last.length - Math.max(0, next - known)));

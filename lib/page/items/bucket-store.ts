@@ -1,4 +1,7 @@
-/** The keys of a bucket, whatever codec the application opens it with. */
+/**
+ * The Keys panel's adapter for a bucket. It reads values as raw bytes, so it works with any codec
+ * that the application uses.
+ */
 import { bytes } from '../../core/base/codecs.ts';
 import type { Key } from '../../core/base/key.ts';
 import type { Bucket, BucketOptions, ListedKey, Replication } from '../../simulator.ts';
@@ -15,14 +18,14 @@ import {
 } from './store.ts';
 import { bytesOfValue, keyOfJson, lockOf, summarize, valueTextOf } from './value-text.ts';
 
-/** The part of a cluster that buckets use. */
+/** The cluster's settings and clock, as far as the bucket adapter needs them. */
 interface StoreEnvironment {
   readonly replication: Replication;
-  /** The present by the clock of the cluster, in milliseconds since 1970. */
+  /** Returns the cluster's current Unix time in milliseconds. */
   wallMs(): number;
 }
 
-/** For a question that is asked only to be sure. */
+/** The timeout of best-effort reads from all replica nodes, which fail while any node is down. */
 export const ALL_OWNERS_TIMEOUT_MS = 500;
 
 type OpenBucket = (options: BucketOptions<Uint8Array>) => Bucket<Uint8Array>;
@@ -36,15 +39,16 @@ export function openBucketStore(
   const findOne = async (key: Key) => first((await openOwn()).items({ gte: key, lte: key, r }));
 
   /**
-   * The bucket as its application has opened it, as far as its first record tells. If it keeps fewer copies than the cluster,
-   * most nodes that would be asked otherwise have none.
+   * Opens the bucket with the application's replication factor and conflict mode, as inferred from
+   * its first record. With the cluster's defaults, reads of a bucket with fewer replicas would
+   * mostly go to nodes without data.
    */
   async function openOwn(): Promise<Bucket<Uint8Array>> {
     const usual = open({ codec: bytes });
     const fromAll = { limit: 1, r: replication.n, timeoutMs: ALL_OWNERS_TIMEOUT_MS };
     const found =
       (await first(usual.items({ limit: 1, r }))) ??
-      // While a node is down, this fails.
+      // Reading from all replica nodes fails while a node is down, so errors are ignored.
       (await first(usual.items(fromAll)).catch(() => null));
     return found === null ? usual : openAs(found);
   }
@@ -105,7 +109,11 @@ export function openBucketStore(
   };
 }
 
-/** @throws {RingletError} RINGLET_OPTION_INVALID */
+/**
+ * Parses a bucket key.
+ *
+ * @throws {RingletError} RINGLET_OPTION_INVALID if the key is malformed or has a group.
+ */
 function ownKey(json: ItemKeyJson): Key {
   const key = keyOfJson(json);
   if (Array.isArray(key)) {
@@ -123,13 +131,13 @@ function summaryOf(found: ListedKey<Uint8Array>): ItemSummary {
   return { ...summary, siblingCount: siblings.length };
 }
 
-/** When nothing is left of a key; `null` if it stays. */
+/** Returns the time at which the key's last sibling expires, or `null` if one never does. */
 function endOf({ siblings }: ListedKey<Uint8Array>): number | null {
   const endMs = Math.max(...siblings.map(({ expiresMs }) => expiresMs ?? Number.POSITIVE_INFINITY));
   return endMs === Number.POSITIVE_INFINITY ? null : endMs;
 }
 
-/** The time to live of a value that is to end at the same time as the one before. */
+/** Returns the TTL that preserves a value's expiry time when the value is rewritten. */
 function ttlOf(expiresMs: number | null, nowMs: number): number {
   return expiresMs === null ? Number.POSITIVE_INFINITY : Math.max(1, expiresMs - nowMs);
 }

@@ -1,8 +1,8 @@
 /**
- * The code that does the same as a change of an item on the page: for buckets and maps that of a program with the cluster, for
- * tables that of a client of DynamoDB, for Redis a command.
+ * Generates the code that is equivalent to editing an item in the web UI: Ringlet API calls for
+ * buckets and maps, an AWS SDK call for tables, and commands for Redis.
  *
- * Invariant: it makes the same write. Only of a long value it shows no more than the beginning.
+ * Invariant: the code makes the same write as the web UI, except that long values are truncated.
  */
 import { quoted } from '../code-text.ts';
 import type { ItemKeyJson, StoreName, ValueText } from './item-view.ts';
@@ -10,10 +10,10 @@ import type { ItemKeyJson, StoreName, ValueText } from './item-view.ts';
 export interface ItemChange {
   readonly store: StoreName;
   readonly key: ItemKeyJson;
-  /** `null` removes the item. */
+  /** The new value, or `null` to delete the item. */
   readonly value: ValueText | null;
   readonly isNew: boolean;
-  /** Milliseconds until the item expires; `null` if it stays. */
+  /** The item's TTL in milliseconds, or `null` if it never expires. */
   readonly ttlMs: number | null;
 }
 
@@ -74,7 +74,10 @@ function codeOfTable({ store, key, value }: ItemChange): string {
   return `await client.send(new ${command}({ ${table}, Item: ${item} }));`;
 }
 
-/** DynamoDB's JSON has bytes as Base64, and its client wants the bytes. A quote within a text has a backslash. */
+/**
+ * Wraps binary attributes in `Buffer.from`, because DynamoDB JSON uses Base64 but the SDK expects
+ * bytes. String contents cannot match, since their quotes are escaped.
+ */
 function withBytes(attributes: string): string {
   return attributes
     .replace(/\{"B":("[^"]*")\}/g, `{"B":Buffer.from($1, 'base64')}`)
@@ -102,7 +105,7 @@ function commandsFor({ key, value, isNew, ttlMs }: Omit<ItemChange, 'store'>): s
   return `SET ${name} ${word}${ttlMs === null ? '' : ` PX ${ttlMs}`}${isNew ? ' NX' : ''}`;
 }
 
-/** Text, or bytes as `{"base64": "…"}`, as redis-cli reads it. */
+/** Formats a string, or bytes given as `{"base64": "…"}`, as an argument for redis-cli. */
 function redisWord(word: unknown): string {
   const base64 = Object(word).base64;
   const text = base64 === undefined ? String(word) : binaryOf(String(base64));
@@ -115,7 +118,7 @@ function redisWord(word: unknown): string {
   return `"${escaped.join('')}"`;
 }
 
-/** A person may still be typing it. */
+/** Decodes Base64. Invalid input yields an empty string, because the user may still be typing. */
 function binaryOf(base64: string): string {
   try {
     return atob(base64);
@@ -134,7 +137,10 @@ function bytesCode(base64: string): string {
   return `Buffer.from(${quoted(base64)}, 'base64')`;
 }
 
-/** JSON in one line, or the text as it is while a person types it. */
+/**
+ * Returns JSON on one line. Invalid JSON is returned unchanged, because the user may still be
+ * typing.
+ */
 function compact(text: string): string {
   const value = parsed(text);
   return shortened(value === undefined ? text : JSON.stringify(value));

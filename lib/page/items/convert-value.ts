@@ -1,10 +1,13 @@
-/** Writes a value in another format, while a person changes it. */
+/** Converts the text of a value when the user selects another format in the item editor. */
 import { textOf } from '../../core/base/json-form.ts';
 import { itemOfText, textOfItem } from './dynamo-json.ts';
 import type { ValueFormat, ValueText } from './item-view.ts';
 import { base64Of, bytesOfValue } from './value-text.ts';
 
-/** Returns the text as it is if it does not fit the one format or the other: saving it says why. */
+/**
+ * Returns the value's text in another format. Text that cannot be converted is returned unchanged,
+ * and saving it reports the error.
+ */
 export function convertValue(value: ValueText, format: ValueFormat): string {
   try {
     return convert(value, format) ?? value.text;

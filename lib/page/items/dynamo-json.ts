@@ -1,14 +1,16 @@
 /**
- * Items of DynamoDB's tables as plain JSON, which is how most programs see them: `{"id":"ann"}` for `{"id":{"S":"ann"}}`.
+ * Converts DynamoDB items to and from plain JSON, which is how most applications see them:
+ * `{"id":"ann"}` for `{"id":{"S":"ann"}}`.
  *
- * Invariant: what has a plain form comes back as it was. Sets, bytes and numbers that JavaScript cannot hold have none.
+ * Invariant: the plain form is used only if it round-trips exactly. Items with sets, binary values
+ * or numbers that JavaScript cannot represent stay in DynamoDB JSON.
  */
 import { formatDecimal, parseDecimal } from '../../serve/dynamo/values/decimal.ts';
 import type { ValueText } from './item-view.ts';
 import { mistake } from './store.ts';
 import { parseJson } from './value-text.ts';
 
-/** Attributes by their names, each with its type around it. */
+/** An item in DynamoDB JSON, where each attribute value is wrapped in its type. */
 type TypedItem = Readonly<Record<string, object>>;
 
 export function textOfItem(item: TypedItem): ValueText {
@@ -18,7 +20,7 @@ export function textOfItem(item: TypedItem): ValueText {
     : { format: 'dynamodb', text: JSON.stringify(item, null, 2) };
 }
 
-/** @returns attributes with their types, which nobody has checked yet */
+/** Parses the editor's text into an item in DynamoDB JSON. The attributes are not validated yet. */
 export function itemOfText({ format, text }: ValueText): unknown {
   const value = parseJson(text);
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
@@ -41,7 +43,10 @@ function hasPlainForm(value: object): boolean {
   }
 }
 
-/** To look at: sets become lists, and bytes stay Base64. */
+/**
+ * Converts an item to plain JSON. This is lossy for sets, which become arrays, and for binary
+ * values, which stay Base64.
+ */
 export function plainItem(item: TypedItem): Record<string, unknown> {
   return Object.fromEntries(Object.entries(item).map(([name, value]) => [name, plainValue(value)]));
 }

@@ -1,4 +1,4 @@
-/** The calls of the panel "Keys": what there is, what is in it, and changes. */
+/** The calls of the Keys panel, which list stores and list, read, save and delete their items. */
 
 import { invalidOption } from '../../core/base/check.ts';
 import { bytes } from '../../core/base/codecs.ts';
@@ -28,21 +28,24 @@ import { openMapStore } from './map-store.ts';
 import { mistake, type ShownCopy, type Store } from './store.ts';
 
 export interface ItemCalls {
-  /** Everything that has keys: first that of programs, and last what the page itself has written. */
+  /**
+   * Lists all stores that have keys. The application's stores come first, and the web UI's own
+   * buckets last.
+   */
   listStores(request: CopyRequest | null): Promise<readonly StoreName[]>;
   listItems(request: ListRequest): Promise<ItemPage>;
   readItem(request: ItemRequest & CopyRequest): Promise<ItemView | null>;
   saveItem(request: SaveRequest): Promise<void>;
-  /** @returns a number for {@link restoreItem} */
+  /** Deletes an item, and returns an ID with which {@link restoreItem} can undo the deletion. */
   removeItem(request: RemoveRequest): Promise<number>;
-  /** Brings back what was removed, unless somebody has written the key since. */
+  /** Restores a deleted item. Fails if the key has been written again since. */
   restoreItem(removal: number): Promise<void>;
 }
 
-/** The parts of a cluster, running or simulated, that the calls use. */
+/** The subset of a real or simulated cluster that the Keys panel's calls use. */
 export interface ItemTarget {
   readonly config: Pick<ClusterConfig, 'replication'>;
-  /** The clock by which values expire. @default the machine's */
+  /** The current Unix time on the clock that decides expiry. Defaults to the machine's clock. */
   readonly wallMs?: number;
   buckets(options: BucketsOptions): Promise<readonly string[]>;
   maps(options: BucketsOptions): Promise<readonly string[]>;
@@ -50,9 +53,12 @@ export interface ItemTarget {
   map<T>(name: string, options: MapOptions<T>): ClusterMap<T>;
 }
 
-/** Tables and keys of other protocols, which are in maps. */
+/** Access to the DynamoDB tables and Redis databases, which are stored in internal maps. */
 export interface ServedStores {
-  /** Tells them from the maps of applications. */
+  /**
+   * Separates a list of map names into the tables and databases that they store, and the
+   * application's own maps.
+   */
   split(
     maps: readonly string[],
     copy: ShownCopy,
@@ -72,7 +78,7 @@ const noneServed: ServedStores = {
   },
 };
 
-/** Removed items that can be brought back. */
+/** The number of recent deletions that can be undone. */
 const REMOVAL_COUNT_MAX = 20;
 
 const MAY_BE_OLD =
@@ -103,7 +109,8 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
   return {
     async listStores(request) {
       const copy = copyOf(request);
-      // Some buckets keep fewer copies than the cluster. But while a node is down, not all owners can be asked.
+      // All replica nodes are asked first, because a bucket may have fewer replicas than the
+      // cluster's default. That fails while a node is down, so `r` is the fallback.
       const r = copy === undefined ? replication.r : 1;
       const buckets = await cluster
         .buckets({ timeoutMs: ALL_OWNERS_TIMEOUT_MS })
@@ -167,7 +174,7 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
   };
 }
 
-/** Any program on this machine can send a request. */
+/** Checks that a request is an object, because any local process can send one. */
 function checked<T>(request: T): T {
   if (typeof request === 'object' && request !== null) return request;
   throw mistake('Invalid request: expected an object');

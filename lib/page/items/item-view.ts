@@ -1,9 +1,9 @@
 /**
- * The messages between a server and its page about buckets, maps and tables. All of it is JSON.
- * Keys and places in a list have a form that only their store understands.
+ * The JSON messages of the Keys panel between the server and the browser. Keys and pagination
+ * cursors are opaque values that only their store interprets.
  */
 
-/** `table` is one of DynamoDB's API. The keys of Redis are a single store. */
+/** The kind of a store. `table` is a DynamoDB table, and `redis` is one Redis database. */
 export type StoreKind = 'bucket' | 'map' | 'table' | 'redis';
 
 export interface StoreName {
@@ -11,49 +11,49 @@ export interface StoreName {
   readonly name: string;
 }
 
-/** A key of a store, as JSON. */
+/** The JSON form of an item's key, which depends on the kind of store. */
 export type ItemKeyJson = unknown;
 
-/** An item in a list. */
+/** An item as it appears in the list. */
 export interface ItemSummary {
   readonly key: ItemKeyJson;
-  /** The key for people: one text, or one for each part of it. */
+  /** The key for display, with one string for each part of the key. */
   readonly label: readonly string[];
-  /** The beginning of its value. */
+  /** The beginning of the item's value. */
   readonly preview: string;
-  /** 1 if there are no others beside it. */
+  /** The number of concurrent values, which is 1 if there is no conflict. */
   readonly siblingCount: number;
-  /** Milliseconds since 1970; `null` if it stays. */
+  /** The expiry time as Unix time in milliseconds, or `null` if the item never expires. */
   readonly expiresMs: number | null;
 }
 
 export interface ItemPage {
   readonly items: readonly ItemSummary[];
-  /** Where the next page begins; `null` if there is none. */
+  /** The cursor of the next page, or `null` if this is the last page. */
   readonly next: unknown;
-  /** The names of the parts of a key. There is a filter for each. */
+  /** The display names of the key's parts. The panel shows a filter for each. */
   readonly keyNames: readonly string[];
-  /** The indexes by which items can be found too. @default none */
+  /** The names of the indexes that can be queried, if there are any. */
   readonly indexes?: readonly string[];
 }
 
-/** Wants the items that have a value in an index. */
+/** A query for the items that have a given value in an index. */
 export interface WantedByIndex {
   readonly name: string;
-  /** JSON, or text. */
+  /** The value to match, as JSON or as a plain string. */
   readonly value: string;
 }
 
 /**
- * How a value is written as text.
+ * The format in which a value is shown and edited as text.
  *
- * | format | text |
+ * | Format | Text |
  * | --- | --- |
- * | `json` | JSON, which loses nothing in JavaScript |
- * | `text` | the value itself |
- * | `base64` | the value's bytes |
- * | `hash` | of Redis: JSON with a member for each field |
- * | `dynamodb` | the attributes with their types, as DynamoDB's API has them |
+ * | `json` | JSON that JavaScript can parse without loss |
+ * | `text` | The value as a UTF-8 string |
+ * | `base64` | The value's bytes in Base64 |
+ * | `hash` | A Redis hash, as a JSON object with a property for each field |
+ * | `dynamodb` | DynamoDB JSON, in which each attribute has a type |
  */
 export type ValueFormat = 'json' | 'text' | 'base64' | 'hash' | 'dynamodb';
 
@@ -62,31 +62,37 @@ export interface ValueText {
   readonly text: string;
 }
 
-/** An item with all that is known of it. */
+/** An item with its full values, as the editor needs it. */
 export interface ItemView extends ItemSummary {
-  /** Several if there are siblings. */
+  /** The item's value, or several values if it has siblings. */
   readonly values: readonly ValueText[];
-  /** Why the values can only be looked at; `null` if they can be changed. */
+  /** The reason why the item is read-only, or `null` if it can be edited. */
   readonly lock: string | null;
-  /** Goes with a change, which is refused if the item was changed since. */
+  /**
+   * The version to send with a change, which is rejected if the item has changed since
+   * (compare-and-set).
+   */
   readonly version: string;
 }
 
 export interface CopyRequest {
-  /** Reads single copies, which may be old, because too few nodes can be reached. @default false */
+  /**
+   * True to read from a single replica, which may be stale, because no quorum is reachable.
+   * Defaults to false.
+   */
   readonly isOneCopy?: boolean;
 }
 
 export interface ListRequest extends CopyRequest {
   readonly store: StoreName;
   /**
-   * The beginning of each part of a key. If there is one for the second part, the first part must
-   * be whole.
+   * A prefix for each part of the key. If the second part has a prefix, the first part must match
+   * exactly.
    */
   readonly filter: readonly string[];
-  /** Only for a map. The filter does not count then. @default by keys */
+  /** Queries a map by index instead of by key, and ignores `filter`. */
   readonly index?: WantedByIndex | undefined;
-  /** The `next` of the page before; `null` for the first one. */
+  /** The `next` cursor of the previous page, or `null` for the first page. */
   readonly after: unknown;
 }
 
@@ -96,10 +102,13 @@ export interface ItemRequest {
 }
 
 export interface SaveRequest extends ItemRequest {
-  /** `null` for a new item. */
+  /** The version that the editor read, or `null` for a new item. */
   readonly version: string | null;
   readonly value: ValueText;
-  /** Milliseconds until the item expires; `null`: never. Tables have an attribute for it. @default as before */
+  /**
+   * The TTL in milliseconds, or `null` for no expiry. If omitted, the expiry time is unchanged.
+   * Tables use their TTL attribute instead.
+   */
   readonly ttlMs?: number | null;
 }
 

@@ -1,4 +1,4 @@
-/** The items of a map, by themselves and in groups. */
+/** The Keys panel's adapter for a map, with both plain and grouped keys. */
 import { isBytes } from '../../core/base/bytes.ts';
 import { parseIndexValue } from '../../core/base/json-form.ts';
 import type { GroupedKey, ItemKey } from '../../core/base/key.ts';
@@ -9,9 +9,12 @@ import { bytesOfValue, keyOfJson, lockOf, summarize, valueTextOf } from './value
 
 const KEY_NAMES = ['Key or group', 'Key in group'];
 
-/** @param map It has the codec `bytes`. */
+/** Creates the adapter for a map, which must be opened with the `bytes` codec. */
 export function openMapStore(map: ClusterMap<Uint8Array>, copy?: ShownCopy): Store {
-  /** Lists a group, or all that begins with a text: keys, and groups with what is in them. */
+  /**
+   * Lists the keys and groups that start with the first filter. If both filters are set, lists the
+   * keys in that group that start with the second.
+   */
   function list([start = '', second = '']: readonly string[], after: ItemKey | null) {
     const limit = PAGE_COUNT + 1;
     if (start === '' || second === '') {
@@ -24,7 +27,7 @@ export function openMapStore(map: ClusterMap<Uint8Array>, copy?: ShownCopy): Sto
   const summaryOf = ({ key, value, expiresMs }: ListedItem<Uint8Array>) =>
     summarize(key, value, expiresMs);
 
-  /** Lists the items that have a value in an index. Here `after` is the previous page's cursor. */
+  /** Lists the items that have a given value in an index. `after` is the previous page's cursor. */
   async function listByIndex({ name, value }: WantedByIndex, after: unknown) {
     const query = { index: name, equals: parseIndexValue(value), limit: PAGE_COUNT, copy };
     const { items, cursor } = await map.page({ ...query, cursor: after as string | null });
@@ -41,7 +44,7 @@ export function openMapStore(map: ClusterMap<Uint8Array>, copy?: ShownCopy): Sto
               KEY_NAMES,
             )
           : await listByIndex(index, after);
-      // The names of indexes are read from most copies.
+      // Index names need a quorum read, so they are omitted when reading from a single replica.
       return { ...page, indexes: copy === undefined ? await map.indexNames() : [] };
     },
     async read(json) {

@@ -1,4 +1,4 @@
-/** The keys of Redis. */
+/** The Keys panel's adapter for one Redis database. */
 
 import { hash } from 'node:crypto';
 import { hostTime } from '../../../workers/system/host-time.ts';
@@ -32,7 +32,11 @@ import {
 const NO_TEXT = 'This hash is read-only here, because some of its field names are not valid UTF-8.';
 
 export function openRedisStore(keyspace: Keyspace, database: number, copy?: ShownCopy): Store {
-  /** Changes a key if it is as the page has seen it. @param next `undefined` deletes it. */
+  /**
+   * Atomically changes a key if it still has the given version, and returns its old value.
+   *
+   * @param next Returns the new value, or `undefined` to delete the key.
+   */
   function change(
     key: Buffer,
     version: string | null,
@@ -96,7 +100,11 @@ function keyOf(bytes: Uint8Array): Key {
   return textOf(bytes) ?? bytes;
 }
 
-/** @throws {RingletError} RINGLET_OPTION_INVALID */
+/**
+ * Converts a key or hash field value from its JSON form to bytes.
+ *
+ * @throws {RingletError} RINGLET_OPTION_INVALID
+ */
 function bytesOfKey(json: ItemKeyJson): Buffer {
   const key = keyOfJson(json);
   if (Array.isArray(key)) {
@@ -119,7 +127,7 @@ function namesIn({ bytes }: StoredValue): Key[] {
   return [...decodeFields(bytes).keys()].map((name) => keyOf(Buffer.from(name, 'latin1')));
 }
 
-/** The fields as JSON. Bytes that are no text are written as `{"base64": "…"}`. */
+/** Returns a hash's fields as a JSON object. Values that are not UTF-8 become `{"base64": "…"}`. */
 function membersOf(value: StoredValue): Record<string, unknown> {
   const contents = [...decodeFields(value.bytes).values()].map((bytes) => jsonOfKey(keyOf(bytes)));
   return Object.fromEntries(
@@ -131,7 +139,11 @@ function textOfHash(value: StoredValue): ValueText {
   return { format: 'hash', text: JSON.stringify(membersOf(value), null, 2) };
 }
 
-/** The inverse of {@link membersOf}. @throws {RingletError} RINGLET_OPTION_INVALID */
+/**
+ * Parses the JSON form of a hash. This is the inverse of {@link membersOf}.
+ *
+ * @throws {RingletError} RINGLET_OPTION_INVALID
+ */
 function hashOf(text: string): Pick<StoredValue, 'bytes' | 'isHash'> {
   const members = parseJson(text);
   if (typeof members !== 'object' || members === null || Object.keys(members).length === 0) {

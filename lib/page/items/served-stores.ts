@@ -1,4 +1,7 @@
-/** The tables and keys that `ringlet serve` keeps in maps of its own, as their users know them. */
+/**
+ * Presents the internal maps of `ringlet serve` as the DynamoDB tables and Redis databases that its
+ * clients see.
+ */
 import { bytes } from '../../core/base/codecs.ts';
 import { messageOf } from '../../core/errors.ts';
 import { Catalog } from '../../serve/dynamo/tables/catalog.ts';
@@ -14,16 +17,18 @@ import { openTableStore } from './table-store.ts';
 const REDIS = 'redis';
 const REDIS_OTHERS = otherMapOf(REDIS);
 
-/** The name of database 0, which the numbers of the others follow. */
+/** The display name of Redis database 0. Other databases append their number to it. */
 const DATABASE = 'Redis';
 
 export function openServedStores(cluster: MapSource): ServedStores {
   const keyspace = new Keyspace(cluster, REDIS);
 
-  /** An application may have a map of this name too. */
+  /**
+   * True if a map holds Redis data. The name is not enough, because an application may use it too.
+   */
   async function isRedis(name: string, copy: ShownCopy): Promise<boolean> {
     const map = cluster.map<Uint8Array>(name, { codec: bytes });
-    // Text begins with a greater byte.
+    // An encoded Redis value starts with a lower byte than any text value does.
     for await (const value of map.values({ limit: 1, copy })) return value[0]! <= FIRST_BYTE_MAX;
     return false;
   }
@@ -58,10 +63,11 @@ export function openServedStores(cluster: MapSource): ServedStores {
   };
 }
 
-/** Turns what DynamoDB's service refuses into an error of Ringlet. */
+/** Wraps a table's adapter so that errors of the DynamoDB service become Ringlet errors. */
 function explained({ list, read, save, remove }: Store): Store {
   const explain = (error: unknown) => {
-    // It may be a `DynamoError` of the server's bundle, which is another class.
+    // `instanceof` would miss a `DynamoError` from the server's bundle, which has its own copy of
+    // the class.
     throw /Exception$/.test(Object(error).type) ? mistake(messageOf(error)) : error;
   };
   return {

@@ -1,4 +1,7 @@
-/** The calls of the page to any store, and the code that all stores share. */
+/**
+ * The interface through which the Keys panel accesses any kind of store, and helpers that its
+ * adapters share.
+ */
 import { isRingletError, RingletError } from '../../core/errors.ts';
 import type {
   ItemKeyJson,
@@ -9,36 +12,43 @@ import type {
   WantedByIndex,
 } from './item-view.ts';
 
-/** The copies that a store lists and reads; `undefined`: as many as tell the last write. */
+/**
+ * The read consistency: `'any'` reads a single, possibly stale replica, and `undefined` reads a
+ * quorum.
+ */
 export type ShownCopy = 'any' | undefined;
 
 export interface ItemWrite {
-  /** The version of the item that the page has seen; `null` if the item must not exist. */
+  /** The version of the item that the browser read, or `null` if the item must not exist. */
   readonly version: string | null;
   readonly value: ValueText;
-  /** Milliseconds until it expires. `undefined`: it keeps its end. */
+  /** The TTL in milliseconds, or `undefined` to keep the current expiry time. */
   readonly ttlMs: number | undefined;
 }
 
 /**
- * A bucket, a map, a table, or the keys of Redis.
+ * An adapter for a bucket, a map, a DynamoDB table or a Redis database.
  *
- * Invariant: a change is refused with RINGLET_CONTEXT_STALE if the item is not as the page has seen it.
+ * Invariant: every change is a compare-and-set. It fails with RINGLET_CONTEXT_STALE if the item has
+ * changed since the browser read it.
  */
 export interface Store {
-  /** @param filter See {@link ListRequest}. */
+  /** Returns one page of items. {@link ListRequest} describes the parameters. */
   list(filter: readonly string[], after: unknown, index?: WantedByIndex): Promise<ItemPage>;
-  /** `null` if there is no such item. */
+  /** Returns an item, or `null` if it does not exist. */
   read(key: ItemKeyJson): Promise<ItemView | null>;
   save(key: ItemKeyJson, write: ItemWrite): Promise<void>;
-  /** @returns a function that brings the item back, unless somebody has written it since */
+  /**
+   * Deletes an item. Returns a function that restores it unless the key has been written again
+   * since.
+   */
   remove(key: ItemKeyJson, version: string): Promise<() => Promise<void>>;
 }
 
-/** Items that are shown at once. */
+/** The number of items in a page. */
 export const PAGE_COUNT = 50;
 
-/** Takes a page of a list. It goes on after the last key that is in it. */
+/** Collects one page of items from a listing. The page's cursor is its last key. */
 export async function takePage<T>(
   found: AsyncIterable<T>,
   summaryOf: (one: T) => ItemSummary,
@@ -57,7 +67,10 @@ export async function first<T>(found: AsyncIterable<T>): Promise<T | null> {
   return null;
 }
 
-/** Waits for a write that is refused if its key was changed. */
+/**
+ * Awaits a conditional write, and replaces a version conflict with an error that is worded for the
+ * web UI.
+ */
 export async function unlessChanged<T>(write: Promise<T>): Promise<T> {
   try {
     return await write;
@@ -66,7 +79,7 @@ export async function unlessChanged<T>(write: Promise<T>): Promise<T> {
   }
 }
 
-/** Why a change is refused. */
+/** The error message for each kind of write conflict. */
 export const refusals = {
   changed: 'The item has changed since you opened it. Reload it and repeat your change.',
   deleted: 'The item has been deleted since you opened it. Add it again if you still need it.',
@@ -77,7 +90,7 @@ export function stale(reason: keyof typeof refusals): RingletError {
   return new RingletError('RINGLET_CONTEXT_STALE', refusals[reason]);
 }
 
-/** The error for input that cannot be used, from a person or a program. */
+/** Creates the error for invalid input from the browser or another HTTP client. */
 export function mistake(problem: string, advice?: string): RingletError {
   return new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
 }

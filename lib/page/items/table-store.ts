@@ -1,4 +1,7 @@
-/** The items of a table of DynamoDB's API. Changes go the way of its requests, so that indexes and streams have them too. */
+/**
+ * The Keys panel's adapter for a DynamoDB table. Writes take the same path as API requests, so they
+ * also update indexes and streams.
+ */
 import { hash } from 'node:crypto';
 import { DynamoError } from '../../serve/dynamo/errors.ts';
 import {
@@ -36,12 +39,15 @@ import { mistake, PAGE_COUNT, type ShownCopy, type Store, stale } from './store.
 import { shortened } from './value-text.ts';
 
 /**
- * Items that are looked at for a page. A table has no order of its partition keys, so a filter may find few of them, and the
- * person decides whether to look further.
+ * The maximum number of items that are scanned for one page. Partition keys are unordered, so a
+ * prefix filter needs a full scan, and the user decides whether to continue.
  */
 const LOOKED_COUNT_MAX = 2000;
 
-/** Where a list goes on. First come the items whose partition key is the filter, then those that begin with it. */
+/**
+ * The cursor of a listing. Items whose partition key equals the filter come first (`isExact`),
+ * followed by those whose key only starts with it.
+ */
 interface Place {
   readonly key: Item;
   readonly isExact: boolean;
@@ -54,7 +60,7 @@ export function openTableStore(catalog: Catalog, name: string, copy?: ShownCopy)
     return readKey(keys, readItem(readRequest(deleteItem, { TableName: name, Key: json }).Key));
   }
 
-  /** Writes an item as a request does, if it is as the page has seen it. */
+  /** Applies a planned write if the item still has the given version, and returns the old item. */
   async function write(planned: PlannedWrite, version: string | null): Promise<Item | undefined> {
     const { table, key, decide } = planned;
     let before: Item | undefined;
@@ -146,7 +152,10 @@ async function* find(
   }
 }
 
-/** `null` if no key can be this. */
+/**
+ * Encodes filter text as a key attribute. Returns `null` if the text is not a valid value of that
+ * attribute.
+ */
 function bytesOf(
   attribute: KeyAttribute,
   text: string,
@@ -160,7 +169,7 @@ function bytesOf(
   }
 }
 
-/** Numbers have no beginning in common. */
+/** Returns the sort key range for a filter: a prefix match, or an exact match for numbers. */
 function rangeOf(sort: KeyAttribute, text: string): SortRange | null {
   const bytes = bytesOf(sort, text, sortBytes);
   if (bytes === null) return null;
@@ -183,7 +192,7 @@ function textOf(value: AttributeValue): string {
   return String(contentOf(value));
 }
 
-/** The attribute has seconds. */
+/** Returns an item's expiry time in milliseconds from its TTL attribute, which is in seconds. */
 function endOf(item: Item, attribute: string | null): number | null {
   const value = attribute === null ? undefined : item[attribute];
   return value !== undefined && 'N' in value ? Number(value.N) * 1000 : null;

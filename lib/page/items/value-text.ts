@@ -1,7 +1,7 @@
 /**
- * Keys and values as text that people read and change.
+ * Converts keys and values to and from the text that the user reads and edits.
  *
- * Invariant: a value that is shown and saved without a change has the same bytes as before.
+ * Invariant: a value that is displayed and saved without edits keeps exactly the same bytes.
  */
 import { isBytes } from '../../core/base/bytes.ts';
 import {
@@ -17,11 +17,11 @@ import { messageOf } from '../../core/errors.ts';
 import type { ItemKeyJson, ItemSummary, ValueText } from './item-view.ts';
 import { mistake } from './store.ts';
 
-/** Larger values are cut off, and cannot be changed. */
+/** Values larger than this are truncated and read-only. */
 const SHOWN_BYTES_MAX = 512 * 1024;
 const PREVIEW_LENGTH = 200;
 
-/** The texts by which a list shows a value and its key. */
+/** Returns the summary of an item for the list, with a key label and a value preview. */
 export function summarize(key: ItemKey, value: Uint8Array, expiresMs: number | null): ItemSummary {
   return {
     key: jsonOfKey(key),
@@ -32,12 +32,16 @@ export function summarize(key: ItemKey, value: Uint8Array, expiresMs: number | n
   };
 }
 
-/** The key in a form that {@link keyOfJson} reads. */
+/** Returns the JSON form of a key, which {@link keyOfJson} parses. */
 export function jsonOfKey(key: ItemKey): ItemKeyJson {
   return JSON.parse(formatItemKey(key));
 }
 
-/** @throws {RingletError} RINGLET_OPTION_INVALID */
+/**
+ * Parses the JSON form of a key.
+ *
+ * @throws {RingletError} RINGLET_OPTION_INVALID
+ */
 export function keyOfJson(key: ItemKeyJson): ItemKey {
   try {
     return parseItemKey(key);
@@ -55,7 +59,7 @@ function hexOf(bytes: Uint8Array): string {
   return `0x${Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')}`;
 }
 
-/** The beginning of a value, in one line. */
+/** Returns the beginning of a value as text, or in hex if it is binary. */
 function previewOf(bytes: Uint8Array): string {
   const start = textOfStart(bytes, 2 * PREVIEW_LENGTH);
   return start === null
@@ -67,7 +71,10 @@ export function shortened(text: string): string {
   return text.length <= PREVIEW_LENGTH ? text : `${text.slice(0, PREVIEW_LENGTH)}…`;
 }
 
-/** `null` if it is no text. The last character may be cut off, and is left out then. */
+/**
+ * Decodes the first `count` bytes, or returns `null` if they are not UTF-8. An incomplete last
+ * character is omitted.
+ */
 function textOfStart(bytes: Uint8Array, count: number): string | null {
   try {
     const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -77,7 +84,7 @@ function textOfStart(bytes: Uint8Array, count: number): string | null {
   }
 }
 
-/** Why a value can only be looked at; `null` if it can be changed. */
+/** Returns the reason why a value is read-only, or `null` if it can be edited. */
 export function lockOf({ length }: Uint8Array): string | null {
   if (length <= SHOWN_BYTES_MAX) return null;
   return `This value is too large to edit here (over ${SHOWN_BYTES_MAX / 1024} KiB). Only its beginning is shown.`;
@@ -90,7 +97,8 @@ export function valueTextOf(bytes: Uint8Array): ValueText {
   }
   const text = textOf(bytes);
   if (text === null) return base64Of(bytes);
-  // JSON that JavaScript would write in another way stays as it is: with spaces, or with numbers that it cannot hold.
+  // JSON is shown as plain text if parsing and serializing would change it, for example its
+  // whitespace or large numbers.
   return isPlainJson(text)
     ? { format: 'json', text: JSON.stringify(JSON.parse(text), null, 2) }
     : { format: 'text', text };
@@ -101,7 +109,11 @@ export function base64Of(bytes: Uint8Array): ValueText {
   return { format: 'base64', text: btoa(characters.join('')) };
 }
 
-/** @throws {RingletError} RINGLET_OPTION_INVALID */
+/**
+ * Converts the editor's text to the bytes to store.
+ *
+ * @throws {RingletError} RINGLET_OPTION_INVALID
+ */
 export function bytesOfValue({ format, text }: ValueText): Uint8Array {
   try {
     return parseBytes({ [format]: format === 'json' ? parseJson(text) : text });
@@ -110,13 +122,18 @@ export function bytesOfValue({ format, text }: ValueText): Uint8Array {
   }
 }
 
-/** @throws {RingletError} RINGLET_OPTION_INVALID if it is no JSON, or JavaScript would lose a part of it */
+/**
+ * Parses JSON without losing data.
+ *
+ * @throws {RingletError} RINGLET_OPTION_INVALID if the text is invalid, or if JavaScript cannot
+ * represent all of it.
+ */
 export function parseJson(text: string): unknown {
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch (error) {
-    // V8 repeats the text.
+    // V8's error message quotes the input, so that part is removed.
     throw mistake(
       `The value is not valid JSON: ${messageOf(error).replace(/, ".*is not valid JSON$/s, '')}`,
     );

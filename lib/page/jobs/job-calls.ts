@@ -1,7 +1,8 @@
 /**
- * The calls of the panel "Jobs". Queues need Node.js, so only a server has them. It loads their code with the first call.
+ * The calls of the Jobs panel. Job queues need Node.js, so only the server implements these calls,
+ * and it loads the queue code lazily.
  *
- * Invariant: `changeJobs` makes the calls that `codeOfChange` shows.
+ * Invariant: `changeJobs` makes the same calls that `codeOfChange` shows.
  */
 import { checkInteger, checkOneOf, invalidOption } from '../../core/base/check.ts';
 import type { QueueSource } from '../../jobs/find-queues.ts';

@@ -1,27 +1,32 @@
-/** The messages between a server and its page about job queues. All of it is JSON, and browsers load this file. */
+/**
+ * The JSON messages of the Jobs panel between the server and the browser. This file is also bundled
+ * for the browser.
+ */
 import type { JobState } from '../../jobs/job.ts';
 import type { JobChange, JobSummary } from '../../jobs/job-text.ts';
 import { quoted } from '../code-text.ts';
 
-/** A page lists no more jobs. The filter finds the others. */
+/** The maximum number of jobs that the panel lists. The ID filter finds the others. */
 export const LISTED_COUNT_MAX = 500;
 
 export interface QueueRequest {
   readonly queue: string;
-  /** The state whose jobs are listed. */
+  /** The job state to list. */
   readonly state: JobState;
   readonly listedMax: number;
-  /** Only jobs whose ids begin with this are counted and listed. */
+  /** Only jobs whose IDs start with this prefix are counted and listed. */
   readonly prefix: string;
-  /** The id of the job whose texts may be long. */
+  /** The ID of the expanded job, which is returned with longer texts than the others. */
   readonly opened: string | null;
 }
 
-/** A `Survey`, whose own file needs the types of Node.js. */
+/**
+ * A queue's counts and jobs. This duplicates the `Survey` type, whose file needs the Node.js types.
+ */
 export interface QueueView {
   readonly stats: Readonly<Record<JobState | 'workers' | 'waitingMsMax' | 'runningMsMax', number>>;
   readonly isPaused: boolean;
-  /** The states that may have more jobs than were counted. */
+  /** The states whose counts are lower bounds, because the scan stopped early. */
   readonly cutStates: readonly JobState[];
   readonly jobs: readonly JobSummary[];
   readonly wallMs: number;
@@ -30,25 +35,26 @@ export interface QueueView {
 export interface ChangeRequest {
   readonly queue: string;
   readonly change: JobChange;
-  /** The state in which the page has shown them. */
+  /** The state in which the panel listed the jobs. */
   readonly state: JobState;
-  /** `null`: all jobs of the state. */
+  /** The ID of the job to change, or `null` for all jobs in the state. */
   readonly id: string | null;
 }
 
 export interface JobCalls {
-  /** The names of the queues that have a job or a worker. */
+  /** Returns the names of the queues that have a job or a worker. */
   listQueues(nothing: null): Promise<readonly string[]>;
   readQueue(request: QueueRequest): Promise<QueueView>;
-  /** @returns how many jobs it has changed */
+  /** Retries, cancels or removes jobs, and returns how many were changed. */
   changeJobs(request: ChangeRequest): Promise<number>;
 }
 
-/** The line of a program that does the same as the call `changeJobs`. */
+/** Returns the application code that is equivalent to a `changeJobs` call. */
 export function codeOfChange({ queue, change, state, id }: ChangeRequest): string {
   const start = `await new JobQueue(cluster, ${quoted(queue)})`;
   if (id === null) return `${start}.${change}({ state: '${state}' });`;
-  // A dead or completed run of a recurring job has its id, and removing it must not end the schedule.
+  // A dead or completed run shares its ID with its recurring job, so the state is passed to leave
+  // the schedule intact.
   if (change === 'remove') return `${start}.remove({ state: '${state}', id: ${quoted(id)} });`;
   return `${start}.${change === 'retry' && state === 'dead' ? 'revive' : change}(${quoted(id)});`;
 }

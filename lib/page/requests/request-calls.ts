@@ -1,8 +1,9 @@
 /**
- * The calls of the panel "Requests": clients read and write a key, and the page follows what the
- * nodes do for it, also after the client has its answer.
+ * The calls of the Requests panel. Its clients read and write a key, and the panel traces what the
+ * nodes do for each request, including work after the response, such as hinted handoff.
  *
- * Invariant: only the last request is followed after its answer, because a trace makes the cluster's other reads slower.
+ * Invariant: only the latest request is traced beyond its response, because an active trace slows
+ * down the cluster's other reads.
  */
 import { string } from '../../core/base/codecs.ts';
 import { isRingletError, problemOf, RingletError } from '../../core/errors.ts';
@@ -10,61 +11,70 @@ import type { Bucket, ReplicaView, SimulatedCluster, TraceSpan } from '../../sim
 import { quoted } from '../code-text.ts';
 import { REQUESTS_BUCKET } from '../own-buckets.ts';
 
-/** A read or a write of a client. `context` is that of its last read. Without a `coordinator` any node may take the request. */
+/**
+ * A read or write by one of the panel's clients. `context` comes from that client's last request.
+ * Without `coordinator`, any node may coordinate.
+ */
 export type ClientRequest = { readonly key: string; readonly coordinator?: string } & (
   | { readonly type: 'read' }
   | { readonly type: 'write'; readonly value: string; readonly context?: string }
 );
 
 export interface ClientAnswer {
-  /** Names the request for `follow`. */
+  /** The request's ID, to pass to `follow`. */
   readonly id: number;
-  /** Why it failed. */
+  /** The error message, or `null` if the request succeeded. */
   readonly error: string | null;
-  /** The values that a read found. */
+  /** The values that a read returned. */
   readonly siblings: readonly string[];
-  /** `null` after a write to a key that has values which the writer has not read. */
+  /**
+   * The context for the next write. It is `null` after a failure, or after a write to a key with
+   * siblings that the client has not read.
+   */
   readonly context: string | null;
 }
 
 export interface FollowedRequest {
   readonly spans: readonly TraceSpan[];
-  /** Nothing more will come. */
+  /** True once the trace is complete. */
   readonly isOver: boolean;
 }
 
-/** The copy of a key on one owner. */
+/** The replica of a key on one node. */
 export interface KeyCopy {
   readonly node: string;
   readonly state: ReplicaView<string>['state'];
   readonly values: readonly string[];
-  /** Another owner has a write that this one does not know. */
+  /** True if another replica has a write that this replica has not seen. */
   readonly isBehind: boolean;
 }
 
 type Vector = ReplicaView<string>['vector'];
 
 export interface RequestCalls {
-  /** The copies of a key, the first owner's first. Looking at them repairs nothing. */
+  /** Returns a key's replicas in preference list order, without triggering read repair. */
   copies(key: string): Promise<KeyCopy[]>;
-  /** Reads or writes a key. */
+  /** Reads or writes a key, and starts tracing that request. */
   request(asked: ClientRequest): Promise<ClientAnswer>;
-  /** The steps of the nodes for a request until now; `null` if it is not the last request. */
+  /** Returns a request's trace so far, or `null` if a newer request has replaced it. */
   follow(id: number): Promise<FollowedRequest | null>;
-  /** Ends the trace of the last request, for which nobody waits any more. */
+  /** Stops tracing the latest request, once no browser is waiting for it. */
   stopFollowing(given: null): Promise<void>;
 }
 
-/** A running cluster has these, and a simulated one. */
+/** The subset of a real or simulated cluster that the Requests panel's calls use. */
 export interface RequestTarget
   extends Pick<SimulatedCluster, 'bucket' | 'preferenceList' | 'trace'> {
   replicas<T>(bucket: Bucket<T>, key: string): Promise<ReplicaView<T>[]> | ReplicaView<T>[];
 }
 
-/** A write for a node that is down is followed for this long, until the node has it. */
+/**
+ * The maximum duration of a trace. It is long so that the trace can include hinted handoff to a
+ * node that was down.
+ */
 const FOLLOW_MS = 120_000;
 
-/** The lines of a program that do the same. */
+/** Returns the application code that is equivalent to a client request. */
 export function codeOfRequest(request: ClientRequest): string {
   const bucket = `const bucket = cluster.bucket('${REQUESTS_BUCKET}', { codec: string });`;
   const key = quoted(request.key);
@@ -78,7 +88,8 @@ export function codeOfRequest(request: ClientRequest): string {
   if (request.context === undefined) {
     return `${bucket}\nawait bucket.put(${key}, ${value}${options});`;
   }
-  // Not read anew: a later context would replace values that this client has not read.
+  // The code uses the literal context, because a fresh read would also replace values that this
+  // client has not seen.
   return `${bucket}
 const context = ${quoted(request.context)};
 await bucket.put(${key}, ${value}, { context${through && `, ${through}`} });`;
@@ -144,7 +155,8 @@ export function createRequestCalls(cluster: RequestTarget): RequestCalls {
         try {
           await trace();
         } catch (error) {
-          // A simulated cluster has one trace at a time.
+          // A simulated cluster allows only one trace at a time, so this one waits for the previous
+          // one to end.
           if (!isRingletError(error, 'RINGLET_OVERLOADED')) throw error;
           await previous?.ended;
           await trace();
@@ -174,7 +186,7 @@ export function createRequestCalls(cluster: RequestTarget): RequestCalls {
   };
 }
 
-/** True if a copy has seen all writes that another one has seen. */
+/** True if `vector` includes every write that `other` includes. */
 function hasSeen(vector: Vector, other: Vector): boolean {
   const counts = new Map(vector.map(({ actor, counter }) => [actor, counter]));
   return other.every(({ actor, counter }) => (counts.get(actor) ?? 0) >= counter);

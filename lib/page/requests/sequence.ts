@@ -1,31 +1,35 @@
 /**
- * The order of a sequence diagram: which nodes took part in a request, and in which order their messages and answers left.
+ * Converts a request's trace into the model of a sequence diagram: the nodes that took part, and
+ * their requests and responses in time order.
  */
 import type { TraceSpan } from '../../simulator.ts';
 
-/** A message between two lines. `null` is the client. */
+/** A message between two lifelines, where `null` stands for the client. */
 export interface SequenceStep {
   readonly from: string | null;
-  /** Equal to `from` if the message reached nobody. */
+  /** The recipient, which equals `from` if the message reached no node. */
   readonly to: string | null;
-  /** Since the beginning. */
+  /** The time since the start of the request. */
   readonly atMs: number;
   readonly text: string;
   readonly isAnswer: boolean;
   readonly hasFailed: boolean;
 }
 
-/** A write that a node keeps for another one. Steps are given by their places. */
+/**
+ * A hint that the node `holder` stores for the replica node `owner`. `fromStep` and `toStep` are
+ * indexes into the diagram's steps.
+ */
 export interface KeptHint {
   readonly holder: string;
   readonly owner: string;
   readonly fromStep: number;
-  /** `null` while the owner does not have it. */
+  /** The step at which the hint was handed off, or `null` if it has not been yet. */
   readonly toStep: number | null;
 }
 
 export interface Sequence {
-  /** The client, and then the nodes as they come into play. */
+  /** The lifelines: first the client, then the nodes in order of appearance. */
   readonly lines: readonly (string | null)[];
   readonly steps: readonly SequenceStep[];
   readonly hints: readonly KeptHint[];
@@ -61,7 +65,10 @@ export function createSequence(spans: readonly TraceSpan[]): Sequence {
   return { lines: [...new Set([null, ...named])], steps, hints };
 }
 
-/** A node that gets no answer asks again, perhaps for minutes. The first such step stands for all. */
+/**
+ * Collapses identical lost requests into their first step, with a count. A node that gets no
+ * response may retry for minutes.
+ */
 function joinRepeated(drafts: readonly Draft[]): Draft[] {
   const isLost = ({ hasFailed, isAnswer }: Draft) => hasFailed && !isAnswer;
   const describe = ({ from, to, text }: Draft) => JSON.stringify([from, to, text]);
@@ -87,11 +94,13 @@ function stepsOf(span: TraceSpan, firstMs: number): Draft[] {
     hasFailed: false,
   };
   if (endMs === null) {
-    // Repairs want no answer, and only the client's first question gets one.
+    // A span that has no end and has not failed is drawn without a response. Read repairs expect
+    // none, and only the client's first attempt gets one.
     if (!hasFailed) return [asked];
     return [{ ...asked, text: `${text}: ${status.replace('dropped: ', '')}`, hasFailed }];
   }
-  // The client may have given up without an answer.
+  // A failed client request may have timed out without any response, so its last step starts at the
+  // client.
   const answered = { ...asked, from: hasFailed && from === null ? from : to, to: from };
   return [asked, { ...answered, atMs: endMs - firstMs, text: status, isAnswer: true, hasFailed }];
 }
