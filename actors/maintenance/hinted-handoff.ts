@@ -353,7 +353,10 @@ export class HintedHandoff {
     this.counters.handoffSentBytes += record.length;
     const epoch = this.options.replica.epochOf(partition);
     const copies = [{ partition, key, epoch, hintFor: null, record }];
-    context.send(target, replicaPut({ requestId, progress: null, answer: 'synced', copies }));
+    context.send(
+      target,
+      replicaPut({ requestId, progress: null, ackMode: 'synced', writes: copies }),
+    );
   }
 
   // -------------------------------------------------------------------------------------- replies

@@ -323,7 +323,10 @@ export class ScanCoordinator {
     const ringEpoch = ring.ring.epoch;
     load.onSent(node);
     peers.onSent(node, context.nowMs);
-    context.send(node, replicaScan({ requestId, wanted, epoch, ringEpoch, passesDeleted }));
+    context.send(
+      node,
+      replicaScan({ requestId, wanted, epoch, ringEpoch, skipsTombstones: passesDeleted }),
+    );
   }
 
   /** Sends hedged requests for slow scans, and times out those whose deadline has passed. */

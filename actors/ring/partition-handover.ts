@@ -293,7 +293,10 @@ export class PartitionHandover {
       this.counters.releaseSentCount++;
       const epoch = replica.epochOf(partition);
       const copies = [{ partition, key, epoch, hintFor: null, record }];
-      context.send(source, replicaPut({ requestId, progress: null, answer: 'synced', copies }));
+      context.send(
+        source,
+        replicaPut({ requestId, progress: null, ackMode: 'synced', writes: copies }),
+      );
     }
     this.endIfDone(context, offer);
   }

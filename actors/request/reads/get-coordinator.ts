@@ -91,7 +91,7 @@ export class GetCoordinator {
   constructor(shared: RequestServices) {
     this.shared = shared;
     this.batches = new RequestBatches(shared, (requestId, ringEpoch, questions) =>
-      replicaGet({ requestId, ringEpoch, questions }),
+      replicaGet({ requestId, ringEpoch, reads: questions }),
     );
     this.targets = new ReadTargets(shared, this.batches);
   }
@@ -189,7 +189,7 @@ export class GetCoordinator {
   }
 
   onReplicaGetReply(context: Context, source: ActorAddress, reply: ReplicaGetReply): void {
-    const { status, first, answers } = reply;
+    const { status, first, results: answers } = reply;
     const isRejected = status !== 'read';
     const message = this.batches.matchReply(context, source, reply, answers.length);
     context.probe.sometimes('coordinator: a reply to a read came twice', message === null);

@@ -64,8 +64,8 @@ export class ReadRepair {
           replicaPut({
             requestId: noReplyIdOf(id),
             progress: null,
-            answer: 'synced',
-            copies: [{ partition, key, epoch, hintFor, record }],
+            ackMode: 'synced',
+            writes: [{ partition, key, epoch, hintFor, record }],
           }),
         );
       }

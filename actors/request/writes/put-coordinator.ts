@@ -111,7 +111,7 @@ export class PutCoordinator {
   constructor(shared: RequestServices) {
     this.shared = shared;
     this.batches = new RequestBatches(shared, (requestId, respond, copies, { progress }) =>
-      replicaPut({ requestId, progress, answer: respond, copies }),
+      replicaPut({ requestId, progress, ackMode: respond, writes: copies }),
     );
     this.targets = new PutTargets(shared, this.batches);
   }
@@ -266,12 +266,12 @@ export class PutCoordinator {
    * rejected.
    */
   onReplicaPutReply(context: Context, source: ActorAddress, reply: ReplicaPutReply): void {
-    const isLate = reply.answer === 'late';
+    const isLate = reply.ackMode === 'late';
     const message = this.batches.matchReply(context, source, reply, 0, isLate);
     context.probe.sometimes('coordinator: a reply to a write came twice', message === null);
     context.probe.sometimes(
       'coordinator: a copy counts before it is synced',
-      reply.answer === 'early',
+      reply.ackMode === 'early',
     );
     if (message === null) return;
     if (!isLate) this.latency.add(context.nowMs - message.sentMs);

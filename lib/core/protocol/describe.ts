@@ -81,14 +81,14 @@ function contentOf(message: Message): string {
       return made === null ? idOf(requestId) : `${idOf(requestId)} ${describeVersioned(made)}`;
     }
     case MessageKind.ReplicaGet:
-      return `${idOf(message.requestId)} ${message.questions.map(describePartitionAndKey).join(', ')}`;
+      return `${idOf(message.requestId)} ${message.reads.map(describePartitionAndKey).join(', ')}`;
     case MessageKind.ReplicaGetReply: {
-      const { requestId, status, answers } = message;
+      const { requestId, status, results: answers } = message;
       const said = status === 'read' ? answers.map(describeReadResult).join(', ') : status;
       return `${idOf(requestId)} ${said}`;
     }
     case MessageKind.ReplicaPut:
-      return `${idOf(message.requestId)} ${message.copies.map(describeReplicaWrite).join(', ')}`;
+      return `${idOf(message.requestId)} ${message.writes.map(describeReplicaWrite).join(', ')}`;
     case MessageKind.ReplicaPutReply: {
       const { requestId, status, others } = message;
       const rest = others.map((other) => `, but copy ${other.index} ${other.status}`).join('');

@@ -172,7 +172,7 @@ function rejectionOfReplicaPut(
 ): Message | null {
   return requestId <= 0
     ? null
-    : replicaPutReply({ requestId, load: 0, answer: 'synced', status, others: [] });
+    : replicaPutReply({ requestId, load: 0, ackMode: 'synced', status, others: [] });
 }
 
 /** A request that has waited for this part of its time is refused: the rest would hardly be enough. */

@@ -1,5 +1,4 @@
 /** Requests of coordinators to the replicas of a key, and their answers. */
-
 import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../base/address.ts';
 import { MalformedError } from '../base/bytes.ts';
 import {
@@ -18,8 +17,7 @@ import {
   recordPage,
   varint,
 } from './field-types.ts';
-import type { FieldType } from './layout.ts';
-import { fastMessage, type MessageOf, message, type TypeOf } from './layout.ts';
+import { type FieldType, fastMessage, type MessageOf, message, type TypeOf } from './layout.ts';
 import { MessageKind } from './message-kind.ts';
 
 /** A record that a coordinator asks a replica for. */
@@ -35,28 +33,28 @@ const READ_HEAD_BYTES = 4;
 
 const replicaReads: FieldType<readonly ReplicaRead[]> = {
   read: (from) => {
-    const questions: ReplicaRead[] = [];
+    const reads: ReplicaRead[] = [];
     for (let left = from.varint(); left > 0; left--) {
-      questions.push({
+      reads.push({
         partition: from.uint16() as PartitionId,
         key: from.binaryString() as RecordKey,
         epoch: from.varint(),
       });
     }
-    return questions;
+    return reads;
   },
-  write: (to, questions) => {
-    to.varint(questions.length);
-    for (const { partition, key, epoch } of questions) {
+  write: (to, reads) => {
+    to.varint(reads.length);
+    for (const { partition, key, epoch } of reads) {
       to.uint16(partition);
       to.binaryString(key);
       to.varint(epoch);
     }
   },
-  size: (questions) => {
+  size: (reads) => {
     // A message has room for one question's other fields.
-    let size = READ_HEAD_BYTES * (questions.length - 1);
-    for (const { key } of questions) size += key.length;
+    let size = READ_HEAD_BYTES * (reads.length - 1);
+    for (const { key } of reads) size += key.length;
     return size;
   },
 };
@@ -74,19 +72,19 @@ export const replicaGet = fastMessage('coordinator', 'replica', 'data', {
     /** The epoch of the ring that the coordinator reads from; 0 if that does not matter. */
     ringEpoch: from.varint(),
     /** At least one. */
-    questions: replicaReads.read(from),
+    reads: replicaReads.read(from),
   }),
   write: (to, message) => {
     to.float64(message.requestId);
     to.varint(message.ringEpoch);
-    replicaReads.write(to, message.questions);
+    replicaReads.write(to, message.reads);
   },
-  size: ({ questions }) => replicaReads.size!(questions),
-  create: ({ requestId, ringEpoch, questions }) => ({
+  size: ({ reads }) => replicaReads.size!(reads),
+  create: ({ requestId, ringEpoch, reads }) => ({
     kind: MessageKind.ReplicaGet,
     requestId,
     ringEpoch,
-    questions,
+    reads,
   }),
 });
 
@@ -109,32 +107,32 @@ const BEHIND_BIT = 2;
 
 const replicaReadResults: FieldType<readonly ReplicaReadResult[]> = {
   read: (from) => {
-    const answers: ReplicaReadResult[] = [];
+    const results: ReplicaReadResult[] = [];
     for (let left = from.varint(); left > 0; left--) {
       const bits = from.uint8();
       if (bits > (CORRUPT_BIT | BEHIND_BIT)) throw new MalformedError('bits of an answer');
       const epoch = from.varint();
-      answers.push({
+      results.push({
         record: from.optionalBlob(),
         isCorrupt: (bits & CORRUPT_BIT) !== 0,
         isBehind: (bits & BEHIND_BIT) !== 0,
         epoch,
       });
     }
-    return answers;
+    return results;
   },
-  write: (to, answers) => {
-    to.varint(answers.length);
-    for (const { record, isCorrupt, isBehind, epoch } of answers) {
+  write: (to, results) => {
+    to.varint(results.length);
+    for (const { record, isCorrupt, isBehind, epoch } of results) {
       to.uint8((isCorrupt ? CORRUPT_BIT : 0) | (isBehind ? BEHIND_BIT : 0));
       to.varint(epoch);
       to.optionalBlob(record);
     }
   },
-  size: (answers) => {
+  size: (results) => {
     // A message has room for one answer's other fields.
-    let size = RESULT_HEAD_BYTES * Math.max(0, answers.length - 1);
-    for (const { record } of answers) if (record !== null) size += record.length;
+    let size = RESULT_HEAD_BYTES * Math.max(0, results.length - 1);
+    for (const { record } of results) if (record !== null) size += record.length;
     return size;
   },
 };
@@ -154,23 +152,23 @@ export const replicaGetReply = fastMessage('replica', 'coordinator', 'data', {
     load: from.varint(),
     /** The index of the question that the first answer belongs to. */
     first: from.varint(),
-    answers: replicaReadResults.read(from),
+    results: replicaReadResults.read(from),
   }),
   write: (to, message) => {
     to.float64(message.requestId);
     readStatus.write(to, message.status);
     to.varint(message.load);
     to.varint(message.first);
-    replicaReadResults.write(to, message.answers);
+    replicaReadResults.write(to, message.results);
   },
-  size: ({ answers }) => replicaReadResults.size!(answers),
-  create: ({ requestId, status, load, first, answers }) => ({
+  size: ({ results }) => replicaReadResults.size!(results),
+  create: ({ requestId, status, load, first, results }) => ({
     kind: MessageKind.ReplicaGetReply,
     requestId,
     status,
     load,
     first,
-    answers,
+    results,
   }),
 });
 
@@ -179,7 +177,7 @@ export function rejectionOfReads(
   requestId: RequestId,
   status: Exclude<ReplicaGetReply['status'], 'read'>,
 ): ReplicaGetReply {
-  return replicaGetReply({ requestId, status, load: 0, first: 0, answers: [] });
+  return replicaGetReply({ requestId, status, load: 0, first: 0, results: [] });
 }
 
 /** An answer in one word. */
@@ -210,9 +208,9 @@ const WRITE_HEAD_BYTES = 10;
 
 const replicaWrites: FieldType<readonly ReplicaWrite[]> = {
   read: (from) => {
-    const copies: ReplicaWrite[] = [];
+    const writes: ReplicaWrite[] = [];
     for (let left = from.varint(); left > 0; left--) {
-      copies.push({
+      writes.push({
         partition: from.uint16() as PartitionId,
         key: from.binaryString() as RecordKey,
         epoch: from.varint(),
@@ -220,11 +218,11 @@ const replicaWrites: FieldType<readonly ReplicaWrite[]> = {
         record: from.blob(),
       });
     }
-    return copies;
+    return writes;
   },
-  write: (to, copies) => {
-    to.varint(copies.length);
-    for (const { partition, key, epoch, hintFor, record } of copies) {
+  write: (to, writes) => {
+    to.varint(writes.length);
+    for (const { partition, key, epoch, hintFor, record } of writes) {
       to.uint16(partition);
       to.binaryString(key);
       to.varint(epoch);
@@ -232,10 +230,10 @@ const replicaWrites: FieldType<readonly ReplicaWrite[]> = {
       to.blob(record);
     }
   },
-  size: (copies) => {
+  size: (writes) => {
     // A message has room for one copy's other fields.
-    let size = WRITE_HEAD_BYTES * (copies.length - 1);
-    for (const { key, record } of copies) size += key.length + record.length;
+    let size = WRITE_HEAD_BYTES * (writes.length - 1);
+    for (const { key, record } of writes) size += key.length + record.length;
     return size;
   },
 };
@@ -262,23 +260,23 @@ export const replicaPut = fastMessage('coordinator', 'replica', 'data', {
     requestId: idOfReplicaPut.read(from),
     /** The sender's store with the commit in which it wrote the records; `null` if it did not. */
     progress: optionalProgress.read(from),
-    answer: ackModeType.read(from),
+    ackMode: ackModeType.read(from),
     /** At least one. */
-    copies: replicaWrites.read(from),
+    writes: replicaWrites.read(from),
   }),
   write: (to, message) => {
     to.float64(message.requestId);
     optionalProgress.write(to, message.progress);
-    ackModeType.write(to, message.answer);
-    replicaWrites.write(to, message.copies);
+    ackModeType.write(to, message.ackMode);
+    replicaWrites.write(to, message.writes);
   },
-  size: ({ copies }) => replicaWrites.size!(copies),
-  create: ({ requestId, progress, answer, copies }) => ({
+  size: ({ writes }) => replicaWrites.size!(writes),
+  create: ({ requestId, progress, ackMode, writes }) => ({
     kind: MessageKind.ReplicaPut,
     requestId,
     progress,
-    answer,
-    copies,
+    ackMode,
+    writes,
   }),
 });
 
@@ -327,7 +325,7 @@ export const replicaPutReply = fastMessage('replica', 'coordinator', 'data', {
     requestId: idOfRequest.read(from),
     load: from.varint(),
     /** As in the question. */
-    answer: ackModeType.read(from),
+    ackMode: ackModeType.read(from),
     /** The outcome of all copies that are not among `others`. */
     status: replicaWriteStatus.read(from),
     others: replicaWriteResults.read(from),
@@ -335,16 +333,16 @@ export const replicaPutReply = fastMessage('replica', 'coordinator', 'data', {
   write: (to, message) => {
     to.float64(message.requestId);
     to.varint(message.load);
-    ackModeType.write(to, message.answer);
+    ackModeType.write(to, message.ackMode);
     replicaWriteStatus.write(to, message.status);
     replicaWriteResults.write(to, message.others);
   },
   size: ({ others }) => replicaWriteResults.size!(others),
-  create: ({ requestId, load, answer, status, others }) => ({
+  create: ({ requestId, load, ackMode, status, others }) => ({
     kind: MessageKind.ReplicaPutReply,
     requestId,
     load,
-    answer,
+    ackMode,
     status,
     others,
   }),
@@ -370,7 +368,7 @@ export const replicaScan = message('coordinator', 'replica', 'data', (from) => (
   /** As in {@link ReplicaGet}. */
   ringEpoch: from.read(varint),
   /** The page may begin later: see {@link ReplicaScanReply}. */
-  passesDeleted: from.read(flag),
+  skipsTombstones: from.read(flag),
 }));
 
 const scanStatus = oneOf('read', 'overloaded', 'moved');

@@ -28,7 +28,7 @@ export function tracedPartOf(message: Message): TracedMessage | null {
     case MessageKind.ReplicaScan:
       return partOf(message.requestId, null);
     case MessageKind.ReplicaPut: {
-      const { requestId, progress, copies } = message;
+      const { requestId, progress, writes: copies } = message;
       // The copies of a traced write have messages of their own.
       const [{ hintFor }] = copies as [ReplicaWrite];
       return partOf(requestId, null, hintFor, progress === null && requestId > 0);
@@ -36,7 +36,7 @@ export function tracedPartOf(message: Message): TracedMessage | null {
     case MessageKind.ReplicaPutReply:
       return partOf(message.requestId, statusOfWrite(message, 0).status);
     case MessageKind.ReplicaGetReply: {
-      const { requestId, status, answers } = message;
+      const { requestId, status, results: answers } = message;
       // The questions of a traced read have messages of their own.
       return partOf(requestId, status === 'read' ? statusOfRead(answers[0]!) : status);
     }

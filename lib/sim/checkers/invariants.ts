@@ -76,9 +76,9 @@ export class Invariants {
   onMessage({ source, target, message }: ObservedEnvelope): void {
     if (message.kind !== MessageKind.ReplicaPut) return;
     // The oracle covers only buckets. Map items have their own checker.
-    if (message.copies.some(({ key }) => !isBucketKey(key))) return;
+    if (message.writes.some(({ key }) => !isBucketKey(key))) return;
     this.redundantWrites.onReplicaPut(source, target, message);
-    for (const { key, record } of message.copies) {
+    for (const { key, record } of message.writes) {
       if (this.copyCount++ % SAMPLE_EVERY !== 0) continue;
       this.run.oracle.checkSet(key, decodeVersionSet(record), 'a write to a replica');
     }

@@ -98,7 +98,7 @@ export class Members extends Machines<Member> {
     const { replica, handoff, collector } = parts;
     switch (message.kind) {
       case MessageKind.ReplicaPut: {
-        const { requestId, copies } = message;
+        const { requestId, writes: copies } = message;
         const { partition, key, record, epoch, hintFor } = copies[0]!;
         const status = replica.merge(context, partition, key, record, epoch, hintFor);
         // A sender always hears that its record was refused as stale.
@@ -109,7 +109,7 @@ export class Members extends Machines<Member> {
             requestId,
             status: 'stored',
             load: 0,
-            answer: 'synced',
+            ackMode: 'synced',
             others:
               status === 'stored' ? [] : [{ index: 0, status, epoch: replica.epochOf(partition) }],
           }),

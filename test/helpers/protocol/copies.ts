@@ -77,11 +77,11 @@ function bytesOf(value: string | number): Uint8Array {
 
 /** A copy that differs from the one in the samples. */
 export function putOfCopy(requestId: number, changes: Partial<ReplicaWrite> = {}): ReplicaPut {
-  const copy = { ...samples.ReplicaPut.copies[0]!, ...changes };
-  return { ...samples.ReplicaPut, requestId: requestId as RequestId, copies: [copy] };
+  const copy = { ...samples.ReplicaPut.writes[0]!, ...changes };
+  return { ...samples.ReplicaPut, requestId: requestId as RequestId, writes: [copy] };
 }
 
 /** The copies in a message; none if it is of another kind. */
 export function copiesIn(message: Message): readonly ReplicaWrite[] {
-  return message.kind === MessageKind.ReplicaPut ? message.copies : [];
+  return message.kind === MessageKind.ReplicaPut ? message.writes : [];
 }

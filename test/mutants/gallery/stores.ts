@@ -297,8 +297,8 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'lib/core/protocol/send-rules.ts',
-        replace: "(kind === MessageKind.ReplicaPutReply && message.answer === 'early')",
-        by: "(kind === MessageKind.ReplicaPutReply && message.answer !== 'synced')",
+        replace: "(kind === MessageKind.ReplicaPutReply && message.ackMode === 'early')",
+        by: "(kind === MessageKind.ReplicaPutReply && message.ackMode !== 'synced')",
       },
     ],
     scenario: 'disk/late-copy',

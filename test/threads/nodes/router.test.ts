@@ -56,7 +56,7 @@ test('with credit for one byte all messages arrive, in order', async (t) => {
 test('messages that may wait leave with one that may not, or after some time', async (t) => {
   const limits = { linkCreditBytes: 1e6, linkBacklogBytes: 1e6 };
   const { near, received, until } = openLink(t, limits);
-  const sendLate = () => near.send(SOURCE, TARGET, { ...samples.ReplicaPutReply, answer: 'late' });
+  const sendLate = () => near.send(SOURCE, TARGET, { ...samples.ReplicaPutReply, ackMode: 'late' });
   t.is(near.dueMs, Number.POSITIVE_INFINITY);
 
   const beganMs = performance.now();

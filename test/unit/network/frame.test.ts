@@ -63,7 +63,7 @@ const arbitraryMessage: fc.Arbitrary<Message> = fc.oneof(
       load: arbitraryLoad,
     })
     .map(({ record, ...fields }) => {
-      const answers = [{ ...samples.ReplicaGetReply.answers[0]!, record }];
+      const answers = [{ ...samples.ReplicaGetReply.results[0]!, record }];
       return { ...samples.ReplicaGetReply, ...fields, answers };
     }),
   fc

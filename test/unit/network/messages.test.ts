@@ -76,7 +76,7 @@ test('a full mailbox refuses each request with its reply, under its number', (t)
     },
     ClientPut: { ...samples.ClientPutReply, ...nothing, context: [], dot: null },
     ClientScan: { ...samples.ClientScanReply, ...nothing, page: emptyPage },
-    ReplicaGet: { ...samples.ReplicaGetReply, status, answers: [] },
+    ReplicaGet: { ...samples.ReplicaGetReply, status, results: [] },
     ReplicaPut: { ...samples.ReplicaPutReply, status },
     ReplicaScan: { ...samples.ReplicaScanReply, status, page: emptyPage, epoch: 0 },
   };
