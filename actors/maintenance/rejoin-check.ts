@@ -163,13 +163,16 @@ export class RejoinCheck {
     const epochs = Array.from({ length: partitionCount }, (_, index) =>
       metadata.epochOf(index as PartitionId),
     );
-    context.send(source, recallEpochsReply({ requestId, isSure: !metadata.isRejoining, epochs }));
+    context.send(
+      source,
+      recallEpochsReply({ requestId, hasAllEpochs: !metadata.isRejoining, epochs }),
+    );
   }
 
   onRecallEpochsReply(context: Context, source: ActorAddress, message: RecallEpochsReply): void {
     const { query } = this;
     if (query === null || query.requestId !== message.requestId) return;
-    if (message.isSure) {
+    if (message.hasAllEpochs) {
       this.applyEpochs(context, message.epochs);
       return;
     }

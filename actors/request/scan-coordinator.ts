@@ -360,7 +360,7 @@ export class ScanCoordinator {
     scan.isStalled = true;
     context.probe.sometimes('coordinator: a scan is passed on', true);
     const { requestId } = scan.message;
-    context.send(scan.client, requestStalled({ requestId, made: null }));
+    context.send(scan.client, requestStalled({ requestId, versioned: null }));
   }
 
   /**

@@ -415,8 +415,8 @@ export class GetCoordinator {
       needed: core.tally.needed,
       received: core.tally.succeeded,
       fastest: request.fastest ?? context.self,
-      isWhole: isReliable(core),
-      isAgreed: isOnQuorum(core, record) && this.isOnTwoDisks(context, request, record),
+      isComplete: isReliable(core),
+      isOnQuorum: isOnQuorum(core, record) && this.isOnTwoDisks(context, request, record),
       load: ownLoad.report(context.nowMs),
       record,
     });
@@ -512,7 +512,10 @@ export class GetCoordinator {
     context.probe.sometimes('coordinator: a read is passed on', true);
     const { requestId } = message;
     for (const waiting of [{ client, requestId }, ...(joined ?? [])]) {
-      context.send(waiting.client, requestStalled({ requestId: waiting.requestId, made: null }));
+      context.send(
+        waiting.client,
+        requestStalled({ requestId: waiting.requestId, versioned: null }),
+      );
     }
   }
 

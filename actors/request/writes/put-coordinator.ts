@@ -146,9 +146,9 @@ export class PutCoordinator {
     const absent = isOwner ? -1 : this.firstDown(owners);
     const hintFor = isOwner ? null : owners[absent]!;
     const own =
-      message.made === null
+      message.versioned === null
         ? replica.coordinate(context, message, hintFor)
-        : adoptForwardedWrite(context, replica, message, message.made, hintFor);
+        : adoptForwardedWrite(context, replica, message, message.versioned, hintFor);
     if (own.status !== 'stored') {
       context.send(client, rejectionOfPut(message, own.status, ownLoad.report(context.nowMs)));
       return;
@@ -548,7 +548,7 @@ export class PutCoordinator {
     const { record, epoch } = sent;
     context.send(
       client,
-      requestStalled({ requestId, made: { record, epoch, dot, context: after } }),
+      requestStalled({ requestId, versioned: { record, epoch, dot, context: after } }),
     );
   }
 }

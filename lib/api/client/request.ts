@@ -327,7 +327,7 @@ export class GetRequest extends ReadRequest implements ClientGet {
   settle(reply: Reply): void {
     assert(reply.kind === MessageKind.ClientGetReply, 'a get is answered by its reply');
     if (reply.status === 'found' || reply.status === 'missing') {
-      const { record, fastest: preferred, isWhole, isAgreed } = reply;
+      const { record, fastest: preferred, isComplete: isWhole, isOnQuorum: isAgreed } = reply;
       this.onDone({ record, preferred, isWhole, isAgreed });
     } else {
       this.reject(readError(this, reply.status, reply));
@@ -414,7 +414,7 @@ export class PutRequest extends Request implements ClientPut {
   declare readonly partition: PartitionId;
   declare readonly key: RecordKey;
   declare head: Uint8Array;
-  /** The value. It is `null` for a tombstone, and after {@link made} has replaced it. */
+  /** The value. It is `null` for a tombstone, and after {@link versioned} has replaced it. */
   declare value: Uint8Array | null;
   declare readonly context: VersionVector;
   declare readonly replicationFactor: number;
@@ -425,7 +425,7 @@ export class PutRequest extends Request implements ClientPut {
   declare readonly lastWriterWins: boolean;
   declare readonly isReplacing: boolean;
   declare readonly expiresMs: number;
-  declare made: VersionedWrite | null;
+  declare versioned: VersionedWrite | null;
   declare private readonly preferred: ClientWrite['preferred'];
   declare private readonly replication: Replication;
   declare private readonly onDone: OnDone<ClientPutResult>;
@@ -443,7 +443,7 @@ export class PutRequest extends Request implements ClientPut {
     const { expiresMs = NO_EXPIRY, isReplacing = false } = write;
     const { replication } = settings;
     this.kind = MessageKind.ClientPut;
-    this.made = null;
+    this.versioned = null;
     this.partition = partition;
     this.key = key;
     this.head = head;
@@ -493,7 +493,7 @@ export class PutRequest extends Request implements ClientPut {
 
   /** Keeps the version that a coordinator created, so that later coordinators only replicate it. */
   override onMade(made: VersionedWrite): void {
-    this.made = made;
+    this.versioned = made;
     this.head = NO_BYTES;
     this.value = null;
     this.isDoubtful = true;
@@ -593,7 +593,7 @@ export class ChangeRingRequest extends Request implements ChangeRing {
     this.onDone = onDone;
   }
 
-  get heard(): Uint8Array | null {
+  get knownState(): Uint8Array | null {
     return this.readHeard();
   }
 

@@ -1,5 +1,4 @@
 /** Requests of clients to nodes, and their answers. */
-
 import type { ActorAddress, PartitionId, RecordKey } from '../base/address.ts';
 import { MalformedError, NO_BYTES } from '../base/bytes.ts';
 import { NO_EXPIRY } from '../clock/version-set.ts';
@@ -28,8 +27,8 @@ import {
   versionVector,
   writeDot,
 } from './field-types.ts';
-import type { FieldType } from './layout.ts';
 import {
+  type FieldType,
   fastMessage,
   type MessageOf,
   message,
@@ -123,10 +122,10 @@ export const clientGetReply = fastMessage('coordinator', 'client', 'data', {
     received: from.uint8(),
     /** The replica that answered this read fastest: the next put's coordinator (Dynamo §5). */
     fastest: from.uint16() as ActorAddress,
-    /** `record` has all that R replicas have acknowledged: see `isWhole` in `get-core.ts`. */
-    isWhole: from.uint8() === 1,
+    /** `record` has all that R replicas have acknowledged: see `isComplete` in `get-core.ts`. */
+    isComplete: from.uint8() === 1,
     /** R replicas hold exactly `record`, so no later read of R replicas sees less. */
-    isAgreed: from.uint8() === 1,
+    isOnQuorum: from.uint8() === 1,
     /** How busy the coordinator is; 0: it does not say. */
     load: from.varint(),
     /** An encoded version set (`lib/core/clock/version-set.ts`); `null` unless `found`. */
@@ -138,21 +137,31 @@ export const clientGetReply = fastMessage('coordinator', 'client', 'data', {
     to.uint8(reply.needed);
     to.uint8(reply.received);
     to.uint16(reply.fastest);
-    to.uint8(reply.isWhole ? 1 : 0);
-    to.uint8(reply.isAgreed ? 1 : 0);
+    to.uint8(reply.isComplete ? 1 : 0);
+    to.uint8(reply.isOnQuorum ? 1 : 0);
     to.varint(reply.load);
     to.optionalBlob(reply.record);
   },
   size: ({ record }) => (record === null ? 0 : record.length),
-  create: ({ requestId, status, needed, received, fastest, isWhole, isAgreed, load, record }) => ({
+  create: ({
+    requestId,
+    status,
+    needed,
+    received,
+    fastest,
+    isComplete,
+    isOnQuorum,
+    load,
+    record,
+  }) => ({
     kind: MessageKind.ClientGetReply,
     requestId,
     status,
     needed,
     received,
     fastest,
-    isWhole,
-    isAgreed,
+    isComplete,
+    isOnQuorum,
     load,
     record,
   }),
@@ -215,7 +224,7 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
        * The write as an earlier coordinator made it: this one only brings it to other nodes, so it
        * takes effect once. `value` is `null` then. `null`: the receiver makes the write.
        */
-      made: (bits & IS_VERSIONED) === 0 ? null : versionedWrite.read(from),
+      versioned: (bits & IS_VERSIONED) === 0 ? null : versionedWrite.read(from),
     };
   },
   write: (to, put) => {
@@ -225,7 +234,7 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
         (put.lastWriterWins ? LAST_WRITER_WINS : 0) |
         (put.isReplacing ? REPLACES : 0) |
         (isExpiring ? EXPIRES : 0) |
-        (put.made === null ? 0 : IS_VERSIONED),
+        (put.versioned === null ? 0 : IS_VERSIONED),
     );
     to.float64(put.requestId);
     to.uint16(put.partition);
@@ -239,14 +248,14 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
     writeVector(to, put.context);
     to.optionalBlob(put.value, put.head);
     if (isExpiring) to.varint(put.expiresMs);
-    if (put.made !== null) versionedWrite.write(to, put.made);
+    if (put.versioned !== null) versionedWrite.write(to, put.versioned);
   },
-  size: ({ key, context, head, value, made }) =>
+  size: ({ key, context, head, value, versioned }) =>
     key.length +
     versionVector.size!(context) +
     head.length +
     optionalBytes.size!(value) +
-    optionalVersionedWrite.size!(made),
+    optionalVersionedWrite.size!(versioned),
   create: (put) => ({
     kind: MessageKind.ClientPut,
     requestId: put.requestId,
@@ -265,7 +274,7 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
     head: put.head,
     value: put.value,
     expiresMs: put.expiresMs,
-    made: put.made,
+    versioned: put.versioned,
   }),
 });
 
@@ -366,7 +375,7 @@ export const requestStalled = message('coordinator', 'client', 'data', (from) =>
   kind: MessageKind.RequestStalled,
   requestId: from.read(idOfRequest),
   /** The write, for the next coordinator; `null` for other requests. */
-  made: from.read(optionalVersionedWrite),
+  versioned: from.read(optionalVersionedWrite),
 }));
 
 // --------------------------------------------------------------------------------------------- traces
@@ -465,7 +474,7 @@ export const changeRing = message('client', 'node', 'data', (from) => ({
    * The membership state that the client was told last; `null`: none. These changes come after those in it, even if the member that
    * told it is gone since and nobody else has heard of them.
    */
-  heard: from.read(optionalBytes),
+  knownState: from.read(optionalBytes),
 }));
 
 /** `overloaded`: none was taken, too many wait to come into force. */

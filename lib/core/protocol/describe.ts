@@ -64,7 +64,7 @@ function contentOf(message: Message): string {
       const kind = `${message.lastWriterWins ? ' lww' : ''}${message.isReplacing ? ' replacing' : ''}`;
       const flags = `${describePrimaries(message)}${kind}`;
       const quorum = `n=${replicationFactor} w=${writeQuorum}${flags}`;
-      const { made } = message;
+      const { versioned: made } = message;
       const write =
         made === null
           ? `${describeExpiring(message)} after ${describeVector(context)}`
@@ -77,7 +77,7 @@ function contentOf(message: Message): string {
       return `${idOf(requestId)} ${status} ${received}/${needed} ${known}`;
     }
     case MessageKind.RequestStalled: {
-      const { requestId, made } = message;
+      const { requestId, versioned: made } = message;
       return made === null ? idOf(requestId) : `${idOf(requestId)} ${describeVersioned(made)}`;
     }
     case MessageKind.ReplicaGet:
@@ -157,7 +157,7 @@ function contentOf(message: Message): string {
     case MessageKind.RecallEpochs:
       return idOf(message.requestId);
     case MessageKind.RecallEpochsReply:
-      return `${idOf(message.requestId)} ${message.isSure ? 'sure' : 'unsure'}`;
+      return `${idOf(message.requestId)} ${message.hasAllEpochs ? 'sure' : 'unsure'}`;
     case MessageKind.GossipDigest:
       return `ring ${message.epoch}`;
     case MessageKind.GossipState:

@@ -42,7 +42,7 @@ export const pingReply = message('any', 'any', 'control', (from) => ({
   /** How far the store of the node that answers has got. */
   progress: from.read(storeProgress),
   /** The furthest that it ever heard the asker's store to be; `null` if it never did. */
-  heard: from.read(optionalProgress),
+  lastSeen: from.read(optionalProgress),
 }));
 
 /** A coordinator's own timer: looks for requests to hedge and requests past their deadline. */
@@ -85,7 +85,7 @@ export const recallEpochsReply = message('node', 'node', 'control', (from) => ({
   kind: MessageKind.RecallEpochsReply,
   requestId: from.read(idOfRequest),
   /** False if the node that answers has forgotten something too. */
-  isSure: from.read(flag),
+  hasAllEpochs: from.read(flag),
   /** By partition. */
   epochs: from.read(collectionEpochs),
 }));
@@ -105,6 +105,6 @@ export type GossipState = MessageOf<typeof gossipState>;
 export const gossipState = message('node', 'node', 'control', (from) => ({
   kind: MessageKind.GossipState,
   /** The receiver is to answer with its own state if the sender lacks something. */
-  wantsAnswer: from.read(flag),
+  wantsReply: from.read(flag),
   state: from.read(bytes),
 }));

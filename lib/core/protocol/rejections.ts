@@ -127,8 +127,8 @@ export function rejectionOfRequest(
         needed: message.readQuorum,
         received: 0,
         fastest: node,
-        isWhole: false,
-        isAgreed: false,
+        isComplete: false,
+        isOnQuorum: false,
         load,
         record: null,
       });
