@@ -160,7 +160,7 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: peerMonitor,
-        replace: 'if (!progress.isBehind(message.heard)) return;',
+        replace: 'if (!progress.isBehind(message.lastSeen)) return;',
         by: 'return;',
       },
     ],
