@@ -265,7 +265,7 @@ test('a watch leaves nothing behind, however it ends', async (t) => {
   }
 });
 
-test('the keeper and its watches remember nothing of watches and deletes that are over', async (t) => {
+test('the sequencer and its watches retain no state of closed watches and completed deletes', async (t) => {
   const { cluster, environment } = open();
   const parts = { ...environment, client: environment.client as Client };
   const sequencer = new Sequencer(parts);
@@ -288,7 +288,7 @@ test('the keeper and its watches remember nothing of watches and deletes that ar
   t.is(sequencer.changes.listenerCount, 0);
   t.deepEqual(sequencer.unpublishedRemovals, []);
   t.deepEqual(Reflect.get(watches, 'beingRead'), []);
-  t.is(Reflect.get(watches, 'ends').queue.size, 0);
+  t.is(Reflect.get(watches, 'expiries').queue.size, 0);
 });
 
 test('a watch that ends during an outage does not ask for ends any more', async (t) => {
