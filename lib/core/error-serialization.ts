@@ -17,26 +17,29 @@ import {
   RingletError,
 } from './errors.ts';
 
-/** An error as threads send it: structured clone would drop its class, `code` and `definite`. */
+/**
+ * An error serialized as plain data. A structured clone of the error itself would lose its class,
+ * `code` and `definite`.
+ */
 export interface ErrorData {
   readonly name: string;
   readonly message: string;
   readonly stack: string | null;
   readonly code: string | null;
   readonly definite: boolean;
-  /** Present for a {@link RingletError}. */
+  /** The problem and advice of the message, present only for a {@link RingletError}. */
   readonly parts?: MessageParts | undefined;
   /** The details of a failed system call, such as `syscall` and `path`. */
   readonly fields?: Readonly<Record<string, unknown>>;
   readonly cause?: ErrorData;
-  /** Present for an `AggregateError`. */
+  /** The nested errors, present only for an `AggregateError` or a `SuppressedError`. */
   readonly errors?: readonly ErrorData[];
 }
 
 /** The properties with which Node.js describes a failed system call. */
 const systemFields = ['errno', 'syscall', 'path', 'dest', 'address', 'port'];
 
-/** Takes any thrown value, not only errors. */
+/** Serializes an error, or any other thrown value, together with its causes. */
 export function encodeError(error: unknown): ErrorData {
   return encodeNested(error, CAUSE_DEPTH_MAX);
 }
@@ -63,7 +66,10 @@ function encodeNested(error: unknown, depth: number): ErrorData {
   };
 }
 
-/** The inverse of {@link encodeError}. Makes a {@link RingletError} if the code is one of ours. */
+/**
+ * Restores an error that {@link encodeError} serialized. The result is a {@link RingletError} if
+ * its code is one of Ringlet's.
+ */
 export function decodeError(data: ErrorData): Error {
   const { name, message, code, definite, errors } = data;
   const options = data.cause === undefined ? {} : { cause: decodeError(data.cause) };

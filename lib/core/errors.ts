@@ -28,7 +28,7 @@ export interface MessageParts {
 
 export const messageParts = new WeakMap<Error, MessageParts>();
 
-/** Ends the message of every error that is not definite. */
+/** The sentence that is appended to the message of every error that is not definite. */
 const INDEFINITE_NOTICE = 'The operation may have been applied, so check before you retry it.';
 
 /**
@@ -89,24 +89,24 @@ export function isRingletError(error: unknown, code?: ErrorCode): error is Ringl
 }
 
 /**
- * Also recognises errors of other JavaScript contexts. In Jest and `node:vm`, Node.js's own errors
- * are such.
+ * Returns true for an error of any JavaScript realm. In Jest and `node:vm`, the errors of Node.js
+ * itself come from another realm.
  */
 export function isError(value: unknown): value is Error {
   return value instanceof Error || typeName(value) === 'Error';
 }
 
-/** The `code` of an error, such as `ENOENT`; `null` if there is none. */
+/** Returns the `code` of an error, such as `ENOENT`, or `null` if it has none. */
 export function codeOf(error: unknown): string | null {
   return isError(error) && 'code' in error && typeof error.code === 'string' ? error.code : null;
 }
 
 /**
- * Replaces an error's stack by the present one, so that it leads to the application's code. The
- * original may end at the message port that an answer came from.
+ * Replaces an error's stack trace with the current one, so that it leads to the application's code.
+ * The original trace may end at the message port that delivered the response.
  */
 export function withCaller(error: unknown): unknown {
-  // Only V8 is sure to have this function.
+  // `Error.captureStackTrace` is only guaranteed to exist in V8.
   const { captureStackTrace } = Error as ErrorConstructor & {
     captureStackTrace?: (target: object, caller: unknown) => void;
   };
@@ -114,7 +114,7 @@ export function withCaller(error: unknown): unknown {
   return error;
 }
 
-/** The error for an operation whose signal was aborted. */
+/** Creates the error for an operation whose signal was aborted. */
 export function abortError(
   operation: string,
   signal: AbortSignal,
@@ -125,7 +125,8 @@ export function abortError(
 }
 
 /**
- * Call this between steps that change nothing: the error is definite.
+ * Throws a definite error if the signal is aborted. Call it only while the operation has not
+ * written anything.
  *
  * @throws {RingletError} RINGLET_ABORTED
  */
@@ -133,25 +134,33 @@ export function checkAborted(operation: string, signal: AbortSignal | null | und
   if (signal?.aborted === true) throw abortError(operation, signal, true);
 }
 
-/** The number of nested errors that are followed. An error can be its own cause. */
+/**
+ * The maximum depth to which the causes of an error are followed. A limit is needed because an
+ * error can be its own cause.
+ */
 export const CAUSE_DEPTH_MAX = 4;
 
-/** The number of errors of an `AggregateError` that are described or sent. */
+/** The maximum number of an `AggregateError`'s errors that are described or serialized. */
 const AGGREGATED_COUNT_MAX = 4;
 
-/** The first errors of an `AggregateError`, or the two errors of a `SuppressedError`. */
+/**
+ * Returns the first few errors of an `AggregateError`, or the two errors of a `SuppressedError`.
+ */
 export function aggregatedIn(error: Error): readonly unknown[] {
   if ('suppressed' in error && 'error' in error) return [error.suppressed, error.error];
   const isAggregate = 'errors' in error && Array.isArray(error.errors);
   return isAggregate ? (error.errors as unknown[]).slice(0, AGGREGATED_COUNT_MAX) : [];
 }
 
-/** Errors whose messages often omit the reason. Ringlet's own classes quote it where it helps. */
+/**
+ * The error classes whose messages often omit the underlying cause. Ringlet's own errors already
+ * quote the cause where it helps.
+ */
 const wrapperNames: readonly string[] = ['Error', 'TypeError', 'AggregateError', 'SuppressedError'];
 
 /**
- * The message of an error, or a description of any other thrown value. It includes reasons that
- * only nested errors give, as in `fetch failed: connect ECONNREFUSED 127.0.0.1:8000`.
+ * Returns the message of an error, or a description of any other thrown value. It includes reasons
+ * that only nested errors give, as in `fetch failed: connect ECONNREFUSED 127.0.0.1:8000`.
  */
 export function messageOf(error: unknown): string {
   return describeNested(error, CAUSE_DEPTH_MAX);
@@ -175,7 +184,10 @@ function describeNested(error: unknown, depth: number): string {
   return own === '' ? text : `${own.replace(/\.$/, '')}: ${text}`;
 }
 
-/** The stack traces of an error and its causes, or an empty string for any other thrown value. */
+/**
+ * Returns the stack traces of an error and its causes, or an empty string for any other thrown
+ * value.
+ */
 export function stacksOf(error: unknown): string {
   const stacks: string[] = [];
   for (let one = error; isError(one) && stacks.length <= CAUSE_DEPTH_MAX; ) {
@@ -210,7 +222,10 @@ export function asDefinite(error: unknown): unknown {
   return new RingletError(error.code, problemOf(error), { definite: true, cause: error, advice });
 }
 
-/** Corrects the error of a method that reads through `get()`, so that it names that method. */
+/**
+ * Rewrites an error of `get()` to name `method` instead, for methods that are implemented with
+ * `get()`.
+ */
 export function renameGet(error: unknown, method: string): unknown {
   if (!isRingletError(error)) return error;
   const problem = problemOf(error).replace(/^(keys\[\d+\]: )?get\(\)/, `$1${method}()`);
@@ -220,14 +235,17 @@ export function renameGet(error: unknown, method: string): unknown {
 }
 
 /**
- * What failed and why, without the advice. Use it to quote one error in another, so that the outer
- * message gives advice only once.
+ * Returns an error's message without its advice. Use it to quote one error in another, so that the
+ * outer message gives advice only once.
  */
 export function problemOf(error: unknown): string {
   return (isError(error) ? messageParts.get(error)?.problem : undefined) ?? messageOf(error);
 }
 
-/** The advice that an error was created with. Pass it on when you wrap the error in another one. */
+/**
+ * Returns the advice that an error was created with. Pass it on when you wrap the error in another
+ * one.
+ */
 export function adviceOf(error: unknown): string | undefined {
   return isError(error) ? messageParts.get(error)?.advice : undefined;
 }
@@ -239,6 +257,6 @@ export function typeName(value: unknown): string {
   try {
     return Object.prototype.toString.call(value).slice(8, -1).slice(0, 40);
   } catch {
-    return 'object'; // A revoked proxy, or a `toStringTag` that throws.
+    return 'object'; // The value is a revoked proxy, or its `toStringTag` getter throws.
   }
 }

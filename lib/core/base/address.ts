@@ -1,9 +1,13 @@
 /**
- * How messages name nodes, clients, partitions, requests and records. The types are branded numbers
- * and strings, so that the compiler refuses one in the place of another.
+ * The identifiers of nodes, clients, partitions, requests and records, and the layout of record
+ * keys. The types are branded numbers and strings, so the compiler does not accept one where
+ * another is expected.
  *
- * An address is a number of 16 bits, as frames carry it. Nodes count from 0 in the order in which
- * they joined; clients count from {@link CLIENT_ADDRESS_MIN}.
+ * An address is a 16-bit number, because that is its size in a frame. Nodes are numbered from 0 in
+ * the order in which they joined, and clients from {@link CLIENT_ADDRESS_MIN}.
+ *
+ * The first byte of a record key determines its kind. In key order, the kinds are: buckets, maps,
+ * the sequence number reservation, transaction intents and secondary indexes.
  */
 import { assert } from './assert.ts';
 
@@ -14,8 +18,8 @@ export type ActorAddress = number & { readonly brand: 'ActorAddress' };
 export type PartitionId = number & { readonly brand: 'PartitionId' };
 
 /**
- * Matches a reply with its request. The sender counts up from a random number, so that a late reply
- * to a request from before its restart matches nothing.
+ * The ID that matches a reply with its request. A sender counts up from a random number, so a late
+ * reply to a request from before its restart matches no current request.
  */
 export type RequestId = number & { readonly brand: 'RequestId' };
 
@@ -29,7 +33,7 @@ export const CLIENT_ADDRESS_MIN = 0x8000;
 
 export const ADDRESS_MAX = 0xffff;
 
-/** The most nodes that a cluster can have, counting those that have left. */
+/** The maximum number of nodes in a cluster, including nodes that have left. */
 export const NODE_COUNT_MAX = 1024;
 
 export function isClientAddress(address: ActorAddress): boolean {
@@ -47,50 +51,57 @@ export function clientAddress(index: number): ActorAddress {
 }
 
 /**
- * The prefix of all record keys of a bucket: the length of its name in one byte, then the name.
+ * Returns the prefix of all record keys of a bucket: the length of its name in one byte, followed
+ * by the name.
  *
- * @param bucket A binary string of 1 to 64 bytes.
+ * @param bucket The bucket's name, as a binary string of 1 to 64 bytes.
  */
 export function bucketPrefix(bucket: string): string {
   assert(bucket.length >= 1 && bucket.length <= 64, 'length of a bucket name');
   return String.fromCharCode(bucket.length) + bucket;
 }
 
-/** Added to the length of a name in the keys of a map, so that they differ from those of buckets. */
+/**
+ * The offset that is added to the length byte of a map's keys, to distinguish them from a bucket's
+ * keys.
+ */
 const MAP_MARK = 64;
 
-/** Before all keys of maps, and after all keys of buckets. */
+/** A key that sorts after all bucket keys and before all map keys. */
 export const MAP_START = String.fromCharCode(MAP_MARK + 1);
 
-/** {@link bucketPrefix} for a map. */
+/** Returns the prefix of all record keys of a map, in the format of {@link bucketPrefix}. */
 export function mapPrefix(name: string): string {
   assert(name.length >= 1 && name.length <= 64, 'length of the name of a map');
   return String.fromCharCode(MAP_MARK + name.length) + name;
 }
 
 /**
- * The beginning of the keys of transactions that are being carried out. No bucket and no map has such
- * keys.
+ * The key prefix of intent records, which hold the writes of transactions in progress. No bucket or
+ * map key has this prefix.
  */
 export const INTENT_PREFIX = String.fromCharCode(2 * MAP_MARK + 1);
 
 /**
- * The key of the record whose ticket is the last that maps have reserved. It comes before those of
- * all transactions.
+ * The key of the record that stores the highest sequence number that maps have reserved. It sorts
+ * before all intent records.
  */
 export const SEQUENCE_KEY = `${INTENT_PREFIX}!` as RecordKey;
 
-/** Before all keys that indexes of maps have, and after all others. */
+/** A key that sorts before all keys of secondary indexes and after all other keys. */
 const INDEX_START = String.fromCharCode(2 * MAP_MARK + 2);
 
-/** The beginning of the keys that tell which indexes maps have. They follow those of transactions. */
+/**
+ * The key prefix of the records that list each map's indexes. These records sort directly after the
+ * intent records.
+ */
 export const INDEXED_PREFIX = `${INDEX_START}\0`;
 
 /**
- * The beginning of the keys of an index.
+ * Returns the prefix of all record keys of a secondary index.
  *
- * @param map The name of its map, as in {@link mapPrefix}.
- * @param id From 1 to 65535.
+ * @param map The name of the indexed map, as passed to {@link mapPrefix}.
+ * @param id The index ID, from 1 to 65535.
  */
 export function indexPrefix(map: string, id: number): string {
   return (
@@ -98,7 +109,10 @@ export function indexPrefix(map: string, id: number): string {
   );
 }
 
-/** False for keys of maps and their transactions. */
+/**
+ * Returns true if the key belongs to a bucket, and false if it belongs to a map, an index or a
+ * transaction.
+ */
 export function isBucketKey(key: RecordKey): boolean {
   return key.charCodeAt(0) <= MAP_MARK;
 }
@@ -108,11 +122,11 @@ export function recordKey(prefix: string, key: string): RecordKey {
   return (prefix + key) as RecordKey;
 }
 
-/** Orders in which keys can be listed. Keys compare by their bytes. */
+/** The orders in which keys can be scanned. Keys are compared bytewise. */
 export const keyOrders = ['ascending', 'descending'] as const;
 export type KeyOrder = (typeof keyOrders)[number];
 
-/** The first key after this one. */
+/** Returns the smallest key that is greater than `key`. */
 export function keyAfter(key: string): RecordKey {
   return `${key}\0` as RecordKey;
 }
@@ -124,12 +138,12 @@ export function isBefore(a: RecordKey, b: RecordKey, order: KeyOrder): boolean {
 /** The parts of a record key. */
 interface RecordNames {
   readonly kind: 'bucket' | 'map' | 'transaction' | 'tickets' | 'index';
-  /** The name of the bucket or map; empty for other keys. */
+  /** The name of the bucket or map, or an empty string for other kinds of keys. */
   readonly name: string;
   readonly key: string;
 }
 
-/** The inverse of {@link recordKey}. */
+/** Splits a record key into its parts. This is the inverse of {@link recordKey}. */
 export function splitRecordKey(key: RecordKey): RecordNames {
   if (key.startsWith(INTENT_PREFIX)) {
     return { kind: key === SEQUENCE_KEY ? 'tickets' : 'transaction', name: '', key: key.slice(1) };

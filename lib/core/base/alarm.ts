@@ -1,10 +1,10 @@
 /**
- * One timer for many moments. A `sleep` cannot be taken back, so a new one starts only for a moment before the
- * present one.
+ * An alarm that serves many deadlines with a single timer. A `sleep` cannot be canceled, so the
+ * alarm starts a new one only for a deadline that is earlier than the current one.
  */
 import type { StepTiming } from './time.ts';
 
-/** Timers cannot wait for a month. */
+/** The longest single sleep. Timers overflow at about 25 days. */
 const WAIT_MS_MAX = 86_400_000;
 
 export class Alarm {
@@ -12,19 +12,24 @@ export class Alarm {
   private readonly callback: () => void;
   private dueMs = Number.POSITIVE_INFINITY;
 
-  /** @param callback May be called too early, and has to set the next moment. */
+  /**
+   * @param callback Called when the alarm fires, which may be early. It must set the next deadline.
+   */
   constructor(time: StepTiming, callback: () => void) {
     this.time = time;
     this.callback = callback;
   }
 
-  /** Does nothing if it rings by then anyway. It keeps no process running. */
+  /**
+   * Sets the alarm to `timeMs`, unless it is already set to fire by then. The timer does not keep
+   * the process alive.
+   */
   set(timeMs: number): void {
     if (timeMs >= this.dueMs) return;
     this.dueMs = timeMs;
     const waitMs = Math.max(1, Math.min(Math.ceil(timeMs - this.time.nowMs), WAIT_MS_MAX));
     void this.time.sleep(waitMs, true).then(() => {
-      // Otherwise an earlier moment was set since.
+      // This timer is obsolete if an earlier deadline was set in the meantime.
       if (this.dueMs !== timeMs) return;
       this.dueMs = Number.POSITIVE_INFINITY;
       this.callback();

@@ -1,11 +1,14 @@
 /**
- * Assertions against bugs in Ringlet. They are always on. One that fails in a node stops the turn:
- * nothing is committed and no message is sent.
+ * Assertions, which detect bugs in Ringlet and are always enabled. A failed assertion in a node
+ * aborts the turn, so nothing is committed and no message is sent.
  *
- * For mistakes of a caller and failures of a disk, throw a {@link RingletError} instead.
+ * For invalid input and disk failures, throw a {@link RingletError} instead.
  */
 
-/** Never catch it inside an actor: the state is no longer to be trusted. */
+/**
+ * The error of a failed assertion. An actor must never catch it, because its state can no longer be
+ * trusted.
+ */
 export class AssertionError extends Error {
   override readonly name = 'AssertionError';
 }
@@ -14,7 +17,10 @@ export function assert(condition: boolean, message = 'assertion failed'): assert
   if (!condition) throw new AssertionError(message);
 }
 
-/** Ends an exhaustive `switch`. The compiler rejects it if a case is missing. */
+/**
+ * Marks the default branch of an exhaustive `switch`. The call fails to compile if a case is
+ * missing.
+ */
 export function unreachable(value: never, message = 'unreachable case'): never {
   throw new AssertionError(`${message}: ${JSON.stringify(value)}`);
 }

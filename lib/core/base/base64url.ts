@@ -1,4 +1,7 @@
-/** Base64url without padding: the text form of context tokens and sessions. */
+/**
+ * Base64url encoding without padding, which is the string form of context tokens, sessions and
+ * cursors.
+ */
 import { ByteWriter, readBinaryString } from './bytes.ts';
 
 const textWriter = new ByteWriter();
@@ -7,15 +10,16 @@ const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789
 
 const codeOfDigit = Uint8Array.from(ALPHABET, (character) => character.charCodeAt(0));
 
-/** The inverse; -1 for characters that are no digit. */
+/** The digit value of each character code, or -1 for characters outside the alphabet. */
 const digitOfCode = new Int8Array(128).fill(-1);
 codeOfDigit.forEach((code, digit) => {
   digitOfCode[code] = digit;
 });
 
 /**
- * Our own code, because Node.js 24 has no `Uint8Array.prototype.toBase64`, and `btoa` with the
- * three replacements that base64url needs takes three times as long.
+ * Encodes bytes as base64url. It is handwritten because Node.js 24 has no
+ * `Uint8Array.prototype.toBase64`, and `btoa` with the three replacements that base64url needs is
+ * three times slower.
  */
 export function encodeBase64Url(bytes: Uint8Array): string {
   textWriter.reset();

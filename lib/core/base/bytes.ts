@@ -1,16 +1,19 @@
 /**
- * Reading and writing bytes: a writer that grows, a reader that checks, and binary strings. Numbers
- * are little-endian.
+ * Binary serialization: a growable writer, a bounds-checked reader, and binary strings. Numbers are
+ * little-endian.
  *
- * A binary string holds one byte in each character (0-255). Keys have this form, because a
- * JavaScript `Map` can look up a string but not a byte array. In Node.js, `Buffer` converts them;
- * in browsers, plain loops do.
+ * A binary string holds one byte (0-255) in each character. Keys have this form because a
+ * JavaScript `Map` can look up a string by value, but not a byte array. Node.js converts binary
+ * strings with `Buffer` methods, and browsers with plain loops.
  *
- * Invariant: a reader never reads past its end. It throws {@link MalformedError} instead.
+ * Invariant: a reader never reads past the end of its input. It throws {@link MalformedError}
+ * instead.
  */
 import { assert } from './assert.ts';
 
-/** Thrown by {@link ByteReader} on input that is cut off or out of range. */
+/**
+ * The error that {@link ByteReader} throws if its input is truncated or a value is out of range.
+ */
 export class MalformedError extends Error {
   override readonly name = 'MalformedError';
 }
@@ -21,8 +24,9 @@ const { get: typedArrayNameOf } = Object.getOwnPropertyDescriptor(
 ) as { get(this: unknown): string | undefined };
 
 /**
- * True for a `Uint8Array` of any JavaScript context: Jest and `node:vm` give programs a class of
- * their own. False for proxies, and for objects that only have the prototype.
+ * Returns true for a `Uint8Array` of any JavaScript realm, since Jest and `node:vm` give
+ * applications their own class. Returns false for proxies, and for objects that merely inherit the
+ * prototype.
  */
 export function isBytes(value: unknown): value is Uint8Array {
   return typedArrayNameOf.call(value) === 'Uint8Array';
@@ -36,10 +40,13 @@ interface Latin1Methods {
 
 const latin1 = (globalThis as { Buffer?: { prototype: Latin1Methods } }).Buffer?.prototype ?? null;
 
-/** For shorter strings a loop is faster than native code: `bench/micro/bytes.bench.ts`. */
+/**
+ * The minimum string length for native conversion. A loop is faster for shorter strings (see
+ * `bench/micro/bytes.bench.ts`).
+ */
 const NATIVE_LENGTH_MIN = 12;
 
-/** The caller makes sure that the text fits. */
+/** Writes a binary string into `target` at `offset`. The caller must ensure that it fits. */
 export function writeBinaryString(target: Uint8Array, offset: number, text: string): void {
   if (latin1 !== null && text.length >= NATIVE_LENGTH_MIN) {
     latin1.latin1Write.call(target, text, offset, text.length);
@@ -65,7 +72,7 @@ export function binaryStringOf(bytes: Uint8Array): string {
   return readBinaryString(bytes, 0, bytes.length);
 }
 
-/** From this length on, comparing words of four bytes is faster than comparing bytes. */
+/** The minimum length at which comparing 4-byte words is faster than comparing single bytes. */
 const WORDS_LENGTH_MIN = 64;
 
 export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
@@ -77,8 +84,8 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
 }
 
 /**
- * The index of the first word of four bytes that differs, or of the bytes after the last whole
- * word.
+ * Returns the offset of the first 4-byte word that differs, or the offset after the last complete
+ * word if all are equal.
  */
 function equalWordsEnd(a: Uint8Array, b: Uint8Array): number {
   const [left, right] = [viewOf(a), viewOf(b)];
@@ -98,9 +105,9 @@ let slab = new Uint8Array(0);
 let slabUsed = 0;
 
 /**
- * Returns uninitialised memory. Small pieces are cut from a larger block, because each typed array
- * with a buffer of its own costs an allocation outside the heap. Never transfer the buffer: others
- * share it.
+ * Allocates uninitialized memory. Small allocations are slices of a shared slab, because a typed
+ * array with its own buffer costs an off-heap allocation. Never transfer the result's buffer, since
+ * other arrays may share it.
  */
 export function allocateBytes(size: number): Uint8Array {
   if (size > SHARED_BYTES_MAX) return new Uint8Array(size);
@@ -124,7 +131,10 @@ export function copyBytes(bytes: Uint8Array): Uint8Array {
 
 const encoder = new TextEncoder();
 
-/** Text as UTF-8. Short ASCII shares its buffer, which takes a quarter of the time: see {@link allocateBytes}. */
+/**
+ * Encodes a string as UTF-8. A short ASCII string is written into the slab of
+ * {@link allocateBytes}, which is four times faster than allocating a buffer.
+ */
 export function bytesOfText(text: string): Uint8Array {
   if (text.length > SHARED_BYTES_MAX) return encoder.encode(text);
   const bytes = allocateBytes(text.length);
@@ -132,14 +142,14 @@ export function bytesOfText(text: string): Uint8Array {
 }
 
 /**
- * The same bytes with a buffer of their own size. A view keeps the whole buffer alive, and a message to
- * another thread carries all of it.
+ * Returns the bytes in a buffer of exactly their size, copying them if necessary. A view would keep
+ * its entire buffer alive, and a message to another thread would copy all of that buffer.
  */
 export function withOwnBuffer(bytes: Uint8Array): Uint8Array {
   return bytes.length === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes);
 }
 
-/** An empty writer frees a buffer of more bytes instead of using it again. */
+/** The largest buffer that a writer keeps for reuse when it is emptied. */
 const KEPT_BYTES_MAX = 1 << 20;
 
 export class ByteWriter {
@@ -155,7 +165,8 @@ export class ByteWriter {
   private reserve(size: number): void {
     const needed = this.length + size;
     if (needed <= this.bytes.length) return;
-    // `transfer` frees the old buffer at once. The garbage collector would be too late under load.
+    // `transfer` frees the old buffer immediately. Under load, the garbage collector would free it
+    // too late.
     this.bytes = new Uint8Array(
       this.bytes.buffer.transfer(Math.max(needed, this.bytes.length * 2)),
     );
@@ -185,7 +196,10 @@ export class ByteWriter {
     this.length += 8;
   }
 
-  /** Writes a whole number from 0 to 2^53 - 1 with seven bits in each byte, the low ones first. */
+  /**
+   * Writes an integer from 0 to 2^53 - 1 as a varint: seven bits per byte, least significant bits
+   * first.
+   */
   varint(value: number): void {
     this.reserve(8);
     let rest = value;
@@ -196,7 +210,7 @@ export class ByteWriter {
     this.bytes[this.length++] = rest;
   }
 
-  /** Writes the length and then the string, of one byte for each character. */
+  /** Writes a length-prefixed binary string, with one byte per character. */
   binaryString(text: string): void {
     this.varint(text.length);
     this.reserve(text.length);
@@ -204,13 +218,13 @@ export class ByteWriter {
     this.length += text.length;
   }
 
-  /** Writes the length and then the bytes. */
+  /** Writes a length-prefixed byte array. */
   blob(bytes: Uint8Array): void {
     this.varint(bytes.length);
     this.raw(bytes);
   }
 
-  /** Makes room for `size` bytes that are written later. @returns where they begin */
+  /** Reserves `size` bytes that are filled in later, and returns their offset. */
   skip(size: number): number {
     this.reserve(size);
     const start = this.length;
@@ -219,9 +233,10 @@ export class ByteWriter {
   }
 
   /**
-   * Writes the length plus one and then the bytes; for `null` a zero.
+   * Writes a nullable byte array: its length plus one followed by the bytes, or a single zero for
+   * `null`.
    *
-   * @param head Written before the bytes, as a part of them.
+   * @param head A prefix that is written before `bytes` and counts as part of the array.
    */
   optionalBlob(bytes: Uint8Array | null, head = NO_BYTES): void {
     this.varint(bytes === null ? 0 : head.length + bytes.length + 1);
@@ -248,33 +263,35 @@ export class ByteWriter {
     this.view.setFloat64(offset, value, true);
   }
 
-  /** A view of the written bytes. The next write may change them. */
+  /** Returns a view of the bytes written so far. The next write may invalidate the view. */
   peek(): Uint8Array {
     return this.bytes.subarray(0, this.length);
   }
 
-  /**
-   * Empties the writer. Returns the written bytes in a buffer of their own, which may be
-   * transferred.
-   */
+  /** Empties the writer and returns its contents in a separate buffer, which may be transferred. */
   take(): Uint8Array<ArrayBuffer> {
     const { bytes, length } = this;
     this.length = 0;
-    // A copy costs little beside the memory for it, and the writer keeps its buffer.
+    // Copying a small result costs little more than allocating it, and lets the writer reuse its
+    // buffer.
     if (length <= KEPT_BYTES_MAX) return bytes.slice(0, length);
     this.restart();
-    // Half of the buffer may be unused. With that room in it, frames of large values cost more time.
+    // Up to half of the buffer may be unused. It is trimmed because frames with large values are
+    // slower with that slack.
     return new Uint8Array(bytes.buffer.transfer(length));
   }
 
-  /** Empties the writer. The returned bytes may share their buffer: see {@link allocateBytes}. */
+  /**
+   * Empties the writer and returns its contents. The result may share its buffer (see
+   * {@link allocateBytes}).
+   */
   takeSmall(): Uint8Array {
     const taken = copyBytes(this.peek());
     this.length = 0;
     return taken;
   }
 
-  /** Empties the writer. @returns a character for each byte */
+  /** Empties the writer and returns its contents as a binary string. */
   takeBinaryString(): string {
     const text = readBinaryString(this.bytes, 0, this.length);
     this.length = 0;
@@ -293,9 +310,14 @@ export class ByteWriter {
   }
 }
 
-/** A reader is made for each frame and record. Without `declare` its fields would be set twice, first to `undefined`. */
+/**
+ * A bounds-checked reader of bytes. One is created for every frame and record, so its fields use
+ * `declare` to avoid being initialized twice.
+ */
 export class ByteReader {
-  /** Made when first needed: most small inputs contain no number of a fixed size. */
+  /**
+   * The view for fixed-size numbers. It is created lazily, because most small inputs contain none.
+   */
   declare private dataView: DataView | null;
   declare readonly bytes: Uint8Array;
   declare offset: number;
@@ -314,7 +336,7 @@ export class ByteReader {
     return this.dataView;
   }
 
-  /** Skips `size` bytes. @returns where they begin */
+  /** Skips `size` bytes and returns the offset of the first one. */
   skip(size: number): number {
     const start = this.offset;
     if (size > this.end - start) throw new MalformedError('unexpected end of data');
@@ -362,32 +384,34 @@ export class ByteReader {
     return readBinaryString(this.bytes, start, start + length);
   }
 
-  /** Reads a length and then as many bytes. Returns a view, which keeps the whole input alive. */
+  /**
+   * Reads a length-prefixed byte array. The result is a view, which keeps the entire input alive.
+   */
   blob(): Uint8Array {
     return this.raw(this.varint());
   }
 
-  /** Reads what {@link ByteWriter.optionalBlob} wrote. */
+  /** Reads a nullable byte array, as written by {@link ByteWriter.optionalBlob}. */
   optionalBlob(): Uint8Array | null {
     const size = this.varint();
     return size === 0 ? null : this.raw(size - 1);
   }
 
-  /** Returns a view, which keeps the whole input alive. */
+  /** Reads `length` bytes. The result is a view, which keeps the entire input alive. */
   raw(length: number): Uint8Array {
     const start = this.skip(length);
     return this.bytes.subarray(start, start + length);
   }
 
-  /** The next value of a type that knows how to read itself. */
+  /** Reads the next value with the given type's own `read` method. */
   read<T>(type: { read(reader: ByteReader): T }): T {
     return type.read(this);
   }
 }
 
 /**
- * Allocates memory that all threads see. Without `SharedArrayBuffer`, as in some browsers, there is
- * one thread.
+ * Allocates memory that all threads can share. Some browsers have no `SharedArrayBuffer`, but
+ * Ringlet uses only one thread there, so a plain buffer is enough.
  */
 export function shareMemory(byteLength: number): SharedArrayBuffer {
   if (typeof SharedArrayBuffer !== 'undefined') return new SharedArrayBuffer(byteLength);

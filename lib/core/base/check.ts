@@ -1,22 +1,26 @@
 /**
- * Checks of options and arguments that an application passes. Each error names the option, shows
- * what was passed and says what is expected.
+ * Validation of the options and arguments that an application passes. Each error names the option,
+ * shows the value that was passed and says what was expected.
  */
 import { type ErrorCode, messageOf, RingletError, typeName } from '../errors.ts';
 import { equivalentName, suggestion } from './suggestion.ts';
 
-/** Stands for options that a caller did not pass. */
+/**
+ * The default for an omitted options argument. {@link readOptions} skips validation for this
+ * object.
+ */
 export const noOptions = Object.freeze({});
 
 /**
- * Copies options, so that a later change by the caller cannot undo a check. Ignores inherited
- * properties: a polluted prototype must not set options.
+ * Validates the names of options and returns a copy, so that the caller cannot change a value after
+ * it was validated. Inherited properties are ignored, so that prototype pollution cannot set
+ * options.
  *
  * @param what The kind of option for error messages, such as `node option`.
  * @param elsewhere The paths of related options at other levels, such as `limits.keyBytesMax`. They
  * are suggested if the user has put one of them at this level.
  * @throws {RingletError} RINGLET_OPTION_UNKNOWN if a name is not in `known`, RINGLET_OPTION_INVALID
- * if `options` is no plain object or cannot be read
+ * if `options` is not a plain object or cannot be read
  */
 export function readOptions<T extends object>(
   what: string,
@@ -34,7 +38,10 @@ export function readOptions<T extends object>(
   return own;
 }
 
-/** An equivalent name at any level is a better guess than a similar spelling at this level. */
+/**
+ * Returns the advice for an unknown option name. An equivalent name at any level is preferred to a
+ * similar spelling at this level.
+ */
 function adviseOnUnknown(
   name: string,
   names: readonly string[],
@@ -47,7 +54,7 @@ function adviseOnUnknown(
   return `Did you mean ${path === other ? 'the top-level option ' : ''}\`${path}\`?`;
 }
 
-/** A longer list would make the error message hard to read. */
+/** The maximum number of valid names that an error lists. A longer list would be hard to read. */
 const NAMES_LISTED_MAX = 24;
 
 function listValidNames(names: readonly string[]): string {
@@ -81,13 +88,13 @@ export function checkFunction(name: string, value: unknown): void {
 }
 
 /**
- * @returns `null` if none is given.
+ * Validates a `signal` option, and returns `null` if it was omitted.
  *
- * @throws {RingletError} RINGLET_OPTION_INVALID unless it is an AbortSignal
+ * @throws {RingletError} RINGLET_OPTION_INVALID unless `signal` is an AbortSignal
  */
 export function checkSignal(signal: unknown): AbortSignal | null {
   if (signal === undefined) return null;
-  // jsdom, and so Jest, has an AbortSignal class of its own.
+  // The type name is checked too, because jsdom (which Jest uses) has its own AbortSignal class.
   if (signal instanceof AbortSignal || typeName(signal) === 'AbortSignal') {
     return signal as AbortSignal;
   }
@@ -133,12 +140,12 @@ export function checkNumber(
   throw invalidOption(name, value, `a number from ${min} to ${max}`, code);
 }
 
-/** False for NaN too. */
+/** Returns true if `value` is a number from `min` to `max`, which excludes NaN. */
 export function isNumber(value: unknown, min: number, max: number): value is number {
   return typeof value === 'number' && value >= min && value <= max;
 }
 
-/** The error for an option or an argument whose value is not allowed. */
+/** Creates the error for an option or argument with an invalid value. */
 export function invalidOption(
   name: string,
   value: unknown,
@@ -148,13 +155,16 @@ export function invalidOption(
   return new RingletError(code, `Invalid ${name}: got ${show(value)}, expected ${expected}`);
 }
 
-/** The error for two options that exclude each other. */
+/** Creates the error for two mutually exclusive options. */
 export function conflictingOptions(first: string, second: string): RingletError {
   const problem = `The options \`${first}\` and \`${second}\` cannot be used together`;
   return new RingletError('RINGLET_OPTION_INVALID', problem, { advice: 'Pass only one of them.' });
 }
 
-/** Internal operations that do not correspond to one public method. */
+/**
+ * The names that error messages use for internal operations that do not correspond to one public
+ * method.
+ */
 const operationNames: ReadonlyMap<string, string> = new Map([
   ['scan', 'Scan'],
   ['change', 'Ring change'],
@@ -162,7 +172,10 @@ const operationNames: ReadonlyMap<string, string> = new Map([
   ['maps', 'Map request'],
 ]);
 
-/** Names an operation at the start of an error message: `set` becomes `set()`. */
+/**
+ * Formats an operation's name for the start of an error message. For example, `set` becomes
+ * `set()`.
+ */
 export function callName(operation: string): string {
   return operationNames.get(operation) ?? operation.replace(/^\w+/, '$&()');
 }

@@ -1,4 +1,4 @@
-/** The interface of codecs. */
+/** The interface of codecs, which convert an application's values to bytes and back. */
 
 /**
  * Serializes values of type `T` to bytes and back. The built-in codecs are `json()`, `string`,
@@ -28,14 +28,19 @@ export interface Codec<T> {
   fieldAt?(value: T, path: string): unknown;
 }
 
-/** @param bytesMax A longer result is refused, so it need not be made. */
+/**
+ * The `encode` function of a codec.
+ *
+ * @param bytesMax The size limit. A larger result would be rejected, so the codec may fail early.
+ */
 type Encode = (value: never, bytesMax?: number) => Uint8Array;
 
 const exclusive = new WeakSet<Encode>();
 
 /**
- * Marks an `encode` whose bytes nobody else has. A write keeps them. It copies those of other codecs,
- * because the application may change them while the write waits.
+ * Marks an `encode` function as always returning fresh bytes that nothing else references, so a
+ * write can use them without a copy. The results of other codecs are copied, because the
+ * application could modify them while the write is queued.
  */
 export function exclusiveEncode<Own extends Encode>(encode: Own): Own {
   exclusive.add(encode);

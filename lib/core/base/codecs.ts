@@ -1,8 +1,8 @@
 /**
- * Value codecs: how a bucket turns an application's values into bytes and back.
+ * The built-in `bytes` and `string` codecs.
  *
- * Invariant: a value that would not come back as it was is refused when it is written, not when it
- * is read.
+ * Invariant: a value that would not survive a round trip unchanged is rejected when it is written,
+ * not when it is read.
  */
 import { RingletError, typeName } from '../errors.ts';
 import { isBytes } from './bytes.ts';

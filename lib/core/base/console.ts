@@ -1,2 +1,2 @@
-/** The name of a method that Node.js's `console.log` calls to print an object. */
+/** The symbol of the method that `console.log` calls in Node.js to format an object. */
 export const inspect: unique symbol = Symbol.for('nodejs.util.inspect.custom');

@@ -1,15 +1,15 @@
 /**
- * A queue of items that are due at some time, as a binary heap. The simulator's events, the timers
- * of nodes and delayed envelopes all wait in one.
+ * A priority queue ordered by due time, implemented as a binary heap. It holds the simulator's
+ * events, the timers of nodes and delayed network messages.
  *
- * Invariant: items leave by due time; items with the same due time leave in the order of their
- * arrival.
+ * Invariant: items are removed in order of due time, and items with the same due time in insertion
+ * order.
  */
 import { assert } from './assert.ts';
 
 interface DelayedItem<T> {
   readonly dueMs: number;
-  /** Counts arrivals, to order items with the same due time. */
+  /** The insertion counter, which orders items with the same due time. */
   readonly sequence: number;
   readonly item: T;
 }
@@ -18,7 +18,10 @@ function isBefore(a: DelayedItem<unknown>, b: DelayedItem<unknown>): boolean {
   return a.dueMs < b.dueMs || (a.dueMs === b.dueMs && a.sequence < b.sequence);
 }
 
-/** Has no limit of its own: its user bounds the number of items. */
+/**
+ * A queue of items ordered by due time. It is unbounded, so the caller must limit the number of
+ * items.
+ */
 export class DelayQueue<T> {
   private heap: DelayedItem<T>[] = [];
   private sequence = 0;
@@ -27,7 +30,7 @@ export class DelayQueue<T> {
     return this.heap.length;
   }
 
-  /** When the first item is due; Infinity if the queue is empty. */
+  /** The due time of the first item, or Infinity if the queue is empty. */
   get dueMs(): number {
     return this.heap[0]?.dueMs ?? Number.POSITIVE_INFINITY;
   }
@@ -50,7 +53,7 @@ export class DelayQueue<T> {
     this.heap[index] = entry;
   }
 
-  /** Looks at every item until one matches. */
+  /** Returns true if any item matches. This is a linear scan. */
   some(isWanted: (item: T) => boolean): boolean {
     return this.heap.some(({ item }) => isWanted(item));
   }
@@ -64,14 +67,14 @@ export class DelayQueue<T> {
     return first.item;
   }
 
-  /** Removes all items but those that match. */
+  /** Keeps only the items that match. */
   retain(isWanted: (item: T) => boolean): void {
     const kept = this.heap.filter(({ item }) => isWanted(item));
-    // A sorted list is a heap.
+    // A sorted array is a valid heap.
     this.heap = kept.sort((a, b) => (isBefore(a, b) ? -1 : 1));
   }
 
-  /** Overwrites the first entry with `entry` and moves that down to its place. */
+  /** Replaces the root of the heap with `entry` and sifts it down. */
   private sink(entry: DelayedItem<T>): void {
     const { heap } = this;
     let index = 0;

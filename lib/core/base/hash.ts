@@ -1,12 +1,12 @@
 /**
- * Hash functions for bytes and binary strings: MurmurHash3 (x86, 32 bits), and a 64-bit key hash of
- * two such lanes in one pass. They use integer arithmetic alone, so every engine gives the same
- * results.
+ * Hash functions for bytes and binary strings: MurmurHash3 (x86, 32 bits), and a 64-bit key hash
+ * that computes two such 32-bit lanes in one pass. They use only integer arithmetic, so all
+ * JavaScript engines give the same results.
  *
- * None is a cryptographic hash. With a secret seed, the key hash is unpredictable enough to place
- * keys.
+ * None of them is cryptographic. With a secret seed, the key hash is unpredictable enough for
+ * assigning keys to partitions.
  *
- * Keys are hashed once for each request, so speed matters: `bench/micro/hash.bench.ts`.
+ * Every request hashes its key, so speed matters (see `bench/micro/hash.bench.ts`).
  */
 
 const C1 = 0xcc9e2d51 | 0;
@@ -38,7 +38,10 @@ function blockAt(text: string, index: number): number {
   );
 }
 
-/** The last characters. With {@link blockAt}, which would read behind the end, hashing takes twice as long. */
+/**
+ * Packs the last one to three characters into a block. Using {@link blockAt} would read past the
+ * end of the string, which makes hashing twice as slow.
+ */
 function tailAt(text: string, index: number): number {
   let tail = 0;
   for (let shift = 0; index < text.length; index++, shift += 8)
@@ -46,7 +49,7 @@ function tailAt(text: string, index: number): number {
   return tail;
 }
 
-/** MurmurHash3 of a binary string: a whole number from 0 to 2^32 - 1. */
+/** Returns the MurmurHash3 of a binary string, as an unsigned 32-bit integer. */
 export function hashString(text: string, seed: number): number {
   let hash = seed | 0;
   const end = text.length & ~3;
@@ -55,7 +58,7 @@ export function hashString(text: string, seed: number): number {
   return finish(hash, text.length);
 }
 
-/** MurmurHash3 of bytes from `start` to `end`: a whole number from 0 to 2^32 - 1. */
+/** Returns the MurmurHash3 of the bytes from `start` to `end`, as an unsigned 32-bit integer. */
 export function hashBytes(bytes: Uint8Array, seed: number, start = 0, end = bytes.length): number {
   let hash = seed | 0;
   const length = end - start;
@@ -77,7 +80,7 @@ export function hashBytes(bytes: Uint8Array, seed: number, start = 0, end = byte
   return finish(hash, length);
 }
 
-/** The 32-bit halves of a 64-bit hash. `high` alone decides the partition. */
+/** The 32-bit halves of a 64-bit hash. Only `high` determines a key's partition. */
 export interface KeyHash {
   readonly high: number;
   readonly low: number;
@@ -91,13 +94,14 @@ export function createHashSeed(seed: number): HashSeed {
 }
 
 /**
- * Results of {@link absorbKey}. Numbers in a typed array are never boxed, which saves allocations.
+ * The output of {@link absorbKey}. A typed array avoids allocations, because its numbers are never
+ * boxed.
  */
 const lanes = new Int32Array(2);
 
 /**
- * Hashes `text` into both {@link lanes} in one pass; the low one is final. Hot:
- * `bench/micro/hash.bench.ts`.
+ * Hashes `text` into both {@link lanes} in one pass, and finalizes only the low lane. This is a hot
+ * path (see `bench/micro/hash.bench.ts`).
  */
 function absorbKey(text: string, seed: HashSeed): void {
   let high = seed.high | 0;
@@ -120,10 +124,10 @@ function absorbKey(text: string, seed: HashSeed): void {
 }
 
 /**
- * The high half of {@link hashKey}, without allocating an object.
+ * Returns the high half of {@link hashKey} without allocating an object.
  *
- * It depends on both lanes. For one MurmurHash3 lane, sets of keys are known that collide with
- * every seed; all keys of such a set would land in one partition.
+ * The result depends on both lanes. For a single MurmurHash3 lane, there are known sets of keys
+ * that collide under every seed, and all keys of such a set would land in one partition.
  */
 export function hashKeyHigh(text: string, seed: HashSeed): number {
   absorbKey(text, seed);
@@ -135,12 +139,12 @@ export function hashKey(text: string, seed: HashSeed): KeyHash {
   return { high, low: lanes[1]! >>> 0 };
 }
 
-/** A fixed seed: nodes compare these hashes, and must compute them alike. */
+/** The seed of record digests. It is fixed, because nodes compare their digests with each other. */
 const ENTRY_SEED: HashSeed = { high: 0x52656331, low: 0x6f726432 };
 
 /**
- * Hashes a key and its record into 64 bits, in one pass. `target` gets the high half, then the low
- * one. Hot: `bench/micro/hash-tree.bench.ts`.
+ * Computes the 64-bit hash of a key and its record in one pass, and writes the high half and then
+ * the low half to `target`. This is a hot path (see `bench/micro/hash-tree.bench.ts`).
  */
 export function hashEntry(target: Uint32Array, text: string, bytes: Uint8Array): void {
   absorbKey(text, ENTRY_SEED);

@@ -1,17 +1,17 @@
 /**
- * Keys and values as people read and write them in JSON, whatever codec wrote their bytes: text stands as it is, other
- * bytes as `{"base64":"…"}`.
+ * The human-readable JSON representation of keys and values, which does not depend on the codec
+ * that wrote them. Valid UTF-8 appears as text, and other bytes as `{"base64":"…"}`.
  */
 import { typeName } from '../errors.ts';
 import { binaryStringOf, bytesOfBinaryString, isBytes } from './bytes.ts';
 import { readOptions } from './check.ts';
 import type { ItemKey, Key } from './key.ts';
 
-/** The content of a value. It has exactly one of these members. */
+/** The JSON representation of a value's bytes. Exactly one of the members is present. */
 export interface ContentMembers {
-  /** The value's bytes are what `JSON.stringify` makes of this. */
+  /** A JSON value whose `JSON.stringify` output is the stored bytes. */
   readonly json?: unknown;
-  /** The value's bytes are the UTF-8 of this. */
+  /** A string whose UTF-8 encoding is the stored bytes. */
   readonly text?: string;
   readonly base64?: string;
 }
@@ -19,13 +19,13 @@ export interface ContentMembers {
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** Formats a key as JSON: text, or `{"base64":"…"}`, or a list of a group and a key in it. */
+/** Formats a key as JSON: a string, `{"base64":"…"}`, or a `[group, key]` array. */
 export function formatItemKey(key: ItemKey): string {
   if (typeof key === 'string') return JSON.stringify(key);
   return isBytes(key) ? `{${formatBase64(key)}}` : `[${key.map(formatItemKey).join()}]`;
 }
 
-/** The member of {@link ContentMembers} for these bytes, without braces. */
+/** Formats bytes as the matching member of {@link ContentMembers}, without the enclosing braces. */
 export function formatBytes(bytes: Uint8Array): string {
   const text = textOf(bytes);
   if (text === null) return formatBase64(bytes);
@@ -36,7 +36,7 @@ function formatBase64(bytes: Uint8Array): string {
   return `"base64":"${btoa(binaryStringOf(bytes))}"`;
 }
 
-/** `null` if the bytes are no UTF-8. */
+/** Decodes UTF-8, or returns `null` if the bytes are not valid UTF-8. */
 export function textOf(bytes: Uint8Array): string | null {
   try {
     return decoder.decode(bytes);
@@ -45,7 +45,10 @@ export function textOf(bytes: Uint8Array): string | null {
   }
 }
 
-/** The value that a person looks for in an index: JSON if it is any, else text. */
+/**
+ * Parses the value that a user typed to query an index. Input that is not valid JSON is treated as
+ * a string.
+ */
 export function parseIndexValue(text: string): string | number | boolean | null {
   try {
     return JSON.parse(text) as string | number | boolean | null;
@@ -63,7 +66,7 @@ export function isPlainJson(text: string): boolean {
   }
 }
 
-/** The inverse of {@link formatItemKey}, for parsed JSON. */
+/** Converts parsed JSON to a key. This is the inverse of {@link formatItemKey}. */
 export function parseItemKey(key: unknown): ItemKey {
   const isPair = Array.isArray(key) && key.length === 2;
   return isPair ? [parseKey(key[0]), parseKey(key[1])] : parseKey(key);
@@ -80,7 +83,11 @@ export function parseKey(key: unknown): Key {
   return parseBase64(base64);
 }
 
-/** @throws if it is not exactly one of the three */
+/**
+ * Converts the JSON representation of a value to bytes.
+ *
+ * @throws unless exactly one of `json`, `text` and `base64` is present and valid
+ */
 export function parseBytes(members: ContentMembers): Uint8Array {
   const [name, ...others] = Object.keys(members);
   if (name === undefined || others.length > 0) {
@@ -102,7 +109,7 @@ function parseBase64(base64: unknown): Uint8Array {
   try {
     if (typeof base64 === 'string') return bytesOfBinaryString(atob(base64));
   } catch {
-    // Refused below, like every other value that is not base64.
+    // Invalid base64 falls through to the error below.
   }
   throw new Error('The field `base64` is not a valid base64 string');
 }

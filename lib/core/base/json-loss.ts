@@ -1,23 +1,28 @@
 /**
- * Finds what `JSON.parse` would silently lose: digits of numbers that JavaScript cannot represent,
- * and members of an object that occur twice, of which it keeps the last.
+ * Detects data that `JSON.parse` would silently lose: digits of numbers that JavaScript cannot
+ * represent, and duplicate properties of an object, of which only the last is kept.
  */
 import { shorten, show } from './check.ts';
 
 const NUMBER = /-?\d[\d.eE+-]*/y;
 
-/** JavaScript keeps every number with this many significant digits. */
+/** The number of significant digits that a JavaScript number always preserves. */
 const DIGITS_EXACT = 15;
 
-/** `toPrecision` gives no more digits. Numbers with more are refused. */
+/** The maximum precision of `toPrecision`. Numbers with more digits are rejected. */
 const DIGITS_MAX = 100;
 
 /**
+ * Describes the first data loss that parsing `text` would cause, or returns `null` if there is
+ * none.
+ *
  * @param text Valid JSON.
- * @returns the first problem; `null` if `JSON.parse` keeps everything
  */
 export function findJsonLoss(text: string): string | null {
-  /** For each object around the present position the names seen in it; `null` for a list. */
+  /**
+   * This stack has the property names seen so far in each enclosing object, and `null` for each
+   * enclosing array.
+   */
   const around: (Set<string> | null)[] = [];
   for (let index = 0; index < text.length; index++) {
     const character = text[index]!;
@@ -65,8 +70,8 @@ function isName(text: string, end: number): boolean {
 }
 
 /**
- * True if JavaScript keeps all digits of the number. It is converted to a number and back, and compared:
- * as JavaScript writes it, or with as many digits as it had.
+ * Returns true if all digits of a numeric literal survive a round trip through a JavaScript number.
+ * The number may be formatted either in the default way or with the literal's precision.
  */
 function isKept(number: string): boolean {
   const digits = significantDigits(number);
@@ -78,7 +83,10 @@ function isKept(number: string): boolean {
   return !Number.isInteger(value) && significantDigits(value.toPrecision(digits.length)) === digits;
 }
 
-/** The digits of a number without sign, point, exponent, leading and trailing zeros. */
+/**
+ * Returns the digits of a numeric literal without its sign, decimal point, exponent, and leading
+ * and trailing zeros.
+ */
 function significantDigits(number: string): string {
   const digits = number
     .replace(/[eE].*$/, '')

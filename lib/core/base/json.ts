@@ -1,17 +1,20 @@
 /**
- * The codec for JSON, which maps use unless they are opened with another.
+ * The JSON codec, which is the default for maps.
  *
- * Invariant: nothing changes in silence. What JSON would drop is refused when it is written. Dates and
- * buffers, which JSON turns into something else, come back as they were: see {@link mark}.
+ * Invariant: no value changes silently. Values that JSON would drop are rejected when they are
+ * written. Dates and Buffers, which JSON would convert to other types, are restored when they are
+ * read (see {@link mark}).
  */
 import { RingletError, typeName } from '../errors.ts';
 import { binaryStringOf, bytesOfBinaryString, bytesOfText, isBytes } from './bytes.ts';
 import { checkInteger, shorten } from './check.ts';
 import { type Codec, exclusiveEncode } from './codec.ts';
 
-/** Levels of nesting that {@link json} accepts. */
+/** The default nesting depth that {@link json} accepts. */
 const DEPTH_DEFAULT = 64;
-/** With many more levels, `JSON.stringify` would overflow the stack. */
+/**
+ * The highest allowed `depthMax`. Much deeper values would overflow the stack in `JSON.stringify`.
+ */
 const DEPTH_MAX = 1000;
 
 const encoder = new TextEncoder();
@@ -44,7 +47,8 @@ export function json<T>(options: { readonly depthMax?: number } = {}): Codec<T> 
       check.value(value);
       const marked = check.hasMarks ? withMarkedBuffers({ value }).value : value;
       const text = JSON.stringify(marked, check.hasMarks ? mark : undefined);
-      // An application that calls this itself may transfer the buffer.
+      // Only Ringlet passes `bytesMax`. An application that calls `encode` directly may transfer
+      // the buffer, so it gets an unshared one.
       return bytesMax === undefined ? encoder.encode(text) : bytesOfText(text);
     }),
     decode(encoded: Uint8Array): T {
@@ -56,19 +60,26 @@ export function json<T>(options: { readonly depthMax?: number } = {}): Codec<T> 
 
 // ------------------------------------------------------------------------------------------- dates and buffers
 
-/** Newer than the types of TypeScript. Without them, in some browsers, dates come back as text. */
+/**
+ * TypeScript has no type for `JSON.rawJSON` yet. In browsers that lack it, dates are read back as
+ * strings.
+ */
 const { rawJSON } = JSON as { rawJSON?: (text: string) => unknown };
 type Reviver = (key: string, value: unknown) => unknown;
 
-/** How an escaped letter of {@link mark} begins. Control characters are escaped in the same way. */
+/**
+ * The start of the escape sequence with which {@link mark} tags dates and Buffers. Escaped control
+ * characters start the same way.
+ */
 const MARK = '\\u00';
 const MARKED_DATE = /^"[-+\d]+-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}\\u005a"$/;
 const MARKED_BUFFER = /^"\\u0064ata:;base64,/;
 
 /**
- * Writes a date as the text that JSON has for it, and a buffer as a data URL, but one letter of each as
- * `\u005a` or `\u0064`. Every parser reads the same text. `JSON.stringify` never writes a
- * letter in this way, so {@link revive} knows both from texts of the application.
+ * The `JSON.stringify` replacer that tags dates and Buffers. It writes a date as an ISO string and
+ * a Buffer as a data URL, with one letter escaped as `\u005a` or `\u0064`. The escape does not
+ * change the string for other parsers. `JSON.stringify` never escapes letters, so {@link revive}
+ * can distinguish tagged values from the application's own strings.
  */
 function mark(this: unknown, key: string, value: unknown): unknown {
   const source = (this as Record<string, unknown>)[key];
@@ -81,8 +92,9 @@ function mark(this: unknown, key: string, value: unknown): unknown {
 }
 
 /**
- * The same object or list, or a copy with the text of each buffer that is in it. `JSON.stringify` must not
- * come across a buffer, because its `toJSON` makes a list of numbers that takes many times its bytes.
+ * Returns a shallow copy of an object or array in which each Buffer is replaced by its tagged
+ * string, or the original if it has no Buffers. `JSON.stringify` must never see a Buffer, because
+ * its `toJSON` creates an array of numbers that is many times larger.
  */
 function withMarkedBuffers<Holder extends object>(holder: Holder): Holder {
   const members: readonly unknown[] = Array.isArray(holder) ? holder : Object.values(holder);
@@ -108,34 +120,36 @@ interface BufferClass {
   isBuffer(value: unknown): boolean;
 }
 
-/** Browsers have none. */
+/** The `Buffer` class of Node.js, or `undefined` in browsers. */
 const nodeBuffer = (globalThis as { Buffer?: BufferClass }).Buffer;
 
-/** A test may replace the global one. */
+/** The original `Date` class, captured because fake timers in tests may replace the global one. */
 const { Date: RealDate } = globalThis;
 
 function isDate(value: unknown): value is Date {
   return typeof value === 'object' && typeName(value) === 'Date';
 }
 
-/** A buffer is an array of bytes with a `toJSON`, also where a test runner has a class of its own. */
+/**
+ * Returns true for a Node.js Buffer, even under a test runner that has its own `Uint8Array` class.
+ */
 function isBuffer(value: unknown): value is Uint8Array {
   return isBytes(value) && 'toJSON' in value && nodeBuffer?.isBuffer(value) === true;
 }
 
-// ------------------------------------------------------------------------------------------- what is refused
+// ------------------------------------------------------------------------------------- validation
 
 const USE_STRUCTURED = 'use the `structured()` codec from `ringlet/structured`';
 
-/** Looks through a value before it is written. */
+/** Traverses a value before it is encoded, and throws if JSON cannot represent some part of it. */
 class JsonCheck {
-  /** There are dates or buffers. */
+  /** True if the value contains dates or Buffers, which must be tagged. */
   hasMarks = false;
   private readonly depthMax: number;
   private readonly bytesMax: number;
-  /** Bytes of the text of all buffers. */
+  /** The total base64 size in bytes of the Buffers found so far. */
   private bufferBytes = 0;
-  /** The names and indexes that lead to the part that is looked at. */
+  /** The property names and array indexes that lead to the part being validated. */
   private readonly path: (string | number)[] = [];
 
   constructor(depthMax: number, bytesMax: number) {
@@ -143,7 +157,10 @@ class JsonCheck {
     this.bytesMax = bytesMax;
   }
 
-  /** Cycles need no check of their own: a cycle is deeper than any limit. */
+  /**
+   * Validates a value recursively. Cycles need no separate check, because they exceed the depth
+   * limit.
+   */
   value(value: unknown): void {
     switch (typeof value) {
       case 'string':
@@ -204,7 +221,7 @@ class JsonCheck {
     }
   }
 
-  /** Refuses buffers that are too large before anything is made of them. */
+  /** Enforces the size limit on Buffers before any memory is spent on encoding them. */
   private buffer({ length }: Uint8Array): void {
     this.bufferBytes += 4 * Math.ceil(length / 3);
     if (this.bufferBytes <= this.bytesMax) return;
@@ -227,7 +244,7 @@ class JsonCheck {
     });
   }
 
-  /** The name of the member that holds the value: `JSON.stringify` passes it to `toJSON`. */
+  /** The key of the current property or element, which `JSON.stringify` would pass to `toJSON`. */
   private get name(): string {
     return String(this.path.at(-1) ?? '');
   }
@@ -240,7 +257,9 @@ class JsonCheck {
 
 const PLAIN_NAME_PATTERN = /^[A-Za-z_$][\w$]{0,39}(\(\))?$/;
 
-/** The path as code would write it, on one line and at most 200 characters long. */
+/**
+ * Formats a property path as a JavaScript expression, on one line and truncated to 200 characters.
+ */
 function showPath(path: readonly (string | number)[]): string {
   const parts = path.map((name) => {
     if (typeof name === 'number') return `[${name}]`;
@@ -250,19 +269,21 @@ function showPath(path: readonly (string | number)[]): string {
 }
 
 /**
- * True for an instance of a class whose content is not in members that others can read, as far as that
- * can be told: it has none, or says that it is something else than an object.
+ * Returns true for a class instance that seems to keep its contents outside its enumerable
+ * properties, such as a Map. The heuristic is that it has no such properties, or that its type tag
+ * is not `Object`.
  */
 export function hidesContent(value: object): boolean {
   const prototype: object | null = Object.getPrototypeOf(value);
   if (prototype === null || prototype === Object.prototype) return false;
-  // Each JavaScript realm has its own `Object.prototype`: the only object that has `isPrototypeOf` and no prototype.
+  // The value may be a plain object of another realm. A realm's `Object.prototype` is the only
+  // object that has its own `isPrototypeOf` and no prototype.
   if (Object.getPrototypeOf(prototype) === null && Object.hasOwn(prototype, 'isPrototypeOf'))
     return false;
   return typeName(value) !== 'Object' || Object.keys(value).length === 0;
 }
 
-/** The name of an object's class, for messages. */
+/** Returns the name of an object's class for an error message. */
 export function classOf(value: object): string {
   const name: unknown = value.constructor?.name;
   return typeof name === 'string' && name !== '' ? name.slice(0, 40) : typeName(value);

@@ -1,7 +1,10 @@
-/** Intervals of the record keys in a partition. */
+/** Intervals of record keys within a partition. */
 import type { RecordKey } from './address.ts';
 
-/** The keys after `after`, up to and including `through`. `null` means no limit on that side. */
+/**
+ * The keys greater than `after`, up to and including `through`. A `null` bound means that the side
+ * is unbounded.
+ */
 export interface KeyInterval {
   readonly after: RecordKey | null;
   readonly through: RecordKey | null;
@@ -10,14 +13,14 @@ export interface KeyInterval {
 export const wholePartition: KeyInterval = Object.freeze({ after: null, through: null });
 
 /**
- * Stands for the greatest key of a prefix. A key with more bytes 255 in a row after the prefix
- * would be greater.
+ * The suffix that approximates the greatest key with a given prefix. Only a key that continues with
+ * more 0xff bytes is greater.
  */
 const PADDING = '\xff'.repeat(16);
 
 /**
- * An interval with all keys that begin with a prefix. It may hold a few others, such as keys with
- * 16 bytes 255 in a row, which are then compared too.
+ * Returns an interval that contains all keys with a prefix. It may also contain a few other keys,
+ * such as those with 16 consecutive 0xff bytes, which anti-entropy then compares too.
  */
 export function intervalOf(prefix: string): KeyInterval {
   if (prefix === '') return wholePartition;

@@ -1,52 +1,61 @@
 /**
- * Lets callers have a key one after the other.
+ * A per-key FIFO lock with deadlines, cancellation and backpressure. It serializes the operations
+ * of one thread on the same keys.
  *
  * Invariants:
- * 1. A key goes to its callers in the order in which they asked.
- * 2. A caller that asks for several keys stands in all their lines at once. So no two wait for each other.
- * 3. A caller that waits has done nothing yet, so an error that ends the wait is definite.
+ * 1. A key is granted to its callers in the order in which they requested it.
+ * 2. A caller that needs several keys joins all their wait lists atomically, so deadlock is
+ *    impossible.
+ * 3. A waiting caller has not done anything yet, so an error that ends the wait is definite.
  */
 import { abortError, RingletError, withCaller } from '../errors.ts';
 import { Alarm } from './alarm.ts';
 import { callName } from './check.ts';
 import type { StepTiming } from './time.ts';
 
-/** A request that wants keys, and how long it waits for them. */
+/** A request for keys, with the limits on how long it waits for them. */
 export interface Caller {
-  /** Names the caller's request in errors. */
+  /** The name of the caller's operation, for error messages. */
   readonly operation: string;
-  /** When the wait ends, by the clock of the queue. @default never */
+  /** The deadline of the wait, on the queue's monotonic clock. @default no deadline */
   readonly endMs?: number;
   /**
-   * The wait also ends when a request before it has failed, and none has succeeded for this long.
+   * The stall timeout. When an earlier request on the key fails, this caller fails too if it has
+   * waited this long without any request on the key succeeding.
    *
    * @default Infinity
    */
   readonly patienceMs?: number;
   readonly signal?: AbortSignal | null;
-  /** Memory that the request holds. @default 0 */
+  /** The memory in bytes that the request holds, which counts toward `bytesMax`. @default 0 */
   readonly bytes?: number;
 }
 
 interface QueueOptions {
   readonly time: StepTiming;
-  /** The most callers that may wait, over all keys. @default 100,000 */
+  /** The maximum number of waiting callers, across all keys. @default 100,000 */
   readonly waitingCountMax?: number;
-  /** Memory of all callers that wait, and of those in {@link KeyQueue.run}. @default Infinity */
+  /**
+   * The maximum total memory in bytes of all waiting callers and those in {@link KeyQueue.run}.
+   * @default Infinity
+   */
   readonly bytesMax?: number;
 }
 
-/** The requests that wait for a key which another one has. */
+/** The callers that are waiting for one locked key, in FIFO order. */
 interface WaitList {
   first: WaitListEntry | null;
   last: WaitListEntry | null;
-  /** When one of its requests succeeded while others waited; 0 if never. */
+  /**
+   * The last time that a request on this key succeeded while others were waiting, or 0 if none has.
+   */
   succeededMs: number;
 }
 
 /**
- * A caller in the line of a key that it does not have yet. The entries of a line are linked, because one
- * may leave from anywhere, and an array or a Set becomes slow when thousands leave at its front.
+ * A caller's position in the wait list of one key. The list is doubly linked because a caller can
+ * leave from any position, and because an array or a Set becomes slow when thousands of entries are
+ * removed from its front.
  */
 interface WaitListEntry {
   readonly waiting: Waiter;
@@ -59,7 +68,7 @@ interface Waiter {
   readonly caller: Caller;
   readonly sinceMs: number;
   readonly endMs: number;
-  /** Keys that it has already. */
+  /** The keys that have already been granted to this caller. */
   readonly held: string[];
   readonly entries: Set<WaitListEntry>;
   readonly begin: () => void;
@@ -69,14 +78,17 @@ interface Waiter {
 }
 
 /**
- * The line of every key that nobody has had to wait for. So taking a free key costs no
- * memory.
+ * The shared, empty wait list of all locked keys that have never had a waiter. It lets an
+ * uncontended lock avoid an allocation.
  */
 const UNCONTENDED: WaitList = Object.freeze({ first: null, last: null, succeededMs: 0 });
 
 const WAITING_COUNT_MAX = 100_000;
 
-/** With more deadlines there is more time between two looks at them, so that looking takes little of it. */
+/**
+ * The rate limit for checking deadlines. Each check scans all waiters that have one, so the
+ * interval between checks grows by 1 ms for this many waiters.
+ */
 const DEADLINE_CHECKS_PER_MS = 1000;
 
 export class KeyQueue {
@@ -84,10 +96,13 @@ export class KeyQueue {
   private readonly waitLists = new Map<string, WaitList>();
   private waitingCount = 0;
   private heldBytes = 0;
-  /** The callers with a deadline. One alarm serves all, which costs less than a timer for each: most end long before. */
+  /**
+   * The waiters that have a deadline. They share one alarm, which is cheaper than a timer each
+   * because most get their keys long before the deadline.
+   */
   private readonly timed = new Set<Waiter>();
   private readonly alarm: Alarm;
-  /** Callers that have got their keys, in the order in which they begin. */
+  /** The waiters that have been granted all their keys and are about to start, in order. */
   private beginning: Waiter[] = [];
   private isBeginning = false;
 
@@ -96,7 +111,7 @@ export class KeyQueue {
     this.alarm = new Alarm(options.time, () => this.rejectExpired());
   }
 
-  /** Nobody has a key. */
+  /** True if no key is locked. */
   get isIdle(): boolean {
     return this.waitLists.size === 0;
   }
@@ -110,9 +125,10 @@ export class KeyQueue {
   }
 
   /**
-   * Takes keys if all of them are free. {@link release} must follow then.
+   * Locks all of the keys if none of them is locked. After a success, the caller must call
+   * {@link release}.
    *
-   * @returns false if somebody has one of them
+   * @returns false if any of the keys is already locked
    */
   tryAcquire(keys: readonly string[]): boolean {
     for (const key of keys) if (this.waitLists.has(key)) return false;
@@ -121,11 +137,12 @@ export class KeyQueue {
   }
 
   /**
-   * Takes keys, at once or when others have freed them. {@link release} must follow.
+   * Locks the keys, either immediately or once other callers have released them. After `begin`, the
+   * caller must call {@link release}.
    *
-   * @param keys Each of them once.
-   * @param begin Called when the caller has all keys. It must not throw.
-   * @param reject Called instead if the wait ends without them. The error is definite: RINGLET_TIMEOUT,
+   * @param keys The keys, without duplicates.
+   * @param begin Called when the caller holds all keys. It must not throw.
+   * @param reject Called instead if the wait fails. The error is definite: RINGLET_TIMEOUT,
    * RINGLET_ABORTED or RINGLET_OVERLOADED.
    */
   acquire(
@@ -139,10 +156,10 @@ export class KeyQueue {
   }
 
   /**
-   * Frees keys, and begins what waits for them.
+   * Unlocks the keys and starts the callers that were waiting for them.
    *
-   * @param hasFailed The request had no success, and the next one may have none either: see
-   * {@link Caller.patienceMs}.
+   * @param hasFailed True if the request failed in a way that suggests that the next one will fail
+   * too (see {@link Caller.patienceMs}).
    */
   release(keys: readonly string[], hasFailed = false): void {
     for (const key of keys) {
@@ -159,10 +176,11 @@ export class KeyQueue {
   }
 
   /**
-   * Does some work while the caller has keys. It begins at once if they are free.
+   * Runs `work` while holding the keys. It starts synchronously if none of them is locked.
    *
-   * @param isFailure Whether an error of `work` is one that {@link Caller.patienceMs} is about.
-   * @throws {RingletError} as {@link acquire}, and what `work` throws
+   * @param isFailure Returns true if an error of `work` counts as a failure for
+   * {@link Caller.patienceMs}.
+   * @throws {RingletError} the errors of {@link acquire}, and any error that `work` throws
    */
   async run<Result>(
     keys: readonly string[],
@@ -191,7 +209,7 @@ export class KeyQueue {
   }
 
   private async waitForKeys(keys: readonly string[], caller: Caller): Promise<void> {
-    // Its bytes are counted already.
+    // `run` has already counted the caller's bytes, so the wait must not count them again.
     const waiter = { ...caller, bytes: 0 };
     try {
       await new Promise<void>((begin, reject) => this.wait(keys, waiter, begin, reject));
@@ -266,7 +284,7 @@ export class KeyQueue {
     waiting.entries.delete(entry);
   }
 
-  /** Gives a key to the caller that is next, if there is one. */
+  /** Grants a key to the next waiter, or unlocks it if there is none. */
   private grantToNext(key: string, { first }: WaitList): void {
     if (first === null) {
       this.waitLists.delete(key);
@@ -281,7 +299,8 @@ export class KeyQueue {
   }
 
   private beginNext(): void {
-    // One that begins may free its keys before it returns. The next ones wait for this loop, not in its stack.
+    // A caller may release its keys from within `begin`. The outer loop then starts the next
+    // callers, which avoids deep recursion.
     if (this.isBeginning) return;
     this.isBeginning = true;
     for (let index = 0; index < this.beginning.length; index++) this.beginning[index]!.begin();
@@ -298,7 +317,10 @@ export class KeyQueue {
     if (waiting.onAbort !== null) signal!.removeEventListener('abort', waiting.onAbort);
   }
 
-  /** Call {@link beginNext} afterwards: another request may be next. */
+  /**
+   * Fails a waiter and passes on the keys that it holds. Call {@link beginNext} afterward, because
+   * other waiters may now hold all their keys.
+   */
   private reject(waiting: Waiter, error: unknown): void {
     if (waiting.isOver) return;
     this.endWait(waiting);
@@ -307,7 +329,10 @@ export class KeyQueue {
     waiting.reject(error);
   }
 
-  /** Otherwise each of them would begin and fail, one after the other. */
+  /**
+   * Fails the waiters of a key whose stall timeout has expired. Otherwise, each of them would start
+   * and time out in turn.
+   */
   private rejectStalled(waitList: WaitList): void {
     const { nowMs } = this.options.time;
     for (let entry = waitList.first; entry !== null; entry = entry.after) {
@@ -346,7 +371,10 @@ export class KeyQueue {
     this.beginNext();
   }
 
-  /** A request without bytes always has room, and so has any request if no other holds bytes. */
+  /**
+   * Returns true if a request of this size fits in the memory limit. An empty request always fits,
+   * and so does any request while no memory is held.
+   */
   private hasRoom(bytes: number): boolean {
     const { bytesMax = Number.POSITIVE_INFINITY } = this.options;
     return bytes === 0 || this.heldBytes === 0 || this.heldBytes + bytes <= bytesMax;

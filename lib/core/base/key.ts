@@ -1,7 +1,7 @@
 /**
- * Converts keys between the forms of applications (text or bytes) and the internal form, a binary
- * string of the key's bytes. Text becomes UTF-8 without normalisation: `é` as one code point and as
- * two are different keys.
+ * Converts keys between their public form (a string or bytes) and the internal form, which is a
+ * binary string of the key's bytes. Strings are encoded as UTF-8 without Unicode normalization, so
+ * the composed and decomposed forms of `é` are different keys.
  */
 
 import { RingletError, typeName } from '../errors.ts';
@@ -20,7 +20,7 @@ export type GroupedKey = readonly [group: Key, key: Key];
 /** The key of a map item: either a single key or a `[group, key]` pair. */
 export type ItemKey = Key | GroupedKey;
 
-/** Between a group and a key in it, as maps store them. */
+/** The separator between the group and the key in a stored map key. */
 export const GROUP_SEPARATOR = '\0\x01';
 
 const encoder = new TextEncoder();
@@ -47,7 +47,8 @@ export function binaryKey(key: unknown, bytesMax: number): string {
       advice: `Pass a key of 1 to ${bytesMax} bytes.`,
     });
   }
-  // Text has at least as many bytes as characters, so that longer text need not be converted.
+  // A string has at least as many UTF-8 bytes as characters, so an overlong one can be rejected
+  // before it is encoded.
   if (key.length > bytesMax) throw tooLarge(key.length, isText ? 'characters' : 'bytes', bytesMax);
   if (isText && isAscii(key)) return key;
   const binary = binaryStringOf(isText ? encodeText(key) : key);
@@ -77,7 +78,7 @@ function isAscii(text: string): boolean {
   return true;
 }
 
-/** Converts a binary key back: to text if it is valid UTF-8, else to bytes. */
+/** Converts a binary key to its public form: a string if it is valid UTF-8, and bytes otherwise. */
 export function publicKey(binary: string): Key {
   if (isAscii(binary)) return binary;
   const bytes = Uint8Array.from(binary, (character) => character.charCodeAt(0));
@@ -88,7 +89,7 @@ export function publicKey(binary: string): Key {
   }
 }
 
-/** A record as an application names it. What maps keep for themselves has neither a name nor a key. */
+/** The public identity of a record. The internal records of maps have neither a name nor a key. */
 type PublicNames =
   | { readonly kind: 'bucket'; readonly name: string; readonly key: Key }
   | { readonly kind: 'map'; readonly name: string; readonly key: ItemKey }
@@ -97,27 +98,31 @@ type PublicNames =
 export function publicNames(recordKey: RecordKey): PublicNames {
   const { kind, name, key } = splitRecordKey(recordKey);
   if (kind !== 'bucket' && kind !== 'map') return { kind };
-  // Names are always text.
+  // The names of buckets and maps are always valid UTF-8.
   const named = { name: publicKey(name) as string };
   return kind === 'bucket'
     ? { kind, ...named, key: publicKey(key) }
     : { kind, ...named, key: publicItemKey(key) };
 }
 
-/** Converts a stored key of a map back: see {@link publicKey}. */
+/** Converts a stored map key to its public form, applying {@link publicKey} to each part. */
 export function publicItemKey(stored: string): ItemKey {
   const [first, second] = itemKeyParts(stored).map(publicKey);
   return second === undefined ? first! : [first!, second];
 }
 
-/** The key in a stored key of a map, or its group and the key in that. */
+/** Splits a stored map key into `[key]` or `[group, key]`. */
 function itemKeyParts(stored: string): string[] {
   const end = stored.indexOf(GROUP_SEPARATOR);
   const start = (end < 0 ? stored : stored.slice(0, end)).replaceAll('\0\xff', '\0');
   return end < 0 ? [start] : [start, stored.slice(end + GROUP_SEPARATOR.length)];
 }
 
-/** A record key in a message, such as `carts/cart:42`. @param show Makes bytes printable. */
+/**
+ * Formats a record key for a message, such as `carts/cart:42`.
+ *
+ * @param show Converts a binary string to printable text.
+ */
 export function describeNames(recordKey: RecordKey, show: (binary: string) => string): string {
   const { kind, name, key } = splitRecordKey(recordKey);
   if (kind === 'bucket') return `${show(name)}/${show(key)}`;

@@ -1,26 +1,29 @@
 /**
- * Calls with a list of items, such as many keys: the list is checked as a whole before anything is
- * sent, and a limited number of requests run at the same time.
+ * Helpers for batch calls, which take an array of items such as keys. The entire array is validated
+ * before anything is sent, and the requests run with bounded concurrency.
  *
- * Invariant: an error says which item of the list it is about by the item's number, because errors
- * must not show keys and values.
+ * Invariant: an error identifies the failed item by its index, because errors must not reveal keys
+ * or values.
  */
 import { adviceOf, isRingletError, problemOf, RingletError } from '../errors.ts';
 import { invalidOption } from './check.ts';
 import { inParallel } from './parallel.ts';
 
-/** Requests of one call that run at the same time. */
+/** The maximum number of concurrent requests in one batch call. */
 const REQUEST_COUNT_MAX = 256;
 
-/** Items of one call. All of them stay in memory until the last request has ended. */
+/**
+ * The maximum number of items in one batch call. All items stay in memory until the last request
+ * completes.
+ */
 const ITEM_COUNT_MAX = 100_000;
 
 /**
- * Checks all items of a list.
+ * Validates every item of an array and returns the results of `check`.
  *
- * @param name The name of the list, for errors.
- * @throws {RingletError} RINGLET_OPTION_INVALID if `items` is no list, or longer than
- * {@link ITEM_COUNT_MAX}; what `check` throws, with the item's number
+ * @param name The name of the array, for error messages.
+ * @throws {RingletError} RINGLET_OPTION_INVALID if `items` is not an array or is longer than
+ * {@link ITEM_COUNT_MAX}, or the error of `check`, prefixed with the item's index
  */
 export function checkEach<Item, Checked>(
   name: string,
@@ -44,11 +47,11 @@ export function checkEach<Item, Checked>(
 }
 
 /**
- * Makes a request for each item, at most {@link REQUEST_COUNT_MAX} at a time. After a failure no
- * further request begins.
+ * Sends a request for each item, at most {@link REQUEST_COUNT_MAX} at a time. No further request
+ * starts after a failure.
  *
  * @returns the results, in the order of the items
- * @throws the error of the first request that failed, with the item's number
+ * @throws the error of the first failed request, prefixed with the item's index
  */
 export async function requestEach<Item, Result>(
   name: string,

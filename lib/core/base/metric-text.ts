@@ -1,4 +1,6 @@
-/** Metrics as data, and as text in the format of Prometheus, version 0.0.4. */
+/**
+ * The data types of metrics, and their serialization in the Prometheus text format, version 0.0.4.
+ */
 
 /** The labels of a metric sample, as a mapping from label names to values. */
 export type Labels = Readonly<Record<string, string>>;

@@ -1,14 +1,16 @@
 /**
- * Checks the version of Node.js. Every entry calls this before it loads anything else: on an older
- * Node.js, the native module of the store would end the process without a message. This file must
- * import nothing.
+ * Checks the Node.js version. Every entry point calls this before it loads anything else, because
+ * on an older Node.js the store's native module would crash the process without a message. This
+ * file must not import anything.
  */
 
 const NODE_VERSION_MIN = { major: 22, minor: 20 } as const;
 
 /**
- * @param version `process.versions.node`. An unreadable version counts as too old.
- * @returns an error message if the version is too old, else `null`
+ * Returns an error message if the Node.js version is too old, and `null` otherwise.
+ *
+ * @param version The value of `process.versions.node`. A version that cannot be parsed counts as
+ * too old.
  */
 export function checkNodeVersion(version: string): string | null {
   const [major = Number.NaN, minor = Number.NaN] = version.split('.').map(Number);

@@ -1,15 +1,13 @@
 /**
- * Runs many tasks, a limited number of them at the same time.
- *
- * {@link inParallel} is for items that are there already, or that an iterator makes one by one.
- * {@link Slots} is for callers that start each task themselves, when a line or a moment has come.
+ * Runs tasks with bounded concurrency, and splits streams into batches. Callers that start each
+ * task themselves use the semaphore in `semaphore.ts` instead.
  */
 
 /**
- * Calls `run` for each item, in order, with at most `countMax` calls at a time. The first of them
- * begin at once. After a failure no further item is taken.
+ * Calls `run` for each item in order, with at most `countMax` concurrent calls. The first calls
+ * start synchronously, and no further item is started after a failure.
  *
- * @throws what the first call throws that fails, while others may still run
+ * @throws the error of the first failed call, while other calls may still be running
  */
 export async function inParallel<Item>(
   items: Iterable<Item>,
@@ -35,7 +33,7 @@ export async function inParallel<Item>(
   await Promise.all(workers);
 }
 
-/** Cuts a stream into lists of `count` values. The last one may be shorter. */
+/** Groups a stream into arrays of `count` values. The last array may be shorter. */
 export async function* inBatches<Value>(
   values: AsyncIterable<Value>,
   count: number,

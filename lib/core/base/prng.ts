@@ -1,9 +1,10 @@
 /**
- * The only source of randomness for actors, links and the simulator: sfc32, a small generator that
- * passes PractRand. It uses integer arithmetic alone, so every engine draws the same numbers.
+ * The only source of randomness for actors, links and the simulator. It implements sfc32, a small
+ * generator that passes PractRand. It uses only integer arithmetic, so all JavaScript engines
+ * produce the same sequence.
  *
- * Give each purpose a stream of its own with `split`. A new draw for one purpose then does not
- * change what the others draw from the same seed.
+ * Use `split` to give each purpose its own stream. Adding a draw for one purpose then does not
+ * change the numbers that the others get from the same seed.
  */
 import { assert } from './assert.ts';
 import { hashString } from './hash.ts';

@@ -1,40 +1,57 @@
 /**
- * Runs the operations of every load: those of `bench`, `tour`, `replay carts` and the page. In a closed loop each
- * client starts its next operation after the answer to the last one. In an open loop operations start at a constant
- * rate, whether or not earlier ones are answered.
+ * The load generator of `bench`, `tour`, `replay carts` and the web UI. In a closed loop, each
+ * client starts its next operation when the previous one completes. In an open loop, operations
+ * start at a constant rate, whether or not earlier ones have completed.
  *
  * Invariants:
- * 1. Each operation that is taken is performed and reported exactly once.
- * 2. At most `clients` operations are under way.
- * 3. Latency counts from the intended start in an open loop, and from the actual start in a closed loop. If a store stalls for
- *    a second, every operation that should have started meanwhile shows the delay, not only the few that were under way.
- *    Measuring only those is known as "coordinated omission".
+ * 1. Each operation that is taken from the workload is performed and reported exactly once.
+ * 2. At most `clients` operations are in flight.
+ * 3. Latency is measured from the intended start in an open loop, and from the actual start in a
+ *    closed loop. If a store stalls for a second, every operation that should have started during
+ *    the stall shows the delay, not only the few that were in flight. This avoids coordinated
+ *    omission.
  */
 import { Semaphore } from './semaphore.ts';
 import type { Timing } from './time.ts';
 
 interface Work<Operation> {
-  /** Its `sleep` also gets durations of 0 and less, if an open loop is late. */
+  /**
+   * The clock. Its `sleep` must accept zero and negative durations, which occur when an open loop
+   * falls behind.
+   */
   readonly clock: Timing;
-  /** The greatest number of operations under way, from 1. */
+  /** The maximum number of operations in flight, at least 1. */
   readonly clients: number;
   perform(operation: Operation): Promise<unknown>;
-  /** Called when an operation has ended, with its error or `null`. May throw to end the run. @default throws the error */
+  /**
+   * Called when an operation completes, with its error or `null`. Throwing from it stops the run.
+   * @default rethrows the error
+   */
   finish?(operation: Operation, latencyMs: number, error: unknown): void;
 }
 
 interface Loop<Operation> extends Work<Operation> {
-  /** The rate of an open loop. @default null, a closed loop */
+  /** The operations per second of an open loop. @default null, which selects a closed loop */
   readonly targetPerSecond?: number | null;
-  /** The rest of a closed loop's client after a failed operation: some errors come at once. @default 0 */
+  /**
+   * The delay after a failed operation in a closed loop, which keeps immediate errors from causing
+   * a busy loop. @default 0
+   */
   readonly errorDelayMs?: number;
-  /** The next operation, or `null` at the end. @param client Its number in a closed loop. */
+  /**
+   * Returns the next operation, or `null` if there are no more.
+   *
+   * @param client The index of the client in a closed loop.
+   */
   next(client: number): Operation | null;
-  /** Once true, no more operations are taken. */
+  /** Returns true if the run should start no more operations. */
   isStopped?(): boolean;
 }
 
-/** Starts operations when its caller says so. {@link runOperations} has the usual loops. */
+/**
+ * Runs operations on demand with bounded concurrency. {@link runOperations} builds the open and
+ * closed loops on it.
+ */
 export class Runner<Operation> {
   /** The errors that `finish` has thrown. */
   readonly failures: unknown[] = [];
@@ -46,7 +63,10 @@ export class Runner<Operation> {
     this.slots = new Semaphore(work.clients);
   }
 
-  /** Waits until a client is free, then takes an operation and starts it. @returns false if there was none */
+  /**
+   * Waits until a client is free, and then starts the operation that `take` returns. Returns false
+   * if there was none.
+   */
   async start(take: () => Operation | null, intendedMs?: number): Promise<boolean> {
     await this.slots.acquire();
     const operation = take();
@@ -55,13 +75,16 @@ export class Runner<Operation> {
     return operation !== null;
   }
 
-  /** Waits until no operation is under way. @throws what `finish` has thrown */
+  /** Waits until no operation is in flight. @throws the first error that `finish` has thrown */
   async drain(): Promise<void> {
     await this.slots.allReleased();
     if (this.failures.length > 0) throw this.failures[0];
   }
 
-  /** Performs and reports an operation, and never throws. @returns false if it has failed */
+  /**
+   * Performs an operation and reports its outcome. It returns false if the operation failed, and
+   * never throws.
+   */
   async perform(operation: Operation, startMs = this.work.clock.nowMs): Promise<boolean> {
     const { work } = this;
     let error: unknown = null;
@@ -81,9 +104,10 @@ export class Runner<Operation> {
 }
 
 /**
- * Runs operations until there are no more or the run is stopped, and waits for the last ones to end.
+ * Runs operations until there are no more or the run is stopped, and then waits for those in
+ * flight.
  *
- * @throws what `finish` throws
+ * @throws the first error that `finish` has thrown
  */
 export async function runOperations<Operation>(loop: Loop<Operation>): Promise<void> {
   const { clock, clients, targetPerSecond = null, errorDelayMs = 0 } = loop;
@@ -100,7 +124,8 @@ export async function runOperations<Operation>(loop: Loop<Operation>): Promise<v
   } else {
     const startMs = clock.nowMs;
     for (let index = 0; ; index++) {
-      // A sum of intervals would add up their rounding errors.
+      // Each start time is computed from the index, because summing intervals would accumulate
+      // rounding errors.
       const intendedMs = startMs + (index * 1000) / targetPerSecond;
       await clock.sleep(intendedMs - clock.nowMs);
       if (!(await runner.start(take, intendedMs))) break;

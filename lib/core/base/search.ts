@@ -1,6 +1,9 @@
-/** Searching sorted lists. */
+/** Binary search in sorted arrays. */
 
-/** The index of the first item greater than `item`, or the length if there is none. */
+/**
+ * Returns the index of the first element greater than `item`, or the array's length if there is
+ * none.
+ */
 export function upperBound<Item extends string | number>(
   sorted: readonly Item[],
   item: Item,
@@ -9,9 +12,11 @@ export function upperBound<Item extends string | number>(
 }
 
 /**
- * The index of the first item that is after some point, or the length if there is none.
+ * Returns the index of the first element that satisfies `isAfter`, or the array's length if there
+ * is none.
  *
- * @param isAfter True for an item if it is for the one before.
+ * @param isAfter A monotonic predicate: once it is true for an element, it is true for all later
+ * ones.
  */
 export function firstIndexOf<Item>(
   sorted: readonly Item[],
@@ -20,7 +25,10 @@ export function firstIndexOf<Item>(
   return firstIndexWhere(sorted.length, (index) => isAfter(sorted[index]!));
 }
 
-/** {@link firstIndexOf} for `count` items that are in no list. */
+/**
+ * Returns the first index below `count` that satisfies the monotonic predicate `isAfter`, or
+ * `count` if there is none.
+ */
 export function firstIndexWhere(count: number, isAfter: (index: number) => boolean): number {
   let low = 0;
   let high = count;

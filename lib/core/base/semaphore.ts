@@ -4,8 +4,8 @@
 import { assert } from './assert.ts';
 
 /**
- * The caller takes a slot before it starts a task, and gives it back when the task ends. Only one
- * caller at a time may wait for a slot.
+ * A semaphore with `count` slots. The caller acquires a slot before it starts a task, and releases
+ * it when the task completes. Only one caller at a time may wait for a slot.
  */
 export class Semaphore {
   private readonly count: number;
@@ -17,7 +17,7 @@ export class Semaphore {
     this.count = count;
   }
 
-  /** Waits until a slot is free, then takes it. */
+  /** Waits until a slot is free, and then acquires it. */
   async acquire(): Promise<void> {
     while (this.acquiredCount === this.count) await this.change();
     this.acquiredCount += 1;
@@ -30,7 +30,7 @@ export class Semaphore {
     this.wake = null;
   }
 
-  /** Waits until every slot was given back. */
+  /** Waits until all slots have been released. */
   async allReleased(): Promise<void> {
     while (this.acquiredCount > 0) await this.change();
   }

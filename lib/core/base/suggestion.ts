@@ -103,10 +103,16 @@ const otherNames: Readonly<Record<string, string>> = {
   '--yes': '--force',
 };
 
-/** Comparing takes time in proportion to the length, and no known name is this long. */
+/**
+ * The longest name that gets a suggestion. Comparison time grows with the length, and no known name
+ * is this long.
+ */
 const NAME_LENGTH_MAX = 64;
 
-/** The sentence "Did you mean `x`?" for an error's advice, or an empty string if nothing matches. */
+/**
+ * Returns the sentence "Did you mean `x`?" for an error's advice, or an empty string if nothing
+ * matches.
+ */
 export function suggestion(name: unknown, known: readonly string[]): string {
   if (typeof name !== 'string') return '';
   const match = intendedName(name, known);
@@ -116,15 +122,16 @@ export function suggestion(name: unknown, known: readonly string[]): string {
   return `Did you mean \`${match}\`?${unit}`;
 }
 
-/** The known name that the user probably meant, or `null`. */
+/** Returns the known name that the user probably meant, or `null`. */
 export function intendedName(name: string, known: readonly string[]): string | null {
   if (name.length > NAME_LENGTH_MAX) return null;
   return equivalentName(name, known) ?? nearestName(name, known) ?? containingName(name, known);
 }
 
 /**
- * The known name that has the same words as `name`, or for which `name` is another library's term.
- * Unlike a misspelling, such a match is reliable enough to look for among unrelated options.
+ * Returns the known name that has the same words as `name`, or for which `name` is another
+ * library's term. Unlike a misspelling, such a match is reliable enough to look for among unrelated
+ * options.
  */
 export function equivalentName(name: string, known: readonly string[]): string | null {
   if (name.length > NAME_LENGTH_MAX) return null;
@@ -139,7 +146,10 @@ export function equivalentName(name: string, known: readonly string[]): string |
   );
 }
 
-/** `maxAttempts`, `attemptsMax` and `--max-attempts` all give `attempts max`. */
+/**
+ * Normalizes a name to its sorted words, so that `maxAttempts`, `attemptsMax` and `--max-attempts`
+ * all become `attempts max`.
+ */
 function sortedWords(name: string): string {
   const words = name.match(/[A-Z]+(?![a-z])|[A-Z]?[a-z\d]+|[^\s_-]/g) ?? [];
   return words
@@ -148,17 +158,21 @@ function sortedWords(name: string): string {
     .join(' ');
 }
 
-/** The first known name that contains `name`: `lock` finds `lockTimeoutMs`. */
+/** Returns the first known name that contains `name`. For example, `lock` finds `lockTimeoutMs`. */
 function containingName(name: string, known: readonly string[]): string | null {
   if (name.length < 3) return null;
   return known.find((other) => other.toLowerCase().includes(name.toLowerCase())) ?? null;
 }
 
-/** The most similar candidate within an edit distance of a third of the name's length, or `null`. */
+/**
+ * Returns the most similar candidate within an edit distance of a third of the name's length, or
+ * `null`.
+ */
 export function nearestName(name: string, candidates: readonly string[]): string | null {
   if (name.length > NAME_LENGTH_MAX) return null;
   let best: string | null = null;
-  // Any two names of one letter are at distance 1, although they are not similar.
+  // The limit is below the name's length, because any two one-letter names are at distance 1
+  // without being similar.
   let bestDistance = Math.min(Math.max(2, Math.ceil(name.length / 3)), name.length - 1) + 1;
   for (const candidate of candidates) {
     const distance = editDistance(name.toLowerCase(), candidate.toLowerCase());

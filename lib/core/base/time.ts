@@ -1,25 +1,33 @@
 /**
- * Time and delays as the host provides them: real ones on threads, virtual ones in the simulator.
- * Also a `queueMicrotask` that fake timers of test frameworks do not replace.
+ * The interfaces of clocks and delays, which are real on threads and virtual in the simulator. This
+ * file also has a `queueMicrotask` that the fake timers of test frameworks do not replace.
  */
 
 export interface HostTime {
-  /** Monotonic milliseconds. */
+  /** The monotonic time in milliseconds. */
   readonly nowMs: number;
-  /** Milliseconds since 1970, by a clock that may be set back. */
+  /** The wall-clock time as Unix time in milliseconds. This clock may jump backward. */
   readonly wallMs: number;
-  /** @param isIdle True if the process may end meanwhile. @default false */
+  /**
+   * Resolves after `durationMs`.
+   *
+   * @param isIdle True if the timer should not keep the process alive. @default false
+   */
   sleep(durationMs: number, isIdle?: boolean): Promise<void>;
 }
 
-/** Enough to measure and to wait. A simulated cluster has it too. */
+/**
+ * The subset of the clock that is needed to measure durations and to sleep. A simulated cluster
+ * provides it too.
+ */
 export type Timing = Pick<HostTime, 'nowMs' | 'sleep'>;
 
 export type Clocks = Pick<HostTime, 'nowMs' | 'wallMs'>;
 
 /**
- * Time for code that awaits nothing. A {@link HostTime} will do. The simulator ends a sleep without a promise, because
- * its time stands still until a step has ended: see {@link sleepOf}.
+ * The clock for code that uses callbacks instead of `await`. A {@link HostTime} satisfies it. The
+ * simulator's `sleep` returns a thenable instead of a promise (see {@link sleepOf}), so that the
+ * callback runs within the current simulation step.
  */
 export interface StepTime extends Clocks {
   sleep(durationMs: number, isIdle?: boolean): { then(task: () => void): unknown };
@@ -27,7 +35,7 @@ export interface StepTime extends Clocks {
 
 export type StepTiming = Omit<StepTime, 'wallMs'>;
 
-/** A `sleep` from a function that calls a task after some milliseconds. */
+/** Builds a `sleep` function from a function that schedules a task after a delay. */
 export function sleepOf(
   after: (durationMs: number, task: () => void, isIdle: boolean) => void,
 ): StepTime['sleep'] {
@@ -37,7 +45,10 @@ export function sleepOf(
 
 const settled = Promise.resolve();
 
-/** Runs a task by a promise, because a test may have replaced the global `queueMicrotask`. */
+/**
+ * Schedules a microtask through a promise, because a test may have replaced the global
+ * `queueMicrotask`.
+ */
 export function queueMicrotask(task: () => void): void {
   settled.then(task);
 }

@@ -7,7 +7,8 @@ export async function untilAborted<T>(work: Promise<T>, signal: AbortSignal): Pr
     if (signal.aborted) onAbort();
   });
   try {
-    // When the signal wins, the outcome of the work no longer matters: the race has handled its rejection.
+    // If the signal aborts first, a later rejection of `work` is harmless, because `Promise.race`
+    // has already handled it.
     return await Promise.race([work, aborted]);
   } finally {
     signal.removeEventListener('abort', onAbort);

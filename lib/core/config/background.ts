@@ -92,5 +92,5 @@ export const defaultBackground: Background = Object.freeze({
   latencyWindowMs: 60_000,
 });
 
-/** A hundred years, which turns a period off. */
+/** The maximum interval of a background task: 100 years, which effectively disables the task. */
 export const BACKGROUND_MS_MAX = 3_155_760_000_000;

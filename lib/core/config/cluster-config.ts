@@ -63,7 +63,10 @@ export interface ClusterConfig {
 /** The most worker threads that a cluster can have. */
 export const THREAD_COUNT_MAX = 64;
 
-/** The threads that run nodes: the one that has opened the cluster counts if there are no others. */
+/**
+ * Returns the number of threads that run nodes. With `threads: 0`, the application's thread counts
+ * as one.
+ */
 export function threadCountOf({ threads }: Pick<ClusterConfig, 'threads'>): number {
   return Math.max(1, threads);
 }

@@ -14,10 +14,12 @@ export function checkTimeout(name: string, timeoutMs: unknown): number {
   return timeoutMs;
 }
 
-/** Twenty years. A greater number is most likely a point in time, passed by mistake. */
+/**
+ * The maximum TTL, 20 years. A larger value is most likely a timestamp that was passed by mistake.
+ */
 export const TTL_MS_MAX = 20 * 365 * 86_400_000;
 
-/** Checks a bucket's or a value's `ttlMs`. @throws {RingletError} RINGLET_OPTION_INVALID */
+/** Validates a `ttlMs` option. @throws {RingletError} RINGLET_OPTION_INVALID */
 export function checkTtl(ttlMs: unknown): number {
   if (ttlMs === Number.POSITIVE_INFINITY || isNumber(ttlMs, 1, TTL_MS_MAX)) return ttlMs;
   throw invalidOption(

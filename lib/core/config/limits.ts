@@ -234,13 +234,13 @@ export const defaultLimits: Limits = Object.freeze({
   sharedBytesMax: 128 * 1024 * 1024,
 });
 
-/** Ranges of limits. Those that are not here may be any whole number from 1. */
+/** The valid ranges of limits. A limit that is not listed here may be any integer of at least 1. */
 export const limitRanges: {
   readonly [Name in keyof Limits]?: readonly [min: number, max: number];
 } = {
   keyBytesMax: [1, 65_536],
   valueBytesMax: [1, 2 ** 30],
-  // With much less no thread can start: the whole process would end.
+  // With a much smaller heap, a worker thread cannot start and would crash the entire process.
   threadHeapBytesMax: [32 * 1024 * 1024, Number.MAX_SAFE_INTEGER],
   sharedBytesMax: [0, 2 ** 36],
   clientHeldCountMax: [0, Number.MAX_SAFE_INTEGER],

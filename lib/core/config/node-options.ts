@@ -114,7 +114,7 @@ export function checkNodeId(id: unknown): asserts id is string {
   }
 }
 
-/** `a` to `z`, then `n26`, `n27`, … */
+/** Returns the default ID of the node with this index: `a` to `z`, then `n26`, `n27` and so on. */
 function nodeName(index: number): string {
   return index < 26 ? String.fromCharCode(97 + index) : `n${index}`;
 }

@@ -71,7 +71,7 @@ export interface Replication {
   readonly strict: boolean;
 }
 
-/** The most copies that a bucket can have. */
+/** The maximum replication factor (N). */
 export const REPLICATION_FACTOR_MAX = 16;
 
 const replicationOptionNames = {
@@ -84,10 +84,10 @@ const replicationOptionNames = {
   strict: true,
 } as const;
 
-/** The paths of the replication options, for suggestions. */
+/** The full paths of the replication options, which errors suggest for a misplaced option. */
 export const replicationPaths = pathsOf('replication', replicationOptionNames);
 
-/** N=3, R=2, W=2 as in the paper (Dynamo §6), or less if there are fewer nodes. */
+/** Returns the paper's N=3, R=2 and W=2 (Dynamo §6), reduced if the cluster has fewer nodes. */
 export function defaultReplication(nodeCount: number): Replication {
   const n = Math.min(3, nodeCount);
   const quorum = Math.min(2, n);
@@ -95,8 +95,8 @@ export function defaultReplication(nodeCount: number): Replication {
 }
 
 /**
- * Checks a replication setting and fills in the defaults. R and W default to no more than N, PR and
- * PW to no more than R and W.
+ * Validates replication options and applies the defaults. The default R and W are capped at N, and
+ * the default PR and PW at R and W.
  *
  * @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_N, RINGLET_QUORUM_IMPOSSIBLE
  */
@@ -122,7 +122,10 @@ export function resolveReplication(
   return Object.freeze({ n, r, w, pr, pw, dw, strict });
 }
 
-/** If no DW is given, it is W where the defaults have DW = W. Otherwise it is the default, at most W. */
+/**
+ * Resolves the durable write quorum (DW). If it is omitted, it follows W when the defaults have DW
+ * = W, and is otherwise the default DW capped at W.
+ */
 function resolveDurableQuorum(value: number | undefined, w: number, defaults: Replication): number {
   const { dw = defaults.w } = defaults;
   if (value === undefined) return dw === defaults.w ? w : Math.min(dw, w);

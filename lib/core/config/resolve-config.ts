@@ -29,12 +29,12 @@ import { type Given, pathsOf } from './option-group.ts';
 import { defaultReplication, replicationPaths, resolveReplication } from './replication.ts';
 
 /**
- * The facts that the defaults depend on. The host provides it: this file asks neither machine nor
- * chance.
+ * The inputs that some defaults depend on. The caller provides them, so that resolving options
+ * stays deterministic.
  */
 interface ConfigEnvironment {
   readonly coreCount: number;
-  /** A random whole number below 2^32, for the default seed. */
+  /** A random integer below 2^32, which is the default seed. */
   readonly randomSeed: number;
 }
 
@@ -47,7 +47,7 @@ const optionPaths = [
 ];
 
 /**
- * Checks options and fills in the defaults.
+ * Validates the cluster options and applies the defaults.
  *
  * @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_INVALID, RINGLET_OPTION_N,
  * RINGLET_QUORUM_IMPOSSIBLE, RINGLET_OPTION_DEADLINE, RINGLET_NODE_ID, RINGLET_RING_SIZE
@@ -137,7 +137,10 @@ export function resolveConfig(
   return Object.freeze(config);
 }
 
-/** @throws {RingletError} RINGLET_OPTION_INVALID if these nodes have folders that the cluster cannot use */
+/**
+ * @throws {RingletError} RINGLET_OPTION_INVALID if the nodes' `folder` options conflict with the
+ * cluster's `dataDir` or `durability`
+ */
 export function checkNodeDirectories(
   { dataDir, durability }: Pick<ClusterConfig, 'dataDir' | 'durability'>,
   nodes: readonly NodeConfig[],
@@ -158,8 +161,9 @@ export function checkNodeDirectories(
 }
 
 /**
- * With N=3 each node has a dozen copies, enough to even out the nodes' shares. More would slow down
- * scans, which ask every partition.
+ * The default number of partitions per node. With N=3, each node then stores replicas of 12
+ * partitions, which is enough to balance the data. More would slow down scans, which query every
+ * partition.
  */
 const PARTITIONS_PER_NODE = 4;
 const DEFAULT_PARTITIONS_MIN = 32;
@@ -172,9 +176,10 @@ export function checkPartitionCount(name: string, count: unknown): number {
 }
 
 /**
- * One thread is enough for most programs. With five nodes on two threads a put at 2,000 a second takes a
- * third more processor time, and with a thread for each more than twice as much, because copies wake other
- * threads. Nodes that lose everything with their thread need another one.
+ * Returns the default number of worker threads. One is enough for most applications, and more cost
+ * CPU time because replication wakes other threads. With five nodes at 2,000 puts/s, two threads
+ * use a third more CPU time per put, and five threads more than twice as much. In-memory nodes lose
+ * their data with their thread, so they get at least two.
  */
 function defaultThreadCount(nodeCount: number, durability: Durability, coreCount: number): number {
   const wanted = Math.max(durability === 'memory' ? 2 : 1, Math.ceil(nodeCount / 8));
@@ -200,7 +205,7 @@ function resolveBackground(background: Given<Background>): Background {
   );
 }
 
-/** Checks options that are all numbers, and fills in those that are absent. */
+/** Validates a group of numeric options and applies the defaults for omitted ones. */
 function resolveNumbers<T extends { readonly [Name in keyof T]: number }>(
   what: string,
   options: Given<T>,

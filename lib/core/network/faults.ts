@@ -1,9 +1,9 @@
 /**
- * The faults that are in force on a network: settings and cuts of its links, partitions and message
- * rules. Commands change them.
+ * The set of faults that are active on a simulated network: link settings, blocked links, network
+ * partitions and message rules. Network commands modify it.
  *
- * Invariant: `faultyLinks` has exactly the links with a fault of their own. A change of one link
- * costs the same however many links there are.
+ * Invariant: `faultyLinks` contains exactly the links that have a fault of their own. The cost of
+ * changing one link does not depend on the number of links.
  */
 import { type ActorAddress, NODE_COUNT_MAX } from '../base/address.ts';
 import { unreachable } from '../base/assert.ts';
@@ -28,12 +28,12 @@ interface LinkEnds {
 
 export class NetworkFaults {
   private readonly random: Prng;
-  /** By source and target. A link is created when first needed. */
+  /** The links, keyed by source and target address. Each link is created on first use. */
   private readonly linkOf = new Map<number, Link>();
   private readonly faultyLinks = new Set<Link>();
-  /** In the order in which they apply. */
+  /** The message rules by ID, in the order in which they are evaluated. */
   private readonly rules = new Map<string, MessageRule>();
-  /** The group of each node that the present partition names, from 1. */
+  /** The group number, starting at 1, of each node that the current network partition lists. */
   private readonly groupOf = new Map<ActorAddress, number>();
   private defaultSettings: LinkSettings | null = null;
 
@@ -41,7 +41,7 @@ export class NetworkFaults {
     this.random = new Prng(seed).split('network');
   }
 
-  /** True if any fault or rule is in force. */
+  /** True if any fault or rule is active. */
   get hasAny(): boolean {
     return (
       this.faultyLinks.size > 0 ||
@@ -51,7 +51,7 @@ export class NetworkFaults {
     );
   }
 
-  /** All links that were ever needed. */
+  /** All links that have been created so far. */
   get links(): Iterable<Link> {
     return this.linkOf.values();
   }
@@ -66,7 +66,10 @@ export class NetworkFaults {
     return link;
   }
 
-  /** True if the link is blocked, or joins two groups of a partition. */
+  /**
+   * Returns true if the link is blocked, or if its ends are on different sides of a network
+   * partition.
+   */
   isDisconnected(link: Link): boolean {
     if (link.isBlocked) return true;
     if (this.groupOf.size === 0) return false;
@@ -74,8 +77,8 @@ export class NetworkFaults {
   }
 
   /**
-   * The first rule that chooses an envelope, with its id. Draws a random number only for uncertain
-   * rules.
+   * Returns the first rule that applies to a message, with the rule's ID. A random number is drawn
+   * only for rules with a probability below 1.
    */
   ruleFor(link: Link, message: Message): readonly [id: string, rule: MessageRule] | null {
     for (const entry of this.rules) {
@@ -183,7 +186,7 @@ export class NetworkFaults {
     }
   }
 
-  /** The commands that put the same faults on a network without any. */
+  /** Returns the commands that recreate the active faults on a fault-free network. */
   activeFaultCommands(): NetworkCommand[] {
     const commands: NetworkCommand[] = [];
     if (this.defaultSettings !== null) {

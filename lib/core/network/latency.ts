@@ -1,14 +1,18 @@
 /**
- * Draws the time that an envelope takes. It only adds, multiplies and compares, so that every
- * engine draws the same delays from a seed: results of `Math.log` may differ in the last bits.
+ * Draws the random latency of a message on a simulated link. The code only adds, multiplies and
+ * compares, so that all JavaScript engines derive the same delays from a seed. The results of
+ * `Math.log` can differ between engines in the last bits.
  */
 import type { Prng } from '../base/prng.ts';
 import type { LinkSettings } from './rules.ts';
 
-/** Greater exponential draws are cut to this. It happens once in 10^13 draws. */
+/** The cap on exponential draws, which is reached about once in 10^13 draws. */
 const EXPONENTIAL_MAX = 30;
 
-/** @returns at least `latencyMs`. Draws no random number if there is no jitter. */
+/**
+ * Returns the link's latency plus random jitter. No random number is drawn if the link has no
+ * jitter.
+ */
 export function drawLatencyMs(settings: LinkSettings, random: Prng): number {
   const { latencyMs, jitterMs } = settings;
   if (jitterMs === 0) return latencyMs;
@@ -17,9 +21,9 @@ export function drawLatencyMs(settings: LinkSettings, random: Prng): number {
 }
 
 /**
- * Draws from the exponential distribution with mean 1, by comparing uniform draws (von Neumann,
- * 1951). A run of falling draws that begins with x has odd length with probability e^-x. If the
- * length is odd, the result is x; if it is even, the result is 1 more than that of another run.
+ * Draws from the exponential distribution with mean 1, using only comparisons of uniform draws (von
+ * Neumann, 1951). A decreasing run of draws that starts with x has odd length with probability
+ * e^-x. If the length is odd, the result is x. Otherwise, it is 1 plus the result of another run.
  */
 export function drawExponential(random: Prng): number {
   for (let whole = 0; whole < EXPONENTIAL_MAX; whole++) {
@@ -29,7 +33,7 @@ export function drawExponential(random: Prng): number {
   return EXPONENTIAL_MAX;
 }
 
-/** True if the run of falling draws that begins with `first` has odd length. */
+/** Returns true if the decreasing run of draws that starts with `first` has odd length. */
 function hasOddFall(first: number, random: Prng): boolean {
   let isOdd = true;
   let last = first;

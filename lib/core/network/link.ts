@@ -1,5 +1,5 @@
 /**
- * The state of one link, which leads from one node to another: its faults, bandwidth queue, random
+ * The state of one simulated link from one node to another: its faults, bandwidth queue, random
  * stream and counters.
  *
  * Invariant: `sent + duplicated = delivered + all dropped + waiting`.
@@ -51,23 +51,23 @@ export interface LinkCounters {
 export class Link {
   readonly source: ActorAddress;
   readonly target: ActorAddress;
-  /** The link's own stream, so that its draws do not depend on other links. */
+  /** The link's own random stream, which makes its draws independent of traffic on other links. */
   readonly random: Prng;
   readonly counters: LinkCounters;
-  /** `null`: the link follows the network's default settings. */
+  /** The link's own settings, or `null` if it uses the network's default settings. */
   settings: LinkSettings | null = null;
   isBlocked = false;
   isHeld = false;
   /**
-   * Delayed envelopes that must not be overtaken. While there are any, later ones arrive no earlier
-   * than `lastDueMs`.
+   * The number of delayed messages that must not be overtaken. While there are any, later messages
+   * arrive no earlier than `lastDueMs`.
    */
   orderedCount = 0;
-  /** When the last of them is due. */
+  /** The due time of the last delayed message that must not be overtaken. */
   lastDueMs = 0;
-  /** When the link will have transmitted all that it has accepted. */
+  /** The time at which the link will have transmitted everything in its bandwidth queue. */
   private freeAtMs = 0;
-  /** The settings for which `freeAtMs` holds. */
+  /** The settings under which `freeAtMs` was computed. */
   private queueSettings: LinkSettings | null = null;
 
   constructor(source: ActorAddress, target: ActorAddress, random: Prng) {
@@ -92,7 +92,7 @@ export class Link {
     return this.settings !== null || this.isBlocked || this.isHeld;
   }
 
-  /** The commands that put the same faults on this link of another network. */
+  /** Returns the commands that recreate this link's faults on another network. */
   activeFaultCommands(): NetworkCommand[] {
     const { source, target, settings } = this;
     const commands: NetworkCommand[] = [];
@@ -103,10 +103,10 @@ export class Link {
   }
 
   /**
-   * Transmits a message with the bandwidth that `settings` allow. New settings start with an empty
-   * queue.
+   * Passes a message through the link's bandwidth queue. The queue is reset when the settings
+   * change.
    *
-   * @returns when it is transmitted; `null` if the queue has no room for it
+   * @returns the time at which transmission completes, or `null` if the queue is full
    */
   passBandwidth(settings: LinkSettings, message: Message, nowMs: number): number | null {
     const { bandwidthBytesPerSecond, queueBytesMax } = settings;

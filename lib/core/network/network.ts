@@ -1,22 +1,24 @@
 /**
- * The simulated links between nodes. The network decides what becomes of each envelope, and keeps
- * those that it delays or holds. It has no timer and no thread: each call says what time it is.
- * Every thread has a network for what its own nodes send, and all of them are given the same
- * commands.
+ * The simulated network between nodes, which implements network fault injection. It decides what
+ * happens to each message, and stores the messages that it delays or holds. It has no timer or
+ * thread of its own, so each call passes the current time.
  *
- * The first of these rules that applies decides:
- * 1. A cut link (partition, block) drops the envelope.
- * 2. A held link keeps it.
- * 3. The first message rule that chooses the envelope decides.
- * 4. The settings of the link, or the default ones, lose, delay, duplicate or reorder it.
+ * Each thread has a network for the messages that its own nodes send, and all of these networks
+ * receive the same commands.
+ *
+ * The first applicable step decides the fate of a message:
+ * 1. A disconnected link (by a network partition or a block) drops it.
+ * 2. A held link holds it.
+ * 3. The first matching message rule determines its verdict.
+ * 4. The link's settings, or the default settings, may drop, delay, duplicate or reorder it.
  *
  * Invariants:
- * 1. Each envelope and each duplicate is delivered, dropped or waiting, and counted as such.
- * 2. The envelopes of a link arrive in the order in which they were sent, whatever its jitter and
- *    however its settings change. Exceptions are `reordering` and message rules.
- * 3. No more than `heldCountMax` envelopes wait. Further ones are dropped.
- * 4. Below that limit, the verdicts on a link depend only on the seed, the commands and what was
- *    sent over that link.
+ * 1. Each message and each duplicate is delivered, dropped or waiting, and is counted as such.
+ * 2. The messages on a link arrive in the order in which they were sent, regardless of jitter and
+ *    changes of settings. The only exceptions are `reordering` and message rules.
+ * 3. At most `heldCountMax` messages are waiting. Further messages are dropped.
+ * 4. Below that limit, the verdicts on a link depend only on the seed, the commands and the
+ *    messages sent over that link.
  */
 import { type ActorAddress, isClientAddress } from '../base/address.ts';
 import { assert, unreachable } from '../base/assert.ts';
@@ -28,17 +30,17 @@ import type { DropReason, Link, LinkCounters } from './link.ts';
 import { type VerdictEvent, type VerdictFilter, VerdictObservers } from './observers.ts';
 import type { LinkSettings, NetworkCommand, RuleVerdict } from './rules.ts';
 
-/** Takes an envelope that has arrived. It must not call the network. */
+/** The callback that receives a delivered message. It must not call back into the network. */
 type Deliver = (source: ActorAddress, target: ActorAddress, message: Message) => void;
 
 interface NetworkOptions {
-  /** The cluster's seed, the same in every thread. */
+  /** The cluster's seed, which is the same on every thread. */
   readonly seed: number;
-  /** The most envelopes that may wait, over all links. */
+  /** The maximum number of delayed and held messages, across all links. */
   readonly heldCountMax: number;
 }
 
-/** The time of one call, and the function that takes what arrives. */
+/** The current time and the delivery callback of one call into the network. */
 interface Step {
   readonly nowMs: number;
   readonly deliver: Deliver;
@@ -47,14 +49,14 @@ interface Step {
 interface DelayedEnvelope {
   readonly link: Link;
   readonly message: Message;
-  /** The envelope must not overtake earlier ones of the link. */
+  /** True if the message must not overtake earlier messages on its link. */
   readonly isOrdered: boolean;
 }
 
 interface HeldEnvelope {
   readonly link: Link;
   readonly message: Message;
-  /** The rule that holds it; `null` if its link does. */
+  /** The ID of the rule that holds the message, or `null` if the link itself is held. */
   readonly ruleId: string | null;
 }
 
@@ -67,7 +69,7 @@ export class Network {
   private readonly faults: NetworkFaults;
   private readonly observers = new VerdictObservers();
   private readonly delayed = new DelayQueue<DelayedEnvelope>();
-  /** In the order in which they were sent. */
+  /** The held messages, in the order in which they were sent. */
   private held: HeldEnvelope[] = [];
   /** True if there are no faults, no rules and no waiting messages. */
   isFaultFree = true;
@@ -266,8 +268,8 @@ export class Network {
   // ------------------------------------------------------------------------------- delivery
 
   /**
-   * Delivers an envelope when it is due. An ordered one also waits for earlier ordered ones of its
-   * link.
+   * Delivers a message now, or queues it until it is due. An ordered message also waits for the
+   * earlier ordered messages on its link.
    */
   private forward(
     link: Link,
@@ -311,8 +313,8 @@ export class Network {
   }
 
   /**
-   * Delivers the envelopes that a command releases. Those that a link held arrive after those that
-   * it delays.
+   * Delivers the held messages that a command releases. Messages that a link held arrive after the
+   * messages that are currently delayed on that link.
    */
   private releaseHeld(command: NetworkCommand, step: Step): void {
     if (this.held.length === 0) return;
@@ -342,8 +344,9 @@ export class Network {
   }
 
   /**
-   * Call this after commands, which alone bring faults, after deliveries, and when an observer comes
-   * or goes. Held envelopes need no check: the fault that holds them is still in force.
+   * Recomputes the fast-path flags. It must be called after each command, after delayed messages
+   * are delivered, and when an observer is added or removed. Held messages need no check, because
+   * the fault that holds them is still active.
    */
   private updateFlags(): void {
     this.isFaultFree = !this.faults.hasAny && this.delayed.size === 0;

@@ -1,4 +1,7 @@
-/** Observers of a network: callbacks that are told what becomes of each envelope. */
+/**
+ * The observers of a simulated network, which are callbacks that receive the verdict on each
+ * message.
+ */
 import type { ActorAddress } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
 import type { Message, MessageKind } from '../protocol/messages.ts';
@@ -65,7 +68,7 @@ export class VerdictObservers {
     return this.observers.size;
   }
 
-  /** @returns a function that removes the observer */
+  /** Registers an observer, and returns a function that removes it. */
   add(filter: VerdictFilter, callback: (event: VerdictEvent) => void): () => void {
     assert(this.observers.size < OBSERVER_COUNT_MAX, 'too many observers');
     const observer = { filter, callback };

@@ -65,9 +65,9 @@ const verdictFields: Record<RuleVerdict['type'], readonly string[]> = {
 const ruleFields = ['sources', 'targets', 'kinds', 'verdict', 'probability'];
 
 /**
- * Checks a command and fills in its defaults.
+ * Validates a network command and applies its defaults.
  *
- * @param nodeCount Nodes of the cluster; their addresses are 0 to `nodeCount - 1`.
+ * @param nodeCount The number of nodes in the cluster, whose addresses are 0 to `nodeCount - 1`.
  * @throws {RingletError} RINGLET_FAULT_SPEC
  */
 export function resolveCommand(command: NetworkCommandOptions, nodeCount: number): NetworkCommand {
@@ -199,7 +199,10 @@ function checkNodes(name: string, nodes: readonly ActorAddress[], nodeCount: num
   return checkList(name, nodes).map((node) => checkNode(name, node, nodeCount));
 }
 
-/** Refuses an empty list: it would choose nothing, which must be a mistake. */
+/**
+ * Validates a non-empty array. An empty array would match nothing, which is almost certainly a
+ * mistake.
+ */
 function checkList<T>(name: string, list: readonly T[]): readonly T[] {
   if (!Array.isArray(list)) throw invalid(name, list, 'a non-empty array');
   if (list.length > 0) return list;
@@ -212,7 +215,7 @@ function checkRuleId(id: string): string {
   throw invalid('id', id, `a string of 1 to ${RULE_ID_LENGTH_MAX} characters`);
 }
 
-/** Checks an object whose `type` decides which other fields it may have. */
+/** Validates an object whose `type` determines which other fields it may have. */
 function checkType(
   what: string,
   value: { readonly type: string },
@@ -244,7 +247,7 @@ function unknownName(what: string, name: string, known: readonly string[]): Ring
   return new RingletError('RINGLET_FAULT_SPEC', `Unknown ${what} ${show(name)}`, { advice });
 }
 
-/** Only the message kinds are too many to list. */
+/** The maximum number of valid names that an error lists. Only the message kinds exceed it. */
 const NAMES_LISTED_MAX = 16;
 
 function listValidNames(known: readonly string[]): string {

@@ -1,9 +1,7 @@
 /**
- * Commands that put faults on the links between nodes, and their checks. Commands are plain data,
- * so that threads can send them to each other.
- *
- * Invariant: a resolved command is complete and valid, so that no thread has to check it again. A
- * refused command has no effect.
+ * The types of network fault injection: link settings, message rules and the commands that apply
+ * them. Commands are plain data, so they can be sent between threads. `resolve-command.ts`
+ * validates them.
  */
 import type { ActorAddress } from '../base/address.ts';
 import type { MessageKind, MessageKindName } from '../protocol/messages.ts';
@@ -65,7 +63,7 @@ export interface LinkSettings {
   readonly queueBytesMax: number;
 }
 
-/** A link without faults. */
+/** The settings of a link without faults. */
 export const defaultLinkSettings: LinkSettings = Object.freeze({
   latencyMs: 0,
   jitterMs: 0,

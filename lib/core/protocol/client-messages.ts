@@ -1,4 +1,4 @@
-/** Requests of clients to nodes, and their answers. */
+/** The requests that clients send to nodes, and the replies to them. */
 import type { ActorAddress, PartitionId, RecordKey } from '../base/address.ts';
 import { MalformedError, NO_BYTES } from '../base/bytes.ts';
 import { NO_EXPIRY } from '../clock/version-set.ts';
@@ -41,7 +41,10 @@ import { TRACE_ID_COUNT } from './trace-ids.ts';
 
 const fanout = oneOf('quorum', 'all', 'copy');
 
-/** Asks a coordinator for a key (Dynamo §4.5). Answered by {@link ClientGetReply}. */
+/**
+ * A client's request to a coordinator to read a key (Dynamo §4.5). The reply is
+ * {@link ClientGetReply}.
+ */
 export type ClientGet = MessageOf<typeof clientGet>;
 export const clientGet = fastMessage('client', 'coordinator', 'data', {
   kind: MessageKind.ClientGet,
@@ -51,18 +54,30 @@ export const clientGet = fastMessage('client', 'coordinator', 'data', {
     partition: from.uint16() as PartitionId,
     replicationFactor: from.uint8(),
     readQuorum: from.uint8(),
-    /** How many of the replies must be of primaries; 0 to `readQuorum`. */
+    /**
+     * The number of replies that must come from the key's own replica nodes (PR), from 0 to
+     * `readQuorum`.
+     */
     primaryQuorum: from.uint8(),
-    /** No fallback may stand in for a primary. */
+    /** True for a strict quorum, in which fallback nodes do not count. */
     isStrict: from.uint8() === 1,
-    /** `all` asks every replica, so that read repair sees them all. */
+    /**
+     * Which replicas to query: a `quorum`, `all` of them for read repair, or the coordinator's own
+     * (`copy`).
+     */
     fanout: fanout.read(from),
-    /** Milliseconds left when the message was sent. Relative, because threads have different clocks. */
+    /**
+     * The time remaining when the message was sent. It is relative because threads have different
+     * clocks.
+     */
     timeoutMs: from.varint(),
-    /** The epoch of the ring that the client knows; 0 if that does not matter. */
+    /** The epoch of the ring that the client knows, or 0 to skip the epoch check. */
     ringEpoch: from.varint(),
     key: from.binaryString() as RecordKey,
-    /** The writes of the key that the session has seen. An answer must know them all. Empty without a session. */
+    /**
+     * The writes of the key that the session has seen, all of which the result must include. It is
+     * empty without a session.
+     */
     required: readVector(from),
   }),
   write: (to, get) => {
@@ -95,7 +110,10 @@ export const clientGet = fastMessage('client', 'coordinator', 'data', {
   }),
 });
 
-/** How a read ended. Only `found` and `missing` met the quorum. `moved`: the node takes no requests; another one is to be asked. */
+/**
+ * The outcome of a read. Only `found` and `missing` mean that the quorum was met. `moved` means
+ * that the node no longer coordinates requests, so the client must retry on another node.
+ */
 export type GetStatus = TypeOf<typeof getStatus>;
 const getStatus = oneOf(
   'found',
@@ -109,7 +127,7 @@ const getStatus = oneOf(
   'moved',
 );
 
-/** The merged record of R replicas. */
+/** The reply to {@link ClientGet}, with the merged record of R replicas. */
 export type ClientGetReply = MessageOf<typeof clientGetReply>;
 export const clientGetReply = fastMessage('coordinator', 'client', 'data', {
   kind: MessageKind.ClientGetReply,
@@ -117,18 +135,29 @@ export const clientGetReply = fastMessage('coordinator', 'client', 'data', {
     kind: MessageKind.ClientGetReply,
     requestId: idOfRequest.read(from),
     status: getStatus.read(from),
-    /** Replies that were needed, and that came in time. */
+    /**
+     * The number of replica replies that the quorum needed, and the number that arrived in time.
+     */
     needed: from.uint8(),
     received: from.uint8(),
-    /** The replica that answered this read fastest: the next put's coordinator (Dynamo §5). */
+    /** The replica node that replied fastest, which should coordinate the next put (Dynamo §5). */
     fastest: from.uint16() as ActorAddress,
-    /** `record` has all that R replicas have acknowledged: see `isComplete` in `get-core.ts`. */
+    /**
+     * True if `record` includes every write that a quorum has acknowledged, because enough replies
+     * came from nodes that have lost no data.
+     */
     isComplete: from.uint8() === 1,
-    /** R replicas hold exactly `record`, so no later read of R replicas sees less. */
+    /**
+     * True if R replicas hold exactly `record`, so no later quorum read can return an older
+     * version.
+     */
     isOnQuorum: from.uint8() === 1,
-    /** How busy the coordinator is; 0: it does not say. */
+    /** The coordinator's load, or 0 if it does not report one. */
     load: from.varint(),
-    /** An encoded version set (`lib/core/clock/version-set.ts`); `null` unless `found`. */
+    /**
+     * The encoded version set (`lib/core/clock/version-set.ts`), or `null` unless the status is
+     * `found`.
+     */
     record: from.optionalBlob(),
   }),
   write: (to, reply) => {
@@ -167,23 +196,32 @@ export const clientGetReply = fastMessage('coordinator', 'client', 'data', {
   }),
 });
 
-/** A write that a coordinator has made, with its name, but could not bring to enough nodes. */
+/**
+ * A write to which a coordinator has already assigned a dot, but which it could not replicate to
+ * enough nodes.
+ */
 export type VersionedWrite = TypeOf<typeof versionedWrite>;
 const versionedWrite = structOf((from) => ({
-  /** The record of the key, with the write. */
+  /** The key's record, including the write. */
   record: from.read(bytes),
-  /** The collection epoch in which the record was read. */
+  /** The tombstone GC epoch in which the record was read. */
   epoch: from.read(collectionEpoch),
   dot: from.read(writeDot),
-  /** The context after the write; empty if siblings remain that the writer has not seen. */
+  /**
+   * The context after the write. It is empty if the record has siblings that the writer has not
+   * seen.
+   */
   context: from.read(versionVector),
 }));
 const optionalVersionedWrite = optional(versionedWrite);
 
-/** Bits of the byte with which a write begins. */
+/** The flag bits in the first byte of an encoded {@link ClientPut}. */
 const [IS_STRICT, LAST_WRITER_WINS, REPLACES, EXPIRES, IS_VERSIONED] = [1, 2, 4, 8, 16];
 
-/** Asks a replica of the key to coordinate a write (Dynamo §4.5). Answered by {@link ClientPutReply}. */
+/**
+ * A client's request to a replica node to coordinate a write (Dynamo §4.5). The reply is
+ * {@link ClientPutReply}.
+ */
 export type ClientPut = MessageOf<typeof clientPut>;
 export const clientPut = fastMessage('client', 'coordinator', 'data', {
   kind: MessageKind.ClientPut,
@@ -195,34 +233,47 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
       partition: from.uint16() as PartitionId,
       replicationFactor: from.uint8(),
       writeQuorum: from.uint8(),
-      /** How many of the copies must be at primaries; 0 to `writeQuorum`. */
+      /**
+       * The number of acknowledgments that must come from the key's own replica nodes (PW), from 0
+       * to `writeQuorum`.
+       */
       primaryQuorum: from.uint8(),
-      /** How many of the copies must be synced, as the durability says; 1 to `writeQuorum`. */
+      /**
+       * The number of replicas that must be durable at the cluster's durability level (DW), from 1
+       * to `writeQuorum`.
+       */
       durableQuorum: from.uint8(),
-      /** No fallback may stand in for a primary. */
+      /** True for a strict quorum, in which fallback nodes do not count. */
       isStrict: (bits & IS_STRICT) !== 0,
-      /** Keep one value, the newest by time, instead of siblings. */
+      /** True to keep only the value with the newest timestamp instead of siblings. */
       lastWriterWins: (bits & LAST_WRITER_WINS) !== 0,
-      /** The write replaces all that its coordinator holds, as if the writer had read that too. */
+      /**
+       * True if the write replaces every version that the coordinator holds, as if the writer had
+       * read them all.
+       */
       isReplacing: (bits & REPLACES) !== 0,
       timeoutMs: from.varint(),
-      /** The epoch of the ring that the client knows; 0 if that does not matter. */
+      /** The epoch of the ring that the client knows, or 0 to skip the epoch check. */
       ringEpoch: from.varint(),
       key: from.binaryString() as RecordKey,
-      /** The context that the writer had read. Empty for a blind write. */
+      /** The context that the writer read. It is empty for a blind write. */
       context: readVector(from),
       /**
-       * The first bytes of the value, if the client has them apart. So it need not copy a long value to put
-       * something before it. Whoever reads the message finds them in `value`.
+       * An optional prefix of the value, which lets a client prepend a header without copying a
+       * large value. After decoding, the prefix is part of `value` and this field is empty.
        */
       head: NO_BYTES,
-      /** `null` writes a tombstone. */
+      /** The value to write, or `null` to write a tombstone. */
       value: from.optionalBlob(),
-      /** When the value expires, by the client's clock: whole milliseconds since 1970, or `NO_EXPIRY`. */
+      /**
+       * The value's expiry time by the client's clock, as Unix time in integer milliseconds, or
+       * `NO_EXPIRY`.
+       */
       expiresMs: (bits & EXPIRES) === 0 ? NO_EXPIRY : from.varint(),
       /**
-       * The write as an earlier coordinator made it: this one only brings it to other nodes, so it
-       * takes effect once. `value` is `null` then. `null`: the receiver makes the write.
+       * The write as an earlier coordinator versioned it, or `null` for a new write. If it is set,
+       * `value` is `null` and the receiver only replicates the write, which makes the retry
+       * idempotent.
        */
       versioned: (bits & IS_VERSIONED) === 0 ? null : versionedWrite.read(from),
     };
@@ -279,8 +330,9 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
 });
 
 /**
- * How a write ended. `putError` in `lib/api/client/request-errors.ts` says which failures are definite.
- * `moved`: the node is no owner any more, and an owner is to be asked.
+ * The outcome of a write. `putError` in `lib/api/client/request-errors.ts` defines which failures
+ * are definite. `moved` means that the node is no longer a replica node of the key, so the client
+ * must retry on one that is.
  */
 export type PutStatus = TypeOf<typeof putStatus>;
 const putStatus = oneOf(
@@ -295,7 +347,10 @@ const putStatus = oneOf(
   'moved',
 );
 
-/** W nodes have the write, DW of them durably; or why not. */
+/**
+ * The reply to {@link ClientPut}. It confirms that W nodes have the write and DW of them have it
+ * durably, or gives the reason for the failure.
+ */
 export type ClientPutReply = MessageOf<typeof clientPutReply>;
 export const clientPutReply = fastMessage('coordinator', 'client', 'data', {
   kind: MessageKind.ClientPutReply,
@@ -306,9 +361,14 @@ export const clientPutReply = fastMessage('coordinator', 'client', 'data', {
     needed: from.uint8(),
     received: from.uint8(),
     load: from.varint(),
-    /** The context after the write; empty if siblings remain that the writer has not seen. */
+    /**
+     * The context after the write. It is empty if the record has siblings that the writer has not
+     * seen.
+     */
     context: readVector(from),
-    /** The name of a write that was stored and is not in `context`, else `null`. */
+    /**
+     * The dot of the write if it was stored but is not covered by `context`, and otherwise `null`.
+     */
     dot: from.uint8() === 0 ? null : writeDot.read(from),
   }),
   write: (to, reply) => {
@@ -335,25 +395,34 @@ export const clientPutReply = fastMessage('coordinator', 'client', 'data', {
   }),
 });
 
-/** Asks a coordinator for the keys of a partition, a page at a time. Answered by {@link ClientScanReply}. */
+/**
+ * A client's request to a coordinator for one page of a partition's records. The reply is
+ * {@link ClientScanReply}.
+ */
 export type ClientScan = MessageOf<typeof clientScan>;
 export const clientScan = message('client', 'coordinator', 'data', (from) => ({
   kind: MessageKind.ClientScan,
   requestId: from.read(idOfRequest),
   wanted: from.read(pageRequest),
   replicationFactor: from.read(uint8),
-  /** Owners that must answer. No fallback stands in for one. */
+  /** The number of replica nodes that must reply. Scans never use fallback nodes. */
   readQuorum: from.read(uint8),
   timeoutMs: from.read(timeLimit),
-  /** The epoch of the ring that the client knows; 0 if that does not matter. */
+  /** The epoch of the ring that the client knows, or 0 to skip the epoch check. */
   ringEpoch: from.read(varint),
 }));
 
-/** How a scan ended, as in {@link GetStatus}. */
+/**
+ * The outcome of a scan. `read` is a success, and the other values mean the same as in
+ * {@link GetStatus}.
+ */
 export type ScanStatus = TypeOf<typeof scanStatus>;
 const scanStatus = oneOf('read', 'quorum-unmet', 'unavailable', 'timeout', 'overloaded', 'moved');
 
-/** The records of R owners, merged and without deleted keys. */
+/**
+ * The reply to {@link ClientScan}, with the merged records of R replica nodes and without deleted
+ * keys.
+ */
 export type ClientScanReply = MessageOf<typeof clientScanReply>;
 export const clientScanReply = message('coordinator', 'client', 'data', (from) => ({
   kind: MessageKind.ClientScanReply,
@@ -361,20 +430,23 @@ export const clientScanReply = message('coordinator', 'client', 'data', (from) =
   status: from.read(scanStatus),
   needed: from.read(uint8),
   received: from.read(uint8),
-  /** Empty unless `read`. */
+  /** The page of records, which is empty unless the status is `read`. */
   page: from.read(recordPage),
   load: from.read(nodeLoad),
 }));
 
 /**
- * The coordinator of a request hears from too few nodes. It goes on, but another node may reach more of them: the client asks one, and
- * the first good answer counts.
+ * A coordinator's notice to the client that too few nodes are responding. The coordinator keeps
+ * trying, but it may be partitioned, so the client also sends the request to another node. The
+ * first successful reply wins.
  */
 export type RequestStalled = MessageOf<typeof requestStalled>;
 export const requestStalled = message('coordinator', 'client', 'data', (from) => ({
   kind: MessageKind.RequestStalled,
   requestId: from.read(idOfRequest),
-  /** The write, for the next coordinator; `null` for other requests. */
+  /**
+   * The versioned write to pass to the next coordinator, or `null` if the request is not a write.
+   */
   versioned: from.read(optionalVersionedWrite),
 }));
 
@@ -391,7 +463,10 @@ const traceId: FieldType<number> = {
 
 const traceable = messageIn(clientGet, clientPut, clientScan);
 
-/** A request whose messages are marked, so that a trace finds them: see `lib/core/protocol/trace-ids.ts`. Answered as what it carries. */
+/**
+ * A wrapper that tags all messages of a request with a trace ID (see
+ * `lib/core/protocol/trace-ids.ts`). The reply is that of the wrapped request.
+ */
 export type TracedRequest = MessageOf<typeof tracedRequest>;
 export const tracedRequest = message('client', 'coordinator', 'data', (from) => ({
   kind: MessageKind.TracedRequest,
@@ -400,35 +475,43 @@ export const tracedRequest = message('client', 'coordinator', 'data', (from) => 
 }));
 
 /**
- * A request for a node that its caller has named, whether or not that node owns the key. One that does not sends it on to an owner
- * (Dynamo §4.5). Answered as what it carries, by the node that coordinates it.
+ * A wrapper for a request that the caller addressed to a specific node. If that node is not a
+ * replica node of the key, it forwards the request to one (Dynamo §4.5). The node that coordinates
+ * the wrapped request replies directly to the client.
  */
 export type RoutedRequest = MessageOf<typeof routedRequest>;
 export const routedRequest = message('any', 'coordinator', 'data', (from) => ({
   kind: MessageKind.RoutedRequest,
-  /** The client that gets the answer. */
+  /** The address of the client that receives the reply. */
   client: from.read(address),
   request: from.read(messageIn(clientGet, clientPut, clientScan, tracedRequest)),
 }));
 
-// ------------------------------------------------------------------------------- requests of operators
+// ------------------------------------------------------------------------ administrative requests
 
-/** Asks an owner to compare a partition with all its other owners now. Answered by {@link RepairRangeReply} when that has ended. */
+/**
+ * A request to a replica node to run anti-entropy on a partition with all other replica nodes now.
+ * It replies with {@link RepairRangeReply} when it has finished.
+ */
 export type RepairRange = MessageOf<typeof repairRange>;
 export const repairRange = message('client', 'replica', 'data', (from) => ({
   kind: MessageKind.RepairRange,
   requestId: from.read(idOfRequest),
   partition: from.read(partitionId),
   timeoutMs: from.read(timeLimit),
-  /** Only keys that begin with this; empty for all. */
+  /** The prefix of the keys to repair, or an empty string for all keys. */
   prefix: from.read(binaryString),
-  /** To read all records. Otherwise the owners trust their hash trees, as far as these are complete. */
+  /**
+   * True to read every record. Otherwise, the nodes rely on their hash trees where those are
+   * complete.
+   */
   isThorough: from.read(flag),
 }));
 
 /**
- * `partial`: not every other owner could be compared with. `damaged`: all owners have the same now,
- * except for damaged records of which nobody has a sound copy.
+ * The outcome of a repair. `partial` means that some replica nodes could not be compared. `damaged`
+ * means that all replicas now agree, except for corrupt records of which no node has an intact
+ * replica.
  */
 const repairStatus = oneOf('done', 'partial', 'overloaded', 'damaged');
 
@@ -440,7 +523,10 @@ export const repairRangeReply = message('replica', 'client', 'data', (from) => (
   comparedCount: from.read(varint),
   sentCount: from.read(varint),
   receivedCount: from.read(varint),
-  /** Keys of which an owner has a damaged record, and nobody that was asked a sound one. The first ones, if there are many. */
+  /**
+   * The keys that are corrupt on a replica node and intact on none of the nodes that were asked. A
+   * long list is truncated.
+   */
   damagedKeys: from.read(recordKeys),
 }));
 
@@ -450,7 +536,10 @@ export interface ProposedChange {
   readonly request: ChangeRequest;
 }
 
-/** An id, a type and an address take 3 bytes at least. A member with its name, weight and rack counts 64. */
+/**
+ * The field type of a list of changes. An encoded change takes at least 3 bytes (ID, type and
+ * address), and its size is estimated as 64 bytes to allow for a member's name, weight and rack.
+ */
 const proposedChanges = listOf<ProposedChange>(
   {
     read: (reader) => ({ id: reader.varint(), request: readRequest(reader) }),
@@ -463,7 +552,10 @@ const proposedChanges = listOf<ProposedChange>(
   64,
 );
 
-/** Asks a member for changes of the ring. Without changes it only asks for the ring. Answered by {@link ChangeRingReply}. */
+/**
+ * A client's request to a member to apply membership changes. With no changes, it only fetches the
+ * ring. The reply is {@link ChangeRingReply}.
+ */
 export type ChangeRing = MessageOf<typeof changeRing>;
 export const changeRing = message('client', 'node', 'data', (from) => ({
   kind: MessageKind.ChangeRing,
@@ -471,13 +563,16 @@ export const changeRing = message('client', 'node', 'data', (from) => ({
   timeoutMs: from.read(timeLimit),
   changes: from.read(proposedChanges),
   /**
-   * The membership state that the client was told last; `null`: none. These changes come after those in it, even if the member that
-   * told it is gone since and nobody else has heard of them.
+   * The last membership state that the client received, or `null`. The new changes are ordered
+   * after the changes in this state, even if the only member that knew those has since failed.
    */
   knownState: from.read(optionalBytes),
 }));
 
-/** `overloaded`: none was taken, too many wait to come into force. */
+/**
+ * The outcome of a ring change request. `overloaded` means that no change was accepted, because too
+ * many are already pending.
+ */
 const changeStatus = oneOf('taken', 'overloaded');
 
 export type ChangeRingReply = MessageOf<typeof changeRingReply>;
@@ -485,14 +580,14 @@ export const changeRingReply = message('node', 'client', 'data', (from) => ({
   kind: MessageKind.ChangeRingReply,
   requestId: from.read(idOfRequest),
   status: from.read(changeStatus),
-  /** All that the member knows of the ring, with the changes. */
+  /** The member's encoded membership state, including the accepted changes. */
   state: from.read(bytes),
 }));
 
-/** The ring that requests go by, for a client that has an older one. */
+/** A node's notice of the current ring to a client that is using an older one. */
 export type RingUpdate = MessageOf<typeof ringUpdate>;
 export const ringUpdate = message('node', 'client', 'data', (from) => ({
   kind: MessageKind.RingUpdate,
-  /** As `lib/core/ring/membership-codec.ts` writes it. */
+  /** The ring, encoded by `lib/core/ring/membership-codec.ts`. */
   ring: from.read(bytes),
 }));

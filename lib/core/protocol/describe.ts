@@ -1,9 +1,11 @@
 /**
- * Messages as text: one line each, short, the same for equal messages, so that traces can be read, searched and
- * compared. Values, ids and incarnations are abbreviated; nobody parses the lines.
+ * Formats protocol messages for traces. Each message becomes one short line, and equal messages
+ * give equal lines, so traces can be read, searched and diffed. Values, IDs and incarnations are
+ * abbreviated, and no code parses the lines.
  *
- * Nodes are called by their place, `a` to `z`, then `n26`, `n27`, …, as a cluster calls them by default; clients are
- * `client0`, `client1`, …. A dot is `a.3f:7`: the seventh write of node a in the incarnation that ends in 3f.
+ * Nodes are named by address, using a cluster's default IDs: `a` to `z`, then `n26`, `n27` and so
+ * on. Clients are `client0`, `client1` and so on. The dot `a.3f:7` is the seventh write of node a,
+ * in the incarnation whose ID ends in 3f.
  */
 import {
   type ActorAddress,
@@ -41,7 +43,7 @@ import {
   type VersionedWrite,
 } from './messages.ts';
 
-/** A message as one line: its kind, the request it belongs to, and what it says. */
+/** Formats a message as one line with its kind, its request ID and its contents. */
 export function describe(message: Message): string {
   return `${kindName(message.kind)} ${contentOf(message)}`.trimEnd();
 }
@@ -206,7 +208,7 @@ function describeState(bytes: Uint8Array): string {
   return waiting === '' ? `ring ${ring.epoch}` : `ring ${ring.epoch}, then ${waiting}`;
 }
 
-/** A change of the ring, such as `join f`. */
+/** Formats a ring change, such as `join f`. */
 export function describeChange(request: ChangeRequest): string {
   switch (request.type) {
     case 'join':
@@ -220,7 +222,9 @@ export function describeChange(request: ChangeRequest): string {
   }
 }
 
-/** Describes what a request demands of primaries; empty if it demands nothing. */
+/**
+ * Formats a request's primary quorum and strictness, or returns an empty string if it has neither.
+ */
 function describePrimaries({ primaryQuorum, isStrict }: ClientGet | ClientPut): string {
   return `${primaryQuorum > 0 ? ` primaries=${primaryQuorum}` : ''}${isStrict ? ' strict' : ''}`;
 }
@@ -277,7 +281,10 @@ function describeRequest(request: ClientGet | ClientPut): string {
   return `${idOf(request.requestId)} ${describePartitionAndKey(request)}`;
 }
 
-/** Ids start at a random multiple of this in each life of the asker, and count from there. */
+/**
+ * After each restart, a sender's request IDs count up from a random multiple of this number. Traces
+ * show only the remainder.
+ */
 const REQUEST_ID_RANGE = 2 ** 32;
 
 function idOf(requestId: RequestId): string {
@@ -288,7 +295,7 @@ function describeMs(ms: number): string {
   return `${Math.round(ms * 1000) / 1000} ms`;
 }
 
-/** A node or a client by name. */
+/** Returns the name of a node or client, such as `a` or `client0`. */
 export function describeAddress(address: ActorAddress): string {
   return isClientAddress(address)
     ? `client${address - CLIENT_ADDRESS_MIN}`
@@ -299,7 +306,10 @@ function describeNodeIndex(index: number): string {
   return index < 26 ? String.fromCharCode(97 + index) : `n${index}`;
 }
 
-/** A record key, such as `bucket/key` or `map name/key`; bytes that are no printable ASCII are percent-encoded. */
+/**
+ * Formats a record key, such as `bucket/key` or `map name/key`. Bytes outside printable ASCII are
+ * percent-encoded.
+ */
 export function describeKey(recordKey: RecordKey): string {
   return describeNames(recordKey, printable);
 }
@@ -310,20 +320,29 @@ function printable(binary: string): string {
   });
 }
 
-/** A version vector, such as `[a.3f:7 b.10:2]`. */
+/** Formats a version vector, such as `[a.3f:7 b.10:2]`. */
 export function describeVector(vector: VersionVector): string {
   return `[${vector.map(describeDot).join(' ')}]`;
 }
 
 const INCARNATION_DIGITS = 256;
 
-/** A timestamp of a bucket that keeps the last writer is milliseconds times 2048; no count of writes gets that far. */
+/**
+ * The threshold above which a dot's counter is a last-writer-wins timestamp (milliseconds times
+ * 2048). No write counter gets this large.
+ */
 const TIMESTAMP_MIN = 2 ** 40;
 const TICKS_PER_MS = 2048;
-/** The digits of a timestamp's milliseconds that tell times of one run apart. */
+/**
+ * The modulus that abbreviates a timestamp to its last digits, which are enough to distinguish
+ * times within one run.
+ */
 const TIMESTAMP_DIGITS = 1e7;
 
-/** The name of one write, such as `a.3f:7`. Timestamps are the last digits of their milliseconds: `a.3f:~5600250+1`. */
+/**
+ * Formats a dot, such as `a.3f:7`. A timestamp is abbreviated to the last digits of its
+ * milliseconds, as in `a.3f:~5600250+1`.
+ */
 export function describeDot({ actor, counter }: VersionVectorEntry): string {
   return `${describeActor(actor)}:${counter < TIMESTAMP_MIN ? counter : describeTime(counter)}`;
 }
@@ -339,7 +358,10 @@ function describeTime(timestamp: number): string {
   return tick === 0 ? `~${ms}` : `~${ms}+${tick}`;
 }
 
-/** A replica's record: its siblings by dot, and what it knows besides them, such as `{a.3f:7="milk" | [a.3f:7 b.10:2]}`. */
+/**
+ * Formats a record as its siblings followed by its version vector, such as `{a.3f:7="milk" |
+ * [a.3f:7 b.10:2]}`.
+ */
 export function describeRecord(record: Uint8Array | null): string {
   if (record === null) return '-';
   try {
@@ -356,7 +378,7 @@ function describeSibling(sibling: DottedSibling): string {
   return `${describeDot(sibling)}=${describeExpiring(sibling)}`;
 }
 
-/** A value, and the last digits of the time at which it expires: `"milk" until ~5600250`. */
+/** Formats a value with the last digits of its expiry time, such as `"milk" until ~5600250`. */
 function describeExpiring({
   value,
   expiresMs,
@@ -365,10 +387,13 @@ function describeExpiring({
   return `${describeValue(value)}${expiry}`;
 }
 
-/** Characters of a value that are shown. */
+/** The number of leading bytes of a value that a trace shows. */
 const VALUE_SHOWN = 16;
 
-/** A value: its start as text if it is printable ASCII, else in hexadecimal, and its size if that is not all. */
+/**
+ * Formats the start of a value, as text if it is printable ASCII and otherwise in hexadecimal. The
+ * total size is appended if the value is truncated.
+ */
 export function describeValue(value: Uint8Array | null): string {
   if (value === null) return 'tombstone';
   const start = value.subarray(0, VALUE_SHOWN);

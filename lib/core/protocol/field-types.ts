@@ -1,9 +1,9 @@
 /**
- * The types of the fields of messages: how a field is written, how it is read, and how much it
- * counts on a link with limited bandwidth.
+ * The field types of protocol messages. Each type defines how a field is written and read, and its
+ * estimated size for mailbox limits and bandwidth-limited links.
  *
- * Invariant: reading anything that no field has throws {@link MalformedError}. Blobs are views of
- * the input.
+ * Invariant: reading an invalid encoding throws {@link MalformedError}. Decoded byte arrays are
+ * views of the input.
  */
 import {
   type ActorAddress,
@@ -21,7 +21,7 @@ import { type FieldType, structOf, type TypeOf } from './layout.ts';
 
 // ---------------------------------------------------------------------------------------------- numbers
 
-/** A whole number below 2^8. */
+/** An unsigned 8-bit integer. */
 export const uint8: FieldType<number> = {
   read: (reader) => reader.uint8(),
   write: (writer, value) => writer.uint8(value),
@@ -32,7 +32,10 @@ export const uint32: FieldType<number> = {
   write: (writer, value) => writer.uint32(value),
 };
 
-/** A whole number below 2^53 that is mostly small. */
+/**
+ * A non-negative integer below 2^53 in a variable-length encoding, for values that are usually
+ * small.
+ */
 export const varint: FieldType<number> = {
   read: (reader) => reader.varint(),
   write: (writer, value) => writer.varint(value),
@@ -43,20 +46,25 @@ export const flag: FieldType<boolean> = {
   write: (writer, value) => writer.uint8(value ? 1 : 0),
 };
 
-/** How busy a node is: see `OwnLoad.report` in `lib/core/runtime/load.ts`. */
+/** A node's load, as computed by `OwnLoad.report` in `lib/core/runtime/load.ts`. */
 export const nodeLoad = varint;
 
-/** A time limit travels as whole milliseconds, rounded up so that a short one does not become none. */
+/**
+ * A timeout, encoded as integer milliseconds. It is rounded up so that a short timeout does not
+ * become 0.
+ */
 export const timeLimit: FieldType<number> = {
   read: (reader) => reader.varint(),
   write: (writer, value) => writer.varint(Math.max(1, Math.ceil(value))),
 };
 
-// ------------------------------------------------------------------------------------------------ names
+// ------------------------------------------------------------------------------------ identifiers
 
 export const idOfRequest: FieldType<RequestId> = requestIdFrom(0);
 
-/** An id below 0 is that of a traced request which wants no reply. */
+/**
+ * The request ID of a replica write. A negative ID marks a traced request that expects no reply.
+ */
 export const idOfReplicaPut: FieldType<RequestId> = requestIdFrom(Number.MIN_SAFE_INTEGER);
 
 function requestIdFrom(min: number): FieldType<RequestId> {
@@ -97,7 +105,10 @@ export const binaryString: FieldType<string> = {
 
 export const recordKey = binaryString as FieldType<RecordKey>;
 
-/** One of these words, as its place among them: new ones are added at the end. */
+/**
+ * Returns the field type of an enumeration. A value is encoded as its index, so new values must be
+ * appended.
+ */
 export function oneOf<const T extends string>(...words: readonly T[]): FieldType<T> {
   return {
     read: (reader) => {
@@ -127,7 +138,7 @@ export const optionalBytes: FieldType<Uint8Array | null> = {
   size: (value) => (value === null ? 0 : value.length),
 };
 
-/** An actor and a counter. */
+/** The estimated size of a version vector entry, which has an actor ID and a counter. */
 const VECTOR_ENTRY_BYTES = 16;
 
 export const versionVector: FieldType<VersionVector> = {
@@ -136,7 +147,7 @@ export const versionVector: FieldType<VersionVector> = {
   size: (value) => value.length * VECTOR_ENTRY_BYTES,
 };
 
-/** The name of one write: a version vector of one entry. */
+/** A dot, which identifies one write. It is encoded as a version vector with a single entry. */
 export const writeDot: FieldType<VersionVector[number]> = {
   read: (reader) => {
     const [dot, ...others] = readVector(reader);
@@ -147,9 +158,9 @@ export const writeDot: FieldType<VersionVector[number]> = {
   size: () => VECTOR_ENTRY_BYTES,
 };
 
-// ------------------------------------------------------------------------------- made of other types
+// -------------------------------------------------------------------------------- composite types
 
-/** A value that may be absent: a byte that says so stands first. */
+/** Returns the field type of a nullable value, which is encoded with a leading presence byte. */
 export function optional<T>(type: FieldType<T>): FieldType<T | null> {
   return {
     read: (reader) => (readFlag(reader) ? type.read(reader) : null),
@@ -162,11 +173,11 @@ export function optional<T>(type: FieldType<T>): FieldType<T | null> {
 }
 
 /**
- * Values with their number before them.
+ * Returns the field type of a count-prefixed array.
  *
- * @param bytesMin The least size of a value. By it a count that is too high is found before anything
- * is allocated.
- * @param countedBytes Bytes that each value counts on a link, besides its own size.
+ * @param bytesMin The minimum encoded size of an element, which is used to detect a corrupt count
+ * before allocating.
+ * @param countedBytes The overhead that is added to each element's estimated size.
  */
 export function listOf<T>(
   type: FieldType<T>,
@@ -210,14 +221,15 @@ function readFlag(reader: ByteReader): boolean {
 // ----------------------------------------------------------------------------------------------- stores
 
 /**
- * Counts a partition's collections of deleted keys. A record that was read in an epoch is not taken by a replica that has no
- * such key and knows of a later epoch: see `actors/maintenance/collector.ts`.
+ * The tombstone GC epoch, which counts the GC rounds of a partition. A replica that lacks a key
+ * rejects a record that was read in an earlier epoch than its own, so that a deleted key cannot be
+ * resurrected (see `actors/maintenance/collector.ts`).
  */
 export type CollectionEpoch = number;
 
 export const collectionEpoch: FieldType<CollectionEpoch> = varint;
 
-/** How far a node's store has got in its present incarnation. */
+/** The position of a node's store: its current incarnation and its last commit number. */
 export interface StoreProgress {
   readonly incarnation: number;
   readonly commitNumber: number;
@@ -228,7 +240,7 @@ export const storeProgress: FieldType<StoreProgress> = structOf((from) => ({
   commitNumber: from.read(varint),
 }));
 
-/** The incarnation plus one stands first; 0 means `null`. */
+/** A nullable store position. The incarnation is encoded plus one, so that 0 can mean `null`. */
 export const optionalProgress: FieldType<StoreProgress | null> = {
   read: (from) => {
     const next = from.varint();
@@ -242,12 +254,12 @@ export const optionalProgress: FieldType<StoreProgress | null> = {
 
 // -------------------------------------------------------------------------------------- keys and records
 
-/** Each counts its length too. */
+/** An array of record keys. Each key's estimated size includes its length prefix. */
 export const recordKeys = listOf(recordKey, 1, 2);
 
 export const optionalKey = optional(recordKey);
 
-/** Digests take 8 bytes for each key. */
+/** Verifies that a decoded message has one 8-byte digest for each key, and returns the message. */
 export function checkDigestCount<M extends { keys: readonly RecordKey[]; digests: Uint8Array }>(
   message: M,
 ): M {
@@ -256,28 +268,36 @@ export function checkDigestCount<M extends { keys: readonly RecordKey[]; digests
   return message;
 }
 
-/** Records of a partition, in the order that was asked for. */
+/** A page of a partition's records, in the requested order. */
 export interface PageOf<R> {
-  /** There are no other records through this key; `null`: to the last that was asked for. */
+  /** The last key that this page covers, or `null` if it reaches the end of the requested range. */
   readonly through: RecordKey | null;
   readonly keys: readonly RecordKey[];
-  /** One for each key. */
+  /** The records, at the same indexes as their keys. */
   readonly records: readonly R[];
 }
 
-/** A record of `null` is damaged or too large for a page, and its key is to be read by itself. */
+/**
+ * A page of a scan. A `null` record is corrupt or too large for the page, so its key must be read
+ * separately.
+ */
 export type RecordPage = PageOf<Uint8Array | null>;
 
-/** A page without anything, and nothing more to come. */
+/** An empty page that ends a scan. */
 export const emptyPage: PageOf<never> = Object.freeze({ through: null, keys: [], records: [] });
 
-/** Each record counts its length too. */
+/** The field type of a scan page. Each record's estimated size includes its length prefix. */
 export const recordPage = pageOf(optionalBytes, 2);
 
-/** A page without damaged records, which the receiver merges. */
+/**
+ * The field type of a page that has only intact records, which the receiver merges into its store.
+ */
 export const intactPage = pageOf(bytes, 0);
 
-/** The records have no number before them: there are as many as keys. */
+/**
+ * Returns the field type of a page. The records have no count prefix, because there is one for each
+ * key.
+ */
 function pageOf<R>(record: FieldType<R>, countedBytes: number): FieldType<PageOf<R>> {
   return {
     read: (reader: ByteReader) => {
@@ -297,20 +317,24 @@ function pageOf<R>(record: FieldType<R>, countedBytes: number): FieldType<PageOf
 
 const keyOrder: FieldType<KeyOrder> = oneOf(...keyOrders);
 
-/** Which records of a partition are to be listed, and how many at once. */
+/** The key range, order and size limits of one page of a partition scan. */
 export type PageRequest = TypeOf<typeof pageRequest>;
 export const pageRequest = structOf((from) => ({
   partition: from.read(partitionId),
-  /** Keys from this one on... */
+  /** The inclusive lower bound of the key range. */
   from: from.read(recordKey),
-  /** ...to the last one before this. */
+  /** The exclusive upper bound of the key range. */
   to: from.read(recordKey),
   order: from.read(keyOrder),
   countMax: from.read(varint),
   /**
-   * The most bytes of keys and records together. A larger record is left out, the first key never.
+   * The maximum total size of the keys and records. A record that exceeds it is omitted, but the
+   * first key is always returned.
    */
   bytesMax: from.read(varint),
-  /** Records come without their values: see `withoutValues` in `lib/core/clock/version-set.ts`. */
+  /**
+   * True to strip the values from the records (see `withoutValues` in
+   * `lib/core/clock/version-set.ts`).
+   */
   keysOnly: from.read(flag),
 }));

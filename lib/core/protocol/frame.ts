@@ -1,17 +1,22 @@
 /**
- * Messages as bytes, and frames: all that a turn sends from one thread to another, in one buffer.
+ * The wire format of messages and frames. A frame is one buffer with all the messages that a turn
+ * sends from one thread to another.
  *
- * A message is the number of its kind and then its fields, as its codec writes them (see
- * `layout.ts`). A frame has a header of 20 bytes: version (4), count of messages (4), bytes
- * acknowledged (4), and the time of the first message by the sender's clock (8). For each message
- * follow its length (4), source (2), target (2) and itself. Bytes acknowledged are those of the
- * frames that the sender has received since its last frame: the credit that it gives back. A frame
- * of no messages carries that alone.
+ * A message is encoded as its kind number followed by its fields (see `layout.ts`). A frame starts
+ * with a 20-byte header: version (4), message count (4), acknowledged bytes (4), and the time of
+ * the first message by the sender's clock (8). Each message follows with its length (4), source
+ * (2), target (2) and encoding.
+ *
+ * The acknowledged bytes implement credit-based flow control. They are the size of the frames that
+ * the sender has received since it last sent one. A frame without messages only returns this
+ * credit.
  *
  * Invariants:
- * 1. `readMessage` returns what `writeMessage` was given, but for deadlines, which become whole
- *    milliseconds, and a value's `head`, which becomes a part of it. It never returns a message of a wrong shape. Blobs are views of the input.
- * 2. One damaged or unknown message costs that message; the others of its frame are delivered.
+ * 1. `readMessage` returns the message that `writeMessage` was given, except that timeouts are
+ *    rounded up to integer milliseconds and a value's `head` is joined to the value. It never
+ *    returns a message with the wrong shape. Decoded byte arrays are views of the input.
+ * 2. A corrupt or unknown message is dropped, but the other messages in its frame are still
+ *    delivered.
  */
 import type { ActorAddress } from '../base/address.ts';
 import {
@@ -24,13 +29,15 @@ import {
 } from '../base/bytes.ts';
 import { type Message, messageCodecs } from './messages.ts';
 
-/** Appends a message. */
+/** Appends an encoded message to `writer`. */
 export function writeMessage(writer: ByteWriter, message: Message): void {
   writer.uint8(message.kind);
   messageCodecs[message.kind]!.write(writer, message);
 }
 
-/** @throws {MalformedError} on bytes that no message has, such as those of an unknown kind */
+/**
+ * Decodes one message. @throws {MalformedError} if the encoding is invalid or the kind is unknown
+ */
 export function readMessage(reader: ByteReader): Message {
   const kind = reader.uint8();
   const codec = messageCodecs[kind];
@@ -38,12 +45,12 @@ export function readMessage(reader: ByteReader): Message {
   return codec.read(reader);
 }
 
-/** The size of a message without its keys, records and contexts. */
+/** The estimated size of a message without its keys, records and contexts. */
 const FIXED_BYTES = 32;
 
 /**
- * Estimates the size of a message, for mailboxes and for links with limited bandwidth. It writes
- * nothing, and does not depend on whether the message leaves its thread.
+ * Estimates the size of a message for mailbox limits and bandwidth-limited links. It does not
+ * encode the message, and the result is the same whether or not the message leaves its thread.
  */
 export function messageBytes(message: Message): number {
   return FIXED_BYTES + messageCodecs[message.kind]!.size(message);
@@ -55,15 +62,15 @@ const FRAME_VERSION = 2;
 const HEADER_SIZE = 20;
 const MESSAGE_HEADER_SIZE = 8;
 
-/** Collects messages and packs them into a frame. Used again after each {@link take}. */
+/** Packs messages into a frame. The builder can be reused after each {@link take}. */
 export class FrameBuilder {
   private readonly writer: ByteWriter;
-  /** Messages collected so far. */
+  /** The number of messages added to the current frame. */
   count = 0;
-  /** Bytes that the frame would have now. */
+  /** The size of the current frame in bytes, including its header. */
   size = HEADER_SIZE;
 
-  /** @param capacity Bytes to make room for at first. */
+  /** @param capacity The initial size of the buffer in bytes. */
   constructor(capacity = 64 * 1024) {
     this.writer = new ByteWriter(capacity);
     this.writer.skip(HEADER_SIZE);
@@ -79,21 +86,24 @@ export class FrameBuilder {
     this.size = writer.length;
   }
 
-  /** The frame, whose buffer may be transferred. */
+  /** Completes the frame and returns it in a buffer that may be transferred. */
   take(acknowledgedBytes: number, firstMs = 0): Uint8Array<ArrayBuffer> {
     const frame = this.seal(acknowledgedBytes, firstMs).take();
     this.writer.skip(HEADER_SIZE);
     return frame;
   }
 
-  /** The frame as a binary string: see {@link bytesOfFrame}. */
+  /**
+   * Completes the frame and returns it as a binary string, which {@link bytesOfFrame} converts
+   * back.
+   */
   takeText(acknowledgedBytes: number, firstMs: number): string {
     const frame = this.seal(acknowledgedBytes, firstMs).takeBinaryString();
     this.writer.skip(HEADER_SIZE);
     return frame;
   }
 
-  /** Writes the header, and counts the next frame's messages from here on. */
+  /** Fills in the frame's header and resets the counters for the next frame. */
   private seal(acknowledgedBytes: number, firstMs: number): ByteWriter {
     const { writer } = this;
     writer.patchUint32(0, FRAME_VERSION);
@@ -106,7 +116,10 @@ export class FrameBuilder {
   }
 }
 
-/** The bytes of a frame in either of its forms. They may share their buffer. */
+/**
+ * Returns the bytes of a frame that was sent as bytes or as a binary string. The result may share
+ * its buffer.
+ */
 export function bytesOfFrame(frame: Uint8Array | string): Uint8Array {
   if (typeof frame !== 'string') return frame;
   const bytes = allocateBytes(frame.length);
@@ -114,27 +127,34 @@ export function bytesOfFrame(frame: Uint8Array | string): Uint8Array {
   return bytes;
 }
 
-/** Where a frame's messages go. */
+/** The receiver of a frame's decoded messages. */
 export interface FrameSink {
   deliver(source: ActorAddress, target: ActorAddress, message: Message, size: number): void;
-  /** Called for each message that could not be read. */
+  /** Called for each message that could not be decoded. */
   malformed(source: ActorAddress, target: ActorAddress): void;
 }
 
 /**
- * In larger frames a message is copied unless it takes up half of the frame. Under load few messages
- * are taken, and each that waits would keep its whole frame.
+ * The largest frame whose messages are decoded as views. In a larger frame, each message that takes
+ * less than half of the frame is copied. Otherwise, under load, every queued message would keep its
+ * entire frame in memory.
  */
 const SHARED_BYTES_MAX = 1 << 20;
 
-/** A frame that has arrived. */
+/** Decodes a received frame. */
 export class FrameReader {
   declare private readonly reader: ByteReader;
   /** The number of messages in the frame. */
   declare readonly count: number;
-  /** Bytes that the frame's sender has received since its last frame. */
+  /**
+   * The flow control credit: the bytes that the frame's sender has received since its previous
+   * frame.
+   */
   declare readonly acknowledgedBytes: number;
-  /** When the first message was added, by the clock of the sender; 0 if there is none. */
+  /**
+   * The time at which the first message was added, by the sender's clock, or 0 if the frame is
+   * empty.
+   */
   declare readonly firstMs: number;
 
   /** @throws {MalformedError} if the header cannot be read */
@@ -148,9 +168,9 @@ export class FrameReader {
   }
 
   /**
-   * Hands every message to `sink`, in order.
+   * Passes every message to `sink`, in order.
    *
-   * @throws {MalformedError} if the frame itself, not a message in it, cannot be read
+   * @throws {MalformedError} if the frame's own structure is corrupt, rather than a message in it
    */
   deliver(sink: FrameSink): void {
     const { reader, count } = this;

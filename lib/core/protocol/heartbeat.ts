@@ -1,7 +1,7 @@
 /**
- * Messages that nodes exchange for ever although nothing happens: signs of life, and comparisons of
- * replicas that agree (Dynamo §4.7, §4.8). A world that sends nothing else is at rest. Traces leave
- * them out unless they are asked for.
+ * The heartbeat messages, which nodes exchange even when the cluster is idle: health probes, gossip
+ * digests and anti-entropy comparisons of hash tree roots (Dynamo §4.7, §4.8). A simulation that
+ * sends only these messages is idle. Traces omit them by default.
  */
 import { MessageKind } from './messages.ts';
 

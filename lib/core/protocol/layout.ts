@@ -1,11 +1,14 @@
 /**
- * One layout for each kind of message, from which its type, its factory and its form as bytes follow.
+ * Declarative message layouts. The type, factory and binary encoding of a message kind are all
+ * derived from its layout.
  *
- * A layout is a function that reads the fields one after another, in the order in which they are on the wire, and returns them as
- * an object. To read a message is to call it. The function is also called once with a source that
- * notes the names and types of the fields. Messages are written and measured by these notes.
+ * A layout is a function that reads the fields in wire order and returns them as an object, so
+ * decoding a message simply calls its layout. The layout is also called once with a source that
+ * records the names and types of the fields. That list of fields is used to encode messages and to
+ * estimate their size.
  *
- * Invariant: all messages of a kind have the same fields in the same order, so the engine finds them fast. The factory sees to it.
+ * Invariant: the factory gives all messages of a kind the same fields in the same order, which
+ * keeps property access monomorphic.
  */
 import { assert } from '../base/assert.ts';
 import { type ByteReader, type ByteWriter, MalformedError } from '../base/bytes.ts';
@@ -14,18 +17,21 @@ import type { MessageKind } from './message-kind.ts';
 export interface FieldType<T> {
   read(reader: ByteReader): T;
   write(writer: ByteWriter, value: T): void;
-  /** Bytes that the field counts besides the message's header. Without it: none. */
+  /**
+   * Returns the field's estimated size in bytes beyond the fixed message header. A type without
+   * this method counts as 0.
+   */
   size?(value: T): number;
 }
 
-/** Where the values of fields come from: a `ByteReader`, as a rule. */
+/** The source from which a layout reads its field values, usually a `ByteReader`. */
 export interface FieldSource {
   read<T>(type: FieldType<T>): T;
 }
 
 type Layout<T> = (from: FieldSource) => T;
 
-/** The values of a type of field. */
+/** The TypeScript type of the values of a field type. */
 export type TypeOf<F> = F extends FieldType<infer T> ? Readonly<T> : never;
 
 interface Field {
@@ -33,7 +39,10 @@ interface Field {
   readonly type: FieldType<unknown>;
 }
 
-/** The fields that a layout reads. Constant fields, such as the kind, are left out. */
+/**
+ * Returns the names and types of the fields that a layout reads, which excludes constants such as
+ * the kind.
+ */
 function fieldsOf<T extends object>(layout: Layout<T>): Field[] {
   const types: FieldType<unknown>[] = [];
   const anything: unknown[] = [];
@@ -48,7 +57,7 @@ function fieldsOf<T extends object>(layout: Layout<T>): Field[] {
   return read.map(([name], index) => ({ name, type: types[index]! }));
 }
 
-/** An object as a field of a message. */
+/** Returns the field type of a nested object with the given layout. */
 export function structOf<T extends object>(layout: Layout<T>): FieldType<T> {
   const fields = fieldsOf(layout);
   return {
@@ -68,13 +77,14 @@ function sizeOfFields<T extends object>(fields: readonly Field[], value: T): num
   return size;
 }
 
-/** The sender and the receiver of a message, and how urgent it is. */
+/** The sender, receiver and mailbox lane of a message kind. */
 export interface MessageRoute {
   readonly source: 'client' | 'coordinator' | 'replica' | 'node' | 'host' | 'any' | 'itself';
   readonly target: 'client' | 'coordinator' | 'replica' | 'node' | 'any' | 'itself';
   /**
-   * Control goes first and has a limit of its own, so an overloaded node still answers for its health. The
-   * mailbox has three lanes for data: see `laneOf` in `lib/core/runtime/mailbox.ts`.
+   * The message's priority class. Control messages are handled first and have their own limit, so
+   * an overloaded node still replies to health probes. The mailbox splits data messages into three
+   * lanes (see `laneOf` in `lib/core/runtime/mailbox.ts`).
    */
   readonly lane: 'data' | 'control';
 }
@@ -83,28 +93,34 @@ interface AnyMessage {
   readonly kind: MessageKind;
 }
 
-/** How the messages of a kind are made, read, written and counted. The number of the kind is read and written before. */
+/**
+ * Creates, decodes, encodes and measures the messages of one kind. The caller reads and writes the
+ * leading kind number.
+ */
 export interface MessageCodec<M extends AnyMessage> {
   readonly kind: M['kind'];
   read(from: ByteReader): M;
   write(to: ByteWriter, message: M): void;
-  /** Bytes that the message counts on a link, besides its header. */
+  /** Returns the message's estimated size in bytes, excluding the fixed header. */
   size(message: M): number;
-  /** Makes a message of all its other fields. */
+  /** Creates a message from all of its fields except `kind`. */
   create(fields: Omit<M, 'kind'>): M;
 }
 
-/** Makes messages of a kind of all their fields but the kind; if there are no others, of nothing. */
+/**
+ * A function that creates a message from all fields except `kind`. It takes no argument if there
+ * are no other fields.
+ */
 export interface MessageFactory<M extends AnyMessage> {
   (...fields: keyof M extends 'kind' ? [] : [fields: Omit<M, 'kind'>]): M;
   readonly route: MessageRoute;
   readonly codec: MessageCodec<M>;
 }
 
-/** The messages that a factory makes. */
+/** The type of the messages that a factory creates. */
 export type MessageOf<F> = F extends MessageFactory<infer M> ? Readonly<M> : never;
 
-/** A kind of message: who sends it to whom, in which lane, and its fields. */
+/** Defines a message kind from its sender, receiver, mailbox lane and field layout. */
 export function message<M extends AnyMessage>(
   source: MessageRoute['source'],
   target: MessageRoute['target'],
@@ -123,8 +139,8 @@ export function message<M extends AnyMessage>(
 }
 
 /**
- * A kind of message with code of its own instead of a layout. Every get or put has some of these kinds, and the general code takes half
- * as long again for them: `bench/micro/frame.bench.ts`.
+ * Defines a message kind with a handwritten codec instead of a layout. It is for the messages of
+ * every get and put, for which the generic code is 50% slower (see `bench/micro/frame.bench.ts`).
  */
 export function fastMessage<M extends AnyMessage>(
   source: MessageRoute['source'],
@@ -136,7 +152,10 @@ export function fastMessage<M extends AnyMessage>(
   return Object.assign(codec.create, { route, codec }) as unknown as MessageFactory<M>;
 }
 
-/** Lets a layout take its fields from an object that a factory was given. */
+/**
+ * A field source that reads from the object passed to a factory, so that a layout can also
+ * construct messages.
+ */
 class GivenFields implements FieldSource {
   private readonly given: object;
   private readonly fields: readonly Field[];
@@ -152,7 +171,7 @@ class GivenFields implements FieldSource {
   }
 }
 
-/** A message of one of these kinds as a field of another one. */
+/** Returns the field type of a nested message of one of the given kinds. */
 export function messageIn<F extends readonly { readonly codec: unknown }[]>(
   ...factories: F
 ): FieldType<MessageOf<F[number]>> {

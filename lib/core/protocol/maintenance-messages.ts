@@ -1,4 +1,7 @@
-/** How replicas compare their records, collect deleted ones and pass partitions on. */
+/**
+ * The messages of background maintenance: anti-entropy, tombstone garbage collection (GC) and
+ * partition transfers.
+ */
 import {
   bytes,
   checkDigestCount,
@@ -22,12 +25,15 @@ import { MessageKind } from './message-kind.ts';
 // ------------------------------------------------------------------------- anti-entropy (Dynamo §4.7)
 
 /**
- * The keys of a partition whose buckets keep this many copies: they have the same owners, and one
- * hash tree.
+ * Identifies a range: the keys of one partition that have the same replication factor. They share
+ * their replica nodes and one hash tree (Merkle tree).
  */
 export type RangeName = Pick<RangeRoot, 'partition' | 'replicationFactor'>;
 
-/** A range, the root of its hash tree in two halves of 32 bits, and the collection epoch of which its records are. */
+/**
+ * A range with the 64-bit root of its hash tree, as two 32-bit halves, and the tombstone GC epoch
+ * of its records.
+ */
 export type RangeRoot = TypeOf<typeof rangeRoot>;
 const rangeRoot = structOf((from) => ({
   partition: from.read(partitionId),
@@ -38,7 +44,10 @@ const rangeRoot = structOf((from) => ({
 }));
 const rangeRoots = listOf(rangeRoot, 12, 12);
 
-/** Asks another owner which of these ranges it holds differently. Answered by {@link SyncRootsReply}. */
+/**
+ * The first step of anti-entropy, which asks another replica node which of these ranges have
+ * different roots. The reply is {@link SyncRootsReply}.
+ */
 export type SyncRoots = MessageOf<typeof syncRoots>;
 export const syncRoots = message('replica', 'replica', 'data', (from) => ({
   kind: MessageKind.SyncRoots,
@@ -46,13 +55,16 @@ export const syncRoots = message('replica', 'replica', 'data', (from) => ({
   ranges: from.read(rangeRoots),
 }));
 
-/** How an owner's range compares: `building` if its tree is not complete, `damaged` if it is equal but for records that are. */
+/**
+ * The result of comparing a range. `building` means that the receiver's hash tree is incomplete,
+ * and `damaged` that the range is equal except for corrupt records.
+ */
 const rangeComparison = oneOf('equal', 'different', 'building', 'damaged');
 
 export type RangeState = TypeOf<typeof rangeState>;
 const rangeState = structOf((from) => ({
   state: from.read(rangeComparison),
-  /** The later one of the asker's and the owner's. */
+  /** The later of the two nodes' tombstone GC epochs. */
   epoch: from.read(collectionEpoch),
 }));
 const rangeStates = listOf(rangeState, 2, 2);
@@ -61,18 +73,21 @@ export type SyncRootsReply = MessageOf<typeof syncRootsReply>;
 export const syncRootsReply = message('replica', 'replica', 'data', (from) => ({
   kind: MessageKind.SyncRootsReply,
   requestId: from.read(idOfRequest),
-  /** One for each range that was asked for, in order. */
+  /** The result for each requested range, in order. */
   states: from.read(rangeStates),
 }));
 
-/** Asks which leaves of a range's hash tree differ. Answered by {@link SyncLeavesReply}. */
+/**
+ * The second step of anti-entropy, which asks which leaves of a range's hash tree differ. The reply
+ * is {@link SyncLeavesReply}.
+ */
 export type SyncLeaves = MessageOf<typeof syncLeaves>;
 export const syncLeaves = message('replica', 'replica', 'data', (from) => ({
   kind: MessageKind.SyncLeaves,
   requestId: from.read(idOfRequest),
   partition: from.read(partitionId),
   replicationFactor: from.read(uint8),
-  /** All leaves, 8 bytes each. */
+  /** The digests of all leaves of the sender's tree, 8 bytes each. */
   leaves: from.read(bytes),
 }));
 
@@ -80,14 +95,17 @@ export type SyncLeavesReply = MessageOf<typeof syncLeavesReply>;
 export const syncLeavesReply = message('replica', 'replica', 'data', (from) => ({
   kind: MessageKind.SyncLeavesReply,
   requestId: from.read(idOfRequest),
-  /** Bit i is set if leaf i differs; `null` if the tree is not complete. */
+  /**
+   * A bitmap in which bit i is set if leaf i differs, or `null` if the receiver's tree is
+   * incomplete.
+   */
   differing: from.read(optionalBytes),
 }));
 
 /**
- * The asker's records in an interval of keys, as far as the keys belong to the leaves: these and no
- * others. The receiver sends what the asker lacks or has differently. Answered by {@link
- * SyncKeysReply}.
+ * The last step of anti-entropy. It lists all of the sender's keys that are in a key interval and
+ * belong to the selected leaves, with their digests. The receiver sends back the records that are
+ * missing or different at the sender. The reply is {@link SyncKeysReply}.
  */
 export type SyncKeys = MessageOf<typeof syncKeys>;
 export const syncKeys = message('replica', 'replica', 'data', (from) =>
@@ -96,17 +114,20 @@ export const syncKeys = message('replica', 'replica', 'data', (from) =>
     requestId: from.read(idOfRequest),
     partition: from.read(partitionId),
     replicationFactor: from.read(uint8),
-    /** Bit i is set if leaf i is compared. */
+    /** A bitmap in which bit i is set if leaf i is being compared. */
     leaves: from.read(bytes),
-    /** The interval: after this key, `null` for all from the first... */
+    /** The exclusive lower bound of the key interval, or `null` to start at the first key. */
     after: from.read(optionalKey),
-    /** ...through this one, `null` for all to the last. */
+    /** The inclusive upper bound of the key interval, or `null` to end at the last key. */
     through: from.read(optionalKey),
-    /** In order. */
+    /** The sender's keys, in ascending order. */
     keys: from.read(recordKeys),
-    /** For each key 8 bytes of its record's digest. */
+    /** The 8-byte digest of each key's record. */
     digests: from.read(bytes),
-    /** The partition's, at the asker. The later one of the two is noted by both before a record is read for the other. */
+    /**
+     * The partition's tombstone GC epoch at the sender. Both nodes adopt the later of their epochs
+     * before they read records for each other.
+     */
     epoch: from.read(collectionEpoch),
   }),
 );
@@ -115,16 +136,16 @@ export type SyncKeysReply = MessageOf<typeof syncKeysReply>;
 export const syncKeysReply = message('replica', 'replica', 'data', (from) => ({
   kind: MessageKind.SyncKeysReply,
   requestId: from.read(idOfRequest),
-  /** Compared through this key; `null`: the whole interval. */
+  /** The last key that was compared, or `null` if the entire interval was. */
   through: from.read(optionalKey),
-  /** Keys of which the receiver lacks something. */
+  /** The keys whose records the replying node needs from the requester. */
   wanted: from.read(recordKeys),
-  /** Records that were sent to the asker. */
+  /** The number of records that were sent to the requester. */
   sentCount: from.read(varint),
   epoch: from.read(collectionEpoch),
 }));
 
-// --------------------------------------------------------------------------- collection of deleted keys
+// ------------------------------------------------------------------- tombstone garbage collection
 
 const namedRecords = (from: FieldSource) =>
   checkDigestCount({
@@ -132,13 +153,14 @@ const namedRecords = (from: FieldSource) =>
     partition: from.read(partitionId),
     epoch: from.read(collectionEpoch),
     keys: from.read(recordKeys),
-    /** For each key 8 bytes of its record's digest. */
+    /** The 8-byte digest of each key's record. */
     digests: from.read(bytes),
   });
 
 /**
- * Asks every member whether these deleted keys may be collected in this epoch. With epoch 0 it asks only whether the member is
- * clear, and names no keys. Answered by {@link CollectCheckReply}.
+ * The first phase of tombstone GC, which asks every member whether these deleted keys may be
+ * removed in this epoch. With epoch 0, it lists no keys and only asks for the member's `isClear`
+ * flag. The reply is {@link CollectCheckReply}.
  */
 export type CollectCheck = MessageOf<typeof collectCheck>;
 export const collectCheck = message('replica', 'node', 'data', (from) => ({
@@ -151,13 +173,18 @@ export const collectCheckReply = message('node', 'replica', 'data', (from) => ({
   kind: MessageKind.CollectCheckReply,
   requestId: from.read(idOfRequest),
   epoch: from.read(collectionEpoch),
-  /** Nothing that it holds for others, or is on its way through it, may bring the keys back. */
+  /** True if no hint or in-flight write on this node could resurrect the keys. */
   isClear: from.read(flag),
-  /** Bit i is set if this node has nothing of key i, or exactly the record that was named. */
+  /**
+   * A bitmap in which bit i is set if this node has no record of key i, or exactly the listed one.
+   */
   confirmed: from.read(bytes),
 }));
 
-/** Tells a member to remove these records if they are still the ones that were named. Answered by {@link CollectReply}. */
+/**
+ * The second phase of tombstone GC, which tells a member to remove these records if their digests
+ * still match. The reply is {@link CollectReply}.
+ */
 export type Collect = MessageOf<typeof collect>;
 export const collect = message('replica', 'replica', 'data', (from) => ({
   kind: MessageKind.Collect,
@@ -171,16 +198,22 @@ export const collectReply = message('replica', 'replica', 'data', (from) => ({
   removedCount: from.read(varint),
 }));
 
-// ---------------------------------------------------------------------- partitions that change owners
+// ---------------------------------------------------------------------------- partition transfers
 
-/** Tells an owner that a hint for an owner of the partition was given up: only comparing can make up for it. */
+/**
+ * Notifies a replica node that a hint for this partition was discarded, so only anti-entropy can
+ * repair the missed write.
+ */
 export type RangeOwed = MessageOf<typeof rangeOwed>;
 export const rangeOwed = message('replica', 'replica', 'data', (from) => ({
   kind: MessageKind.RangeOwed,
   partition: from.read(partitionId),
 }));
 
-/** Names records that the sender is about to give up, to one of their owners. Answered by {@link TransferOfferReply}. */
+/**
+ * Offers a replica node the records that the sender is about to drop, listed by key and digest. The
+ * reply is {@link TransferOfferReply}.
+ */
 export type TransferOffer = MessageOf<typeof transferOffer>;
 export const transferOffer = message('replica', 'replica', 'data', (from) => ({
   kind: MessageKind.TransferOffer,
@@ -192,13 +225,16 @@ export const transferOfferReply = message('replica', 'replica', 'data', (from) =
   kind: MessageKind.TransferOfferReply,
   requestId: from.read(idOfRequest),
   epoch: from.read(collectionEpoch),
-  /** Bit i is set if the owner does not hold exactly the record of key i, and is to be sent it. */
+  /**
+   * A bitmap in which bit i is set if the replica node lacks exactly the offered record of key i,
+   * and needs it to be sent.
+   */
   wanted: from.read(bytes),
 }));
 
 /**
- * Asks an owner for the next records of a partition that the asker is to own, in the order of their keys. The owner keeps no
- * state of it. Answered by {@link TransferReadReply}.
+ * A future replica node's request to a current one for the next batch of a partition's records, in
+ * key order. The source keeps no state between requests. The reply is {@link TransferReadReply}.
  */
 export type TransferRead = MessageOf<typeof transferRead>;
 export const transferRead = message('replica', 'replica', 'data', (from) => ({
@@ -206,17 +242,20 @@ export const transferRead = message('replica', 'replica', 'data', (from) => ({
   requestId: from.read(idOfRequest),
   partition: from.read(partitionId),
   epoch: from.read(collectionEpoch),
-  /** The asker wants records with an N from this one on... */
+  /** The lowest replication factor of the requested records. */
   factorMin: from.read(uint8),
-  /** ...through this one. */
+  /** The highest replication factor of the requested records. */
   factorMax: from.read(uint8),
-  /** The asker has all records through this key; `null`: none. */
+  /** The last key that the requester has already received, or `null` to start at the first key. */
   after: from.read(optionalKey),
-  /** The last record is the one that goes beyond this. */
+  /** The target size of the batch, which ends with the record that exceeds this size. */
   bytesMax: from.read(varint),
 }));
 
-/** `busy`: ask again later. `behind`: the owner lacks something of the partition itself. Both come without records. */
+/**
+ * The outcome of a transfer read. `busy` asks the requester to retry later, and `behind` means that
+ * the source is itself missing data of the partition. Neither includes records.
+ */
 const transferStatus = oneOf('read', 'busy', 'behind');
 
 export type TransferReadReply = MessageOf<typeof transferReadReply>;
@@ -224,9 +263,12 @@ export const transferReadReply = message('replica', 'replica', 'data', (from) =>
   kind: MessageKind.TransferReadReply,
   requestId: from.read(idOfRequest),
   status: from.read(transferStatus),
-  /** The part of its full speed that the owner grants background work now: the new owner goes by it. */
+  /**
+   * The percentage of full speed that the source currently allows for background work. The
+   * requester throttles the transfer accordingly.
+   */
   sharePercent: from.read(uint8),
-  /** The collection epoch in which the records were read. */
+  /** The tombstone GC epoch in which the records were read. */
   epoch: from.read(collectionEpoch),
   page: from.read(intactPage),
 }));

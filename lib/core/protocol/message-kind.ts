@@ -1,6 +1,9 @@
-/** The numbers of all kinds of messages. */
+/** The numbers and names of all message kinds. */
 
-/** Small integers on the wire. Numbers are never used again for another kind. */
+/**
+ * The number that identifies each message kind on the wire. A number is never reused for another
+ * kind.
+ */
 export const MessageKind = {
   ClientGet: 1,
   ClientGetReply: 2,
@@ -53,8 +56,8 @@ export type MessageKind = (typeof MessageKind)[keyof typeof MessageKind];
 export type SentKindName = keyof typeof MessageKind;
 
 /**
- * Kinds of earlier releases that no node sends any more. Programs may still name them in rules and
- * filters for links, where they match nothing.
+ * The message kinds of earlier releases that nodes no longer send. Applications may still name them
+ * in network rules and filters, where they match nothing.
  */
 const removedKinds = { HeatReport: 38, HeatRequest: 39 } as const;
 
@@ -64,7 +67,10 @@ const removedKinds = { HeatReport: 38, HeatRequest: 39 } as const;
  */
 export type MessageKindName = SentKindName | keyof typeof removedKinds;
 
-/** The kind of this name, also one that no node sends any more; `undefined` if there never was one. */
+/**
+ * Returns the kind number for a name, including removed kinds, or `undefined` if the name is
+ * unknown.
+ */
 export function kindOfName(name: string): MessageKind | undefined {
   const kinds: Readonly<Record<string, number>> = { ...removedKinds, ...MessageKind };
   return Object.hasOwn(kinds, name) ? (kinds[name] as MessageKind) : undefined;

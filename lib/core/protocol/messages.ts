@@ -1,14 +1,16 @@
 /**
- * Every message that actors exchange, and a table of all kinds: who sends it, who receives it, and
- * which kind answers it.
+ * The protocol: all messages that actors exchange, and a table with the sender, receiver and reply
+ * of each kind.
  *
- * To add a kind, give it a number in `message-kind.ts`, and a type and a factory in the file that it belongs to. The table, the codec and the
- * type {@link Message} take it from there.
+ * To add a kind, give it a number in `message-kind.ts`, and define its type and factory in the
+ * appropriate file of messages. The table, the codecs and the {@link Message} type are derived from
+ * those.
  *
  * Invariants:
- * 1. A message is plain data, made by its factory, never changed after `send`.
- * 2. All fields are always present; absent is `null` or an empty array.
- * 3. A reply that promises durability is sent in the turn that stored what it promises, so it leaves after the commit.
+ * 1. A message is plain data that its factory creates. It is never modified after `send`.
+ * 2. All fields are always present. An absent value is `null` or an empty array.
+ * 3. A reply that acknowledges a write is sent in the turn that stored the write, so it leaves only
+ *    after the commit.
  */
 import type { ActorAddress } from '../base/address.ts';
 import * as client from './client-messages.ts';
@@ -39,14 +41,14 @@ export type Message = MessageOf<(typeof exported)[keyof typeof exported]>;
 /** One row of the message table. */
 export interface MessageTraits extends MessageRoute {
   readonly name: SentKindName;
-  /** The kind that answers it. */
+  /** The kind of the reply to this message, or `null` if it has none. */
   readonly reply: SentKindName | null;
 }
 
-/** The table, by kind. */
+/** The name, route and reply of each message kind. */
 export const messageTraits = {} as Record<MessageKind, MessageTraits>;
 
-/** How each kind is read and written, by its number. */
+/** The codec of each message kind, indexed by kind number. */
 export const messageCodecs: MessageCodec<Message>[] = [];
 
 const factories = Object.values(exported).filter(
@@ -68,12 +70,12 @@ function nameOf(kind: MessageKind): SentKindName {
   return names.find((name) => MessageKind[name] === kind)!;
 }
 
-/** The name of a kind, for people. */
+/** Returns the name of a message kind, such as `ReplicaPut`. */
 export function kindName(kind: MessageKind): SentKindName {
   return messageTraits[kind].name;
 }
 
-/** True for a request that can be part of a {@link TracedRequest}. */
+/** Returns true if a {@link TracedRequest} can wrap this message. */
 export function isTraceable(message: Message): message is client.TracedRequest['request'] {
   const { kind } = message;
   return (
@@ -83,14 +85,17 @@ export function isTraceable(message: Message): message is client.TracedRequest['
   );
 }
 
-/** The client's own request, without the messages that wrap it. */
+/** Unwraps traced and routed requests, and returns the client's original request. */
 export function requestIn(message: Message): Message {
   const { kind } = message;
   const isWrapped = kind === MessageKind.TracedRequest || kind === MessageKind.RoutedRequest;
   return isWrapped ? requestIn(message.request) : message;
 }
 
-/** The address that gets the answer: the sender, or the client whose request the sender has passed on. */
+/**
+ * Returns the address that the reply goes to: the sender, or the original client of a forwarded
+ * request.
+ */
 export function requesterOf(source: ActorAddress, message: Message): ActorAddress {
   return message.kind === MessageKind.RoutedRequest ? message.client : source;
 }

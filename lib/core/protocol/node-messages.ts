@@ -1,4 +1,4 @@
-/** Messages of nodes about the ring and about which nodes are up, and the timers of a node. */
+/** The control messages of nodes: failure detection, gossip, the rejoin check and timers. */
 import {
   address,
   bytes,
@@ -17,7 +17,7 @@ import { MessageKind } from './message-kind.ts';
 
 const memberState = oneOf('up', 'down');
 
-/** The host tells a node that another one started or stopped. */
+/** The runtime's notification to a node that another node has started or stopped. */
 export type MemberStatus = MessageOf<typeof memberStatus>;
 export const memberStatus = message('host', 'node', 'control', (from) => ({
   kind: MessageKind.MemberStatus,
@@ -25,12 +25,12 @@ export const memberStatus = message('host', 'node', 'control', (from) => ({
   status: from.read(memberState),
 }));
 
-/** Asks for a sign of life, in the control lane. Answered by {@link PingReply}. */
+/** A health probe, which travels in the control lane. The reply is {@link PingReply}. */
 export type Ping = MessageOf<typeof ping>;
 export const ping = message('any', 'node', 'control', (from) => ({
   kind: MessageKind.Ping,
   requestId: from.read(idOfRequest),
-  /** How far the asker's store has got; `null` if a client asks. */
+  /** The incarnation and last commit of the sender's store, or `null` if the sender is a client. */
   progress: from.read(optionalProgress),
 }));
 
@@ -39,19 +39,28 @@ export const pingReply = message('any', 'any', 'control', (from) => ({
   kind: MessageKind.PingReply,
   requestId: from.read(idOfRequest),
   load: from.read(nodeLoad),
-  /** How far the store of the node that answers has got. */
+  /** The incarnation and last commit of the replying node's store. */
   progress: from.read(storeProgress),
-  /** The furthest that it ever heard the asker's store to be; `null` if it never did. */
+  /**
+   * The furthest position of the requester's store that the replying node has seen, or `null`. The
+   * requester uses it to detect that it has lost commits.
+   */
   lastSeen: from.read(optionalProgress),
 }));
 
-/** A coordinator's own timer: looks for requests to hedge and requests past their deadline. */
+/**
+ * The timer message that makes a coordinator check for requests to hedge and requests past their
+ * deadline.
+ */
 export type CoordinatorTimeout = MessageOf<typeof coordinatorTimeout>;
 export const coordinatorTimeout = message('itself', 'itself', 'control', () => ({
   kind: MessageKind.CoordinatorTimeout,
 }));
 
-/** Background work of a node. Each kind has a timer of its own. */
+/**
+ * The background tasks of a node, each of which has its own timer. `sync` is anti-entropy, and
+ * `collect` is tombstone GC.
+ */
 export const backgroundTasks = [
   'detect',
   'handoff',
@@ -64,14 +73,17 @@ export const backgroundTasks = [
 export type BackgroundTask = (typeof backgroundTasks)[number];
 const backgroundTask = oneOf(...backgroundTasks);
 
-/** A node's own timer: one of its background tasks is due. */
+/** The timer message that signals that one of a node's background tasks is due. */
 export type BackgroundTimeout = MessageOf<typeof backgroundTimeout>;
 export const backgroundTimeout = message('itself', 'itself', 'control', (from) => ({
   kind: MessageKind.BackgroundTimeout,
   task: from.read(backgroundTask),
 }));
 
-/** Asks another node which collections there were, after something was forgotten. Answered by {@link RecallEpochsReply}. */
+/**
+ * A request for another node's tombstone GC epochs, which a node sends after it has lost data. The
+ * reply is {@link RecallEpochsReply}.
+ */
 export type RecallEpochs = MessageOf<typeof recallEpochs>;
 export const recallEpochs = message('node', 'node', 'control', (from) => ({
   kind: MessageKind.RecallEpochs,
@@ -84,27 +96,33 @@ export type RecallEpochsReply = MessageOf<typeof recallEpochsReply>;
 export const recallEpochsReply = message('node', 'node', 'control', (from) => ({
   kind: MessageKind.RecallEpochsReply,
   requestId: from.read(idOfRequest),
-  /** False if the node that answers has forgotten something too. */
+  /** False if the replying node has also lost data, so its epochs may be outdated. */
   hasAllEpochs: from.read(flag),
-  /** By partition. */
+  /** The tombstone GC epoch of each partition, indexed by partition. */
   epochs: from.read(collectionEpochs),
 }));
 
-/** A digest of what a member knows of the ring (Dynamo §4.8.1). A member that knows something else answers with {@link GossipState}. */
+/**
+ * A gossip digest of a member's membership state (Dynamo §4.8.1). A receiver whose state differs
+ * replies with {@link GossipState}.
+ */
 export type GossipDigest = MessageOf<typeof gossipDigest>;
 export const gossipDigest = message('node', 'node', 'control', (from) => ({
   kind: MessageKind.GossipDigest,
   /** The epoch of the settled ring. */
   epoch: from.read(varint),
-  /** Over the changes that are not in it, and over how far each member has got. */
+  /** A checksum of the pending ring changes and of each member's progress. */
   sum: from.read(varint),
 }));
 
-/** All that a member knows of the ring: see `lib/core/ring/membership-codec.ts`. */
+/** A member's complete membership state, encoded by `lib/core/ring/membership-codec.ts`. */
 export type GossipState = MessageOf<typeof gossipState>;
 export const gossipState = message('node', 'node', 'control', (from) => ({
   kind: MessageKind.GossipState,
-  /** The receiver is to answer with its own state if the sender lacks something. */
+  /**
+   * True if the receiver should reply with its own state when it knows something that the sender
+   * does not.
+   */
   wantsReply: from.read(flag),
   state: from.read(bytes),
 }));

@@ -1,6 +1,7 @@
 /**
- * Rules by which the runtime treats messages without asking their node: how they are refused, how
- * long they may wait, and which may leave before a sync.
+ * Load shedding: the replies with which the runtime rejects a message without running the node's
+ * handler. It does so if a queue or the disk is full, or if a request has waited in the mailbox for
+ * too long.
  */
 
 import type { ActorAddress } from '../base/address.ts';
@@ -26,8 +27,9 @@ import {
 } from './messages.ts';
 
 /**
- * The answer of a full mailbox. Requests get a reply that refuses them, since nothing of them was
- * done. Other messages get `null` and are dropped, as a network may do.
+ * Returns the `overloaded` reply to a request that was not processed, for example because the
+ * mailbox is full. Returns `null` for other messages, which are dropped as a network might drop
+ * them.
  */
 export function rejectionOf(message: Message, node: ActorAddress): Message | null {
   const status = 'overloaded';
@@ -70,9 +72,10 @@ export function rejectionOf(message: Message, node: ActorAddress): Message | nul
 }
 
 /**
- * What is left of an answer for which there is no room. It lacks its records, so whoever has asked learns that there
- * was too much at once, and asks again. If the answer were dropped, they would wait until their deadline. Other answers
- * to clients are small, and stay as they are. `null` for all other messages.
+ * Shrinks a reply that does not fit in a queue to an `overloaded` reply without records. The
+ * requester can then retry immediately, whereas a dropped reply would make it wait until its
+ * deadline. Other replies to clients are small and are returned unchanged. Returns `null` for all
+ * other messages.
  */
 export function withoutRecords(message: Message): Message | null {
   const status = 'overloaded';
@@ -92,7 +95,10 @@ export function withoutRecords(message: Message): Message | null {
   }
 }
 
-/** The answer to a write whose turn could not be committed because the disk is full. `null` for anything but a write. */
+/**
+ * Returns the `disk-full` reply to a write whose turn could not be committed, or `null` if the
+ * message is not a write.
+ */
 export function diskFullReplyOf(message: Message): Message | null {
   switch (message.kind) {
     case MessageKind.ClientPut:
@@ -108,9 +114,9 @@ export function diskFullReplyOf(message: Message): Message | null {
 }
 
 /**
- * The answer of a coordinator that does not begin a request.
+ * Returns the reply with which a coordinator rejects a request before starting it.
  *
- * @param load How busy the node is; 0: it does not say.
+ * @param load The node's load, or 0 to report none.
  */
 export function rejectionOfRequest(
   message: ClientGet | ClientPut | ClientScan,
@@ -148,7 +154,10 @@ export function rejectionOfRequest(
   }
 }
 
-/** As {@link rejectionOfRequest}, also for a write that the node's own store does not take. */
+/**
+ * Returns the reply that rejects a put, either before it starts or because the coordinator's own
+ * store did not accept it.
+ */
 export function rejectionOfPut(
   { requestId, writeQuorum }: ClientPut,
   status: PutStatus,
@@ -165,7 +174,9 @@ export function rejectionOfPut(
   });
 }
 
-/** A repair wants no reply. */
+/**
+ * Returns the reply that rejects a replica write, or `null` for a repair, which expects no reply.
+ */
 function rejectionOfReplicaPut(
   { requestId }: ReplicaPut,
   status: ReplicaPutReply['status'],
@@ -175,10 +186,15 @@ function rejectionOfReplicaPut(
     : replicaPutReply({ requestId, load: 0, ackMode: 'synced', status, others: [] });
 }
 
-/** A request that has waited for this part of its time is refused: the rest would hardly be enough. */
+/**
+ * The fraction of its timeout that a request may spend in the mailbox. After that it is rejected,
+ * because the remaining time would rarely be enough.
+ */
 const QUEUE_TIMEOUT_FRACTION = 0.5;
 
-/** Milliseconds of waiting after which a message is not worth any work. */
+/**
+ * Returns the time in milliseconds that a message may wait in the mailbox before it is rejected.
+ */
 export function queueTimeoutMs(message: Message): number {
   switch (message.kind) {
     case MessageKind.ClientGet:

@@ -1,4 +1,4 @@
-/** Requests of coordinators to the replicas of a key, and their answers. */
+/** The requests that coordinators send to the replica nodes of a key, and the replies to them. */
 import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../base/address.ts';
 import { MalformedError } from '../base/bytes.ts';
 import {
@@ -20,15 +20,18 @@ import {
 import { type FieldType, fastMessage, type MessageOf, message, type TypeOf } from './layout.ts';
 import { MessageKind } from './message-kind.ts';
 
-/** A record that a coordinator asks a replica for. */
+/** One key that a coordinator reads from a replica node. */
 export interface ReplicaRead {
   readonly partition: PartitionId;
   readonly key: RecordKey;
-  /** The partition's collection epoch as the asker knows it: the answer is to be of no lesser one. */
+  /**
+   * The partition's tombstone GC epoch at the requester. The result must be from this epoch or a
+   * later one.
+   */
   readonly epoch: CollectionEpoch;
 }
 
-/** The approximate size of a question without its key. */
+/** The estimated size of one read without its key. */
 const READ_HEAD_BYTES = 4;
 
 const replicaReads: FieldType<readonly ReplicaRead[]> = {
@@ -52,7 +55,7 @@ const replicaReads: FieldType<readonly ReplicaRead[]> = {
     }
   },
   size: (reads) => {
-    // A message has room for one question's other fields.
+    // The fixed message size already covers the overhead of the first read.
     let size = READ_HEAD_BYTES * (reads.length - 1);
     for (const { key } of reads) size += key.length;
     return size;
@@ -60,8 +63,8 @@ const replicaReads: FieldType<readonly ReplicaRead[]> = {
 };
 
 /**
- * Asks a replica for its records. A coordinator sends all questions that a turn has for a node in
- * one message. Answered by {@link ReplicaGetReply}.
+ * A request to a replica node for records. A coordinator batches all of a turn's reads for one node
+ * into one message. The reply is {@link ReplicaGetReply}.
  */
 export type ReplicaGet = MessageOf<typeof replicaGet>;
 export const replicaGet = fastMessage('coordinator', 'replica', 'data', {
@@ -69,9 +72,9 @@ export const replicaGet = fastMessage('coordinator', 'replica', 'data', {
   read: (from) => ({
     kind: MessageKind.ReplicaGet,
     requestId: idOfRequest.read(from),
-    /** The epoch of the ring that the coordinator reads from; 0 if that does not matter. */
+    /** The epoch of the ring that the coordinator reads from, or 0 to skip the epoch check. */
     ringEpoch: from.varint(),
-    /** At least one. */
+    /** The keys to read. There is at least one. */
     reads: replicaReads.read(from),
   }),
   write: (to, message) => {
@@ -88,18 +91,18 @@ export const replicaGet = fastMessage('coordinator', 'replica', 'data', {
   }),
 });
 
-/** A replica's copy of one key. */
+/** The result of reading one key from a replica node. */
 export interface ReplicaReadResult {
-  /** `null` if there is none, or if it is damaged. */
+  /** The record, or `null` if it is missing or corrupt. */
   readonly record: Uint8Array | null;
   readonly isCorrupt: boolean;
-  /** The replica has lost something of the partition, and has not been repaired since. */
+  /** True if the node has lost data of this partition and has not been repaired yet. */
   readonly isBehind: boolean;
-  /** The partition's collection epoch as the replica knew it when it read. */
+  /** The partition's tombstone GC epoch at the replica node at the time of the read. */
   readonly epoch: CollectionEpoch;
 }
 
-/** The approximate size of an answer without its record. */
+/** The estimated size of one read result without its record. */
 const RESULT_HEAD_BYTES = 4;
 
 const CORRUPT_BIT = 1;
@@ -130,27 +133,33 @@ const replicaReadResults: FieldType<readonly ReplicaReadResult[]> = {
     }
   },
   size: (results) => {
-    // A message has room for one answer's other fields.
+    // The fixed message size already covers the overhead of the first result.
     let size = RESULT_HEAD_BYTES * Math.max(0, results.length - 1);
     for (const { record } of results) if (record !== null) size += record.length;
     return size;
   },
 };
 
-/** `moved`: owners of that ring are not told of writes any more. */
+/**
+ * The outcome of a replica read. `moved` means that the request used an outdated ring, whose
+ * replica nodes no longer receive writes.
+ */
 const readStatus = oneOf('read', 'overloaded', 'moved');
 
-/** A replica's answer to {@link ReplicaGet}. Long records may take several of these messages. */
+/**
+ * The reply to {@link ReplicaGet}. The results may be split across several replies if the records
+ * are large.
+ */
 export type ReplicaGetReply = MessageOf<typeof replicaGetReply>;
 export const replicaGetReply = fastMessage('replica', 'coordinator', 'data', {
   kind: MessageKind.ReplicaGetReply,
   read: (from) => ({
     kind: MessageKind.ReplicaGetReply,
     requestId: idOfRequest.read(from),
-    /** Unless it is `read`, the replica refuses all questions of the message. */
+    /** Any status other than `read` rejects all reads of the request. */
     status: readStatus.read(from),
     load: from.varint(),
-    /** The index of the question that the first answer belongs to. */
+    /** The index in the request of the read that the first result belongs to. */
     first: from.varint(),
     results: replicaReadResults.read(from),
   }),
@@ -172,7 +181,7 @@ export const replicaGetReply = fastMessage('replica', 'coordinator', 'data', {
   }),
 });
 
-/** The answer to all questions of a message. */
+/** Returns the reply that rejects all reads of a {@link ReplicaGet}. */
 export function rejectionOfReads(
   requestId: RequestId,
   status: Exclude<ReplicaGetReply['status'], 'read'>,
@@ -180,30 +189,30 @@ export function rejectionOfReads(
   return replicaGetReply({ requestId, status, load: 0, first: 0, results: [] });
 }
 
-/** An answer in one word. */
+/** Summarizes a read result for traces as `found`, `missing` or `corrupt`. */
 export function statusOfRead({ record, isCorrupt }: ReplicaReadResult): string {
   if (isCorrupt) return 'corrupt';
   return record === null ? 'missing' : 'found';
 }
 
-/** A node's copy of a record, on its way to another node. */
+/** A record that one node sends to another to be stored as a replica or a hint. */
 export interface ReplicaWrite {
   readonly partition: PartitionId;
   readonly key: RecordKey;
   /**
-   * The partition's collection epoch when the record was read from a store. A merged record has the
-   * least epoch of its parts.
+   * The partition's tombstone GC epoch when the record was read from a store. A merged record has
+   * the lowest epoch of its sources.
    */
   readonly epoch: CollectionEpoch;
   /**
-   * The owner for which the receiver keeps the record as a hint (Dynamo §4.6); `null` if the
-   * receiver is the owner itself.
+   * The replica node for which the receiver stores the record as a hint (Dynamo §4.6), or `null` if
+   * the receiver is itself a replica node.
    */
   readonly hintFor: ActorAddress | null;
   readonly record: Uint8Array;
 }
 
-/** The approximate size of a copy without its key and record. */
+/** The estimated size of one replica write without its key and record. */
 const WRITE_HEAD_BYTES = 10;
 
 const replicaWrites: FieldType<readonly ReplicaWrite[]> = {
@@ -231,7 +240,7 @@ const replicaWrites: FieldType<readonly ReplicaWrite[]> = {
     }
   },
   size: (writes) => {
-    // A message has room for one copy's other fields.
+    // The fixed message size already covers the overhead of the first write.
     let size = WRITE_HEAD_BYTES * (writes.length - 1);
     for (const { key, record } of writes) size += key.length + record.length;
     return size;
@@ -239,29 +248,35 @@ const replicaWrites: FieldType<readonly ReplicaWrite[]> = {
 };
 
 /**
- * When a replica answers to copies. `synced`: once they are synced, which happens at once. `early`: once
- * they are committed. `late`: once they are synced, which may take some milliseconds, because no request
- * waits for them.
+ * When a replica node acknowledges writes.
+ *
+ * - `synced`: After an fsync, which starts immediately.
+ * - `early`: After the commit, without waiting for an fsync.
+ * - `late`: After an fsync, which may be deferred by a few milliseconds because no request is
+ *   waiting for it.
  */
 export type AckMode = TypeOf<typeof ackModeType>;
 const ackModeType = oneOf('synced', 'early', 'late');
 
 /**
- * Asks a replica to merge records into its own. A coordinator sends all copies that a turn has for
- * a node in one message. Records carry dots, never the intent to make one. Answered by
- * {@link ReplicaPutReply}.
+ * A request to a replica node to merge records into its store. A coordinator batches all of a
+ * turn's writes for one node into one message. The records already have their dots, so the request
+ * is idempotent. The reply is {@link ReplicaPutReply}.
  */
 export type ReplicaPut = MessageOf<typeof replicaPut>;
 export const replicaPut = fastMessage('coordinator', 'replica', 'data', {
   kind: MessageKind.ReplicaPut,
   read: (from) => ({
     kind: MessageKind.ReplicaPut,
-    /** 0 for repairs, which want no reply; below 0 if they are traced. */
+    /** The ID is 0 for repairs, which expect no reply, and negative for traced repairs. */
     requestId: idOfReplicaPut.read(from),
-    /** The sender's store with the commit in which it wrote the records; `null` if it did not. */
+    /**
+     * The incarnation and commit in which the sender wrote these records, or `null` if it only
+     * forwards them.
+     */
     progress: optionalProgress.read(from),
     ackMode: ackModeType.read(from),
-    /** At least one. */
+    /** The records to store. There is at least one. */
     writes: replicaWrites.read(from),
   }),
   write: (to, message) => {
@@ -281,18 +296,18 @@ export const replicaPut = fastMessage('coordinator', 'replica', 'data', {
 });
 
 /**
- * The outcome of a copy at its replica. `stale`: the replica has heard of a later collection, and
- * has no such record.
+ * The outcome of one write at a replica node. `stale` means that the node lacks the key and knows a
+ * later tombstone GC epoch, so the record could resurrect a deleted key.
  */
 export type ReplicaWriteStatus = TypeOf<typeof replicaWriteStatus>;
 const replicaWriteStatus = oneOf('stored', 'disk-full', 'stale', 'overloaded');
 
-/** A copy whose outcome differs from that of most others in its message. */
+/** The result of a write whose status differs from the overall status of its batch. */
 export interface ReplicaWriteResult {
-  /** The copy's index in its message. */
+  /** The index of the write in the request. */
   readonly index: number;
   readonly status: ReplicaWriteStatus;
-  /** The partition's collection epoch, as the replica knows it. */
+  /** The partition's tombstone GC epoch at the replica node. */
   readonly epoch: CollectionEpoch;
 }
 
@@ -314,8 +329,8 @@ const replicaWriteResults: FieldType<readonly ReplicaWriteResult[]> = listOf(
 );
 
 /**
- * A replica's answer to {@link ReplicaPut}. It leaves when the turn that stored the copies is
- * durable, or committed if it is early.
+ * The reply to {@link ReplicaPut}. It is sent when the turn that stored the writes is durable, or
+ * already after the commit in the `early` mode.
  */
 export type ReplicaPutReply = MessageOf<typeof replicaPutReply>;
 export const replicaPutReply = fastMessage('replica', 'coordinator', 'data', {
@@ -324,9 +339,9 @@ export const replicaPutReply = fastMessage('replica', 'coordinator', 'data', {
     kind: MessageKind.ReplicaPutReply,
     requestId: idOfRequest.read(from),
     load: from.varint(),
-    /** As in the question. */
+    /** The acknowledgment mode of this reply, with the same meaning as in the request. */
     ackMode: ackModeType.read(from),
-    /** The outcome of all copies that are not among `others`. */
+    /** The status of all writes that are not listed in `others`. */
     status: replicaWriteStatus.read(from),
     others: replicaWriteResults.read(from),
   }),
@@ -348,7 +363,10 @@ export const replicaPutReply = fastMessage('replica', 'coordinator', 'data', {
   }),
 });
 
-/** The outcome of one copy. The epoch matters only if it is stale. */
+/**
+ * Returns the result of the write at `index`. The epoch is meaningful only if the status is
+ * `stale`.
+ */
 export function statusOfWrite(
   { status, others }: ReplicaPutReply,
   index: number,
@@ -357,37 +375,44 @@ export function statusOfWrite(
   return { status, epoch: 0 };
 }
 
-/** Asks an owner for a page of its records. Answered by {@link ReplicaScanReply}. */
+/** A request to a replica node for a page of its records. The reply is {@link ReplicaScanReply}. */
 export type ReplicaScan = MessageOf<typeof replicaScan>;
 export const replicaScan = message('coordinator', 'replica', 'data', (from) => ({
   kind: MessageKind.ReplicaScan,
   requestId: from.read(idOfRequest),
   wanted: from.read(pageRequest),
-  /** As in {@link ReplicaRead}. */
+  /**
+   * The partition's tombstone GC epoch at the requester. The page must be from this epoch or a
+   * later one.
+   */
   epoch: from.read(collectionEpoch),
-  /** As in {@link ReplicaGet}. */
+  /** The epoch of the ring that the coordinator reads from, or 0 to skip the epoch check. */
   ringEpoch: from.read(varint),
-  /** The page may begin later: see {@link ReplicaScanReply}. */
+  /**
+   * True if the node may skip leading tombstones, which it reports in `begin` of
+   * {@link ReplicaScanReply}.
+   */
   skipsTombstones: from.read(flag),
 }));
 
 const scanStatus = oneOf('read', 'overloaded', 'moved');
 
-/** One owner's records, deleted ones too. */
+/** The reply to {@link ReplicaScan}, with one replica node's records, including tombstones. */
 export type ReplicaScanReply = MessageOf<typeof replicaScanReply>;
 export const replicaScanReply = message('replica', 'coordinator', 'data', (from) => ({
   kind: MessageKind.ReplicaScanReply,
   requestId: from.read(idOfRequest),
   status: from.read(scanStatus),
   /**
-   * Where the page begins: `from` of what was wanted or, if the last keys come first, `to`. This owner has
-   * no value of any key before that, and has left out those that were deleted. `null`: nothing is left out.
+   * The key at which the page starts if leading tombstones were skipped, or `null` if none were. It
+   * replaces the request's `from`, or its `to` in a descending scan. The node has no live value in
+   * the skipped range.
    */
   begin: from.read(optionalKey),
   page: from.read(recordPage),
   load: from.read(nodeLoad),
-  /** The partition's collection epoch as the replica knew it when it read. */
+  /** The partition's tombstone GC epoch at the replica node at the time of the read. */
   epoch: from.read(collectionEpoch),
-  /** The replica may have lost records of the partition. */
+  /** True if the node may have lost records of this partition. */
   isBehind: from.read(flag),
 }));

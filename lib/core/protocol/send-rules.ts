@@ -5,14 +5,14 @@
 import { type Message, MessageKind } from './messages.ts';
 
 /**
- * True if a message may leave before the turn that sent it is synced, because it promises nothing
- * that a power cut could undo:
+ * Returns true if a message may be sent before its turn is fsynced, because it guarantees nothing
+ * that a power loss could undo:
  *
- * - A copy of a write names a dot that its node may forget. So a store that lost power begins a new
- *   incarnation: see `lib/core/store/opening.ts`.
- * - A collector's question names an epoch that its node may forget. Then nothing is removed in that
- *   epoch. Reads name the epoch too, and must not arrive before the question.
- * - An early answer to a copy says only that the copy is committed.
+ * - A replica write carries a dot that its sender could lose. This is safe because a store starts a
+ *   new incarnation after a power loss (see `lib/core/store/opening.ts`).
+ * - A tombstone GC check carries an epoch that its sender could lose, in which case nothing is
+ *   removed in that epoch. Replica reads carry the epoch too, and must not arrive before the check.
+ * - An early acknowledgment confirms only that a write is committed, not that it is durable.
  */
 export function maySendBeforeFsync(message: Message): boolean {
   const { kind } = message;
@@ -25,7 +25,10 @@ export function maySendBeforeFsync(message: Message): boolean {
   );
 }
 
-/** True if no request waits for a message, so that it may wait for others that go the same way. */
+/**
+ * Returns true if no client request is waiting for this message, so it can be delayed and batched
+ * with others.
+ */
 export function isDeferrable(message: Message): boolean {
   const { kind } = message;
   const isReplicaWrite = kind === MessageKind.ReplicaPut || kind === MessageKind.ReplicaPutReply;

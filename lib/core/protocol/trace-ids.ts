@@ -1,33 +1,35 @@
 /**
- * Trace ids, by which a trace finds the messages of its requests. The trace id is part of the
- * request ids that nodes give to what they ask other nodes, and replies have the same request ids.
- * So messages need no field for it, and a request that is not traced costs nothing.
+ * Trace IDs, which associate messages with a traced request. A node embeds the trace ID in the
+ * request IDs of the messages that it sends for that request, and replies echo those IDs. Messages
+ * therefore need no extra field, and untraced requests have no overhead.
  *
- * Invariant: request ids without a trace id are less than {@link TRACED_MIN}. A request id below 0
- * is that of a read whose repair wants no reply.
+ * Invariant: request IDs without a trace ID are less than {@link TRACED_MIN}. A negative request ID
+ * belongs to the read repair of a traced read, which expects no reply.
  */
 import type { RequestId } from '../base/address.ts';
 
-/** Trace ids are whole numbers from 0 to one less than this. */
+/** The exclusive upper bound of trace IDs, which are integers starting at 0. */
 export const TRACE_ID_COUNT = 2 ** 20;
 
-/** Request ids from this one on have a trace id. */
+/** The smallest request ID that contains a trace ID. */
 export const TRACED_MIN = 2 ** 52;
 
-/** The number of request ids for each trace id. */
+/** The number of request IDs for each trace ID. */
 const ID_COUNT = 2 ** 32;
 
-/** The trace id of a client's request. Other requests have it too, but not at the same time. */
+/**
+ * Derives the trace ID of a client's request. Trace IDs are reused, but not by concurrent requests.
+ */
 export function traceIdOfRequest(requestId: RequestId): number {
   return requestId % TRACE_ID_COUNT;
 }
 
-/** Adds a trace id to a request id that has none. */
+/** Embeds a trace ID in a request ID that has none. */
 export function withTraceId(id: number, traceId: number): number {
   return TRACED_MIN + traceId * ID_COUNT + (id % ID_COUNT);
 }
 
-/** The trace id in a request id; `null` if there is none. */
+/** Extracts the trace ID from a request ID, or returns `null` if it has none. */
 export function traceIdOf(requestId: RequestId): number | null {
   const id = Math.abs(requestId);
   return id < TRACED_MIN ? null : Math.floor((id - TRACED_MIN) / ID_COUNT);

@@ -1,4 +1,4 @@
-/** The facts about a message that a trace records. */
+/** Extracts the information that a request trace records about each message. */
 import type { ActorAddress, RequestId } from '../base/address.ts';
 import {
   type Message,
@@ -13,15 +13,17 @@ import { traceIdOf } from './trace-ids.ts';
 export interface TracedMessage {
   readonly traceId: number;
   readonly requestId: RequestId;
-  /** The owner for which the target keeps a copy as a hint. */
+  /** The replica node for which the receiver stores the write as a hint, or `null`. */
   readonly hintFor: ActorAddress | null;
-  /** The message hands over a hint. Its write was coordinated earlier. */
+  /** True if the message is a hinted handoff of a write that was coordinated earlier. */
   readonly isHandoff: boolean;
-  /** The status in an answer; `null` for other messages. */
+  /** The status of a reply, or `null` for other messages. */
   readonly status: string | null;
 }
 
-/** The facts about a message for its trace; `null` if it belongs to none. */
+/**
+ * Returns the trace information of a message, or `null` if it does not belong to a traced request.
+ */
 export function tracedPartOf(message: Message): TracedMessage | null {
   switch (message.kind) {
     case MessageKind.ReplicaGet:
@@ -29,7 +31,7 @@ export function tracedPartOf(message: Message): TracedMessage | null {
       return partOf(message.requestId, null);
     case MessageKind.ReplicaPut: {
       const { requestId, progress, writes: copies } = message;
-      // The copies of a traced write have messages of their own.
+      // Traced writes are not batched with others, so the first write represents the message.
       const [{ hintFor }] = copies as [ReplicaWrite];
       return partOf(requestId, null, hintFor, progress === null && requestId > 0);
     }
@@ -37,7 +39,7 @@ export function tracedPartOf(message: Message): TracedMessage | null {
       return partOf(message.requestId, statusOfWrite(message, 0).status);
     case MessageKind.ReplicaGetReply: {
       const { requestId, status, results: answers } = message;
-      // The questions of a traced read have messages of their own.
+      // Traced reads are not batched with others, so the first result represents the message.
       return partOf(requestId, status === 'read' ? statusOfRead(answers[0]!) : status);
     }
     case MessageKind.ReplicaScanReply:

@@ -1,51 +1,61 @@
 /**
- * Arranges owners on the ring so that each has its quota, its partitions are spaced, and as few
- * partitions as possible change hands.
+ * Assigns partitions to owners (nodes or racks) so that each owner gets its quota, its partitions
+ * are spaced apart, and as few partitions as possible move.
  *
- * If there was a ring before, surplus partitions go to owners that lack some, wherever they fit.
- * Partitions that are still too near to another one of their owner are then exchanged. That is
- * nearly always enough. It is not if an owner must have nearly every n-th partition. Then a new
- * layout that is known to be spaced is rotated and its owners renamed until it is most like the old
- * ring, and exchanges bring it nearer still.
+ * If there is a previous ring, surplus partitions go to owners below their quota, preferably where
+ * they keep the spacing. Partitions that are still too close to another partition of their owner
+ * are then swapped. That almost always suffices, except when an owner needs nearly every n-th
+ * partition. In that case, a fresh layout that is known to be spaced is rotated and relabeled to
+ * match the previous ring as closely as possible, and further swaps reduce the difference.
  *
- * Some seats may not be given out: where the nodes of a rack are arranged, only the rack's
- * partitions are. The result is a function of the arguments.
+ * The partitions to assign are called seats. They can be a subset of the ring: when the nodes of a
+ * rack are arranged, only that rack's partitions are seats. The result is deterministic.
  */
 import { Prng } from '../base/prng.ts';
 import { countNear } from './spacing.ts';
 
-/** The owner of a partition that is not given out. */
+/** The owner value of a partition that is not assigned. */
 export const UNASSIGNED = 0xffff;
 
 interface Seats {
   /** The number of partitions of the ring (Q in the paper). */
   readonly partitionCount: number;
-  /** The partitions to give out, in order. */
+  /** The partitions to assign (the seats), in ascending order. */
   readonly partitions: readonly number[];
   /**
-   * The number of partitions that each owner gets. Their sum is the number of partitions to give
-   * out.
+   * The number of partitions that each owner gets. The quotas sum to the number of partitions to
+   * assign.
    */
   readonly quotas: readonly number[];
-  /** Partitions of one owner are to be at least this far apart. */
+  /** The desired minimum distance on the ring between two partitions of one owner. */
   readonly distance: number;
-  /** The same distance, counted in seats. */
+  /**
+   * The minimum distance between two partitions of one owner, measured in positions of
+   * `partitions`.
+   */
   readonly seatDistance: number;
 }
 
-/** Rounds through all partitions in search of exchanges. More have little effect. */
+/**
+ * The maximum number of passes over all partitions in search of swaps. More passes have little
+ * effect.
+ */
 const ROUND_COUNT_MAX = 24;
-/** Partitions that are tried as the other side of an exchange. */
+/** The maximum number of partitions that are tried as the partner of one swap. */
 const CANDIDATE_COUNT_MAX = 1024;
-/** Rotations of a new layout that are tried, and the steps that all of them may take. */
+/**
+ * The maximum number of rotations of a fresh layout that are tried, and the total work budget for
+ * them.
+ */
 const ROTATION_COUNT_MAX = 32;
 const ROTATION_STEP_COUNT_MAX = 2 ** 21;
-/** The rotations most like the old ring, which are then improved by exchanges. */
+/** The number of best-matching rotations that are then improved by swaps. */
 const ROTATION_KEPT_COUNT = 4;
 
 /**
- * @param before The owners until now; `null` for a new ring. @returns the owner of each partition,
- * {@link UNASSIGNED} of others
+ * Returns the owner of each partition, or {@link UNASSIGNED} for partitions that are not seats.
+ *
+ * @param before The previous owners, or `null` for a new ring.
  */
 export function arrange(seats: Seats, before: Uint16Array | null): Uint16Array {
   const random = new Prng(seats.partitionCount);
@@ -66,8 +76,8 @@ export function arrange(seats: Seats, before: Uint16Array | null): Uint16Array {
 // ------------------------------------------------------------------------------------- a new layout
 
 /**
- * Cuts the seats into rows, one above the other, as many as the largest quota, and fills them column by column from top to
- * bottom, the largest quota first:
+ * Creates a fresh, spaced layout. It splits the seats into as many rows as the largest quota, and
+ * fills them column by column from top to bottom, starting with the largest quota:
  *
  * ```
  * quotas a 3, b 3, c 2, d 1, e 1      a b c e     ring: a b c e | a b c | a b d
@@ -75,12 +85,13 @@ export function arrange(seats: Seats, before: Uint16Array | null): Uint16Array {
  *                                     a b d
  * ```
  *
- * Rows are at least `seatDistance` wide, so an owner that stays in its column keeps its distance. The largest quotas fill whole
- * columns. An owner with less may end one column and go on at the top of the next, and stops at least two rows above where it
- * began, again far enough. Wider rows are at the top, so a column that is not in all rows has no gaps.
+ * Rows are at least `seatDistance` wide, so an owner that stays in one column is spaced. The
+ * largest quotas fill entire columns. An owner with a smaller quota may end one column and continue
+ * at the top of the next. It then stops at least two rows above the row where it began, which is
+ * also far enough. The wider rows are at the top, so a partial column has no gaps.
  *
- * If that needs larger quotas than the distance allows, rows hold all owners and the last one is short: only its owners come too
- * soon, once each.
+ * If the quotas are too large for the distance, each row contains all owners and the last row is
+ * short. Only the owners in that row then violate the spacing, once each.
  */
 function layOut({ partitionCount, partitions, quotas, seatDistance }: Seats): Uint16Array {
   const order = [...quotas.keys()]
@@ -108,15 +119,14 @@ function layOut({ partitionCount, partitions, quotas, seatDistance }: Seats): Ui
   return owners;
 }
 
-/** Rounds in which each partition may be exchanged with another one. More have little effect. */
+/** The number of shuffling passes over all partitions. More passes have little effect. */
 const MIX_ROUND_COUNT = 4;
 
 /**
- * Exchanges the owners of random pairs of partitions, unless that brings one too near to another
- * partition of its owner.
+ * Swaps the owners of random pairs of partitions, as long as the spacing is preserved.
  *
- * After the layout an owner always has the same neighbours, which would have to take over all its
- * work when it fails. Afterwards its partitions are followed by all the others (Dynamo §4.2: "the
+ * In a fresh layout, an owner always has the same neighbors, which would take over all of its load
+ * if it failed. After shuffling, its partitions are followed by all other owners (Dynamo §4.2: "the
  * load handled by this node is evenly dispersed across the remaining available nodes").
  */
 function mixNeighbors(owners: Uint16Array, seats: Seats, random: Prng): void {
@@ -126,7 +136,7 @@ function mixNeighbors(owners: Uint16Array, seats: Seats, random: Prng): void {
     for (let seat = 0; seat < seatCount; seat++) {
       const partition = partitions[seat]!;
       exchangeIfSpaced(owners, partition, partitions[random.int(seatCount)]!, distance);
-      // With few owners, only partitions that are near each other can be exchanged.
+      // With few owners, only swaps between nearby partitions preserve the spacing.
       const near = (seat + 1 + random.int(seatDistance)) % seatCount;
       exchangeIfSpaced(owners, partition, partitions[near]!, distance);
     }
@@ -147,11 +157,12 @@ function exchange(owners: Uint16Array, a: number, b: number): void {
   owners[b] = owner;
 }
 
-// ------------------------------------------------------------------------------------- from the old ring
+// -------------------------------------------------------------------- adjusting the previous ring
 
 /**
- * Gives surplus partitions to owners that lack some: first where they fit, then where they are near
- * to the fewest partitions of that owner.
+ * Reassigns surplus partitions to owners below their quota. The first pass makes only assignments
+ * that preserve the spacing, and the second pass chooses the owner with the fewest nearby
+ * partitions.
  */
 function handOver(seats: Seats, before: Uint16Array, random: Prng): Uint16Array {
   const { partitionCount, partitions, quotas, distance } = seats;
@@ -184,8 +195,8 @@ function handOver(seats: Seats, before: Uint16Array, random: Prng): Uint16Array 
 }
 
 /**
- * Exchanges partitions that are too near to another one of their owner, each with the partition
- * that costs fewest moves.
+ * Fixes spacing violations by swapping each offending partition with the partner that costs the
+ * fewest moves.
  */
 function separate(owners: Uint16Array, before: Uint16Array, seats: Seats, random: Prng): void {
   const { partitions, distance } = seats;
@@ -205,8 +216,8 @@ function separate(owners: Uint16Array, before: Uint16Array, seats: Seats, random
 }
 
 /**
- * The best partition to exchange with one that is too near to `nearCount` others of its owner;
- * `null` if every exchange makes it worse.
+ * Returns the best swap partner for a partition that is too close to `nearCount` other partitions
+ * of its owner, or `null` if every swap makes the spacing worse.
  */
 function bestExchange(
   owners: Uint16Array,
@@ -223,7 +234,8 @@ function bestExchange(
     if (owners[other] === owners[partition]) continue;
     const count = nearCount + countNear(owners, other, owners[other]!, distance);
     const saved = savedMoves(owners, before, partition, other);
-    // This exchange could not be better even if nothing were too near afterwards.
+    // Skip this candidate if it cannot beat the best one even by removing all of its spacing
+    // violations.
     if (-count * NEAR_COST - saved >= bestCost) continue;
     exchange(owners, partition, other);
     const countAfter =
@@ -236,10 +248,10 @@ function bestExchange(
   return best;
 }
 
-/** Keeping two partitions of an owner apart is worth this many moves. */
+/** The cost of one spacing violation, measured in partition moves. */
 const NEAR_COST = 4;
 
-/** The number of moves that are saved if two partitions exchange their owners. */
+/** Returns the number of partition moves that are saved if two partitions swap their owners. */
 function savedMoves(owners: Uint16Array, before: Uint16Array, a: number, b: number): number {
   const isA = owners[b] === before[a] ? 1 : 0;
   const isB = owners[a] === before[b] ? 1 : 0;
@@ -253,18 +265,21 @@ function countAllNear(owners: Uint16Array, { partitions, distance }: Seats): num
   );
 }
 
-// ------------------------------------------------------------------------------------- towards the old ring
+// --------------------------------------------------- matching a fresh layout to the previous ring
 
-/** A layout that was rotated by some seats, and whose owners were renamed. */
+/** A layout that is rotated by `seatCount` positions and whose owners are relabeled. */
 interface Rotation {
   readonly seatCount: number;
-  /** The new name of each owner of the layout. */
+  /** The new label of each owner in the layout. */
   readonly names: readonly number[];
-  /** Partitions that keep their owners. */
+  /** The number of partitions that keep their previous owner. */
   readonly keptCount: number;
 }
 
-/** Makes a layout as like the old ring as possible, and no less spaced. */
+/**
+ * Transforms a fresh layout to match the previous ring as closely as possible, without worsening
+ * its spacing.
+ */
 function approach(
   layout: Uint16Array,
   before: Uint16Array,
@@ -293,8 +308,8 @@ function approach(
 }
 
 /**
- * Renames the owners of a rotated layout. Owners with equal quotas are interchangeable, so each
- * takes the name under which it keeps most partitions.
+ * Rotates a layout and relabels its owners. Owners with equal quotas are interchangeable, so each
+ * takes the label under which it keeps the most partitions.
  */
 function rotate(
   layout: Uint16Array,
@@ -324,8 +339,8 @@ function rotate(
 }
 
 /**
- * Exchanges partitions where that brings one back to its old owner and none nearer to another one
- * of its owner.
+ * Swaps partitions to return them to their previous owners, as long as the spacing does not get
+ * worse.
  */
 function restore(owners: Uint16Array, before: Uint16Array, seats: Seats, random: Prng): void {
   const { partitions, distance } = seats;
@@ -341,7 +356,7 @@ function restore(owners: Uint16Array, before: Uint16Array, seats: Seats, random:
         const otherOwner = owners[other]!;
         if (otherOwner === owner) continue;
         const saved = savedMoves(owners, before, partition, other);
-        // Some exchanges that save nothing are made too, because they make others possible.
+        // Some swaps that save no moves are also made, because they enable other swaps.
         if (saved < 0 || (saved === 0 && step % 8 !== 0)) continue;
         const count = ownCount + countNear(owners, other, otherOwner, distance);
         exchange(owners, partition, other);
@@ -357,8 +372,8 @@ function restore(owners: Uint16Array, before: Uint16Array, seats: Seats, random:
 }
 
 /**
- * `seat` modulo `count`, for less than twice the count: a division would take most of the time of
- * the loops that need it.
+ * Returns `seat` modulo `count`, for a `seat` below twice the count. A real division would dominate
+ * the run time of the calling loops.
  */
 function wrap(seat: number, count: number): number {
   return seat < count ? seat : seat - count;

@@ -1,21 +1,25 @@
 /**
- * The disks of a ring. A disk is a rack whose name begins with {@link DISK_PREFIX}: its nodes keep
- * their files in one place, and lose them together. Other racks only keep copies apart.
+ * The disks of a ring. A disk is a rack whose name starts with {@link DISK_PREFIX}. Its nodes store
+ * their files on the same device, so they lose them together. Other racks only affect replica
+ * placement.
  */
 import type { ActorAddress } from '../base/address.ts';
 import type { RingMember } from './ring.ts';
 
 export const DISK_PREFIX = 'disk:';
 
-/** The whole name of the member's rack if that is a disk. */
+/** Returns the full name of a member's rack if that rack is a disk, and `null` otherwise. */
 export function diskOf({ rack }: { readonly rack: string | null }): string | null {
   return rack?.startsWith(DISK_PREFIX) === true ? rack : null;
 }
 
-/** Tells which members of a ring share a disk. Members without a disk count as sharing one. */
+/**
+ * Records which members of a ring share a disk. All members without a disk are treated as sharing
+ * one.
+ */
 export class RingDisks {
   readonly count: number;
-  /** Indexed by address. */
+  /** The disk name of each member, indexed by address. */
   private readonly names: (string | null)[] = [];
 
   private constructor(members: readonly RingMember[], count: number) {
@@ -23,7 +27,7 @@ export class RingDisks {
     for (const member of members) this.names[member.address] = diskOf(member);
   }
 
-  /** `null` unless the members are on two disks or more. */
+  /** Returns the disks of these members, or `null` if they are on fewer than two disks. */
   static of(members: readonly RingMember[]): RingDisks | null {
     const disks = new Set(members.flatMap((member) => diskOf(member) ?? []));
     return disks.size < 2 ? null : new RingDisks(members, disks.size);

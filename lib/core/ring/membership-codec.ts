@@ -1,6 +1,6 @@
 /**
- * The ring and its changes as bytes, for messages and for a node's store. Stored ones must stay
- * readable: extend the format, do not change it.
+ * The binary encoding of the ring and the membership state, which is used in messages and in a
+ * node's store. Stored data must remain readable, so the format may be extended but not changed.
  */
 import type { ActorAddress, PartitionId } from '../base/address.ts';
 import { unreachable } from '../base/assert.ts';
@@ -107,7 +107,7 @@ function readMember(reader: ByteReader): RingMember {
   return { address, id, weight, rack: rack === '' ? null : rack };
 }
 
-/** A change is stored with the index of its type, so new types go to the end. */
+/** A change is stored with the index of its type in this array, so new types must be appended. */
 const changeTypes = ['join', 'leave', 'depart', 'remove', 'adjust', 'exchange'] as const;
 
 function writeChange(writer: ByteWriter, { id, issuer, issuedMs, request }: RingChange): void {
@@ -117,7 +117,7 @@ function writeChange(writer: ByteWriter, { id, issuer, issuedMs, request }: Ring
   writeRequest(writer, request);
 }
 
-/** Appends what {@link readRequest} reads. */
+/** Encodes a change request in the format that {@link readRequest} decodes. */
 export function writeRequest(writer: ByteWriter, request: ChangeRequest): void {
   writer.uint8(changeTypes.indexOf(request.type));
   switch (request.type) {
@@ -174,7 +174,8 @@ export function readRequest(reader: ByteReader): ChangeRequest {
 
 function readList<T>(reader: ByteReader, read: (reader: ByteReader) => T): T[] {
   const count = reader.varint();
-  // Each item takes at least a byte. This keeps a damaged count from allocating a huge list.
+  // Each element takes at least one byte, so this check keeps a corrupt count from allocating a
+  // huge array.
   if (count > reader.remaining) throw new MalformedError('cut off');
   return Array.from({ length: count }, () => read(reader));
 }

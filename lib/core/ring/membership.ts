@@ -1,37 +1,38 @@
 /**
- * A node's knowledge of its cluster's ring, and the way in which members come to act by the next one
- * (Dynamo §4.8.1, §4.9). No member decides for the others. A ring is in force when every member has said
- * so, and what they say travels by gossip.
+ * The membership protocol: a node's view of the ring, and how the members agree to switch to the
+ * next ring (Dynamo §4.8.1, §4.9). There is no leader. Each member gossips its own progress, and a
+ * ring takes effect once every member has confirmed it.
  *
- * A member knows the settled ring, and changes that are not in it yet. All changes that a member
- * knows make up its plan, which gives the next ring. A member with a plan goes through three
- * stages:
+ * A member knows the settled ring and a set of pending changes. These changes are its plan, and
+ * applying them gives the planned ring. A member with a plan goes through three stages:
  *
- * 1. `writing`: writes go to the owners of both rings, reads to those of the settled one. Once all
- *    members are in this stage, the new owners get the records that they lack.
- * 2. `ready`: the member has all that the next ring gives it. From then on it keeps to this plan,
- *    whatever other changes it hears of.
- * 3. `reading`: all members are ready. Reads go to the owners of the next ring, writes still to
- *    those of both.
+ * 1. `writing`: Writes go to the replica nodes of both rings, and reads to those of the settled
+ *    ring. Once all members are in this stage, the new replica nodes fetch the records that they
+ *    lack.
+ * 2. `ready`: The member has all the data that the planned ring assigns to it. From now on, it
+ *    keeps this plan even if it learns of further changes.
+ * 3. `reading`: All members are ready. Reads go to the replica nodes of the planned ring, and
+ *    writes still go to those of both rings.
  *
- * When all are reading, the next ring becomes the settled one, and nodes that are no owners any
- * more give their records away.
+ * When all members are reading, the planned ring becomes the settled ring, and nodes hand over the
+ * partitions that they no longer replicate.
  *
- * Why members never act by rings that do not go together:
+ * Members never use incompatible rings, for two reasons:
+ * - A member enters a stage only after all others have entered the previous one, so members are
+ *   always in the same or adjacent stages. In either case, writes reach enough replica nodes of
+ *   every ring that any member reads from.
+ * - Until all members are ready for a plan, no member reads from its ring, so it can be abandoned
+ *   for a larger plan. Once all are ready, all keep it. The settled rings of a cluster therefore
+ *   form a single chain, numbered by epoch.
  *
- * - A member enters a stage only after all others have entered the one before. So members are in
- *   the same stage or in neighbouring ones. In both, writes reach enough owners of every ring that
- *   any member reads from.
- * - A plan for which not all members are ready can be given up for a larger one, and no member
- *   reads by it. A plan for which all are ready is kept by all. So the settled rings of a cluster
- *   are one chain, which their epochs count.
- *
- * A removed member is not waited for. A member that has forgotten what it said may contradict
- * itself after others relied on it. They notice, and go back to the larger plan.
+ * Members do not wait for a removed member. A member that has lost its state may contradict
+ * progress that others already relied on. They detect this and fall back to the larger plan.
  *
  * Invariants:
- * 1. Merging is idempotent and commutes, so late, repeated and old messages are harmless.
- * 2. What a member says of itself only grows: by epoch, then by number of changes, then by stage.
+ * 1. Merging is idempotent and commutative, so delayed, duplicated and outdated messages are
+ *    harmless.
+ * 2. A member's announced progress is monotonic, ordered by epoch, then number of changes, then
+ *    stage.
  */
 import type { ActorAddress } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
@@ -42,67 +43,77 @@ import { applyChanges, compareChanges, type RingChange, withoutDuplicates } from
 export const Stage = { writing: 0, ready: 1, reading: 2 } as const;
 export type Stage = (typeof Stage)[keyof typeof Stage];
 
-/** A member's progress with a change of the ring. */
+/** A member's progress through the stages of a ring change. */
 export interface Progress {
-  /** The epoch of the ring that is settled for this member. */
+  /** The epoch of the member's settled ring. */
   readonly epoch: number;
   /**
-   * The changes of the member's plan: their number, and the sum of their {@link changeHash} modulo
-   * 2^52.
+   * The number of changes in the member's plan. `changeSum` is the sum of their {@link changeHash}
+   * values modulo 2^52.
    */
   readonly changeCount: number;
   readonly changeSum: number;
   readonly stage: Stage;
 }
 
-/** The knowledge that members tell each other. Plain data. */
+/** The membership state that members exchange by gossip, as plain data. */
 export interface MembershipState {
   readonly ring: Ring;
-  /** Changes that are not in the ring yet, in the order in which they are applied. */
+  /**
+   * The pending changes, which are not part of `ring` yet, in the order in which they are applied.
+   */
   readonly changes: readonly RingChange[];
-  /** The last changes that came into force, the oldest first. */
+  /** The most recent changes that have taken effect, oldest first. */
   readonly history: readonly RingChange[];
   readonly progress: ReadonlyMap<ActorAddress, Progress>;
 }
 
-/** A member stores this, so that it keeps its word after a restart. Plain data. */
+/**
+ * The state that a member persists, so that it honors its announced progress after a restart. It is
+ * plain data.
+ */
 export interface MembershipRecord {
   readonly state: MembershipState;
-  /** The {@link changeHash} of each change that the member acts by. */
+  /** The {@link changeHash} of each change in the member's plan. */
   readonly plan: readonly number[];
 }
 
-/** Conditions for a member's next stage, besides the progress of the others. */
+/**
+ * The local conditions for a member to advance to its next stage, in addition to the other members'
+ * progress.
+ */
 export interface LocalState {
-  /** No client waits for a request that began under an earlier view. */
+  /**
+   * Returns true if no client is still waiting for a request that started under an earlier view.
+   */
   readonly isDrained: (view: MembershipView) => boolean;
   /**
-   * The node holds all that the planned ring gives it. Called only when all members write to the
-   * owners of both rings.
+   * Returns true if the node has all the data that the planned ring assigns to it. It is called
+   * only once all members write to the replica nodes of both rings.
    */
   readonly hasAll: () => boolean;
 }
 
-/** The rings that a node acts by. */
+/** The rings that a node currently uses to route requests. */
 export interface MembershipView {
   readonly settled: Ring;
-  /** `null`: there is no plan. */
+  /** The ring that results from the pending changes, or `null` if there is no plan. */
   readonly planned: Ring | null;
-  /** Reads go to the owners of the planned ring. */
+  /** True if reads go to the replica nodes of the planned ring. */
   readonly isReading: boolean;
-  /** Members of either ring that are gone for good. */
+  /** The members of either ring that have been permanently removed. */
   readonly removed: ReadonlySet<ActorAddress>;
 }
 
-/** Changes that are remembered after they came into force. */
+/** The maximum number of completed changes that are kept in the history. */
 const HISTORY_COUNT_MAX = 256;
-/** Changes that can wait to come into force. */
+/** The maximum number of pending changes. */
 export const CHANGE_COUNT_MAX = 256;
 
 const ID_RANGE = 2 ** 52;
 /**
- * The issuer takes the upper 10 of a hash's 52 bits. The other 42 are enough for times until the
- * year 2100.
+ * The issuer occupies the upper 10 of a change hash's 52 bits. The other 42 bits are enough for
+ * timestamps until the year 2100.
  */
 const ISSUER_RANGE = 2 ** 10;
 
@@ -112,27 +123,30 @@ export class Membership {
   private changes: readonly RingChange[];
   private history: readonly RingChange[];
   private readonly progress: Map<ActorAddress, Progress>;
-  /** The last {@link sum}; `null` once the changes or the progress have changed. */
+  /** The cached {@link sum}, or `null` if the changes or the progress have been modified since. */
   private knownSum: number | null = null;
-  /** The changes that this member acts by: all that it knows, or fewer while it holds to a plan. */
+  /**
+   * The changes in this member's plan. These are all known pending changes, or fewer while the
+   * member is committed to an earlier plan.
+   */
   private plan: readonly RingChange[];
   private stage: Stage = Stage.writing;
-  /** This member may have said that it is in the present stage, so others may rely on it. */
+  /** True if this member may have announced its current stage, so that others may rely on it. */
   private isAnnounced = false;
   private currentView: MembershipView;
-  /** The last result of {@link electorate}: each node asks several times a second. */
+  /** The cached result of {@link electorate}, which each node calls several times per second. */
   private voters: {
     readonly view: MembershipView;
     readonly members: readonly ActorAddress[];
   } | null = null;
   /**
-   * This node has asked to depart, and will depart or has departed. It holds nothing, and takes
-   * nothing any more.
+   * True if this node has requested to depart, and will depart or has departed. It then holds no
+   * data and accepts none.
    */
   isDeparting = false;
   private readonly applyChanges: typeof applyChanges;
 
-  /** @param apply {@link applyChanges}, or a function that remembers its results */
+  /** @param apply {@link applyChanges}, or a memoized version of it. */
   constructor(self: ActorAddress, { state, plan }: MembershipRecord, apply = applyChanges) {
     this.self = self;
     this.applyChanges = apply;
@@ -150,7 +164,10 @@ export class Membership {
     this.isDeparting = this.computeIsDeparting();
   }
 
-  /** A new object each time that it changes. */
+  /**
+   * The rings currently in use. Each change creates a new object, so views can be compared by
+   * identity.
+   */
   get view(): MembershipView {
     return this.currentView;
   }
@@ -165,8 +182,9 @@ export class Membership {
   }
 
   /**
-   * This node may carry out requests: the ring that it reads from has it as a member. Before that
-   * others may have agreed without it, and afterwards they do.
+   * True if this node may coordinate requests, because it is a member of the ring that it reads
+   * from. Before it joins and after it leaves, the other members can change the ring without
+   * waiting for it.
    */
   get isCoordinating(): boolean {
     const { settled, planned, isReading } = this.currentView;
@@ -174,14 +192,14 @@ export class Membership {
     return ring.members.some(({ address }) => address === this.self);
   }
 
-  /**
-   * Nothing waits to come into force, and every member is known to act by the settled ring alone.
-   */
+  /** True if no change is pending and every member is known to use only the settled ring. */
   get isSettled(): boolean {
     return this.changes.length === 0 && this.haveAllReached(Stage.writing);
   }
 
-  /** Two members that know the same have the same sum. */
+  /**
+   * A checksum of the pending changes and progress, which is equal for members with the same state.
+   */
   get sum(): number {
     this.knownSum ??= sumOfState(this.state);
     return this.knownSum;
@@ -191,7 +209,7 @@ export class Membership {
     return state.ring.epoch === this.ring.epoch && sumOfState(state) === this.sum;
   }
 
-  /** Members that have not reached the present stage. This one may be among them. */
+  /** The members that have not reached the current stage yet, possibly including this one. */
   get awaited(): ActorAddress[] {
     return this.electorate().filter((member) => !this.hasReached(member, this.stage));
   }
@@ -206,8 +224,8 @@ export class Membership {
   // ------------------------------------------------------------------------------------------- changes
 
   /**
-   * Takes in a change, unless this member knows it already. @returns `false` if too many changes
-   * wait already
+   * Accepts a change, unless this member already knows it. Returns `false` if too many changes are
+   * pending.
    */
   add(change: RingChange): boolean {
     assert(change.id >= 1 && change.id < ID_RANGE, 'id of a change');
@@ -217,7 +235,7 @@ export class Membership {
     return true;
   }
 
-  /** Takes over what another member knows. @returns `true` if anything of it was news */
+  /** Merges another member's state into this one. Returns `true` if it contained anything new. */
   merge(other: MembershipState): boolean {
     let hasChanged = false;
     if (other.ring.epoch > this.ring.epoch) {
@@ -235,11 +253,12 @@ export class Membership {
     return hasChanged;
   }
 
-  /** @returns `true` if one of the changes was new */
+  /** Adds the unknown changes to the pending ones. Returns `true` if there were any. */
   private learn(changes: readonly RingChange[]): boolean {
     const known = new Set(this.changes.map(changeHash));
     const past = new Set(this.history.map(({ id }) => id));
-    // A change that is older than the whole history came into force long ago, and was forgotten.
+    // If the history is full, a change that predates all of it must have taken effect long ago and
+    // been evicted.
     const [oldest] = this.history;
     const sinceMs =
       this.history.length < HISTORY_COUNT_MAX ? Number.NEGATIVE_INFINITY : oldest!.issuedMs;
@@ -259,8 +278,8 @@ export class Membership {
   // ------------------------------------------------------------------------------------------ agreement
 
   /**
-   * Goes through as many stages as the others allow. @returns `true` if there is something to tell
-   * them
+   * Advances through as many stages as the other members' progress allows. Returns `true` if there
+   * is new progress to gossip.
    */
   advance(local: LocalState): boolean {
     let hasChanged = false;
@@ -271,7 +290,7 @@ export class Membership {
     }
   }
 
-  /** Takes up a larger plan, unless this member must keep to the present one. */
+  /** Adopts a larger plan, unless this member is committed to its current one. */
   private followOthers(): void {
     if (this.changes.length === this.plan.length) return;
     if (this.stage !== Stage.writing && !this.isPlanSuperseded()) return;
@@ -280,8 +299,8 @@ export class Membership {
   }
 
   /**
-   * True if another member cannot become ready for this plan any more, because its own plan has
-   * other changes.
+   * Returns true if another member can no longer become ready for this plan, because its own plan
+   * has different changes.
    */
   private isPlanSuperseded(): boolean {
     const { epoch } = this.ring;
@@ -296,8 +315,8 @@ export class Membership {
   }
 
   /**
-   * Notes that this member is in the present stage, once no request is left from before. @returns
-   * `true` if that is news for the others
+   * Records this member's current stage as its progress, once all requests from earlier views have
+   * completed. Returns `true` if the progress is new to the other members.
    */
   private announce({ isDrained }: LocalState): boolean {
     if (this.isAnnounced || !isDrained(this.currentView)) return false;
@@ -310,9 +329,10 @@ export class Membership {
     };
     this.isAnnounced = true;
     const said = this.progress.get(this.self);
-    // The others do not wait for a node that is no member.
+    // A node that is not a member announces nothing, because the others do not wait for it.
     if (!this.isKnown(this.self)) return false;
-    // The others may know that this member had got further, which it has forgotten.
+    // After a data loss, the others may know later progress of this member, and progress must not
+    // go backward.
     if (said !== undefined && compareProgress(own, said) <= 0) return false;
     this.recordProgress(this.self, own);
     return true;
@@ -323,7 +343,9 @@ export class Membership {
     this.knownSum = null;
   }
 
-  /** @returns `true` if this member has entered another stage */
+  /**
+   * Enters the next stage if all members have reached the current one. Returns `true` if it did.
+   */
   private enterNextStage({ hasAll }: LocalState): boolean {
     if (this.plan.length === 0 || !this.haveAllReached(this.stage)) return false;
     switch (this.stage) {
@@ -349,7 +371,7 @@ export class Membership {
   private enter(stage: Stage): void {
     this.stage = stage;
     this.isAnnounced = false;
-    // Requests go to the same nodes in `ready` as in `writing`.
+    // The view stays the same in `ready`, because requests go to the same nodes as in `writing`.
     if (stage !== Stage.ready) this.currentView = this.createView();
     this.isDeparting = this.computeIsDeparting();
   }
@@ -360,11 +382,12 @@ export class Membership {
     const isSelf = ({ address }: { readonly address: ActorAddress }) => address === self;
     const isDeparture = ({ request }: RingChange) => request.type === 'depart' && isSelf(request);
     if (settled.members.some(isSelf)) {
-      // The member may have been asked to stay before it could depart.
+      // A later change may have canceled the departure before it took effect.
       const stays = (planned ?? settled).members.some((one) => isSelf(one) && one.weight > 0);
       return !stays && changes.some(isDeparture);
     }
-    // Another node may have had this address long ago.
+    // Only the latest join or departure counts, because another node may have had this address
+    // earlier.
     const last = [...history, ...changes].findLast(
       (change) =>
         isDeparture(change) || (change.request.type === 'join' && isSelf(change.request.member)),
@@ -372,7 +395,7 @@ export class Membership {
     return last !== undefined && isDeparture(last);
   }
 
-  /** Goes on to a ring that is in force. */
+  /** Adopts a ring that has taken effect as the settled ring. */
   private settle(ring: Ring, history: readonly RingChange[]): void {
     const past = new Set(history.map(({ id }) => id));
     this.ring = ring;
@@ -386,7 +409,7 @@ export class Membership {
     this.knownSum = null;
   }
 
-  /** The node is a member, or is about to join. */
+  /** Returns true if the node is a member or has a pending join. */
   private isKnown(address: ActorAddress): boolean {
     return (
       this.ring.members.some((member) => member.address === address) ||
@@ -396,7 +419,7 @@ export class Membership {
     );
   }
 
-  /** The members that have to agree: those of both rings, without removed ones. */
+  /** Returns the members that must agree to a change: those of both rings, except removed ones. */
   private electorate(): readonly ActorAddress[] {
     const { currentView } = this;
     if (this.voters?.view !== currentView) {
@@ -420,7 +443,10 @@ export class Membership {
   }
 }
 
-/** The record of each member of a new cluster: all act by its first ring. */
+/**
+ * Returns the initial membership record for the nodes of a new cluster, in which all members use
+ * the first ring.
+ */
 export function initialMembership(ring: Ring): MembershipRecord {
   const progress = { epoch: ring.epoch, changeCount: 0, changeSum: 0, stage: Stage.writing };
   const state = {
@@ -442,8 +468,8 @@ function sumOf(changes: readonly RingChange[]): number {
 }
 
 /**
- * A number for each time that a member took in a change. If two members took in the same change,
- * the numbers differ, because the change then has two places in the order.
+ * Returns a hash that identifies a change together with its issuer and time. If two members accept
+ * the same request, the hashes differ, because the change then has two positions in the order.
  */
 function changeHash({ id, issuer, issuedMs }: RingChange): number {
   return (
@@ -451,7 +477,7 @@ function changeHash({ id, issuer, issuedMs }: RingChange): number {
   );
 }
 
-/** A checksum of the changes that wait and of each member's progress. */
+/** Returns a checksum of the pending changes and of each member's progress. */
 function sumOfState({ changes, progress }: MembershipState): number {
   let sum = sumOf(changes);
   for (const [member, { epoch, changeCount, changeSum, stage }] of progress) {
@@ -465,7 +491,7 @@ function removedBy(changes: readonly RingChange[]): ActorAddress[] {
   return changes.flatMap(({ request }) => (request.type === 'remove' ? [request.address] : []));
 }
 
-/** More than 0 if `a` is further. */
+/** Compares two members' progress. The result is positive if `a` is further ahead. */
 function compareProgress(a: Progress, b: Progress): number {
   return a.epoch - b.epoch || a.changeCount - b.changeCount || a.stage - b.stage;
 }

@@ -1,18 +1,19 @@
 /**
- * Placement: which node owns which of the ring's Q equal partitions (Dynamo §4.2, §4.3, §4.6, §6.2
- * strategy 3).
+ * Partition placement, which decides the node that owns each of the ring's Q equal partitions
+ * (Dynamo §4.2, §4.3, §4.6, §6.2 strategy 3).
+ *
+ * The racks are arranged on the ring first, and then the nodes of each rack on that rack's
+ * partitions. A node without a rack counts as its own rack.
  *
  * Invariants:
- * 1. Every partition has an owner, and a node owns partitions in proportion to its weight, rounded
- *    down or up.
- * 2. Any N successive partitions, wrap-around included, belong to N distinct nodes and to N
- *    distinct racks wherever their numbers allow it; where they do not, as few partitions as
- *    possible come too soon after another one of their owner.
- * 3. Hardly more partitions change hands than must: see `lib/core/ring/arrangement.ts`.
- * 4. The result is a function of the arguments.
- *
- * First the racks are arranged on the ring, then the nodes of each rack on the rack's partitions. A
- * node without a rack counts as a rack of its own.
+ * 1. Every partition has an owner. A node's number of partitions is proportional to its weight,
+ *    rounded up or down.
+ * 2. Any N consecutive partitions, including the wraparound, belong to N distinct nodes and N
+ *    distinct racks if there are enough of them. Otherwise, as few partitions as possible violate
+ *    this spacing.
+ * 3. The number of partitions that change owner is close to the minimum (see
+ *    `lib/core/ring/arrangement.ts`).
+ * 4. The result is deterministic.
  */
 import { NODE_COUNT_MAX } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
@@ -20,42 +21,43 @@ import { arrange, UNASSIGNED } from './arrangement.ts';
 import { divide, roundShares } from './quota.ts';
 import { countCrowded } from './spacing.ts';
 
-/** Partitions that a ring can have. */
+/** The maximum number of partitions in a ring. */
 export const PARTITION_COUNT_MAX = 65_536;
 
 /** The largest weight of a node. */
 const WEIGHT_MAX = 1e9;
 
 interface PlacementOptions {
-  /** One for each node, from 0 to {@link WEIGHT_MAX}, not all 0. Nodes of weight 0 own nothing. */
-  readonly weights: readonly number[];
   /**
-   * The name of each node's rack. A node with `null`, or without an entry, is a rack of its own.
+   * The weight of each node, from 0 to {@link WEIGHT_MAX}. At least one must be positive, and a
+   * node with weight 0 owns nothing.
    */
+  readonly weights: readonly number[];
+  /** The name of each node's rack. A node with `null` or without an entry is its own rack. */
   readonly racks?: readonly (string | null)[];
-  /** Q, from 1 to {@link PARTITION_COUNT_MAX}. */
+  /** The number of partitions (Q), from 1 to {@link PARTITION_COUNT_MAX}. */
   readonly partitionCount: number;
   /**
-   * N, at least 1. If it exceeds the number of nodes, any row of as many partitions as there are
-   * nodes has each node once.
+   * The replication factor (N), at least 1. If it exceeds the number of nodes, the number of nodes
+   * is used as the spacing instead.
    */
   readonly replicationFactor: number;
-  /** The owners until now; absent for a new ring. */
+  /** The previous owner of each partition. It is absent for a new ring. */
   readonly before?: Uint16Array;
 }
 
-/** Nodes that are to be kept apart from each other, because they may fail together. */
+/** A group of nodes that may fail together, so that their partitions should be spaced apart. */
 interface Rack {
   readonly nodes: readonly number[];
   readonly weight: number;
 }
 
 /**
- * Gives every partition an owner: the index of a node in `weights`.
+ * Returns the owner of each partition, as the index of a node in `weights`.
  *
- * A node owns at most `floor(Q / N)` partitions, as invariant 2 demands, and so does a rack.
- * Partitions that their weight would give them beyond that go to the others by weight. If some
- * partitions are left over even then, all nodes own the same number, give or take one.
+ * To keep its partitions spaced, a node or a rack owns at most `floor(Q / N)` of them. Any excess
+ * that its weight would give it is distributed to the others by weight. If partitions remain even
+ * then, all nodes own the same number, plus or minus one.
  */
 export function placePartitions(options: PlacementOptions): Uint16Array {
   checkOptions(options);
@@ -65,7 +67,8 @@ export function placePartitions(options: PlacementOptions): Uint16Array {
   const nodeDistance = Math.min(replicationFactor, nodeCount, partitionCount);
   const owners = placeInRacks(options, racks, nodeDistance);
   if (racks.length === nodeCount) return owners;
-  // Nodes of one large rack may have to be neighbours, but no node may be its own neighbour.
+  // Nodes of one large rack may have to be adjacent, but spacing each node's own partitions takes
+  // priority over racks.
   const crowdedCount = crowdedCountMin(nodeCount, partitionCount, nodeDistance);
   if (countCrowded(owners, nodeDistance) <= crowdedCount) return owners;
   const { racks: _, ...rackless } = options;
@@ -73,8 +76,8 @@ export function placePartitions(options: PlacementOptions): Uint16Array {
 }
 
 /**
- * The least number of partitions that another one of their owner follows in fewer than `distance`
- * steps.
+ * Returns the minimum possible number of partitions that are followed by another partition of the
+ * same owner within fewer than `distance` steps.
  */
 export function crowdedCountMin(
   ownerCount: number,
@@ -141,7 +144,7 @@ function checkOptions({ weights, racks, ...options }: PlacementOptions): void {
   );
 }
 
-/** Racks with a node of positive weight, in the order of their first such nodes. */
+/** Returns the racks that have a node with positive weight, ordered by their first such node. */
 function racksOf({ weights, racks = [] }: PlacementOptions): Rack[] {
   const groups = new Map<string | number, number[]>();
   for (const [node, weight] of weights.entries()) {
@@ -157,7 +160,7 @@ function racksOf({ weights, racks = [] }: PlacementOptions): Rack[] {
   }));
 }
 
-/** The number of partitions of each node. Their sum is `partitionCount`. */
+/** Returns the number of partitions for each node. The numbers sum to `partitionCount`. */
 function quotasOf(
   { weights, partitionCount, before }: PlacementOptions,
   racks: readonly Rack[],
@@ -189,7 +192,7 @@ function quotasOf(
   return quotas;
 }
 
-/** The owners as indexes in a list of nodes. */
+/** Converts each partition's owner to its index in `nodes`. */
 function indexesIn(nodes: readonly number[], owners: Uint16Array): Uint16Array {
   const indexes = new Map(nodes.map((node, index) => [node, index]));
   return owners.map((node) => indexes.get(node) ?? UNASSIGNED);

@@ -17,9 +17,10 @@ import { assert } from '../base/assert.ts';
 import type { Ring } from './ring.ts';
 
 /**
- * The first `count` distinct nodes clockwise from the partition. Fewer if fewer own anything.
+ * Returns the first `count` distinct nodes clockwise from the partition, or fewer if fewer nodes
+ * own partitions.
  *
- * This walks the ring each time. {@link PreferenceLists} remembers the lists.
+ * It walks the ring on every call, whereas {@link PreferenceLists} caches the results.
  */
 export function preferenceList(
   ring: Ring,
@@ -33,7 +34,7 @@ export function preferenceList(
   return Object.freeze(list.slice(0, count));
 }
 
-/** At most `count` distinct nodes, in the order in which their partitions follow. */
+/** Walks the ring clockwise from the partition and returns up to `count` distinct nodes. */
 function walk(ring: Ring, partition: PartitionId, count: number): ActorAddress[] {
   const { owners, partitionCount, members } = ring;
   const nodes = new Set<ActorAddress>();
@@ -44,7 +45,10 @@ function walk(ring: Ring, partition: PartitionId, count: number): ActorAddress[]
   return [...nodes];
 }
 
-/** All nodes: first the nearest of each rack, then the second one of each, and so on. */
+/**
+ * Returns all nodes in rack-aware order: the nearest node of each rack, then the second nearest of
+ * each, and so on.
+ */
 function byRacks(ring: Ring, partition: PartitionId): ActorAddress[] {
   const rackOf = new Map(ring.members.map(({ address, rack }) => [address, rack ?? address]));
   const seen = new Map<string | number, number>();
@@ -59,7 +63,7 @@ function byRacks(ring: Ring, partition: PartitionId): ActorAddress[] {
   return rounds.flat();
 }
 
-/** Primaries that {@link PreferenceLists} can be asked for. */
+/** The maximum number of primaries that {@link PreferenceLists} supports. */
 export const PRIMARY_COUNT_MAX = 16;
 
 function isPrimaryCount(n: number): boolean {
@@ -67,8 +71,8 @@ function isPrimaryCount(n: number): boolean {
 }
 
 /**
- * Addresses in remembered fallback lists. When there are more, all are forgotten and computed again
- * as needed.
+ * The maximum total number of addresses in cached fallback lists. The cache is cleared when it
+ * would exceed this limit.
  */
 const FALLBACK_ADDRESS_COUNT_MAX = 1 << 20;
 
@@ -78,9 +82,12 @@ const FALLBACK_ADDRESS_COUNT_MAX = 1 << 20;
  */
 export class PreferenceLists {
   readonly ring: Ring;
-  /** Lists by N, then by partition. */
+  /** The cached lists of primaries, indexed by N and then by partition. */
   private readonly primaries: (readonly ActorAddress[] | null)[][] = [];
-  /** The results of {@link fallbacks} for each partition and N. It is a map, because few are ever asked for. */
+  /**
+   * The cached results of {@link fallbacks} by partition and N. A map is used because few are ever
+   * needed.
+   */
   private readonly fallbackLists = new Map<number, readonly ActorAddress[]>();
   private fallbackAddressCount = 0;
 
@@ -90,8 +97,10 @@ export class PreferenceLists {
   }
 
   /**
-   * The primaries of a partition: its first `n` nodes, or as many as there are. @param n From 1 to
-   * {@link PRIMARY_COUNT_MAX}.
+   * Returns the primaries of a partition: the first `n` nodes of its preference list, or all if
+   * there are fewer.
+   *
+   * @param n The replication factor, from 1 to {@link PRIMARY_COUNT_MAX}.
    */
   of(partition: PartitionId, n: number): readonly ActorAddress[] {
     return this.primaries[n]?.[partition] ?? this.walkPrimaries(partition, n);
@@ -109,8 +118,8 @@ export class PreferenceLists {
   }
 
   /**
-   * The nodes that stand in for the primaries, in the order of the walk: all that are not among the
-   * first `n`.
+   * Returns the fallback nodes of a partition, which are the nodes after the first `n` in its
+   * preference list.
    */
   fallbacks(partition: PartitionId, n: number): readonly ActorAddress[] {
     assert(isPrimaryCount(n), 'number of primaries');

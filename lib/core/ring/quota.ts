@@ -1,33 +1,35 @@
 /**
- * Quotas: how many partitions each node and each rack is to own (Dynamo §4.2, "accounting for
- * heterogeneity").
+ * Computes quotas, which are the numbers of partitions that each node and each rack should own
+ * (Dynamo §4.2, "accounting for heterogeneity").
  *
  * Invariants:
- * 1. A node's quota is its exact share, rounded up or down, and all quotas together are the ring.
- * 2. Shares follow the weights, up to what spacing allows: no rack and no node can have more than a
- *    part of the ring that keeps its partitions apart. What is above that goes to the others by
- *    their weights.
- * 3. When shares are rounded up, owners come first that already have as many partitions. That saves
+ * 1. A node's quota is its exact share, rounded up or down, and the quotas sum to the number of
+ *    partitions.
+ * 2. Shares are proportional to weights, but capped so that the partitions of each rack and node
+ *    can be spaced apart. The excess is distributed to the others by weight.
+ * 3. Rounding up prefers owners that already have the larger number of partitions, which avoids
  *    moves.
  */
 import { assert } from '../base/assert.ts';
 
-/** One owner's claim to a part of a total. */
+/** One owner's weight and caps in the division of a total. */
 interface Claim {
   readonly weight: number;
   /**
-   * The most that the owner may get. If all owners have reached their first maximum and something
-   * is left, the next one holds. They never decrease.
+   * The successive caps on the owner's share, in non-decreasing order. The next cap applies only if
+   * something remains after all owners have reached the previous one.
    */
   readonly maxima: readonly number[];
   /**
-   * The number of nodes behind this claim. What is left after all maxima is divided evenly among
-   * all nodes.
+   * The number of nodes that this claim represents. Any remainder after all caps is divided evenly
+   * among all nodes.
    */
   readonly size: number;
 }
 
-/** Divides `total` by weight, within the maxima. @returns the exact share of each claim */
+/**
+ * Divides `total` by weight, subject to the caps, and returns the unrounded share of each claim.
+ */
 export function divide(total: number, claims: readonly Claim[]): number[] {
   const shares = new Array<number>(claims.length).fill(0);
   let left = total;
@@ -46,17 +48,18 @@ export function divide(total: number, claims: readonly Claim[]): number[] {
   return shares.map((share, index) => share + (left * claims[index]!.size) / size);
 }
 
-/** Divides by weight as much as the maxima allow. */
+/** Divides as much of `total` by weight as one level of caps allows. */
 function divideWithin(
   total: number,
   claims: readonly { readonly weight: number; readonly max: number }[],
 ): number[] {
   const shares = new Array<number>(claims.length).fill(0);
-  // Claims are sorted by how soon they reach their maximum. The first one that stays below shows
-  // what all later ones get for their weight.
+  // Claims are processed in the order in which they reach their cap. The first claim that stays
+  // below its cap determines the share per unit of weight for all later ones.
   const ratios = claims.map(({ weight, max }) => max / weight);
   const order = [...claims.keys()].sort((a, b) => ratios[a]! - ratios[b]! || a - b);
-  // Summed from the end, so that nothing is rounded away.
+  // The remaining weights are precomputed as suffix sums, because subtracting from the total would
+  // lose precision.
   const weightFrom = new Float64Array(order.length + 1);
   for (let rank = order.length - 1; rank >= 0; rank--) {
     weightFrom[rank] = weightFrom[rank + 1]! + claims[order[rank]!]!.weight;
@@ -71,11 +74,11 @@ function divideWithin(
 }
 
 /**
- * Rounds shares up or down so that they sum to `total`, which is less than one away from their sum,
- * or equal to it.
+ * Rounds shares up or down so that they sum to `total`, which must differ from their exact sum by
+ * less than 1.
  *
- * @param before The present number of each owner.
- * @param weights Where that leaves a choice, heavier owners are rounded up, then the first ones.
+ * @param before The current number of partitions of each owner.
+ * @param weights The tie-breaker: heavier owners are rounded up first, and then earlier ones.
  */
 export function roundShares(
   shares: readonly number[],
@@ -100,5 +103,5 @@ export function roundShares(
   return rounded;
 }
 
-/** Tolerance for the rounding errors of sums. */
+/** The tolerance for floating-point errors in sums. */
 const ROUNDING = 1e-6;

@@ -8,7 +8,10 @@ import { PreferenceLists } from './preference-lists.ts';
 import type { Ring } from './ring.ts';
 import { applyChanges } from './ring-change.ts';
 
-/** Remembers what was computed for the last rings. All nodes of a thread share it. */
+/**
+ * Caches the results that were computed for recently used rings. All nodes of a thread share one
+ * instance.
+ */
 export class RingCache {
   private readonly lists = new Map<string, PreferenceLists>();
   private readonly nextRings = new Map<string, Ring>();
@@ -17,19 +20,22 @@ export class RingCache {
     return cached(this.lists, keyOf(ring), () => new PreferenceLists(ring));
   }
 
-  /** {@link applyChanges} with a memory, because it can take a tenth of a second. */
+  /** A memoized {@link applyChanges}, which can otherwise take 100 ms. */
   readonly applyChanges: typeof applyChanges = (ring, changes) => {
     const key = `${keyOf(ring)} ${changes.map(({ id }) => id)}`;
     return cached(this.nextRings, key, () => applyChanges(ring, changes));
   };
 }
 
-/** Names a ring by its content, because each node has an object of its own. */
+/** Returns a cache key based on a ring's contents, because each node has its own ring object. */
 function keyOf(ring: Ring): string {
   return `${ring.epoch} ${hashBytes(encodeRing(ring), 0)}`;
 }
 
-/** Remembers the values that were asked for last. */
+/**
+ * Returns the cached value for a key or creates it, and evicts the least recently used entry if the
+ * cache is full.
+ */
 function cached<Value>(known: Map<string, Value>, key: string, create: () => Value): Value {
   const value = known.get(key) ?? create();
   known.delete(key);
@@ -40,7 +46,7 @@ function cached<Value>(known: Map<string, Value>, key: string, create: () => Val
 }
 
 /**
- * Rings that are remembered. The nodes of a thread rarely act by more at the same time; if they do,
- * lists are computed again and again.
+ * The maximum number of cached rings. The nodes of a thread rarely use more at the same time, which
+ * would cause repeated recomputation.
  */
 const RING_COUNT_MAX = 8;

@@ -1,14 +1,15 @@
 /**
- * Changes of a ring that an administrator or a member asked for (Dynamo §4.8.1: "the node that
- * serves the request writes the membership change and its time of issue to persistent store").
+ * Ring changes, which an administrator or a member requests, and how they are applied (Dynamo
+ * §4.8.1: "the node that serves the request writes the membership change and its time of issue to
+ * persistent store").
  *
  * Invariants:
- * 1. Applied to the same ring, the same changes give the same ring, in whatever order a member
- *    heard of them.
- * 2. A change that is not possible when it is applied changes nothing. Two members on different
- *    sides of a cut may have taken in changes that exclude each other.
- * 3. A change counts once, where it comes first, even if several members took it in. That happens
- *    when a client has no answer and asks another member.
+ * 1. Applying the same changes to the same ring gives the same result, regardless of the order in
+ *    which a member learned of them.
+ * 2. A change that is invalid when it is applied has no effect. Members on different sides of a
+ *    network partition may have accepted conflicting changes.
+ * 3. A change is applied only at its first occurrence, even if several members accepted it. That
+ *    happens when a client gets no reply and retries on another member.
  */
 import type { ActorAddress, PartitionId } from '../base/address.ts';
 import { unreachable } from '../base/assert.ts';
@@ -18,14 +19,12 @@ import { countNear } from './spacing.ts';
 /** A change to the ring's membership, such as a node joining, leaving or getting a new weight. */
 export type ChangeRequest =
   | { readonly type: 'join'; readonly member: RingMember }
-  /**
-   * The member gives all its partitions away. When it holds nothing any more it asks to `depart`.
-   */
+  /** The member hands over all its partitions. Once it holds no data, it requests `depart`. */
   | { readonly type: 'leave'; readonly address: ActorAddress }
   | { readonly type: 'depart'; readonly address: ActorAddress }
-  /** The member is gone for good, with all its records. */
+  /** The member is permanently lost, together with all its records. */
   | { readonly type: 'remove'; readonly address: ActorAddress }
-  /** The member gets another weight or rack. One that is leaving stays. */
+  /** The member gets a new weight or rack. If it was leaving, this cancels the leave. */
   | {
       readonly type: 'adjust';
       readonly address: ActorAddress;
@@ -33,30 +32,32 @@ export type ChangeRequest =
       readonly rack: string | null;
     }
   /**
-   * Two partitions exchange their owners. Nothing asks for this any more, but stores and histories
-   * may have such changes.
+   * Two partitions swap their owners. This change is no longer issued, but stores and histories may
+   * still contain it.
    */
   | { readonly type: 'exchange'; readonly partitions: readonly [PartitionId, PartitionId] };
 
 export interface RingChange {
   /**
-   * Drawn at random for what was asked: a whole number from 1 to 2^52 - 1. It is the same at all
-   * members that took the change in.
+   * The random ID of the request, an integer from 1 to 2^52 - 1. It is the same at all members that
+   * accepted the request.
    */
   readonly id: number;
-  /** The member that took the change in. */
+  /** The member that accepted the change. */
   readonly issuer: ActorAddress;
-  /** Milliseconds since 1970, by the issuer's clock. */
+  /**
+   * The time at which the change was accepted, as Unix time in milliseconds by the issuer's clock.
+   */
   readonly issuedMs: number;
   readonly request: ChangeRequest;
 }
 
-/** Sorts changes into the order in which they are applied. */
+/** Compares two changes by the order in which they are applied. */
 export function compareChanges(a: RingChange, b: RingChange): number {
   return a.issuedMs - b.issuedMs || a.issuer - b.issuer || a.id - b.id;
 }
 
-/** Keeps each change once, where it comes first. */
+/** Keeps only the first occurrence of each change ID. */
 export function withoutDuplicates(changes: readonly RingChange[]): readonly RingChange[] {
   const ids = new Set<number>();
   return changes.filter(({ id }) => {
@@ -66,7 +67,7 @@ export function withoutDuplicates(changes: readonly RingChange[]): readonly Ring
   });
 }
 
-/** The members after these changes, which are applied in this order. */
+/** Returns the members that result from applying the changes in the given order. */
 export function membersAfter(
   before: readonly RingMember[],
   changes: readonly RingChange[],
@@ -80,18 +81,18 @@ export function membersAfter(
   return members;
 }
 
-/** The member that a change is about; `null` for an exchange. */
+/** Returns the address of the member that a change affects, or `null` for an exchange. */
 export function addressIn(request: ChangeRequest): ActorAddress | null {
   if (request.type === 'exchange') return null;
   return request.type === 'join' ? request.member.address : request.address;
 }
 
-/** The members that join by these changes. */
+/** Returns the members that these changes add to the ring. */
 export function joiningMembers(changes: readonly RingChange[]): RingMember[] {
   return changes.flatMap(({ request }) => (request.type === 'join' ? [request.member] : []));
 }
 
-/** The ring after these changes, which are applied in this order. */
+/** Returns the ring that results from applying the changes in the given order. */
 export function applyChanges(ring: Ring, repeated: readonly RingChange[]): Ring {
   const changes = withoutDuplicates(repeated);
   const members = membersAfter(ring.members, changes);
@@ -105,14 +106,14 @@ export function applyChanges(ring: Ring, repeated: readonly RingChange[]): Ring 
   return Object.freeze({ ...placed, owners: exchangeOwners(placed, exchanges) });
 }
 
-/** The ring after the changes that are under way; the same ring if there are none. */
+/** Returns the ring that results from the pending changes, or the same ring if there are none. */
 export function ringAfter(ring: Ring, changes: readonly RingChange[]): Ring {
   return changes.length === 0 ? ring : applyChanges(ring, changes);
 }
 
 /**
- * Why a change of members is not possible, in words that follow the member's name; `null` if it is
- * possible.
+ * Returns the reason why a membership change is invalid, as a phrase to follow the member's name,
+ * or `null` if it is valid.
  */
 export function changeProblem(
   members: readonly RingMember[],
@@ -141,7 +142,7 @@ export function changeProblem(
   }
 }
 
-/** Applies a change that is possible: see {@link changeProblem}. */
+/** Applies a change to the members. The change must have passed {@link changeProblem}. */
 export function changeMembers(
   members: readonly RingMember[],
   request: Exclude<ChangeRequest, { type: 'exchange' }>,
@@ -160,7 +161,7 @@ export function changeMembers(
   );
 }
 
-/** True if both lists of members get the same partitions. */
+/** Returns true if both lists of members result in the same partition placement. */
 function hasSamePlacement(before: readonly RingMember[], after: readonly RingMember[]): boolean {
   const [old, now] = [before, after].map((members) => members.filter(({ weight }) => weight > 0));
   return (
@@ -172,7 +173,10 @@ function hasSamePlacement(before: readonly RingMember[], after: readonly RingMem
   );
 }
 
-/** Leaves out exchanges that would bring two partitions of a node too near to each other. */
+/**
+ * Swaps the owners of pairs of partitions, skipping any swap that would worsen the spacing of a
+ * node's partitions.
+ */
 function exchangeOwners(
   { owners: placed, members, replicationFactor, partitionCount }: Ring,
   exchanges: readonly (readonly [PartitionId, PartitionId])[],

@@ -1,12 +1,14 @@
 /**
- * The nodes that a node's requests go to, also while one ring follows another (Dynamo §4.3, §4.9).
- * Without a plan these are the preference lists of the settled ring. With a plan, writes go to the
- * owners of both rings, and reads to the owners of one of them, as `lib/core/ring/membership.ts`
- * decides.
+ * Request routing: the nodes to which a node sends reads and writes, including during a ring change
+ * (Dynamo §4.3, §4.9).
+ *
+ * Without pending changes, these are the preference lists of the settled ring. During a change,
+ * writes go to the replica nodes (`owners`) of both rings, and reads to those of one ring, which
+ * `lib/core/ring/membership.ts` selects.
  *
  * Invariants:
- * 1. The nodes that a read asks are among the owners that writes go to.
- * 2. Removed members are in no list.
+ * 1. The nodes that a read queries are a subset of the nodes that writes go to.
+ * 2. Removed members appear in no list.
  */
 import type { ActorAddress, PartitionId } from '../base/address.ts';
 import { RingDisks } from './disks.ts';
@@ -27,28 +29,35 @@ interface MergedFallbacks {
   readonly readFallbacks: List;
 }
 
-/** The preference lists that one node goes by. {@link update} sets what follows from its view. */
+/**
+ * The preference lists that one node uses for routing. {@link update} derives them from its
+ * membership view.
+ */
 export class RingView {
-  /** Each view is another object. */
+  /** The current membership view. Each change creates a new object. */
   current!: MembershipView;
-  /** The ring whose owners are read from. */
+  /** The ring whose replica nodes serve reads. */
   ring!: Ring;
-  /** The members of both rings, in the order of their addresses. */
+  /** The members of the settled and planned rings, sorted by address. */
   members!: readonly RingMember[];
-  /** `null` unless the members are on several disks. */
+  /** The members' disks, or `null` unless they are on several disks. */
   disks!: RingDisks | null;
   private readonly cache: RingCache;
   private settled!: PreferenceLists;
   private planned!: PreferenceLists | null;
   /**
-   * There is no plan and no removed member, so that the lists of the settled ring can be used as
-   * they are.
+   * True if there is no planned ring and no removed member, so the settled ring's lists can be used
+   * unchanged.
    */
   private isPlain!: boolean;
-  /** Lists by partition and N, used only while the view is not plain. */
+  /**
+   * The cached replica nodes of both rings, by partition and N. It is used only while `isPlain` is
+   * false.
+   */
   private readonly merged = new Map<number, MergedLists>();
   /**
-   * Kept apart from the owners, because fallback lists name nearly all members and few are needed.
+   * The cached fallback lists. They are computed separately because each contains nearly all
+   * members, and few are needed.
    */
   private readonly mergedFallbacks = new Map<number, MergedFallbacks>();
 
@@ -75,29 +84,35 @@ export class RingView {
   }
 
   /**
-   * The owners of a partition's records with N = `n`. Writes go to all of them. Those that are read
-   * from come first.
+   * Returns the replica nodes of a partition for replication factor `n`. Writes go to all of them,
+   * and the nodes that serve reads come first.
    */
   owners(partition: PartitionId, n: number): List {
     if (this.isPlain) return this.settled.of(partition, n);
     return this.merge(partition, n).owners;
   }
 
-  /** The owners that a read asks: the first `n` of {@link owners}, or all if there are fewer. */
+  /**
+   * Returns the replica nodes that serve reads: the first `n` of {@link owners}, or all of them if
+   * there are fewer.
+   */
   readers(partition: PartitionId, n: number): List {
     if (this.isPlain) return this.settled.of(partition, n);
     return this.merge(partition, n).readers;
   }
 
-  /** The nodes that stand in for owners that a write cannot reach, in this order. */
+  /**
+   * Returns the fallback nodes for writes, in the order in which they replace unreachable replica
+   * nodes.
+   */
   fallbacks(partition: PartitionId, n: number): List {
     if (this.isPlain) return this.settled.fallbacks(partition, n);
     return this.mergeFallbacks(partition, n).fallbacks;
   }
 
   /**
-   * The nodes that stand in for {@link readers}. Owners that are not read from yet come first,
-   * because they have most of the records.
+   * Returns the fallback nodes for reads. Replica nodes that receive writes but do not serve reads
+   * yet come first, because they have most of the records.
    */
   readFallbacks(partition: PartitionId, n: number): List {
     if (this.isPlain) return this.settled.fallbacks(partition, n);
@@ -105,8 +120,8 @@ export class RingView {
   }
 
   /**
-   * The least N with which a node is an owner of the partition; more than {@link PRIMARY_COUNT_MAX}
-   * if it never is.
+   * Returns the lowest replication factor at which a node replicates the partition in either ring.
+   * The result exceeds {@link PRIMARY_COUNT_MAX} if it never does.
    */
   firstFactor(partition: PartitionId, node: ActorAddress): number {
     const factor = firstFactorIn(this.settled, partition, node);
@@ -115,12 +130,18 @@ export class RingView {
       : Math.min(factor, firstFactorIn(this.planned, partition, node));
   }
 
-  /** As {@link firstFactor}, but by the settled ring alone. */
+  /**
+   * Returns the lowest replication factor at which a node replicates the partition in the settled
+   * ring.
+   */
   settledFactor(partition: PartitionId, node: ActorAddress): number {
     return firstFactorIn(this.settled, partition, node);
   }
 
-  /** True if the planned ring gives a node more of a partition than the settled ring does. */
+  /**
+   * Returns true if the planned ring assigns a node more of a partition's records than the settled
+   * ring does.
+   */
   isNewOwner(partition: PartitionId, node: ActorAddress): boolean {
     if (this.planned === null) return false;
     return firstFactorIn(this.planned, partition, node) < this.settledFactor(partition, node);
@@ -130,7 +151,7 @@ export class RingView {
     return this.current.isReading && this.planned !== null ? this.planned : this.settled;
   }
 
-  /** The lists of both rings. The ring that is read from comes first. */
+  /** The preference lists of both rings, starting with the ring that serves reads. */
   private get all(): PreferenceLists[] {
     return [this.read, this.settled, ...(this.planned === null ? [] : [this.planned])];
   }
@@ -140,7 +161,7 @@ export class RingView {
     const known = this.merged.get(id);
     if (known !== undefined) return known;
     const current = this.withoutRemoved(this.all.flatMap((lists) => [...lists.of(partition, n)]));
-    // If every owner was removed, the next nodes of the list take over.
+    // If all replica nodes were removed, the next nodes in the preference list replace them.
     const owners = current.length > 0 ? current : this.othersOf(partition, n).slice(0, n);
     const reading = this.withoutRemoved(this.read.of(partition, n));
     const merged = { owners, readers: reading.length > 0 ? reading : owners };
@@ -165,7 +186,7 @@ export class RingView {
     return this.withoutRemoved(this.all.flatMap((lists) => [...lists.fallbacks(partition, n)]));
   }
 
-  /** Each node once. */
+  /** Filters out removed members and duplicates. */
   private withoutRemoved(nodes: List): List {
     const { removed } = this.current;
     return Object.freeze([...new Set(nodes)].filter((node) => !removed.has(node)));

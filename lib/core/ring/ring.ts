@@ -1,28 +1,30 @@
 /**
- * The ring: Q equal partitions of the hash space, each owned by one node (Dynamo §4.2, §6.2
- * strategy 3), the members that share it, and its preference lists.
+ * The consistent hashing ring. The hash space is divided into Q equal partitions, each of which is
+ * owned by one member (Dynamo §4.2, §6.2 strategy 3).
  *
  * Invariants:
- * 1. A ring never changes; another placement is another ring of a higher epoch.
- * 2. Every 64-bit hash belongs to exactly one partition, which the top bits of its high half name.
+ * 1. A ring is immutable. A new placement is a new ring with a higher epoch.
+ * 2. Every 64-bit hash belongs to exactly one partition, which is given by the top bits of its high
+ *    half.
  */
 import { type ActorAddress, nodeAddress, type PartitionId } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
 import { type HashSeed, hashKeyHigh } from '../base/hash.ts';
 import { PARTITION_COUNT_MAX, placePartitions } from './placement.ts';
 
-/** A node as the ring knows it. */
+/** A node's entry in the ring. */
 export interface RingMember {
   readonly address: ActorAddress;
-  /** The name that the application gave it. */
+  /** The node ID that the application assigned. */
   readonly id: string;
   /**
-   * Its share of the partitions, relative to the others'. 0: it owns none, because it is leaving.
+   * The node's share of the partitions relative to other nodes. A leaving node has weight 0 and
+   * owns none.
    */
   readonly weight: number;
   /**
-   * Nodes of a rack may fail together, so copies of a record are kept in distinct racks (Dynamo
-   * §4.6). `null`: a rack of its own.
+   * The node's failure domain, or `null` if it is its own rack. The replicas of a record are placed
+   * in distinct racks (Dynamo §4.6).
    */
   readonly rack: string | null;
 }
@@ -32,14 +34,17 @@ export interface RingMember {
  * to another thread.
  */
 export interface Ring {
-  /** Counts the rings of a cluster, from 1. */
+  /** The version of the ring, which starts at 1 and increases with each change. */
   readonly epoch: number;
-  /** Q, a power of two. */
+  /** The number of partitions (Q), which is a power of two. */
   readonly partitionCount: number;
-  /** N. Any N successive partitions are to lie on distinct nodes. */
+  /**
+   * The replication factor (N). Placement tries to put any N consecutive partitions on distinct
+   * nodes.
+   */
   readonly replicationFactor: number;
   readonly hashSeed: HashSeed;
-  /** In the order of their addresses. */
+  /** The members, sorted by address. */
   readonly members: readonly RingMember[];
   /** The address of the node that owns each partition. */
   readonly owners: Uint16Array;
@@ -47,7 +52,7 @@ export interface Ring {
 
 type RingOptions = Omit<Ring, 'epoch' | 'owners'>;
 
-/** The members of a new cluster: their addresses are their places in the list. */
+/** Creates the members of a new cluster. Each node's address is its index in the array. */
 export function createMembers(
   nodes: readonly Omit<RingMember, 'address'>[],
 ): readonly RingMember[] {
@@ -59,7 +64,7 @@ export function createMembers(
   }));
 }
 
-/** Places the partitions of a new cluster. */
+/** Creates the first ring of a new cluster. */
 export function createRing(options: RingOptions): Ring {
   const { partitionCount } = options;
   assert(partitionCount >= 2 && partitionCount <= PARTITION_COUNT_MAX, 'number of partitions');
@@ -67,7 +72,10 @@ export function createRing(options: RingOptions): Ring {
   return placeMembers({ ...options, epoch: 1 });
 }
 
-/** The next ring, with other members or weights. Hardly more partitions change hands than must. */
+/**
+ * Returns the next ring for changed members or weights, moving close to the minimum number of
+ * partitions.
+ */
 export function reviseRing(ring: Ring, members: readonly RingMember[]): Ring {
   return placeMembers({ ...ring, members, epoch: ring.epoch + 1 }, ring.owners);
 }
@@ -91,26 +99,29 @@ function placeMembers(ring: Omit<Ring, 'owners'>, before?: Uint16Array): Ring {
   return Object.freeze({ ...ring, members: Object.freeze(members), owners });
 }
 
-/** The partition of a key whose hash has this high half: its top log2(Q) bits. */
+/** Returns the partition for the high half of a key's hash, which is its top log2(Q) bits. */
 export function partitionOfHash(ring: Ring, hashHigh: number): PartitionId {
   return (hashHigh >>> (Math.clz32(ring.partitionCount) + 1)) as PartitionId;
 }
 
-/** The partition of a key, given as a binary string. Called once per request. */
+/** Returns the partition of a key, given as a binary string. It is called once per request. */
 export function partitionOf(ring: Ring, key: string): PartitionId {
   return partitionOfHash(ring, hashKeyHigh(key, ring.hashSeed));
 }
 
 interface RingBalance {
-  /** Partitions of each member, in their order. */
+  /** The number of partitions of each member, in the order of the members. */
   readonly partitionCounts: readonly number[];
-  /** The largest ratio of a node's partitions to its fair share by weight. 1 is perfect. */
+  /**
+   * The largest ratio of a node's partition count to its fair share by weight. A perfect balance is
+   * 1.
+   */
   readonly maxToMean: number;
 }
 
 /**
- * Measures a ring. With equal weights `maxToMean` is the largest number of partitions over the mean
- * one.
+ * Measures how evenly a ring's partitions are distributed. With equal weights, `maxToMean` is the
+ * largest partition count divided by the mean.
  */
 export function ringBalance({ members, owners, partitionCount }: Ring): RingBalance {
   const counts = new Map(members.map(({ address }) => [address as number, 0]));

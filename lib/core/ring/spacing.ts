@@ -1,12 +1,13 @@
 /**
- * The distance between partitions of one owner on the ring (Dynamo §4.3): any `distance`
- * successive partitions, wrap-around included, are to belong to distinct owners. An owner is a node
- * or a rack.
+ * Measures the spacing of partitions on the ring (Dynamo §4.3). A ring is spaced if any `distance`
+ * consecutive partitions, including the wraparound, have distinct owners. An owner is a node or a
+ * rack.
  */
 import { assert } from '../base/assert.ts';
 
 /**
- * Partitions fewer than `distance` steps away, in either direction, that belong to `owner` as well.
+ * Counts the partitions of `owner` that are fewer than `distance` steps from `partition`, in either
+ * direction.
  */
 export function countNear(
   owners: Uint16Array,
@@ -26,8 +27,8 @@ export function countNear(
 }
 
 /**
- * Partitions that are followed by another one of their owner in fewer than `distance` steps. 0: the
- * ring is spaced.
+ * Counts the partitions that are followed by another partition of the same owner within fewer than
+ * `distance` steps. The result is 0 for a spaced ring.
  */
 export function countCrowded(owners: Uint16Array, distance: number): number {
   assert(distance >= 1 && distance <= owners.length, 'distance');

@@ -1,9 +1,9 @@
 /**
- * The steward: the one member that tells all others of a changed ring at once. Gossip alone would
- * take seconds.
+ * Selects the steward, which is the member that immediately broadcasts a ring change to all others.
+ * Gossip alone would take seconds.
  *
- * Invariant: the steward is a role without authority. Nothing waits for the steward, and two of
- * them do no harm, so each member decides for itself which member it is.
+ * Invariant: the steward has no authority. Nothing waits for it, and two stewards do no harm, so
+ * each member selects it locally without an election.
  */
 import type { ActorAddress } from '../base/address.ts';
 import type { RingMember } from './ring.ts';

@@ -1,6 +1,6 @@
 /**
- * The interface of actors. Handlers are synchronous. Time, random numbers and messages
- * come from the context alone, so a run is a function of its inputs.
+ * The actor model that nodes implement. Handlers are synchronous, and they get time, random numbers
+ * and messaging only from the context, so a run is a deterministic function of its inputs.
  */
 
 import type { ActorAddress } from '../base/address.ts';
@@ -10,71 +10,88 @@ import type { Message } from '../protocol/messages.ts';
 export type TimerId = number & { readonly brand: 'TimerId' };
 
 /**
- * Hooks of the simulator in the code of actors. They force branches that are rare by themselves, and
- * count whether branches were taken. Each site and id is a constant string that occurs once in the
- * code. Outside the simulator they do nothing.
+ * The simulator's hooks in actor code, which force rare branches and measure their coverage. Each
+ * site and ID is a constant string that occurs once in the source. Outside the simulator, the hooks
+ * do nothing.
  */
 export interface Probe {
   /**
-   * True if the simulator wants a legal but rare branch to be taken now.
+   * Returns true if the simulator wants a legal but rare branch to be taken now.
    *
-   * @example if (isLate || context.probe.buggify('coordinator: hedge at once')) this.hedge(context);
+   * @example if (isLate || context.probe.buggify('coordinator: hedge at once'))
+   * this.hedge(context);
    */
   buggify(site: string): boolean;
   /**
-   * Counts whether `condition` was true. In a sweep over many seeds each id must have been true at
-   * least once.
+   * Records whether `condition` was true. In a sweep over many seeds, the condition of each ID must
+   * be true at least once.
    */
   sometimes(id: string, condition: boolean): void;
 }
 
 /**
- * Lets an actor act on the world. Calls are recorded in the outbox and take effect when the turn
- * commits.
+ * An actor's interface to its environment. Sent messages are buffered in the outbox and leave after
+ * the turn commits.
  */
 export interface Context {
   readonly self: ActorAddress;
   /**
-   * The number of this node's present turn. Messages that a turn sends leave when it has ended;
+   * The number of this node's current turn. Messages that a turn sends leave after it ends, and
    * messages that arrive during a turn wait for the next one.
    */
   readonly turn: number;
-  /** Monotonic milliseconds, sampled once per turn. Two reads in one turn are equal. */
+  /**
+   * The monotonic time in milliseconds. It is sampled once per turn, so it is constant within a
+   * turn.
+   */
   readonly nowMs: number;
   /**
-   * Milliseconds since 1970 by this node's own clock, sampled once per turn. This clock may jump,
-   * and may differ from those of other nodes.
+   * The node's wall-clock time as Unix time in milliseconds, sampled once per turn. This clock may
+   * jump, and may differ from those of other nodes.
    */
   readonly wallMs: number;
-  /** The node's own random stream. The only source of randomness. */
+  /** The node's own random stream, which is its only source of randomness. */
   readonly random: Prng;
-  /** Forces and counts rare branches in the simulator; silent elsewhere. */
+  /** The hooks that force and count rare branches in the simulator. They do nothing elsewhere. */
   readonly probe: Probe;
   /**
-   * The actor sets this while it takes only control messages. All others wait in its mailbox.
+   * True while the actor accepts only control messages. The actor sets it, and other messages then
+   * stay in the mailbox.
    */
   isWaiting: boolean;
   /**
-   * The actor sets how much of its full speed the store's background work may use: above 0, at most
-   * 1.
+   * The fraction of full speed at which the store may do background work, greater than 0 and at
+   * most 1. The actor sets it.
    */
   backgroundShare: number;
-  /** Queues `message` for `target`. Delivery may fail, repeat or reorder. The message must not change afterwards. */
+  /**
+   * Queues `message` for `target`. It may be lost, duplicated or reordered, and must not be
+   * modified afterward.
+   */
   send(target: ActorAddress, message: Message): void;
-  /** Delivers `message` to this actor after `delayMs`. Timers are messages, so traces and crashes see them. */
+  /**
+   * Delivers `message` to this actor after `delayMs`. Timers are messages, so they appear in traces
+   * and are lost in a crash.
+   */
   schedule(delayMs: number, message: Message): TimerId;
-  /** Cancels a timer. Unknown or fired timers are ignored. */
+  /** Cancels a timer. It does nothing if the timer is unknown or has already fired. */
   cancel(timer: TimerId): void;
 }
 
-/** A state machine with one entrance: every input of a node comes through `receive`. */
+/** A state machine that gets all of its input as messages through `receive`. */
 export interface Actor {
   /** Called once, in the actor's first turn. */
   start(context: Context): void;
-  /** Handles one message. May throw only if an invariant is broken or its store failed: the node then stops. */
+  /**
+   * Handles one message. It may throw only if an invariant is violated or the store fails, and the
+   * node is then stopped.
+   */
   receive(context: Context, source: ActorAddress, message: Message): void;
-  /** Called after the last message of each turn that took any, before the commit. */
+  /**
+   * Called at the end of each turn in which the node ran, after its last message and before the
+   * commit.
+   */
   endTurn(context: Context): void;
-  /** Client requests that have not been answered yet. */
+  /** The number of client requests that this node has not replied to yet. */
   readonly queueDepth: number;
 }

@@ -1,5 +1,5 @@
 /**
- * The interface of the host that runs a cluster's nodes, be it threads or a simulator. This is the
+ * The interface of the host, which runs a cluster's nodes on threads or in the simulator. It is the
  * boundary between the public API and the runtime.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../base/address.ts';
@@ -21,7 +21,9 @@ export type HostEvent =
       readonly reason: string;
     }
   | {
-      /** A node opened its store, and the store was not simply as the node had left it. */
+      /**
+       * A node opened its store and found that it had not been closed cleanly, or had lost data.
+       */
       readonly type: 'store';
       readonly member: ActorAddress;
       readonly status: 'recovered' | 'rolled-back' | 'quarantined' | 'suspect';
@@ -42,7 +44,7 @@ export type HostEvent =
       readonly detail: string;
     };
 
-/** The reason why a folder cannot be used, or takes no writes. */
+/** The reason why a node directory is unusable or does not accept writes. */
 export interface DirectoryProblem {
   readonly status: Exclude<FolderReport['status'], 'ok'>;
   readonly detail: string;
@@ -86,71 +88,77 @@ export interface DiskReport {
   readonly sinceMs: number | null;
 }
 
-/** The tables of a store that can be listed. */
+/** The tables of a store whose records can be listed. */
 export type ListedSpace = 'records' | 'hints';
 
-/** A summary of a sound copy, to compare copies without their bytes. */
+/**
+ * A summary of an intact replica, which allows replicas to be compared without transferring their
+ * bytes.
+ */
 export interface ReplicaSummary {
-  /** The digest of the record's bytes as they are stored. */
+  /** The digest of the record's stored bytes. */
   readonly digest: Digest;
-  /** How many nodes own the record. */
+  /** The number of nodes that should store the record. */
   readonly replicationFactor: number;
 }
 
-/** A node's copy of one record. */
+/** One node's replica of a record. */
 export interface StoredReplica {
   readonly key: RecordKey;
-  /** `null` if the copy is damaged. */
+  /** The summary of the replica, or `null` if it is corrupt. */
   readonly content: ReplicaSummary | null;
 }
 
-/** Some copies of one partition in a node's store, in the order of their keys. */
+/** A page of the replicas that a node stores for one partition, in key order. */
 export interface ReplicaPage {
   readonly copies: readonly StoredReplica[];
-  /** There may be more copies of the partition after these. */
+  /** True if the partition may have more replicas after this page. */
   readonly hasMore: boolean;
-  /** The next partition of which the store holds something; `null` after the last one. */
+  /** The next partition for which the store has records, or `null` if this is the last one. */
   readonly nextPartition: PartitionId | null;
 }
 
 /**
- * A node that the host runs, or would run if it were up: a member of the ring, a node that is about
- * to join, or one that is about to leave.
+ * A node that the host manages, whether it is up or down. It is a ring member, or a node that is
+ * joining or leaving.
  */
 export interface HostNode {
   readonly address: ActorAddress;
   readonly id: string;
 }
 
-/** How far one node, which is up, has got with a change of the ring. */
+/** The progress of one running node in a ring change. */
 export interface NodeRingReport {
   readonly address: ActorAddress;
-  /** The node knows the next ring, and writes to the owners of both rings. */
+  /** True if the node knows the planned ring and writes to the replica nodes of both rings. */
   readonly hasPlan: boolean;
-  /** The node reads from the owners of the next ring. */
+  /** True if the node reads from the replica nodes of the planned ring. */
   readonly isReading: boolean;
-  /** Members for which the node's next step waits. */
+  /** The members that the node is waiting for before it can enter the next stage. */
   readonly awaited: readonly ActorAddress[];
   /**
-   * Partitions that the node will own and may not have completely yet. `null` before it has begun
-   * to fetch them, and again when it has them all.
+   * The partitions that the node will replicate and may not have fully received yet. It is `null`
+   * before the node starts to fetch them, and again once it has all of them.
    */
   readonly lacking: readonly PartitionId[] | null;
-  /** The transfers by which the node is given partitions. */
+  /** The node's incoming partition transfers. */
   readonly transfers: readonly TransferStatus[];
-  /** Partitions that the node no longer owns and still holds records of. */
+  /** The partitions that the node no longer replicates but still has records of. */
   readonly strays: readonly PartitionId[];
-  /** Records that the node has exchanged with other nodes since it started, for whatever reason. */
+  /**
+   * The number of records that the node has exchanged with other nodes since it started, for any
+   * reason.
+   */
   readonly movedCount: number;
 }
 
-/** The part of the host that a change of the ring uses. */
+/** The part of the host's interface that ring changes use. */
 export interface RingHost {
-  /** In the order of their addresses. */
+  /** The host's nodes, sorted by address. */
   readonly nodes: readonly HostNode[];
-  /** The nodes with which the cluster was founded, including those that have left. */
+  /** The nodes that the cluster was created with, including those that have since left. */
   readonly founders: readonly HostNode[];
-  /** The latest state of the ring that a node has told the host. */
+  /** The latest membership state that any node has reported to the host. */
   readonly membership: MembershipState;
   /**
    * True if all nodes that are up use only the ring of {@link membership}, and hold no records that
@@ -158,15 +166,16 @@ export interface RingHost {
    */
   readonly isRingAtRest: boolean;
   /**
-   * The addresses that the next nodes will get.
+   * Returns the addresses that the next `count` new nodes will get.
    *
-   * @throws {RingletError} RINGLET_RING_CHANGE if there are fewer than `count`
+   * @throws {RingletError} RINGLET_RING_CHANGE if fewer than `count` addresses are free
    */
   freeAddresses(count: number): ActorAddress[];
-  /** Draws the id of a change: a random integer from 1 to 2^52 - 1. */
+  /** Returns a new ID for a ring change, which is a random integer from 1 to 2^52 - 1. */
   createChangeId(): number;
   /**
-   * The disks that all nodes would be on with these, by their ids; `null` if all would be in one folder.
+   * Returns the disk of each node by node ID, assuming that the `joining` nodes are added. Returns
+   * `null` if all nodes would be in one directory.
    *
    * @throws {RingletError} RINGLET_DATADIR, RINGLET_DATADIR_NAME, RINGLET_OPTION_INVALID
    */
@@ -174,21 +183,24 @@ export interface RingHost {
   /** Starts a node on an empty store. It becomes a member only when the other nodes agree. */
   addNode(member: RingMember, folder?: string): Promise<void>;
   /**
-   * Removes a node that {@link addNode} started. Only for a node that no member was asked to let
-   * in.
+   * Removes a node that {@link addNode} started. It may be called only if no member has been sent
+   * the node's join request.
    */
   discardNode(address: ActorAddress): Promise<void>;
-  /** Merges what a node said of the ring into {@link membership}. */
+  /** Merges a node's membership state into {@link membership}. */
   learnRing(state: MembershipState): void;
-  /** A report of every node that is up. */
+  /** Returns the ring change progress of every node that is up. */
   ringReports(): Promise<NodeRingReport[]>;
-  /** While transfers are paused no node begins to move records to new owners. */
+  /**
+   * Pauses or resumes partition transfers. While they are paused, no node starts moving records to
+   * new replica nodes.
+   */
   pauseTransfers(isPaused: boolean): Promise<void>;
   readonly areTransfersPaused: boolean;
   /**
-   * Changes how a node goes on with one of its transfers.
+   * Pauses, resumes, redirects or cancels one of a node's incoming transfers.
    *
-   * @returns `false` if the node has no transfer of this partition, or has nothing more to fetch
+   * @returns `false` if the node has no transfer for this partition, or has nothing more to fetch
    * for it
    * @throws {RingletError} RINGLET_NODE_STOPPED, RINGLET_NODE_UNKNOWN, RINGLET_CLOSED
    */
@@ -198,8 +210,8 @@ export interface RingHost {
     action: TransferAction,
   ): Promise<boolean>;
   /**
-   * Calls `listener` when the answers of the other methods may have changed, and when the host
-   * closes.
+   * Calls `listener` whenever the ring state that this interface exposes may have changed, and when
+   * the host closes.
    *
    * @returns a function that removes the listener
    */
@@ -222,16 +234,20 @@ export interface ClusterHost<Stats> extends RingHost {
   isUp(address: ActorAddress): boolean;
   applyNetwork(command: NetworkCommand): Promise<void>;
   networkCounters(): Promise<LinkCounters[]>;
-  /** @returns a function that removes the listener */
+  /**
+   * Subscribes to the network's verdicts on matching messages, and returns a function that
+   * unsubscribes.
+   */
   observeNetwork(
     filter: VerdictFilter,
     listener: (event: VerdictEvent) => void,
   ): Promise<() => Promise<void>>;
   stats(): Promise<Stats>;
   /**
-   * Reads a few records of a node's store. Of a hint, the record in it is read.
+   * Lists a page of the records in a node's store. For a hint, it describes the record that the
+   * hint contains.
    *
-   * @param after The key after which to begin; `null` begins with the first key.
+   * @param after The key after which the page starts, or `null` to start at the first key.
    */
   listRecords(
     address: ActorAddress,
@@ -240,7 +256,7 @@ export interface ClusterHost<Stats> extends RingHost {
     after: RecordKey | null,
   ): Promise<ReplicaPage>;
   /**
-   * Reads a record of a node's store, without a request to the node.
+   * Reads a record directly from a node's store, bypassing the request protocol.
    *
    * @throws {RingletError} RINGLET_NODE_STOPPED, RINGLET_NODE_UNKNOWN, RINGLET_CLOSED
    */

@@ -1,75 +1,77 @@
 /**
- * How busy the nodes are, and which one to ask. Each reply of a node carries its load
- * ({@link OwnLoad}). The asking side adds the requests that it has sent since then
- * ({@link LoadEstimates}), and takes the better of two random nodes.
+ * Load balancing with the power of two random choices. Each reply carries the node's load
+ * ({@link OwnLoad}). The requester adds the requests that it has sent since that reply
+ * ({@link LoadEstimates}), and picks the better of two random nodes.
  *
- * Load has no unit. It is the node's recent work, multiplied if requests wait there. So equal nodes
- * get equal shares even when no request ever waits, and a node with a queue gets less until the
- * queue is gone. A node of twice the weight gets twice as much.
+ * Load has no unit. It is the node's recent work, multiplied by a factor that grows with its queue
+ * length. Equal nodes therefore get equal shares even if nothing ever queues, and a node with a
+ * backlog gets less until it has caught up. A node with twice the weight gets twice as many
+ * requests.
  *
- * Two random choices spread load better than always taking the least loaded node: with stale
- * estimates everybody would rush to the same one. Nodes on the caller's own thread are preferred
- * unless they are much busier, because a message to them wakes no other thread. Fresh loads from
- * shared memory, and a cap on the busiest nodes, were tried: they made no measurable difference.
+ * Two random choices spread load better than always picking the least loaded node, because with
+ * stale estimates all requesters would pick the same one. Nodes on the caller's own thread are
+ * preferred unless they are much busier, because a message to them wakes no other thread. Reading
+ * current loads from shared memory and capping the busiest nodes make no measurable difference.
  *
- * Invariant: every node is chosen again from time to time, whatever its last report said. Otherwise
- * a bad report would never be replaced by a newer one.
+ * Invariant: every node is picked occasionally, regardless of its last report. Otherwise, a high
+ * reported load would never be replaced by a newer one.
  */
 import { type ActorAddress, NODE_COUNT_MAX } from '../base/address.ts';
 import type { Prng } from '../base/prng.ts';
 
 /**
- * Work for storing or reading a copy for another coordinator; and for coordinating a client's
- * request, with the coordinator's own copy.
+ * The work units for one replica read or write on behalf of another coordinator. `COORDINATOR_WORK`
+ * is for coordinating a client's request, including the local replica.
  */
 export const REPLICA_WORK = 1;
 export const COORDINATOR_WORK = 2;
 
-/** Work counts towards the load for this long. */
+/** The length of the sliding window in which work counts toward the load. */
 const WINDOW_MS = 30_000;
 
 /**
- * The load of a node that started more recently is computed as if it had run this long. Otherwise
- * its first requests would look like a very high rate.
+ * The minimum uptime that the load calculation assumes. Without it, a new node's first requests
+ * would look like a very high rate.
  */
 const RUNNING_MS_MIN = 1000;
 
-/** This many waiting requests double a node's load. */
+/** The number of waiting requests that doubles a node's load. */
 const WAITING_COUNT = 16;
 
 /**
- * Each time that a node is passed over, its estimate loses this part. So it is chosen again, and
- * then reports its true load.
+ * The fraction by which a node's estimate decays each time that it is not picked. The node is thus
+ * eventually picked again and reports its actual load.
  */
 const DECAY = 1 / 64;
 
 /**
- * A node counts as slow only if its replies take this many times as long as the other's. Smaller
- * differences may come from the link and not from the node.
+ * The latency ratio at which a node counts as slower than another. Smaller differences may be
+ * caused by the link rather than the node.
  */
 const SLOW_RATIO_MIN = 2;
 
-/** The load of a node on another thread is multiplied by this. */
+/** The penalty factor for the load of a node on another thread. */
 const OTHER_THREAD_RATIO = 1.25;
 
-/** The weight of a new latency in a node's running mean. */
+/** The weight of a new sample in the moving average of a node's latency. */
 const LATENCY_GAIN = 1 / 32;
 
 /**
- * Replies have 16 bits for the load: 11 bits of digits, and 5 bits that say how far to shift them.
+ * A reply encodes the load as a 16-bit floating-point number, with an 11-bit mantissa and a 5-bit
+ * exponent.
  */
 const DIGIT_BITS = 11;
 const DIGITS_MAX = 2 ** DIGIT_BITS - 1;
 
-/** A node's count of its own work. */
+/** Measures a node's own load over a sliding window. */
 export class OwnLoad {
   private startMs: number | null = null;
-  /** When the present window began, and when it ends. */
+  /** The start time of the current window, which lasts until `windowEndMs`. */
   private windowMs = 0;
   private windowEndMs = Number.NEGATIVE_INFINITY;
   private work = 0;
   private workBefore = 0;
-  /** Requests that wait at this node. */
+  /** The number of requests that are waiting at this node. */
   waitingCount = 0;
 
   add(nowMs: number, work: number): void {
@@ -77,7 +79,7 @@ export class OwnLoad {
     this.work += work;
   }
 
-  /** The load as replies carry it, above 0. */
+  /** Returns the load in the packed form that replies carry. The result is always positive. */
   report(nowMs: number): number {
     if (nowMs >= this.windowEndMs) this.rollWindow(nowMs);
     const share = (nowMs - this.windowMs) / WINDOW_MS;
@@ -111,20 +113,20 @@ function unpack(packed: number): number {
 }
 
 /**
- * The asking side's estimates of the nodes' load. Used for every message, so nothing here allocates
- * memory.
+ * A requester's estimates of each node's load. They are used for every message, so no method
+ * allocates memory.
  */
 export class LoadEstimates {
   private readonly reported = new Float64Array(NODE_COUNT_MAX);
   private readonly sentSince = new Int32Array(NODE_COUNT_MAX);
-  /** Running means; 0 where no latency is known. */
+  /** The moving average of each node's latency, or 0 if it is unknown. */
   private readonly latencyMs = new Float64Array(NODE_COUNT_MAX);
   /** Each node's weight in the ring. */
   private readonly capacity = new Float64Array(NODE_COUNT_MAX).fill(1);
 
   /**
-   * @param weight The node's weight in the ring. A node that is about to leave has weight 0 and
-   * keeps its earlier capacity.
+   * Records a node's weight in the ring. A leaving node has weight 0, and keeps its previous
+   * capacity.
    */
   onWeight(node: ActorAddress, weight: number): void {
     if (weight > 0) this.capacity[node] = weight;
@@ -135,7 +137,8 @@ export class LoadEstimates {
   }
 
   /**
-   * @param load The load in the reply, as {@link OwnLoad.report} made it; 0 if the reply has none.
+   * Records the load that a node reported. @param load The result of {@link OwnLoad.report}, or 0
+   * if the reply has none.
    */
   onReply(node: ActorAddress, load: number): void {
     if (load === 0) return;
@@ -144,15 +147,15 @@ export class LoadEstimates {
   }
 
   /**
-   * @param latencyMs The time that a read took at the node. Writes are left out: they would measure
-   * the disk.
+   * Records the latency of a read at a node. Writes are not recorded, because their latency mostly
+   * reflects the disk.
    */
   onLatency(node: ActorAddress, latencyMs: number): void {
     const mean = this.latencyMs[node]!;
     this.latencyMs[node] = mean === 0 ? latencyMs : mean + (latencyMs - mean) * LATENCY_GAIN;
   }
 
-  /** Forgets what is known of a node, because it stopped. */
+  /** Clears the estimates for a node that has stopped. */
   reset(node: ActorAddress): void {
     this.reported[node] = 0;
     this.sentSince[node] = 0;
@@ -160,8 +163,8 @@ export class LoadEstimates {
   }
 
   /**
-   * The node's estimated load for its capacity. It grows with every request that the node does not
-   * answer.
+   * Returns a node's estimated load relative to its capacity. It grows with every request sent
+   * since the node's last reply.
    */
   of(node: ActorAddress): number {
     const sent = this.sentSince[node]!;
@@ -169,10 +172,10 @@ export class LoadEstimates {
   }
 
   /**
-   * Chooses two random nodes of a non-empty list and returns the better one: the less loaded, or
-   * the one that replies much faster.
+   * Picks two random nodes from a non-empty array and returns the better one, which is the less
+   * loaded or the much faster node.
    *
-   * @param needsOtherThread True if a message to the node goes to another thread.
+   * @param needsOtherThread Returns true if a message to the node goes to another thread.
    */
   choose(
     nodes: readonly ActorAddress[],
@@ -195,7 +198,9 @@ export class LoadEstimates {
     return isSecond ? b : a;
   }
 
-  /** How many times as long this node's replies take; 1 if the difference is small or not known. */
+  /**
+   * Returns the ratio of `node`'s latency to `other`'s, or 1 if the difference is small or unknown.
+   */
   private slowness(node: ActorAddress, other: ActorAddress): number {
     const ratio = this.latencyMs[node]! / this.latencyMs[other]!;
     return ratio >= SLOW_RATIO_MIN && ratio < Number.POSITIVE_INFINITY ? ratio : 1;

@@ -1,16 +1,19 @@
 /**
- * A node's mailbox: four lanes of limited size, which are emptied in this order.
+ * A node's mailbox, which consists of four bounded FIFO queues (lanes). They are drained in this
+ * order of priority:
  *
- * 1. Control messages. Data cannot fill their lane, so an overloaded node still answers probes.
- * 2. Other nodes' reads and answers. What a node handles before the first write of a turn need not
- *    wait for that turn's sync.
- * 3. Everything else that other nodes send.
- * 4. Clients' requests. Work that has begun is finished first: otherwise, under overload, no
- *    request would be finished in time.
+ * 1. Control messages. Data messages cannot fill this lane, so an overloaded node still replies to
+ *    health probes.
+ * 2. Reads and replies from other nodes. Whatever a node handles before the first write of a turn
+ *    does not have to wait for that turn's fsync.
+ * 3. All other messages from other nodes.
+ * 4. Client requests. Work in progress comes first, because otherwise no request would finish in
+ *    time under overload.
  *
  * Invariants:
- * 1. No lane exceeds its limits, in messages or in bytes. A message that does not fit is refused.
- * 2. A message of the second lane overtakes one of the third only if it arrived at most
+ * 1. No lane exceeds its limit on messages or bytes. A message that does not fit is rejected
+ *    (backpressure).
+ * 2. A message in the second lane overtakes one in the third only if it arrived at most
  *    {@link LEAD_MS_MAX} later.
  */
 import { type ActorAddress, isClientAddress } from '../base/address.ts';
@@ -18,12 +21,13 @@ import { assert } from '../base/assert.ts';
 import { type Message, MessageKind, messageTraits } from '../protocol/messages.ts';
 
 /**
- * Longer than a sync takes, even on a slow disk. So unless a node is overloaded its reads and
- * answers always come first.
+ * The maximum time by which a read or reply may overtake other messages from nodes. It is longer
+ * than an fsync on a slow disk, so reads and replies always come first unless the node is
+ * overloaded.
  */
 const LEAD_MS_MAX = 100;
 
-/** The sender of the last message of a lane that has had none. */
+/** The placeholder for `takenSource` before a lane has returned any message. */
 const NO_SOURCE = -1 as ActorAddress;
 
 export interface MailboxLimits {
@@ -33,7 +37,7 @@ export interface MailboxLimits {
 }
 
 /**
- * A first-in-first-out queue of messages: a ring buffer whose size is a power of two and doubles
+ * A FIFO queue of messages, implemented as a ring buffer whose size is a power of two and doubles
  * when it is full.
  */
 export class Lane {
@@ -44,7 +48,10 @@ export class Lane {
   private head = 0;
   count = 0;
   bytes = 0;
-  /** The sender of the message that {@link shift} returned last, and the time of its arrival. */
+  /**
+   * The sender of the message that {@link shift} last returned. `takenArrivalMs` is that message's
+   * arrival time.
+   */
   takenSource = NO_SOURCE;
   takenArrivalMs = 0;
 
@@ -66,7 +73,7 @@ export class Lane {
     this.bytes += size;
   }
 
-  /** When the message arrived that {@link shift} returns next. */
+  /** The arrival time of the message at the head of the lane. */
   get nextArrivalMs(): number {
     assert(this.count > 0, 'lane is empty');
     return this.arrivals[this.head]!;
@@ -105,23 +112,25 @@ export class Lane {
 export class Mailbox {
   readonly control = new Lane();
   /**
-   * From other nodes: reads of a record, answers to reads and writes, and collectors' questions. They
-   * seldom change the store.
+   * The lane for messages from other nodes that rarely modify the store: replica reads, replies to
+   * reads and writes, and tombstone GC checks.
    */
   readonly readsAndReplies = new Lane();
   /**
-   * From other nodes: everything else. These messages must stay in order: a node is sent copies
-   * first, and is then asked what it has.
+   * The lane for all other messages from nodes. They must stay in order, because a node is first
+   * sent records and then asked which records it has.
    */
   readonly data = new Lane();
-  /** From clients. */
+  /** The lane for requests from clients. */
   readonly requests = new Lane();
   private readonly limits: MailboxLimits;
-  /** Messages that were refused because their lane was full. */
+  /** The number of messages that were rejected because their lane was full. */
   rejectedCount = 0;
-  /** Requests that were refused because they had waited too long. */
+  /** The number of requests that were rejected because they had waited too long. */
   expiredCount = 0;
-  /** Messages that turns have taken, and the sum of the times that they had waited. */
+  /**
+   * The number of messages that turns have dequeued. `waitedMs` is their total time in the mailbox.
+   */
   takenCount = 0;
   waitedMs = 0;
 
@@ -134,17 +143,17 @@ export class Mailbox {
   }
 
   /**
-   * Puts a message into its lane.
+   * Enqueues a message in its lane.
    *
-   * @param nowMs The time of arrival.
-   * @returns `false` if the lane is full, so that the message was refused
+   * @param nowMs The arrival time.
+   * @returns `false` if the message was rejected because the lane is full
    */
   offer(source: ActorAddress, message: Message, size: number, nowMs: number): boolean {
     const lane = this.laneOf(source, message);
     const countMax =
       lane === this.control ? this.limits.controlCountMax : this.limits.mailboxCountMax;
-    // An empty lane takes a message of any size. Otherwise one larger than the limit could never be
-    // delivered.
+    // An empty lane accepts a message of any size. Otherwise, a message larger than the limit could
+    // never be delivered.
     const isFull =
       lane.count >= countMax || (lane.count > 0 && lane.bytes + size > this.limits.mailboxBytesMax);
     if (isFull) {
@@ -162,8 +171,8 @@ export class Mailbox {
       case MessageKind.ReplicaGet:
       case MessageKind.ReplicaGetReply:
       case MessageKind.ReplicaPutReply:
-      // The question of a collector announces a new collection epoch, and a node that already knows
-      // the epoch refuses it. Reads carry the epoch too, so they must not overtake the question.
+      // A tombstone GC check announces a new epoch, and a node that already knows that epoch
+      // rejects the check. Reads carry the epoch too, so they must not overtake the check.
       case MessageKind.CollectCheck:
         return this.readsAndReplies;
       default:
@@ -172,9 +181,9 @@ export class Mailbox {
   }
 
   /**
-   * The lane of the next message; `null` if there is none.
+   * Returns the lane whose message should be handled next, or `null` if there is none.
    *
-   * @param isWaiting Only control messages are taken.
+   * @param isWaiting True to consider only control messages.
    */
   next(isWaiting: boolean): Lane | null {
     if (this.control.count > 0) return this.control;
@@ -186,8 +195,8 @@ export class Mailbox {
   }
 
   /**
-   * True if other nodes' writes have waited too long behind reads. Without this limit a node with
-   * more reads than it can answer would never store a copy.
+   * True if writes from other nodes have waited too long behind reads. Without this limit, a node
+   * that is saturated with reads would starve its writes.
    */
   private get isDataLate(): boolean {
     const { readsAndReplies, data } = this;

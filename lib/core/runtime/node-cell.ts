@@ -1,9 +1,10 @@
 /**
- * One node as its thread holds it: actor, store, mailbox, timers and outbox.
+ * The runtime's container for one node on its thread. It holds the node's actor, store, mailbox,
+ * timers and outbox.
  *
  * Invariant: a message that the actor sends stays in the outbox until everything that the store
- * held at that moment is durable. Only messages that promise nothing may leave earlier, after the
- * turn's commit.
+ * contained at that moment is durable. Only messages that guarantee nothing about durability may
+ * leave earlier, after the turn's commit.
  */
 import type { ActorAddress } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
@@ -29,11 +30,11 @@ interface CellOptions {
   readonly store: PartitionStore;
   readonly random: Prng;
   readonly limits: MailboxLimits;
-  /** @default a probe that does nothing */
+  /** The simulator's hooks. @default a probe that does nothing */
   readonly probe?: Probe;
 }
 
-/** The probe of nodes outside the simulator. */
+/** The no-op probe that nodes use outside the simulator. */
 export const silentProbe: Probe = Object.freeze({
   buggify: () => false,
   sometimes: () => {},
@@ -51,28 +52,36 @@ export class NodeCell implements Context {
   turn = 0;
   nowMs = 0;
   wallMs = 0;
-  /** How far this node's clock is ahead of the host's. */
+  /** The offset of this node's wall clock from the host's, which is used to inject clock skew. */
   wallSkewMs = 0;
   state: CellState = 'running';
   hasStarted = false;
   isWaiting = false;
   backgroundShare = 1;
-  /** The store has background work left, so it gets a slice in the next turn too. */
+  /**
+   * True if the store has background work left, so that it also gets a time slice in the next turn.
+   */
   hasStoreWork = false;
 
-  /** The outbox: the target and the message of each envelope, at the same index. */
+  /** The outbox, as parallel arrays of the targets and the messages. */
   readonly outboxTargets: ActorAddress[] = [];
   readonly outboxMessages: Message[] = [];
-  /** For each envelope, the number of the commit that must be durable before it leaves. */
+  /**
+   * For each message in the outbox, the number of the commit that must be durable before it is
+   * sent.
+   */
   readonly outboxCommits: number[] = [];
   /**
-   * A message in the outbox waits for a sync, and somebody for the message. Until then the thread runs no
-   * turn, and messages gather in the mailboxes.
+   * True if a message that a request depends on is waiting in the outbox for an fsync. The thread
+   * runs no turn in the meantime, so incoming messages accumulate into the next batch.
    */
   awaitsFsync = false;
-  /** When a sync of the store has to begin, although nobody waits for it. */
+  /** The deadline for starting a deferred fsync, which no request is waiting for. */
   fsyncDueMs = Number.POSITIVE_INFINITY;
-  /** The messages that the turn took. Their senders get an answer if the commit fails. */
+  /**
+   * The senders of the messages that the current turn has handled. They get an error reply if the
+   * commit fails on a full disk.
+   */
   readonly takenSources: ActorAddress[] = [];
   readonly takenMessages: Message[] = [];
 
@@ -92,8 +101,8 @@ export class NodeCell implements Context {
   }
 
   /**
-   * Ends a handler: what it sent depends on everything that the store holds now, and on nothing
-   * that the turn changes later.
+   * Records the commit that the last handler's messages depend on. They depend on everything that
+   * the store contains now, but not on later changes in the turn.
    */
   endHandler(): void {
     const { store, outboxMessages, outboxCommits } = this;
@@ -111,9 +120,12 @@ export class NodeCell implements Context {
     this.timers.cancel(timer);
   }
 
-  /** Forgets the messages that the turn took, and all but the first `heldCount` of the outbox. */
+  /**
+   * Clears the turn's handled messages, and truncates the outbox to its first `heldCount` messages.
+   */
   endTurn(heldCount: number): void {
-    // Most nodes of a thread had nothing to do in a turn, and emptying empty lists takes time too.
+    // Most nodes of a thread are idle in a given turn, and even truncating an empty array has a
+    // cost.
     if (this.outboxMessages.length > heldCount) {
       this.outboxTargets.length = heldCount;
       this.outboxMessages.length = heldCount;

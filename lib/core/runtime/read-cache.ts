@@ -1,56 +1,60 @@
 /**
- * Copies of a node's recently read records, in memory that all threads share. The node writes them,
- * and clients read them without a message.
+ * The shared-memory read cache, which holds a node's recently read records in memory that all
+ * threads share. The node fills it, and clients read it without sending a message.
  *
- * The memory is a ring buffer of records and an index. The index is a hash table of sets; each key
- * belongs to one set and can use any of its seven slots.
+ * The memory consists of a ring buffer of records and an index. The index is a set-associative hash
+ * table: each key maps to one set and can use any of its seven slots.
  *
- * Readers take no lock. A reader copies a record and then checks that the buffer has not come round
- * to it meanwhile. It ignores the oldest eighth of the buffer, so that the node does not overwrite
- * what it is reading.
+ * Reads are lock-free. A reader copies a record and then verifies that the writer has not wrapped
+ * around to it in the meantime. Readers ignore the oldest eighth of the buffer, so that the node
+ * does not overwrite what they are reading.
  *
  * Invariants:
- * 1. When a copy is found, the node's store has the same record, committed and durable.
- * 2. Only one node writes, on one thread.
+ * 1. If a record is found in the cache, the node's store has the same record, committed and
+ *    durable.
+ * 2. Each cache has a single writer, which is its node.
  */
 import type { PartitionId, RecordKey } from '../base/address.ts';
 import { allocateBytes, shareMemory } from '../base/bytes.ts';
 import { hashString } from '../base/hash.ts';
 
 /**
- * The memory is an array of 32-bit words: a head with the two fields below, then the index, then
- * the buffer.
+ * The size of the header. The cache is an array of 32-bit words: a header with the `END` and
+ * `IS_USED` fields, then the index, then the ring buffer.
  */
 const HEAD_WORDS = 16;
 const END = 0;
 const IS_USED = 1;
 
 /**
- * A set fills one cache line: hash and position for each of seven slots, then the last commit that
- * changed one of its keys.
+ * The size of an index set, which fills one CPU cache line. It has a hash and a position for each
+ * of seven slots, followed by the store's commit number at the last write to one of its keys.
  */
 const SET_WORDS = 16;
 const SLOT_WORDS = 2;
 const WRITTEN = 14;
 
 /**
- * Each entry of the buffer begins with hash, partition, size of the record and size of the key.
- * Record and key follow.
+ * The size of an entry's header in the ring buffer: hash, partition, record size and key size. The
+ * record and the key follow it.
  */
 const ENTRY_WORDS = 4;
 
 /**
- * The buffer is this many times as large as the index. Records of 100 bytes then use half of the
- * slots.
+ * The size ratio of the ring buffer to the index. With this ratio, 100-byte records use half of the
+ * index slots.
  */
 const LOG_PART = 8;
 
 const BYTES_MIN = 16 * 1024;
 
-/** Up to this size a loop copies faster than `set`. */
+/** The largest record that a loop copies faster than `TypedArray.set`. */
 const LOOP_BYTES_MAX = 512;
 
-/** Allocates memory for one node's copies: at most `bytesMax`, but no less than some 18 KiB. */
+/**
+ * Allocates the memory for one node's read cache. Its size is at most `bytesMax`, but at least
+ * about 18 KiB.
+ */
 export function createReadCache(bytesMax: number): SharedArrayBuffer {
   let logBytes = BYTES_MIN;
   while (2 * logBytes * (1 + 1 / LOG_PART) <= bytesMax) logBytes *= 2;
@@ -67,9 +71,11 @@ export class ReadCache {
   private readonly setMask: number;
   private readonly logStart: number;
   private readonly logMask: number;
-  /** Readers ignore entries that are further back than this. */
+  /**
+   * The maximum distance from the write position, in words, at which readers still use an entry.
+   */
   private readonly readableWords: number;
-  /** The size of the record that {@link find} found last. */
+  /** The size of the record that {@link find} last found. */
   private recordLength = 0;
 
   constructor(buffer: SharedArrayBuffer) {
@@ -82,18 +88,19 @@ export class ReadCache {
     this.readableWords = logWords - logWords / 8;
   }
 
-  // --------------------------------------------------------------------------------------- the
-  // node
+  // ------------------------------------------------------------------------------------- the
+  // writer
 
-  /** Removes the copies that the node made before it restarted. */
+  /** Removes the entries that the node cached before it restarted. */
   clear(): void {
-    // The system allocates memory only when it is written, so unused memory is left alone.
+    // An unused cache is not cleared, because the operating system allocates pages only when they
+    // are written.
     if (this.words[IS_USED] === 1) this.words.fill(0, HEAD_WORDS, this.logStart);
     this.words[IS_USED] = 1;
   }
 
   /**
-   * Removes a key's copy. Call it before the store changes the record.
+   * Invalidates a key's entry. It must be called before the store modifies the record.
    *
    * @param commitNumber The store's last commit.
    */
@@ -108,8 +115,7 @@ export class ReadCache {
   }
 
   /**
-   * Adds a copy of a record that the store holds, unless the record may have changed since the last
-   * commit.
+   * Caches a record from the store, unless the record may have been modified since the last commit.
    *
    * @param commitNumber The store's last commit, which must be durable.
    */
@@ -129,8 +135,8 @@ export class ReadCache {
   }
 
   /**
-   * @returns the record's position, counted in words since the buffer was new; 0 if the record is
-   * too large
+   * Appends an entry to the ring buffer. Returns its position, in words written since the buffer
+   * was created, or 0 if the record is too large.
    */
   private append(hash: number, partition: PartitionId, key: RecordKey, record: Uint8Array): number {
     const { words, bytes, logMask, logStart } = this;
@@ -140,9 +146,10 @@ export class ReadCache {
     let position = words[END]!;
     const left = logMask + 1 - (position & logMask);
     if (left < length) position = (position + left) | 0;
-    // 0 means that there is no position. The count wraps to it once in 16 GiB.
+    // Position 0 is reserved to mean "no entry", so it is skipped when the counter wraps, once per
+    // 16 GiB.
     if (position === 0) position = logMask + 1;
-    // Readers must see the new end before anything is overwritten.
+    // The new end is published first, so that readers see it before any entry is overwritten.
     Atomics.store(words, END, (position + length) | 0);
     const start = logStart + (position & logMask);
     words[start] = hash;
@@ -157,7 +164,7 @@ export class ReadCache {
     return position;
   }
 
-  /** A free slot of the set, or the one with the oldest copy. */
+  /** Returns a free slot of the set, or the slot with the oldest entry if all are in use. */
   private chooseSlot(set: number, position: number): number {
     const { words } = this;
     let oldest = set;
@@ -172,8 +179,8 @@ export class ReadCache {
   }
 
   /**
-   * Clears overwritten entries from one more set. Otherwise, when positions wrap, old ones would
-   * seem valid again.
+   * Clears the slots of one set that point to overwritten entries. Otherwise, those slots would
+   * appear valid again once the position counter wraps.
    */
   private sweep(position: number): void {
     const { words } = this;
@@ -187,8 +194,9 @@ export class ReadCache {
   // --------------------------------------------------------------------------------------- readers
 
   /**
+   * Returns the position of a key's entry in the ring buffer, or 0 on a cache miss.
+   *
    * @param hash The result of {@link hashCacheKey}.
-   * @returns the position of the key's copy, for the methods below; 0 if there is none
    */
   find(hash: number, partition: PartitionId, key: RecordKey): number {
     const { words } = this;
@@ -206,10 +214,10 @@ export class ReadCache {
     const start = this.startOf(position);
     if (words[start] !== hash || words[start + 1] !== partition) return false;
     const recordLength = words[start + 2]!;
-    // If the entry was overwritten meanwhile, its sizes are meaningless.
+    // If the entry was overwritten concurrently, its size fields are garbage and must not be used.
     if (words[start + 3] !== key.length || !this.isIntact(position)) return false;
     const keyStart = 4 * (start + ENTRY_WORDS + ((recordLength + 3) >>> 2));
-    // Compares from the end, because keys often begin alike.
+    // Keys are compared from the end, because they often share a prefix.
     for (let index = key.length - 1; index >= 0; index--) {
       if (bytes[keyStart + index] !== key.charCodeAt(index)) return false;
     }
@@ -217,14 +225,17 @@ export class ReadCache {
     return true;
   }
 
-  /** Call this after reading: if false, the entry was being overwritten and the bytes are void. */
+  /**
+   * Returns true if the entry has not been overwritten. Call it after reading an entry, and discard
+   * the bytes if it returns false.
+   */
   isIntact(position: number): boolean {
     return (Atomics.load(this.words, END) - position) >>> 0 <= this.readableWords;
   }
 
   /**
-   * Compares the records that both sides found last. The result counts only if both are still
-   * intact afterwards.
+   * Compares the records that this cache and `other` last found. The result is valid only if both
+   * entries are still intact afterward.
    */
   hasSameRecord(position: number, other: ReadCache, otherPosition: number): boolean {
     const { recordLength } = this;
@@ -241,7 +252,7 @@ export class ReadCache {
     return true;
   }
 
-  /** Copies the record that {@link find} found last. */
+  /** Returns a copy of the record that {@link find} last found. */
   read(position: number): Uint8Array {
     const { bytes, recordLength } = this;
     const start = 4 * (this.startOf(position) + ENTRY_WORDS);

@@ -1,28 +1,34 @@
 /**
- * Tells clients whether they may read the copies in shared memory (`lib/core/runtime/read-cache.ts`).
- * The gate itself is shared memory too.
+ * The read gate, which tells clients whether they may use the shared-memory read cache
+ * (`lib/core/runtime/read-cache.ts`). The gate itself is in shared memory too.
  *
- * Reading R shared copies finds each acknowledged write only if W owners have it. That fails while
- * another node stands in for an owner, or while owners change. A node that knows of such a write
- * closes the gate before the write is acknowledged. Clients then send messages, and a coordinator
- * finds the write.
+ * Reading R cached replicas finds every acknowledged write only if W replica nodes have that write.
+ * This does not hold while a fallback node stands in for a replica node, or while the ring is
+ * changing. A node that knows of such a write closes the gate before the write is acknowledged.
+ * Clients then read through a coordinator, which finds the write.
  *
- * Invariant: the first word counts the nodes that keep the gate closed.
+ * Invariant: the first word of the buffer counts the nodes that keep the gate closed.
  */
 import { type ActorAddress, NODE_COUNT_MAX } from '../base/address.ts';
 import { shareMemory } from '../base/bytes.ts';
 
-/** The state of a node that never ran or is gone. Open nodes have 1 + the epoch of their ring. */
+/**
+ * The gate state of a node that has never run or was removed. An open node's state is its ring
+ * epoch plus 1.
+ */
 const ABSENT = 0;
 const CLOSED = -1;
 
 /**
- * The host's own state in the gate. It keeps the gate closed while links are simulated or messages
- * observed.
+ * The pseudo-address of the host's own gate state. The host keeps the gate closed while network
+ * faults or message observers are active.
  */
 export const HOST = NODE_COUNT_MAX as ActorAddress;
 
-/** Behind the states is a word for each node, which is 1 while the node is paused. */
+/**
+ * The offset of the pause flags, which follow the gate states. A node's flag is 1 while it is
+ * paused.
+ */
 const PAUSES = 2 + NODE_COUNT_MAX;
 
 export function createReadGate(): SharedArrayBuffer {
@@ -40,7 +46,7 @@ export class ReadGate {
     return Atomics.load(this.words, 0) === 0;
   }
 
-  /** True if the node is open and uses the ring of this epoch. */
+  /** Returns true if the node's gate state is open and the node uses the ring with this epoch. */
   isAt(node: ActorAddress, ringEpoch: number): boolean {
     return Atomics.load(this.words, 1 + node) === 1 + ringEpoch;
   }
@@ -53,12 +59,15 @@ export class ReadGate {
     Atomics.store(this.words, PAUSES + node, Number(isPaused));
   }
 
-  /** The node knows of a write that only a coordinator finds. */
+  /** Closes the gate for a node, because it knows of a write that only a coordinator would find. */
   close(node: ActorAddress): void {
     this.set(node, CLOSED);
   }
 
-  /** The node knows of no such write, and uses the ring of this epoch. */
+  /**
+   * Records that a node knows of no write that cached reads would miss, and that it uses the ring
+   * with this epoch.
+   */
   open(node: ActorAddress, ringEpoch: number): void {
     this.set(node, 1 + ringEpoch);
   }

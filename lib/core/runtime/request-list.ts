@@ -3,20 +3,21 @@
  */
 import { assert } from '../base/assert.ts';
 
-/** Links a request to its neighbours. */
+/** The links from a request to its neighbors in the list. */
 export interface Linked<T> {
   previous: T | null;
   next: T | null;
 }
 
 /**
- * Requests under way, in the order in which they were added. It is a linked list, so that a request
- * can leave from any position.
+ * A list of in-flight requests in insertion order. It is doubly linked, so a request can be removed
+ * from any position.
  *
- * A `Map` would do, but an engine links its old tables to the later ones. So a `Map` that has grown
- * old keeps all requests since then in memory, until the whole heap is collected.
+ * A `Map` would also keep the order, but JavaScript engines link its old hash tables to the newer
+ * ones. A long-lived `Map` would therefore retain all past requests until the next full garbage
+ * collection.
  *
- * Invariant: a request is in one list at a time.
+ * Invariant: a request is in at most one list at a time.
  */
 export class RequestList<T extends Linked<T>> {
   count = 0;
@@ -32,7 +33,7 @@ export class RequestList<T extends Linked<T>> {
     this.count++;
   }
 
-  /** The request must be in this list. */
+  /** Removes a request, which must be in this list. */
   remove(request: T): void {
     const { previous, next } = request;
     if (previous === null) this.first = next;
@@ -44,7 +45,7 @@ export class RequestList<T extends Linked<T>> {
     this.count--;
   }
 
-  /** Requests that are added or removed meanwhile make no difference. */
+  /** Returns a snapshot of the list, which later additions and removals do not affect. */
   all(): T[] {
     const requests: T[] = [];
     for (let request = this.first; request !== null; request = request.next) requests.push(request);

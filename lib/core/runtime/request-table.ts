@@ -1,4 +1,4 @@
-/** Requests under way: a table that finds them by their ids, and a list that keeps their order. */
+/** A lookup table of in-flight requests by request ID. */
 import type { RequestId } from '../base/address.ts';
 
 interface Identified {
@@ -6,20 +6,23 @@ interface Identified {
 }
 
 /**
- * Finds what waits for an answer by the id that the answer will name.
+ * A direct-mapped table that finds the pending request for a reply's request ID.
  *
- * An entry's place is the low bits of its id. That takes a fifth of the time of a `Map`, which also
- * keeps ended entries in memory: see {@link RequestList}.
+ * An entry's slot is given by the low bits of its ID. This is five times faster than a `Map`, which
+ * also keeps completed entries in memory (see `request-list.ts`).
  *
- * Invariant: each place has one entry at most, and half of the places are free. An entry that waits
- * for long does not make the table grow: the next ids leave its place out.
+ * Invariant: each slot holds at most one entry, and at least half of the slots are free. A
+ * long-running request does not make the table grow, because new IDs skip its slot.
  */
 export class RequestTable<Entry extends Identified> {
   private readonly slotCountMin: number;
   private slots: (Entry | null)[];
   count = 0;
 
-  /** @param slotCountMin A power of two. Twice as many entries as usual fit best. */
+  /**
+   * @param slotCountMin The initial number of slots, a power of two. Twice the usual number of
+   * entries works best.
+   */
   constructor(slotCountMin: number) {
     this.slotCountMin = slotCountMin;
     this.slots = emptySlots(slotCountMin);
@@ -29,7 +32,7 @@ export class RequestTable<Entry extends Identified> {
     return this.slots.length;
   }
 
-  /** Takes ids until there is one whose place is free. */
+  /** Draws IDs from `take` until one maps to a free slot, and returns that ID. */
   takeId(take: () => RequestId): RequestId {
     if (2 * this.count >= this.slots.length) this.grow();
     let id = take();
@@ -37,7 +40,7 @@ export class RequestTable<Entry extends Identified> {
     return id;
   }
 
-  /** @param entry Its id is the last one that {@link takeId} gave. */
+  /** Adds an entry, whose ID must be the last one that {@link takeId} returned. */
   add(entry: Entry): void {
     this.slots[entry.requestId & (this.slots.length - 1)] = entry;
     this.count++;
@@ -48,7 +51,7 @@ export class RequestTable<Entry extends Identified> {
     return found !== null && found.requestId === id ? found : null;
   }
 
-  /** @returns `false` if it is not there any more */
+  /** Removes an entry. Returns `false` if it had already been removed. */
   remove({ requestId }: Entry): boolean {
     const slot = requestId & (this.slots.length - 1);
     if (this.slots[slot]?.requestId !== requestId) return false;
@@ -67,7 +70,8 @@ export class RequestTable<Entry extends Identified> {
   private grow(): void {
     const before = this.slots;
     const slots = emptySlots<Entry>(2 * before.length);
-    // Ids that differ in their low bits still do when one more bit counts.
+    // Growing cannot cause collisions, because IDs that differ in their low bits still differ with
+    // one more bit.
     for (const entry of before) {
       if (entry !== null) slots[entry.requestId & (slots.length - 1)] = entry;
     }

@@ -8,37 +8,37 @@ import type { Message } from '../protocol/messages.ts';
 import type { TimerId } from './actor.ts';
 
 /**
- * This many cancelled timers may stay in the queue, however short it is. With 0 a short queue would
- * be rebuilt at almost every cancel.
+ * The number of canceled timers that may always stay in the queue. Without this slack, a short
+ * queue would be rebuilt on almost every cancellation.
  */
 const CANCELLED_COUNT_MAX = 16;
 
 /**
- * The timers of one node. Timers that are due at the same time fire in the order in which they were
- * set.
+ * The timers of one node. Timers with the same due time fire in the order in which they were
+ * scheduled. Canceled timers are removed lazily.
  *
  * Invariants:
- * 1. The first entry of the queue was not cancelled, so {@link Timers.dueMs} is the time of a timer
- *    that will fire.
- * 2. At most half of the queue, and {@link CANCELLED_COUNT_MAX} entries, are cancelled timers.
+ * 1. The first entry of the queue is never a canceled timer, so {@link Timers.dueMs} is the time of
+ *    a timer that will fire.
+ * 2. Canceled timers make up at most half of the queue, plus {@link CANCELLED_COUNT_MAX} entries.
  */
 export class Timers {
   private readonly queue = new DelayQueue<TimerId>();
   /**
-   * The message of each timer that will fire. A timer that is in the queue and not here was
-   * cancelled.
+   * The message of each active timer. A timer that is in the queue but not in this map was
+   * canceled.
    */
   private readonly messages = new Map<TimerId, Message>();
-  /** When the next timer is due; Infinity if there is none. */
+  /** The due time of the next timer, or Infinity if there is none. */
   dueMs = Number.POSITIVE_INFINITY;
-  /** The id of the timer that was set last. */
+  /** The ID of the most recently scheduled timer. */
   lastId = 0 as TimerId;
 
   get count(): number {
     return this.messages.size;
   }
 
-  /** Entries of the queue, including cancelled timers. */
+  /** The number of entries in the queue, including canceled timers. */
   get entryCount(): number {
     return this.queue.size;
   }
@@ -52,15 +52,16 @@ export class Timers {
     return id;
   }
 
-  /** Unknown and fired timers are ignored. */
+  /** Cancels a timer. It does nothing if the timer is unknown or has already fired. */
   cancel(id: TimerId): void {
     if (this.messages.delete(id)) this.dropCancelled();
   }
 
   /**
-   * Returns the message of the next timer if it is due, else `null`.
+   * Removes the next timer and returns its message if it is due, and otherwise returns `null`.
    *
-   * @param lastId Later timers are not taken. So a turn does not run timers that it has set itself.
+   * @param lastId The newest timer that may fire. This keeps a turn from running timers that it
+   * scheduled itself.
    */
   takeDue(nowMs: number, lastId: TimerId): Message | null {
     if (this.dueMs > nowMs) return null;

@@ -1,4 +1,4 @@
-/** How a node's transfers look from outside: their progress, and the ways to intervene. */
+/** The public status of a node's partition transfers, and the actions that control them. */
 import type { ActorAddress, PartitionId } from '../base/address.ts';
 
 /** The stage of a partition transfer. {@link TransferStatus.state} describes each value. */
@@ -31,8 +31,10 @@ export interface TransferStatus {
 }
 
 /**
- * `pause`: fetches nothing more until `resume`, which holds up the change of the ring. `switch`:
- * continues with another owner, if there is one. `cancel`: leaves the rest to the comparison with
- * the other owners.
+ * An action on a partition transfer.
+ *
+ * - `pause`: Fetches nothing until `resume`, which stalls the ring change.
+ * - `switch`: Continues with another replica node as the source, if there is one.
+ * - `cancel`: Leaves the remaining records to anti-entropy.
  */
 export type TransferAction = 'pause' | 'resume' | 'switch' | 'cancel';

@@ -1,24 +1,26 @@
 /**
- * The turn: the unit of execution and of durability, for all nodes of a thread at once.
+ * The turn loop. A turn is the unit of execution and durability (group commit) for all nodes of a
+ * thread:
  *
- * 1. Take the messages that wait, up to a limit, and sample the time once.
- * 2. Run the handlers. What they send stays in each node's outbox.
+ * 1. Dequeue the waiting messages, up to a limit, and read the clock once.
+ * 2. Run the handlers. The messages that they send are buffered in each node's outbox.
  * 3. Commit every store that changed.
- * 4. Send the messages whose commits are durable. The others stay in the outboxes until their
- *    store's sync has ended. The syncs of all stores run side by side in the background; messages
- *    that arrive meanwhile are the next turn's batch. If only late answers rest on a commit, or
- *    nothing, it is synced with those that follow, and the next turn does not wait for it.
- * 5. Let each store do a slice of its background work.
+ * 4. Send the messages whose commits are durable. The others stay in the outbox until their store's
+ *    fsync completes. The fsyncs of all stores run in parallel in the background, and messages that
+ *    arrive in the meantime form the next turn's batch. If a commit has no dependent messages, or
+ *    only deferred acknowledgments, its fsync is batched with later commits and the next turn does
+ *    not wait for it.
+ * 5. Give each store a time slice for background work.
  *
- * Three kinds of messages do not wait for the turn's sync:
- * - answers that were given before the turn's first write
- * - messages that only ask for something. Copies of a write are among them, so all replicas sync at
- *   the same time
- * - early answers to copies, which say only that a copy is committed: see `maySendBeforeFsync`
+ * Three kinds of messages do not wait for the turn's fsync:
+ * - Replies that were produced before the turn's first write.
+ * - Requests, which guarantee nothing. These include replica writes, so all replicas fsync in
+ *   parallel.
+ * - Early acknowledgments, which confirm only that a write is committed (see `maySendBeforeFsync`).
  *
- * Invariant: no promise leaves before the state that it depends on is durable. A node whose
- * handler, commit or sync fails is stopped: its store is discarded, and nothing that is still in
- * its outbox leaves.
+ * Invariant: no acknowledgment is sent before the state that it depends on is durable. If a node's
+ * handler, commit or fsync fails, the node is stopped, its store is discarded, and the messages in
+ * its outbox are dropped.
  */
 import type { ActorAddress } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
@@ -35,42 +37,55 @@ import { isDeferrable, maySendBeforeFsync } from '../protocol/send-rules.ts';
 import type { PartitionStore } from '../store/partition-store.ts';
 import type { NodeCell } from './node-cell.ts';
 
-/** Callbacks of the thread or the simulator that runs turns. */
+/** The callbacks of the thread or simulator that runs the turns. */
 export interface TurnEnvironment {
-  /** Takes an envelope that may leave. Called in the order of sending. */
+  /** Routes a message that is ready to be sent. It is called in the order of sending. */
   route(source: ActorAddress, target: ActorAddress, message: Message): void;
-  /** A node's handler or store threw an error. The cell is stopped and its store is discarded. */
+  /**
+   * Called after a node's handler or store has thrown an error. The node is already stopped and its
+   * store discarded.
+   */
   onCellFailed(cell: NodeCell, error: unknown): void;
-  /** No node waits for a sync any more, so the next turn may begin; or messages have left between turns. */
+  /**
+   * Called when no node is waiting for an fsync anymore, so the next turn can start, or when
+   * messages were sent between turns.
+   */
   onReleased(): void;
 }
 
 export interface TurnLimits {
-  /** Messages that one turn takes, over all nodes. */
+  /** The maximum number of messages that one turn handles, across all nodes. */
   readonly turnCountMax: number;
-  /** Records that each store may write in the background after a turn. */
+  /** The maximum number of records that each store writes in the background after a turn. */
   readonly maintainCountMax: number;
 }
 
 /**
- * Each node may take this many messages in a turn, however many nodes there are. A turn of many nodes
- * waits for many syncs, so with a smaller share requests would wait for many turns.
+ * The minimum number of messages that each node may handle per turn, regardless of the number of
+ * nodes. A turn with many nodes waits for many fsyncs, so a smaller batch would make requests wait
+ * for many turns.
  */
 const NODE_BATCH_MIN = 32;
 
-/** A message that has waited for less is never too late. Almost all are taken sooner. */
+/**
+ * The queueing time below which a message's timeout is not checked. Almost all messages are
+ * dequeued sooner.
+ */
 const LATE_MS_MIN = 1;
 
-/** A commit that no request waits for is synced after this time, with those that have followed. */
+/**
+ * The maximum delay of the fsync for a commit that no request is waiting for. Later commits share
+ * that fsync.
+ */
 const FSYNC_DELAY_MS_MAX = 5;
 
 export class TurnRunner {
   private readonly environment: TurnEnvironment;
   private readonly limits: TurnLimits;
   private readonly cells = new Map<ActorAddress, NodeCell>();
-  /** Turns that took at least one message. */
+  /** The number of turns that handled at least one message. */
   turnCount = 0;
-  /** Messages that turns have handled. */
+  /** The total number of messages that turns have handled. */
   messageCount = 0;
 
   constructor(limits: TurnLimits, environment: TurnEnvironment) {
@@ -88,7 +103,7 @@ export class TurnRunner {
     this.releaseAfter(() => this.cells.delete(address));
   }
 
-  /** From now on the node's messages and timers wait, as in a long garbage collection. */
+  /** Suspends a node's messages and timers, like a long GC pause. */
   pause(address: ActorAddress): void {
     const cell = this.cellAt(address);
     this.releaseAfter(() => {
@@ -96,14 +111,14 @@ export class TurnRunner {
     });
   }
 
-  /** Ends {@link pause}. The caller then has to have a turn run. */
+  /** Resumes a paused node. The caller must then schedule a turn. */
   resume(address: ActorAddress): void {
     this.cellAt(address).state = 'running';
   }
 
   /**
-   * Runs `change`, which may end the wait for syncs, and reports the end of the wait. Otherwise the
-   * messages that have gathered would lie until something else happens.
+   * Runs `change`, and notifies the environment if that ends the wait for fsyncs. Otherwise, the
+   * queued messages would not be handled until some other event starts a turn.
    */
   private releaseAfter(change: () => void): void {
     const wasAwaitingFsync = this.isAwaitingFsync;
@@ -126,12 +141,12 @@ export class TurnRunner {
   }
 
   /**
-   * Puts a message into a node's mailbox. If the mailbox is full, a request is answered with a
-   * refusal and any other message is dropped.
+   * Enqueues a message in a node's mailbox. If the mailbox is full, a request is rejected, a reply
+   * with records is reduced to an `overloaded` reply, and any other message is dropped.
    *
-   * @param nowMs The time of arrival, by the clock of {@link run}.
-   * @returns `false` if this thread does not have the node. The message is dropped, as a network
-   * may do.
+   * @param nowMs The arrival time, on the same clock as {@link run}.
+   * @returns `false` if the node is not on this thread, in which case the message is dropped as a
+   * network might drop it
    */
   deliver(
     source: ActorAddress,
@@ -150,7 +165,7 @@ export class TurnRunner {
     return true;
   }
 
-  /** True if a turn would have something to do now. */
+  /** Returns true if a turn would have work to do now. */
   hasWork(nowMs: number): boolean {
     if (this.isAwaitingFsync) return false;
     for (const cell of this.cells.values()) {
@@ -161,8 +176,8 @@ export class TurnRunner {
   }
 
   /**
-   * When the next timer or sync of a running node is due; Infinity if there is none, or while a node
-   * waits for a sync.
+   * The time at which the next timer or deferred fsync of a running node is due. It is Infinity if
+   * there is none, or while a node is waiting for an fsync.
    */
   get dueMs(): number {
     let dueMs = Number.POSITIVE_INFINITY;
@@ -174,8 +189,8 @@ export class TurnRunner {
   }
 
   /**
-   * True while a running node's outbox waits for a sync. The next turn begins when all syncs have
-   * ended, because larger batches cost less.
+   * True while a running node's outbox is waiting for an fsync. The next turn starts only after all
+   * such fsyncs complete, because larger batches are cheaper.
    */
   get isAwaitingFsync(): boolean {
     for (const cell of this.cells.values()) {
@@ -185,17 +200,16 @@ export class TurnRunner {
   }
 
   /**
-   * Runs one turn over all running nodes, unless a sync is under way. Nodes that have nothing to do
-   * are left out.
+   * Runs one turn for all running nodes that have work, unless a node is waiting for an fsync.
    *
-   * @param wallMs The host's wall clock. Each node adds its own skew.
+   * @param wallMs The host's wall-clock time, to which each node adds its own skew.
    */
   run(nowMs: number, wallMs: number): void {
     const running: NodeCell[] = [];
     for (const cell of this.cells.values()) {
       if (cell.state !== 'running') continue;
       running.push(cell);
-      // The node may have been paused when its sync ended.
+      // The outbox may have messages ready to send if the node was paused when its fsync completed.
       if (cell.outboxMessages.length > 0) this.flush(cell);
       if (cell.fsyncDueMs <= nowMs) requestFsync(cell);
     }
@@ -242,8 +256,8 @@ export class TurnRunner {
   }
 
   /**
-   * Refuses the turn's writes. They definitely failed, because nothing of the turn was stored or
-   * sent.
+   * Replies `disk-full` to the turn's writes. The failure is definite, because nothing from the
+   * turn was stored or sent.
    */
   private rejectWrites(cell: NodeCell): void {
     for (const [index, message] of cell.takenMessages.entries()) {
@@ -255,8 +269,8 @@ export class TurnRunner {
   }
 
   /**
-   * Sends what may leave. A message that promises something stays until its commit is durable, and has
-   * that synced at once unless it may wait.
+   * Sends the outbox messages that are ready. An acknowledgment stays in the outbox until its
+   * commit is durable, and triggers an immediate fsync unless it is deferrable.
    */
   private flush(cell: NodeCell): void {
     const { self, store, outboxTargets, outboxMessages, outboxCommits } = cell;
@@ -282,7 +296,7 @@ export class TurnRunner {
     else cell.fsyncDueMs = Math.min(cell.fsyncDueMs, cell.nowMs + FSYNC_DELAY_MS_MAX);
   }
 
-  /** Does a slice of the store's background work. */
+  /** Runs one time slice of the store's background work. */
   private maintain(cell: NodeCell): void {
     const countMax = Math.floor(this.limits.maintainCountMax * cell.backgroundShare);
     try {
@@ -292,7 +306,7 @@ export class TurnRunner {
     }
   }
 
-  /** A sync of the node's store has ended, with an error or `null`. */
+  /** Handles the completion of a store's fsync. `error` is `null` if it succeeded. */
   private onDurable(cell: NodeCell, error: unknown): void {
     if (this.cells.get(cell.self) !== cell) return;
     const { length } = cell.outboxMessages;
@@ -306,10 +320,10 @@ export class TurnRunner {
   }
 
   /**
-   * Reads a node's store between two turns. If that throws an error the node is stopped, as in a
-   * turn.
+   * Reads from a node's store between turns. If the read throws, the node is stopped, as it would
+   * be in a turn.
    *
-   * @returns `null` if it was stopped
+   * @returns the result of `read`, or `null` if the node was stopped
    */
   readStore<T>(cell: NodeCell, read: (store: PartitionStore) => T): T | null {
     let found: T | null = null;
@@ -337,15 +351,18 @@ function requestFsync(cell: NodeCell): void {
   cell.store.requestFsync();
 }
 
-/** True if the node has not started yet, or has a due timer or a message that it takes now. */
+/**
+ * Returns true if the node has not started yet, has a due timer, or has a message that it can
+ * handle now.
+ */
 function hasInput({ hasStarted, isWaiting, timers, mailbox }: NodeCell, nowMs: number): boolean {
   return !hasStarted || timers.dueMs <= nowMs || mailbox.next(isWaiting) !== null;
 }
 
 /**
- * Starts the node if necessary, then runs its due timers and at most `countMax` messages.
+ * Starts the node if necessary, and then handles its due timers and at most `countMax` messages.
  *
- * @returns the number of messages
+ * @returns the number of messages dequeued
  */
 function handle(cell: NodeCell, countMax: number): number {
   const { actor, mailbox, timers } = cell;
@@ -354,7 +371,7 @@ function handle(cell: NodeCell, countMax: number): number {
     actor.start(cell);
     cell.endHandler();
   }
-  // Timers that the turn sets itself wait for the next one.
+  // Timers that this turn schedules do not fire until the next turn.
   const lastTimer = timers.lastId;
   while (timers.dueMs <= cell.nowMs) {
     const timer = timers.takeDue(cell.nowMs, lastTimer);

@@ -1,25 +1,30 @@
 /**
- * Tells whether the machine has restarted since a store was last open. A restart means that the
- * power may have failed.
+ * Detects whether the machine has rebooted since a store was last open, which means that there may
+ * have been a power loss.
  *
- * Some systems have an id for each boot. For the others, this file names a boot by its start time,
- * which each process computes as the present time less the uptime. Two processes may compute
- * slightly different times for one boot.
+ * Some operating systems provide a boot ID. On the others, a boot is identified by its start time,
+ * which each process computes as the current time minus the uptime. Two processes may compute
+ * slightly different times for the same boot.
  *
- * Invariant: two boots are never taken for the same one, unless a clock was set back by just the
- * time between them.
+ * Invariant: two boots are never mistaken for the same one, unless the clock was set back by
+ * exactly the time between them.
  */
 
 /**
- * Measurements of one boot may differ by this much, because they are rounded and clocks are
- * corrected.
+ * The tolerance in seconds between two measurements of one boot time, which allows for rounding and
+ * clock corrections.
  */
 const TOLERANCE_S = 10;
 
-/** How fast or slow an uncorrected clock may run, as a share of the uptime. */
+/** The maximum drift of an uncorrected clock, as a fraction of the uptime. */
 const DRIFT = 1e-4;
 
-/** @param nowMs The time of day. @param uptimeS Seconds since the machine started. */
+/**
+ * Builds a boot ID for systems that do not provide one.
+ *
+ * @param nowMs The wall-clock time.
+ * @param uptimeS The seconds since the machine started.
+ */
 export function nameBoot(nowMs: number, uptimeS: number): string {
   return `up since ${Math.round(nowMs / 1000 - uptimeS)}, for ${Math.floor(uptimeS)}`;
 }
@@ -29,7 +34,10 @@ interface BootTime {
   readonly uptimeS: number;
 }
 
-/** @returns `null` for an id that the system has given */
+/**
+ * Parses a boot ID from {@link nameBoot}. Returns `null` for an ID that the operating system
+ * provided.
+ */
 function readName(name: string): BootTime | null {
   const match = /^up since (-?\d+), for (\d+)$/.exec(name);
   return match === null ? null : { startS: Number(match[1]), uptimeS: Number(match[2]) };

@@ -1,14 +1,15 @@
 /**
- * The digest of a record: 64 bits over its key and its bytes. Nodes compare digests instead of
- * records (Dynamo §4.7).
+ * Record digests. A digest is a 64-bit hash of a record's key and bytes, which nodes compare
+ * instead of the records themselves (Dynamo §4.7).
  *
- * Equal records have equal digests on every node. Two different records of a key have the same
- * digest in one case of 2^64. As bytes a digest is its two halves, each little-endian.
+ * Equal records have equal digests on every node. Two different records of a key collide with a
+ * probability of 2^-64. A digest is encoded as its high half followed by its low half, each
+ * little-endian.
  */
 import type { RecordKey } from '../base/address.ts';
 import { hashEntry } from '../base/hash.ts';
 
-/** Two halves of 32 bits. */
+/** A 64-bit digest, as two 32-bit halves. */
 export interface Digest {
   readonly high: number;
   readonly low: number;
@@ -16,7 +17,7 @@ export interface Digest {
 
 export const DIGEST_BYTES = 8;
 
-/** Holds the last digest, so that a comparison allocates nothing. */
+/** A scratch buffer for the last computed digest, so that comparisons do not allocate. */
 const halves = new Uint32Array(2);
 
 export function recordDigest(key: RecordKey, record: Uint8Array): Digest {
@@ -28,21 +29,21 @@ export function isEqualDigest(a: Digest, b: Digest): boolean {
   return a.high === b.high && a.low === b.low;
 }
 
-/** A record's digest as {@link DIGEST_BYTES} bytes. */
+/** Returns a record's digest, encoded as {@link DIGEST_BYTES} bytes. */
 export function digestBytes(key: RecordKey, record: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(DIGEST_BYTES);
   writeDigest(bytes, 0, recordDigest(key, record));
   return bytes;
 }
 
-/** Writes a digest as {@link DIGEST_BYTES} bytes. The caller makes sure that it fits. */
+/** Writes a digest as {@link DIGEST_BYTES} bytes. The caller must ensure that it fits. */
 export function writeDigest(target: Uint8Array, offset: number, { high, low }: Digest): void {
   const view = new DataView(target.buffer, target.byteOffset + offset, DIGEST_BYTES);
   view.setUint32(0, high, true);
   view.setUint32(4, low, true);
 }
 
-/** True if the digest at `offset` is that of the record. */
+/** Returns true if the digest encoded in `source` at `offset` matches the record. */
 export function isDigestOf(
   source: Uint8Array,
   offset: number,

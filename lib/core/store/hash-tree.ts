@@ -1,12 +1,14 @@
 /**
- * A hash tree over the records of a range (Dynamo §4.7): a root above {@link LEAF_COUNT} leaves.
- * Two levels, because a range has some thousand records: one message tells which leaves differ, the
- * next one compares their keys.
+ * The Merkle tree (hash tree) that anti-entropy uses to compare the records of a range (Dynamo
+ * §4.7). It consists of a root and {@link LEAF_COUNT} leaves.
+ *
+ * Two levels are enough, because a range has a few thousand records. One message finds the leaves
+ * that differ, and the next one compares their keys.
  *
  * Invariants:
- * 1. A leaf is the XOR of the digests of the records whose keys belong to it. So the order in which
- *    records came and went does not matter, and adding a record a second time removes it.
- * 2. Trees over the same records are equal, whatever was in them before.
+ * 1. A leaf is the XOR of the digests of the records whose keys hash to it. The order of updates
+ *    therefore does not matter, and adding a record a second time removes it.
+ * 2. Trees over the same records are equal, regardless of their history.
  */
 import type { RecordKey } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
@@ -15,43 +17,49 @@ import { DIGEST_BYTES, type Digest } from './digest.ts';
 
 export const LEAF_COUNT = 256;
 
-/** All leaves as bytes, a digest each. */
+/** The size in bytes of all leaves, with one digest for each. */
 export const LEAVES_BYTES = LEAF_COUNT * DIGEST_BYTES;
 
-/** A set of leaves as bytes: bit i of byte j is leaf 8 j + i. */
+/** The size in bytes of a bitmap of leaves, in which bit i of byte j represents leaf 8j + i. */
 const LEAF_SET_BYTES = LEAF_COUNT / 8;
 
-/** Not the seed of partitions, so that the leaf of a key does not depend on its partition. */
+/**
+ * The hash seed for leaves. It differs from the ring's seed, so that a key's leaf is independent of
+ * its partition.
+ */
 const LEAF_SEED = { high: 0x4c656131, low: 0x66732132 };
 const ROOT_SEED_HIGH = 0x526f6f31;
 const ROOT_SEED_LOW = 0x74732132;
 
-/** The leaf that a key belongs to. */
+/** Returns the index of the leaf that a key belongs to. */
 export function leafOf(key: RecordKey): number {
   return hashKeyHigh(key, LEAF_SEED) % LEAF_COUNT;
 }
 
-/** The set of all leaves. */
+/** Returns a bitmap that selects all leaves. */
 export function allLeaves(): Uint8Array {
   return new Uint8Array(LEAF_SET_BYTES).fill(0xff);
 }
 
-/** @param leaves A set of {@link LEAF_SET_BYTES} bytes. */
+/** Returns true if `leaf` is set in `leaves`, which is a bitmap of {@link LEAF_SET_BYTES} bytes. */
 export function hasLeaf(leaves: Uint8Array, leaf: number): boolean {
   return (leaves[leaf >>> 3]! & (1 << (leaf & 7))) !== 0;
 }
 
-/** Holds the digest of the last record, so that a change allocates nothing. */
+/** A scratch buffer for the last record's digest, so that updates do not allocate. */
 const digest = new Uint32Array(2);
 
 export class HashTree {
-  /** The digest of each leaf, as bytes. */
+  /** The encoded digests of all leaves. */
   private readonly bytes = new Uint8Array(LEAVES_BYTES);
   private readonly view = new DataView(this.bytes.buffer);
-  /** The last {@link root}; `null` once a record has changed. */
+  /** The cached {@link root}, or `null` if a record has changed since it was computed. */
   private knownRoot: Digest | null = null;
 
-  /** Adds a record, or removes it if the tree has it. Hot: `bench/micro/hash-tree.bench.ts`. */
+  /**
+   * Adds a record to the tree, or removes it if it is already there. This is a hot path (see
+   * `bench/micro/hash-tree.bench.ts`).
+   */
   toggle(key: RecordKey, record: Uint8Array): void {
     const { view } = this;
     hashEntry(digest, key, record);
@@ -62,8 +70,8 @@ export class HashTree {
   }
 
   /**
-   * Equal for trees over the same records. Trees over different records have the same root in one
-   * case of 2^64.
+   * The root hash, which is equal for trees over the same records. Different trees collide with a
+   * probability of 2^-64.
    */
   get root(): Digest {
     this.knownRoot ??= {
@@ -77,12 +85,16 @@ export class HashTree {
     return this.isEqual(emptyTree);
   }
 
-  /** A copy of all leaves, {@link LEAVES_BYTES} bytes. */
+  /** Returns a copy of all leaf digests, which is {@link LEAVES_BYTES} bytes long. */
   leaves(): Uint8Array {
     return this.bytes.slice();
   }
 
-  /** The set of leaves in which another tree differs. @param other Its {@link leaves}. */
+  /**
+   * Returns a bitmap of the leaves in which another tree differs from this one.
+   *
+   * @param other The other tree's {@link leaves}.
+   */
   differingLeaves(other: Uint8Array): Uint8Array {
     assert(other.length === LEAVES_BYTES, 'all leaves of a tree');
     const differing = new Uint8Array(LEAF_SET_BYTES);
@@ -94,7 +106,7 @@ export class HashTree {
     return differing;
   }
 
-  /** Compares the roots, which are mostly known. */
+  /** Compares two trees by their roots, which are usually cached. */
   isEqual({ root }: HashTree): boolean {
     return this.root.high === root.high && this.root.low === root.low;
   }

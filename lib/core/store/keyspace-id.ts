@@ -1,24 +1,30 @@
 /**
- * Places. A place is one number that names a table of a store and a partition in it, so that
- * buffers, journals and checksums need not tell tables apart. Example: partition 5 is place 5 in
- * `records` and place 65,541 in `hints`.
+ * Keyspace IDs. A keyspace is one partition of one of a store's logical tables. Its ID is a single
+ * number, so that write buffers, the write-ahead log and checksums do not have to distinguish
+ * tables. For example, partition 5 has the ID 5 in `records` and 65,541 in `hints`.
  *
- * Invariant: place = 65,536 × table number + partition. Files contain these numbers, so they must
+ * Invariant: the ID is 65,536 × table number + partition. Files contain these IDs, so they must
  * never change.
  */
 import type { PartitionId } from '../base/address.ts';
 
-/** The tables of a store. The index is the table's number in a {@link KeyspaceId}. */
+/**
+ * The logical tables of a store: replicas, hints and node metadata (`notes`). The index is the
+ * table's number in a {@link KeyspaceId}.
+ */
 export const spaceNames = ['records', 'hints', 'notes'] as const;
 
 export type SpaceName = (typeof spaceNames)[number];
 
-/** Creates something for each table. */
+/** Calls `create` for each table, and returns the results by table name. */
 export function bySpace<T>(create: (space: SpaceName) => T): Readonly<Record<SpaceName, T>> {
   return { records: create('records'), hints: create('hints'), notes: create('notes') };
 }
 
-/** A table and a partition in one number. For a node's own records that is the partition's number. */
+/**
+ * A table and a partition, combined into one number. In the `records` table, it equals the
+ * partition ID.
+ */
 export type KeyspaceId = PartitionId | (number & { readonly brand: 'KeyspaceId' });
 
 export const PARTITION_COUNT_MAX = 65_536;
@@ -38,8 +44,8 @@ export function partitionOfKeyspace(keyspaceId: KeyspaceId): PartitionId {
 }
 
 /**
- * The least partition above `after` that has a place in `space`; `null` if there is none. `after`
- * is `null` for the least of all.
+ * Returns the lowest partition above `after` that has one of the given keyspaces in the table
+ * `space`, or `null` if there is none. Pass `null` as `after` to get the lowest of all.
  */
 export function nextPartitionOf(
   keyspaceIds: Iterable<KeyspaceId>,

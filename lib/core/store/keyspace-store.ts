@@ -6,10 +6,13 @@ import type { KeyOrder, PartitionId, RecordKey } from '../base/address.ts';
 import { type KeyspaceId, keyspaceIdOf, type SpaceName } from './keyspace-id.ts';
 import type { PartitionStore, RecordSpace, StoredRecord, StoreEntry } from './partition-store.ts';
 
-/** Which entries of a place are wanted: see `RecordSpace.entries`. */
+/** The paging parameters of `RecordSpace.entries`. */
 type PageBounds = [after: RecordKey | null, countMax: number, order?: KeyOrder];
 
-/** Base class for stores: a call on the table `hints` or `notes` becomes one with a place. */
+/**
+ * The base class of stores. It translates calls on the `hints` and `notes` tables into calls with a
+ * keyspace ID.
+ */
 export abstract class KeyspaceStore
   implements RecordSpace, Pick<PartitionStore, 'hints' | 'notes'>
 {
@@ -26,13 +29,13 @@ export abstract class KeyspaceStore
     return this.nextPartitionIn('records', after);
   }
 
-  /** Overridden by stores that have a file. */
+  /** Checks nothing by default. Stores that have a file override this method. */
   checkRows(_rowCountMax: number): boolean {
     return false;
   }
 }
 
-/** The table `hints` or `notes` of a store. */
+/** A view of a store's `hints` or `notes` table. */
 class Space implements RecordSpace {
   private readonly store: KeyspaceStore;
   private readonly name: SpaceName;

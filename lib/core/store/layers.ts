@@ -1,27 +1,31 @@
 /**
- * Reads a store that consists of layers, such as buffers over a table. If several layers have a
- * key, the newest one counts. A removal in it hides the older records.
+ * Merged scans over a layered (log-structured) store, such as write buffers on top of a table. If
+ * several layers contain a key, the newest one wins, and a removal marker in it hides the older
+ * records.
  *
- * Invariant: a page is shorter than asked for only if no records follow, even where many were
- * removed.
+ * Invariant: a page is shorter than requested only if no more records follow, even if many records
+ * were removed.
  */
 import { isBefore, type KeyOrder, type PartitionId, type RecordKey } from '../base/address.ts';
 import { type KeyspaceId, keyspaceIdOf, type SpaceName } from './keyspace-id.ts';
 import { CORRUPT, type StoreEntry } from './partition-store.ts';
 
-/** Stands for a removed record in a buffer or a journal. Real records are never empty. */
+/**
+ * The marker for a removed record in a write buffer or the write-ahead log. Real records are never
+ * empty.
+ */
 export const REMOVAL: Uint8Array = new Uint8Array(0);
 
-/** The largest page that is read to get past removed records. */
+/** The size up to which pages grow while a scan skips removed records. */
 const PAGE_COUNT_MAX = 64;
 
 export function isRemoval(record: Uint8Array): boolean {
   return record.length === 0;
 }
 
-/** One layer. Its entries include removals. */
+/** One layer of a store. Its entries include removal markers. */
 export interface Layer {
-  /** Like `RecordSpace.entries`. */
+  /** Lists this layer's entries of one keyspace, with the same paging as `RecordSpace.entries`. */
   entries(
     keyspaceId: KeyspaceId,
     after: RecordKey | null,
@@ -29,11 +33,18 @@ export interface Layer {
     order?: KeyOrder,
   ): StoreEntry[];
 
-  /** Like `RecordSpace.nextPartition`, for one table. */
+  /**
+   * Returns the first partition after `after` for which this layer has entries in the given table.
+   */
   nextPartition(space: SpaceName, after: PartitionId | null): PartitionId | null;
 }
 
-/** `RecordSpace.entries` over layers. @param layers The newest first. */
+/**
+ * Lists the live records of a keyspace across all layers, with the same paging as
+ * `RecordSpace.entries`.
+ *
+ * @param layers The layers, newest first.
+ */
 export function layeredEntries(
   layers: readonly Layer[],
   keyspaceId: KeyspaceId,
@@ -43,7 +54,7 @@ export function layeredEntries(
 ): StoreEntry[] {
   const found: StoreEntry[] = [];
   let last = after;
-  // Removed records often come in long runs. Growing pages get past them quickly.
+  // Removal markers often occur in long runs, so the page size doubles to skip them quickly.
   for (let pageCount = countMax; found.length < countMax; ) {
     const page = mergedPage(layers, keyspaceId, last, pageCount, order);
     found.push(...page.filter(({ record }) => record === CORRUPT || !isRemoval(record)));
@@ -54,7 +65,11 @@ export function layeredEntries(
   return found.slice(0, countMax);
 }
 
-/** `RecordSpace.nextPartition` over layers. @param layers The newest first. */
+/**
+ * Returns the first partition after `after` that has a live record in any layer.
+ *
+ * @param layers The layers, newest first.
+ */
 export function layeredNextPartition(
   layers: readonly Layer[],
   space: SpaceName,
@@ -63,7 +78,7 @@ export function layeredNextPartition(
   for (let partition = after; ; ) {
     partition = firstOf(layers, space, partition);
     if (partition === null) return null;
-    // All entries of the partition may be removals.
+    // The partition is skipped if all of its entries are removal markers.
     if (layeredEntries(layers, keyspaceIdOf(space, partition), null, 1).length > 0)
       return partition;
   }
@@ -82,7 +97,11 @@ function firstOf(
   return first;
 }
 
-/** Merges the first entries of all layers, removals included. @param layers The newest first. */
+/**
+ * Merges the first `countMax` entries of all layers, including removal markers.
+ *
+ * @param layers The layers, newest first.
+ */
 export function mergedPage(
   layers: readonly Layer[],
   keyspaceId: KeyspaceId,
@@ -90,7 +109,8 @@ export function mergedPage(
   countMax: number,
   order: KeyOrder,
 ): StoreEntry[] {
-  // Each layer has only a part of the page. Those that have more of it are asked again.
+  // Each layer usually supplies only a part of the page, so it is first asked for an equal share
+  // and later for more if needed.
   const firstCount = Math.ceil(countMax / layers.length);
   const readers = layers.map(
     (layer) => new LayerReader(layer, keyspaceId, after, firstCount, order),
@@ -111,9 +131,9 @@ export function mergedPage(
   return merged;
 }
 
-/** Reads the entries of a layer in pages. */
+/** A cursor over one layer's entries, which fetches them in pages. */
 class LayerReader {
-  /** The present entry; `undefined` at the end. */
+  /** The current entry, or `undefined` at the end of the layer. */
   entry: StoreEntry | undefined;
   private readonly readPage: (after: RecordKey | null, countMax: number) => StoreEntry[];
   private page: readonly StoreEntry[];
@@ -133,7 +153,9 @@ class LayerReader {
     this.entry = this.page[0];
   }
 
-  /** @param countMax Entries that may still be needed. */
+  /**
+   * Moves to the next entry. @param countMax The number of entries that the caller may still need.
+   */
   advance(countMax: number): void {
     this.entry = this.page[++this.position];
     if (this.entry !== undefined || this.isLastPage || countMax === 0) return;

@@ -1,9 +1,9 @@
 /**
- * A node's store in memory. Clusters with durability `memory` use it, and tests compare other
- * stores with it.
+ * The in-memory implementation of a node's store. Clusters with `durability: 'memory'` use it, and
+ * tests use it as the reference model for other stores.
  *
- * A {@link MemoryImage} holds what a disk would keep. To simulate a crash, discard the store and
- * open another one on the same image.
+ * A {@link MemoryImage} holds the state that a disk would keep. To simulate a crash, discard the
+ * store and open another one on the same image.
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
@@ -14,11 +14,14 @@ import { isRemoval, layeredEntries, layeredNextPartition, REMOVAL } from './laye
 import { ObjectBuffer } from './object-buffer.ts';
 import type { PartitionStore, StoredRecord, StoreEntry, StoreStats } from './partition-store.ts';
 
-/** Survives a simulated crash: all commits and the incarnation. */
+/** The state that survives a simulated crash, which is all commits and the incarnation. */
 export interface MemoryImage {
-  /** `null` until a store was opened on the image. */
+  /** The store's incarnation, or `null` until a store is first opened on the image. */
   incarnation: number | null;
-  /** Other nodes remember it. If it began anew, they would take the store for an older copy. */
+  /**
+   * The number of the last commit. Other nodes remember it, so resetting it would make the store
+   * look rolled back.
+   */
   commitNumber: number;
   readonly committed: ObjectBuffer;
 }
@@ -28,13 +31,13 @@ export function createMemoryImage(): MemoryImage {
 }
 
 interface MemoryStoreOptions {
-  /** For a new image. An image that had a store before keeps its incarnation. */
+  /** The incarnation for a new image. An image that was used before keeps its own incarnation. */
   readonly incarnation: number;
-  /** @default an empty one */
+  /** The image to open. @default an empty image */
   readonly image?: MemoryImage | undefined;
 }
 
-/** Only one store at a time may be open on an image. */
+/** Opens an in-memory store. Only one store at a time may be open on an image. */
 export function openMemoryStore(options: MemoryStoreOptions): PartitionStore {
   const image = options.image ?? createMemoryImage();
   image.incarnation ??= options.incarnation;
@@ -44,7 +47,7 @@ export function openMemoryStore(options: MemoryStoreOptions): PartitionStore {
 class MemoryStore extends KeyspaceStore implements PartitionStore {
   defersFsync = false;
   private readonly image: MemoryImage;
-  /** Changes since the last commit. */
+  /** The uncommitted changes. */
   private pending = new ObjectBuffer();
   onDurable: PartitionStore['onDurable'] = null;
   private isOpen = true;

@@ -1,8 +1,9 @@
 /**
- * Records in memory, by place and key. The in-memory store is made of two of these. The SQLite store has a buffer of its own, which
- * makes no objects (`workers/wal/journal-buffer.ts`) and is tested against this one.
+ * A simple in-memory buffer of records by keyspace and key. The in-memory store consists of two of
+ * them. The SQLite store has its own allocation-free write buffer in `workers/wal/`, which is
+ * tested against this one.
  *
- * Invariant: a place that is held has keys.
+ * Invariant: every keyspace in the buffer has at least one key.
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../base/address.ts';
 import { type KeyspaceId, nextPartitionOf, type SpaceName } from './keyspace-id.ts';
@@ -11,13 +12,13 @@ import type { StoreEntry } from './partition-store.ts';
 import { SortedRecords } from './sorted-records.ts';
 
 /**
- * The newest record of each key that was put; one that was removed may be in as a `REMOVAL`. Not bounded by itself: its
- * owner watches `count` and `bytes`.
+ * Holds the latest record of each key, which may be a `REMOVAL` marker. The buffer is unbounded, so
+ * the caller must monitor `count` and `bytes`.
  */
 export class ObjectBuffer implements Layer {
-  /** Keys held. */
+  /** The number of keys in the buffer. */
   count = 0;
-  /** Bytes of the keys and records held. */
+  /** The total size in bytes of the keys and records in the buffer. */
   bytes = 0;
   private readonly buffered = new Map<KeyspaceId, SortedRecords<Uint8Array>>();
 
@@ -25,7 +26,7 @@ export class ObjectBuffer implements Layer {
     return this.buffered.get(keyspaceId)?.get(key) ?? null;
   }
 
-  /** Keeps `record`, which must not change afterwards. */
+  /** Stores `record` without copying it, so the caller must not modify it afterward. */
   put(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array): void {
     let records = this.buffered.get(keyspaceId);
     if (records === undefined) {
@@ -39,7 +40,7 @@ export class ObjectBuffer implements Layer {
     this.bytes += key.length;
   }
 
-  /** Forgets a key, if it is there. */
+  /** Deletes a key from the buffer if it is present, without leaving a removal marker. */
   delete(keyspaceId: KeyspaceId, key: RecordKey): void {
     const records = this.buffered.get(keyspaceId);
     const previous = records?.set(key, null) ?? null;
@@ -49,12 +50,12 @@ export class ObjectBuffer implements Layer {
     this.bytes -= key.length + previous.length;
   }
 
-  /** Places with keys, in order. */
+  /** Returns the IDs of the non-empty keyspaces, in ascending order. */
   keyspaceIds(): KeyspaceId[] {
     return [...this.buffered.keys()].sort((a, b) => a - b);
   }
 
-  /** The keys of one place, in order. */
+  /** Returns the keys of one keyspace, in ascending order. */
   sortedKeys(keyspaceId: KeyspaceId): readonly RecordKey[] {
     return this.buffered.get(keyspaceId)?.keys() ?? [];
   }
@@ -72,7 +73,7 @@ export class ObjectBuffer implements Layer {
     return nextPartitionOf(this.buffered.keys(), space, after);
   }
 
-  /** Puts everything that `newer` holds, and forgets what it removed. */
+  /** Applies all changes in `newer` to this buffer, deleting the keys that have removal markers. */
   applyAll(newer: ObjectBuffer): void {
     for (const [keyspaceId, records] of newer.buffered) {
       for (const [key, record] of records) {

@@ -1,8 +1,9 @@
 /**
- * Decides, when a store is opened, whether commits of its last session are missing or may be. These
- * are pure functions, so that SQLite stores and the simulator's disks decide alike.
+ * Crash recovery checks, which determine on startup whether a store has lost commits or may have.
+ * They are pure functions, so that SQLite stores and the simulator's disks reach the same verdicts.
+ * A session is the time from opening a store until it is closed or crashes.
  *
- * Invariant: a store that may have lost a commit begins a new incarnation. Otherwise it could give
+ * Invariant: a store that may have lost a commit starts a new incarnation. Otherwise, it could give
  * a new write the dot of a lost one (Dynamo §4.4).
  */
 import type { Durability } from '../config/durability.ts';
@@ -10,59 +11,65 @@ import { RingletError } from '../errors.ts';
 import { isSameBoot } from './boot.ts';
 
 /**
- * The number of a store's last commit, in a file of its own that is written after the commit. If
- * the store has fewer commits than that, some are lost.
+ * The high-water mark, which records a store's last commit in a separate file that is written after
+ * the commit. If the store ends before its mark, it has lost commits.
  */
 export interface HighWaterMark {
-  /** The number of the last committed row of the journal. */
+  /** The number of the last committed row in the write-ahead log. */
   readonly commitNumber: number;
   readonly incarnation: number;
 }
 
 /**
- * A note in `cluster.json` that a store has been open, and how far it had got then. It shows a loss
- * that takes the mark along: a folder that was emptied, or set back as a whole.
+ * The entry in `cluster.json` that records that a store has been opened, and its position at that
+ * time. It reveals losses that also affect the high-water mark, such as a directory that was
+ * emptied or restored from a backup.
  */
 export interface RecordedState {
-  /** A commit that was durable; 0 if only the start was noted. */
+  /** The number of a commit that was durable, or 0 if only the store's first start was recorded. */
   readonly commitNumber: number;
-  /** The last incarnations of the store, the latest first. Empty if only the start was noted. */
+  /**
+   * The store's most recent incarnations, newest first. It is empty if only the store's first start
+   * was recorded.
+   */
   readonly incarnations: readonly number[];
 }
 
 /**
- * The durability of a session. `early` is as `full`, but the node may have told others of copies
- * before these were synced.
+ * The durability level of a session. `early` is like `full`, except that the node may have
+ * acknowledged replica writes before they were fsynced.
  */
 export type SessionDurability = Durability | 'early';
 
-/** The facts that a store file holds about its last session. */
+/** The metadata that a store file keeps about its last session. */
 export interface SessionMeta {
   readonly incarnation: number;
   readonly durability: SessionDurability;
-  /** The session was closed. False while a store is open, and after a crash. */
+  /**
+   * True if the session was closed cleanly. It is false while the store is open, and after a crash.
+   */
   readonly isClean: boolean;
-  /** The boot of the machine that the session ran in. */
+  /** The boot ID of the machine during the session. */
   readonly bootId: string;
 }
 
-/** A readable store, as it was found. */
+/** The state in which a readable store was found on startup. */
 export interface FoundStore {
-  /** `null` if the mark's file is missing or damaged. */
+  /** The high-water mark, or `null` if its file is missing or corrupt. */
   readonly highWaterMark: HighWaterMark | null;
   readonly meta: SessionMeta;
-  /** The number of the last row in the journal. */
+  /** The number of the last row in the write-ahead log. */
   readonly lastNumber: number;
-  /** Damaged rows of the journal. */
+  /** The number of corrupt rows in the write-ahead log. */
   readonly damagedCount: number;
-  /** The present boot of the machine. */
+  /** The machine's current boot ID. */
   readonly bootId: string;
   /**
-   * The last session ended with an I/O error. The disk may have kept anything or nothing of the
+   * True if the last session ended with an I/O error, so the disk may have kept any part of the
    * last writes.
    */
   readonly isSuspect: boolean;
-  /** @default none */
+  /** The store's entry in `cluster.json`. @default none */
   readonly note?: RecordedState | null;
 }
 
@@ -99,7 +106,8 @@ export function classifyFoundStore(found: FoundStore): OpenReport {
       detail: 'the file is older than the state recorded in cluster.json',
     };
   }
-  // A process died while it created the store: it writes the mark after the file.
+  // The mark is written after the store's file, so an empty store without a mark means that the
+  // process died while creating it.
   const isNew = found.highWaterMark === null && found.lastNumber === 0 && found.damagedCount === 0;
   if (isNew) return { status: 'created', detail: '' };
   const problem = rollbackProblem(found);
@@ -115,7 +123,7 @@ export function classifyFoundStore(found: FoundStore): OpenReport {
   return { status: found.meta.isClean ? 'opened' : 'recovered', detail: '' };
 }
 
-/** True if the store had got further than it is now. */
+/** Returns true if the store is older than the state that `cluster.json` records for it. */
 export function isBehindRecordedState({
   note = null,
   meta,
@@ -145,26 +153,27 @@ function rollbackProblem({
 }
 
 /**
- * True if the power failed while the store was open, and its durability allows that to lose the
- * last commits.
+ * Returns true if there may have been a power loss while the store was open, and its durability
+ * level allows that to lose the last commits.
  */
 export function mayLackLastCommits(meta: SessionMeta, bootId: string): boolean {
   return meta.durability !== 'full' && hasLostPower(meta, bootId);
 }
 
 /**
- * The last commit of which a store knows without its journal that it was synced. If a later one is
- * damaged or missing, it may never have reached the disk, although others after it did: then the
- * journal ends before it.
+ * Returns the last commit that is known to be durable without reading the write-ahead log. A later
+ * commit that is corrupt or missing may simply never have reached the disk, even if subsequent ones
+ * did. In that case, the log is treated as ending before it.
  */
 export function knownDurableNumber(
   meta: SessionMeta,
   mark: HighWaterMark | null,
   bootId: string,
 ): number {
-  // As long as the power stays on, the system loses nothing.
+  // Without a power loss, the operating system loses no writes, even those that were not fsynced.
   if (!hasLostPower(meta, bootId)) return Number.POSITIVE_INFINITY;
-  // With durability `normal` the mark is written without waiting for a sync.
+  // With durability `normal`, the mark is written without waiting for an fsync, so it proves
+  // nothing.
   return meta.durability === 'normal' ? 0 : (mark?.commitNumber ?? 0);
 }
 
@@ -173,9 +182,9 @@ function hasLostPower(meta: SessionMeta, bootId: string): boolean {
 }
 
 /**
- * Tells whether a missing store ever existed.
+ * Classifies a store whose file is missing as either new or lost.
  *
- * @param hasOtherFiles Other files of it are there, such as its log.
+ * @param hasOtherFiles True if other files of the store exist, such as its write-ahead log.
  */
 export function classifyMissingStore(
   mark: HighWaterMark | null,
@@ -189,11 +198,11 @@ export function classifyMissingStore(
 }
 
 /**
- * True if the store may have lost a write whose dot other nodes know. That is so after every power
- * failure: copies of a write are sent before the write is synced.
+ * Returns true if the store may have lost a write whose dot other nodes know. This is the case
+ * after every power loss, because a write is sent to other replicas before it is fsynced locally.
  *
- * @param meta The previous session.
- * @param bootId The present boot.
+ * @param meta The metadata of the previous session.
+ * @param bootId The machine's current boot ID.
  */
 export function mustRenewIncarnation(
   report: OpenReport,
@@ -208,13 +217,22 @@ function mayHaveLostData({ status }: OpenReport): boolean {
 }
 
 /**
- * The losses that a store may have, worst first. `promises`: anything that it had acknowledged,
- * records that it had agreed to remove included. `copies`: only copies of records. `nothing`: also
- * where it is `suspect`, because it has all commits then, and the scrub repairs its records.
+ * What a store may have lost, from worst to best.
+ *
+ * - `promises`: Anything that it acknowledged, including its agreement to garbage-collect
+ *   tombstones.
+ * - `copies`: Only replicas of records.
+ * - `nothing`: No commits. This includes a `suspect` store, whose corrupt records the scrub
+ *   repairs.
  */
 export type StoreLoss = 'promises' | 'copies' | 'nothing';
 
-/** @param isNewCluster The cluster is new, so an empty store lacks nothing. */
+/**
+ * Returns what a store may have lost, given the condition in which it was opened.
+ *
+ * @param isNewCluster True if the cluster was just created, so that an empty store is not missing
+ * anything.
+ */
 export function lossOf(report: OpenReport, isNewCluster: boolean): StoreLoss {
   const { status, durability } = report;
   if (status === 'created') return isNewCluster ? 'nothing' : 'promises';
@@ -223,12 +241,13 @@ export function lossOf(report: OpenReport, isNewCluster: boolean): StoreLoss {
 }
 
 /**
- * The least number that a session may write into the mark. If commits are missing, the mark counts
- * one more than there are, until the node has noted the loss with its first commit. If the process
- * dies before that, the next opening finds the loss again, and does not take the store for whole.
+ * Returns the lowest commit number that a session may write to the high-water mark. If commits are
+ * missing, the mark stays one ahead of the store until the node has recorded the loss in its first
+ * commit. If the process dies before that, the next startup detects the loss again.
  *
- * @param evidence The mark or note that shows the loss. Without one the user has accepted it.
- * @param lastNumber The number of the last commit that there is.
+ * @param evidence The mark or `cluster.json` entry that shows the loss, or `null` if the user has
+ * accepted it.
+ * @param lastNumber The number of the last commit that the store contains.
  */
 export function minHighWaterMark(
   { status, durability }: OpenReport,
@@ -240,12 +259,13 @@ export function minHighWaterMark(
 }
 
 /**
- * Refuses to open a store that has lost commits if there is no other node to get them from. Call it
- * before anything is written or set aside, so that the user can still put back the missing file.
- * The user accepts the loss with `ringlet recover`, which removes mark and note.
+ * Throws if a store has lost commits and no other node can supply them. Call it before any file is
+ * written or moved aside, so that the user can still restore the missing file. The user can accept
+ * the loss with `ringlet recover`, which removes the high-water mark and the entry in
+ * `cluster.json`.
  *
- * @param evidence The mark or note that shows the loss.
- * @param name How error messages name the store.
+ * @param evidence The mark or `cluster.json` entry that shows the loss.
+ * @param name The name of the store in error messages.
  * @throws {RingletError} RINGLET_STORE_ROLLED_BACK, RINGLET_STORE_CORRUPT
  */
 export function checkLossIsRecoverable(

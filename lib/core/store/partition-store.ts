@@ -1,24 +1,24 @@
 /**
- * The interface of a node's store, and what it guarantees. `test/contract/store-contract.ts` tests
- * every implementation against it.
+ * The storage interface of a node, and its guarantees. `test/contract/store-contract.ts` tests
+ * every implementation against them.
  *
  * Guarantees:
- * 1. `get` returns the result of the last `put` or `remove` of the key in this process, committed
- *    or not.
- * 2. When `commit` returns, all changes before it survive a crash of the process. Once
- *    `durableNumber` has reached that commit, they also survive what the cluster's `durability`
- *    names. No message that depends on them may leave the node earlier.
- * 3. After a crash the store has all commits up to one of them, each complete, and among them all
- *    durable ones.
- * 4. A damaged record is reported as {@link CORRUPT}, never returned.
- * 5. After a method threw, only {@link PartitionStore.discard} may be called. The turn has no
- *    effect.
+ * 1. `get` returns the result of the last `put` or `remove` of the key in this process, whether or
+ *    not it is committed.
+ * 2. When `commit` returns, all earlier changes survive a process crash. Once `durableNumber` has
+ *    reached that commit, they also survive the failures that the cluster's `durability` level
+ *    covers. No message that depends on them may leave the node before then.
+ * 3. After a crash, the store contains a prefix of its commits that includes all durable ones. Each
+ *    commit is atomic.
+ * 4. A corrupt record is reported as {@link CORRUPT} and never returned.
+ * 5. After a method has thrown, only {@link PartitionStore.discard} may be called, and the turn has
+ *    no effect.
  *
  * A store belongs to one node and is used on one thread. All methods are synchronous (Dynamo §5).
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../base/address.ts';
 
-/** Stands for a record that exists but is damaged. */
+/** The marker that a store returns for a record that exists but is corrupt. */
 export const CORRUPT: unique symbol = Symbol('corrupt');
 
 /**
@@ -56,32 +56,32 @@ export interface StoreStats {
 }
 
 /**
- * One of a store's three tables: records by partition and key. Changes become part of the store
- * with its next commit.
+ * One of a store's three logical tables, which maps a partition and a key to a record. Changes are
+ * persisted by the store's next commit.
  */
 export interface RecordSpace {
   get(partition: PartitionId, key: RecordKey): StoredRecord;
 
   /**
-   * Stores a copy of a record of at least one byte.
+   * Stores a copy of `record`, which must not be empty.
    *
-   * @returns `false` if the disk is full and nothing was stored
+   * @returns `false` if nothing was stored because the disk is full
    */
   put(partition: PartitionId, key: RecordKey, record: Uint8Array): boolean;
 
   /**
-   * Removes a record, if there is one, even a damaged one.
+   * Removes a record if it exists, even if it is corrupt.
    *
-   * @returns `false` if the disk is full and nothing was removed
+   * @returns `false` if nothing was removed because the disk is full
    */
   remove(partition: PartitionId, key: RecordKey): boolean;
 
   /**
-   * Lists records of one partition in the order of their keys.
+   * Lists the records of one partition in key order.
    *
-   * @param after Starts behind this key; `null` starts at the beginning.
-   * @param order With `'descending'`, the last key comes first, and `after` is followed by smaller
-   * keys. @default 'ascending'
+   * @param after The key after which to start, or `null` to start at the beginning.
+   * @param order With `'descending'`, the largest key comes first and `after` is an upper bound.
+   * @default 'ascending'
    */
   entries(
     partition: PartitionId,
@@ -91,33 +91,33 @@ export interface RecordSpace {
   ): StoreEntry[];
 
   /**
-   * The first partition after `after` that has a record. `after` is `null` for the first of all.
-   *
-   * @returns `null` if there is none
+   * Returns the first non-empty partition after `after`, or `null` if there is none. Pass `null` to
+   * get the first of all.
    */
   nextPartition(after: PartitionId | null): PartitionId | null;
 }
 
 /**
- * A node's store. Its own records are those that the node keeps as a replica. All three tables are
- * committed together.
+ * A node's store. Its own methods access the table of replicas, and it has two more tables for
+ * hints and metadata. All three are committed atomically.
  */
 export interface PartitionStore extends RecordSpace {
-  /** Writes that the node keeps for owners that cannot be reached (Dynamo §4.6). */
+  /**
+   * The table of hints, which are writes that the node keeps for unreachable replica nodes (Dynamo
+   * §4.6).
+   */
   readonly hints: RecordSpace;
 
-  /** Records of the node about itself. They are few and small. */
+  /** The table of the node's own metadata, which has only a few small records. */
   readonly notes: RecordSpace;
 
   /**
-   * Part of the names of the node's writes. A store that may have lost commits gets a new one, so
-   * that no name is used twice. Below 2^37.
+   * The incarnation ID in the dots of this node's writes, below 2^37. A store that may have lost
+   * commits gets a new one, so that no dot is reused.
    */
   readonly incarnation: number;
 
-  /**
-   * Commits all changes since the last commit in one transaction. Does nothing if there are none.
-   */
+  /** Atomically commits all changes since the last commit. It does nothing if there are none. */
   commit(): void;
 
   readonly hasUncommitted: boolean;
@@ -125,62 +125,62 @@ export interface PartitionStore extends RecordSpace {
   readonly commitNumber: number;
 
   /**
-   * The number of the last durable commit. Less than {@link commitNumber} while a sync is under
-   * way.
+   * The number of the last durable commit. It is less than {@link commitNumber} while an fsync is
+   * pending.
    */
   readonly durableNumber: number;
 
   /**
-   * Called when a background sync has raised {@link durableNumber}, or with its error if it failed:
-   * then the store must be discarded. The store's owner sets it. It is never called from within
-   * another method.
+   * The callback for the completion of a background fsync, which the runtime sets. It gets `null`
+   * if {@link durableNumber} has advanced, or the error if the fsync failed, after which the store
+   * must be discarded. It is never called from within another method of the store.
    */
   onDurable: ((error: unknown) => void) | null;
 
   /**
-   * Does a part of the background work: moves about `recordCountMax` buffered records to the
-   * ordered table, trims the journal, makes checkpoints.
+   * Does a bounded amount of background work: it flushes about `recordCountMax` buffered records to
+   * sorted storage, truncates the write-ahead log and runs checkpoints.
    *
-   * @returns `true` if there is more to do
+   * @returns `true` if more work remains
    */
   maintain(recordCountMax: number): boolean;
 
   /**
-   * Reads the next rows of the store's file, to find damage to the file itself. Throws if there is
-   * any.
+   * Reads the next rows of the store's file to detect corruption of the file itself, and throws if
+   * it finds any.
    *
-   * @returns `false` after the last row; the next call begins again with the first
+   * @returns `false` after the last row, in which case the next call starts again at the first
    */
   checkRows(rowCountMax: number): boolean;
 
   /**
-   * From now on the node may tell others of commits before they are durable. The store remembers
-   * that: after a loss of power it counts as one that may lack its last commits.
+   * Records that the node may acknowledge commits before they are durable from now on. After a
+   * power loss, the store is then treated as possibly missing its last commits.
    *
-   * @returns `false` if the disk is full and it cannot
+   * @returns `false` if this could not be recorded because the disk is full
    */
   allowLoss(): boolean;
 
   /**
-   * True while changes are made that no request waits for. A commit of nothing else is synced only when
-   * {@link requestFsync} is called.
+   * True while the node makes changes that no request is waiting for. A commit that has only such
+   * changes is not fsynced until {@link requestFsync} is called.
    */
   defersFsync: boolean;
 
-  /** Asks for a sync of what is committed, unless that was asked for already. */
+  /** Requests an fsync of all commits so far, unless one was already requested. */
   requestFsync(): void;
 
   /**
-   * Starts a new incarnation, which is durable when this returns. The node calls it when it finds
-   * that it has lost a write.
+   * Starts a new incarnation, which is durable when this method returns. The node calls it when it
+   * detects that it has lost a write.
    */
   renewIncarnation(incarnation: number): void;
 
   stats(): StoreStats;
 
-  /** Commits, moves all buffered records to the ordered table and releases the file. */
+  /** Commits, flushes all buffered records to sorted storage and closes the file. */
   close(): void;
 
-  /** Releases the file without a commit: after a failure, or to simulate a crash. */
+  /** Closes the file without committing, after a failure or to simulate a crash. */
   discard(): void;
 }

@@ -1,6 +1,6 @@
 /**
- * Records by their keys, which can also be listed in order. They are sorted when the order is first
- * asked for, and again after a key has gone or one has come that is not the last.
+ * A map of records that can also be listed in key order. The keys are sorted lazily, and must be
+ * sorted again after a key is removed or is inserted anywhere but at the end.
  */
 import type { KeyOrder, RecordKey } from '../base/address.ts';
 import { upperBound } from '../base/search.ts';
@@ -10,7 +10,7 @@ export class SortedRecords<Content extends StoreEntry['record']> {
   private readonly records: Map<RecordKey, Content>;
   private sortedKeys: RecordKey[] | null = null;
 
-  /** @param origin Copied. @default none: it is empty */
+  /** @param origin The records to copy. @default none */
   constructor(origin?: SortedRecords<Content>) {
     this.records = new Map(origin?.records);
   }
@@ -23,22 +23,23 @@ export class SortedRecords<Content extends StoreEntry['record']> {
     return this.records.get(key) ?? null;
   }
 
-  /** Replaces the record of a key; `null` removes it. @returns what was there */
+  /** Sets the record of a key, or removes it if `record` is `null`. Returns the previous record. */
   set(key: RecordKey, record: Content | null): Content | null {
     const previous = this.records.get(key) ?? null;
     if (record === null) this.records.delete(key);
     else this.records.set(key, record);
     if ((previous === null) === (record === null)) return previous;
-    // Transfers come in the order of keys, and look between two batches at what is there.
+    // Appending keeps the sorted keys valid. This matters for partition transfers, which insert in
+    // key order and scan between batches.
     const isLast = record !== null && this.sortedKeys !== null && this.sortedKeys.at(-1)! < key;
     if (isLast) this.sortedKeys!.push(key);
     else this.sortedKeys = null;
     return previous;
   }
 
-  /** All keys, in order. */
+  /** Returns all keys in ascending order. */
   keys(): readonly RecordKey[] {
-    // The default order compares UTF-16 code units, which are bytes in a binary string.
+    // The default sort compares UTF-16 code units, which equal the bytes of a binary string.
     this.sortedKeys ??= [...this.records.keys()].sort();
     return this.sortedKeys;
   }
@@ -47,7 +48,7 @@ export class SortedRecords<Content extends StoreEntry['record']> {
     return this.records.entries();
   }
 
-  /** As `RecordSpace.entries`. */
+  /** Lists records in key order, with the same paging as `RecordSpace.entries`. */
   entries(after: RecordKey | null, countMax: number, order: KeyOrder): StoreEntry[] {
     const keys = keysAfter(this.keys(), after, countMax, order);
     return keys.map((key) => ({ key, record: this.records.get(key)! }));
@@ -55,9 +56,10 @@ export class SortedRecords<Content extends StoreEntry['record']> {
 }
 
 /**
- * Keys in this order after `after` (`null`: from the first), at most `countMax`.
+ * Returns up to `countMax` keys that follow `after` in the given order, or the first keys if
+ * `after` is `null`.
  *
- * @param sorted Ascending, each once.
+ * @param sorted Distinct keys in ascending order.
  */
 export function keysAfter(
   sorted: readonly RecordKey[],
