@@ -51,7 +51,7 @@ export class WriteQueue {
   ): Promise<Result> {
     const { time } = this;
     const endMs = countsWaiting ? time.nowMs + timeoutMs : Number.POSITIVE_INFINITY;
-    const caller = { operation, endMs, patienceMs: timeoutMs, signal, bytes };
+    const caller = { operation, endMs, stallTimeoutMs: timeoutMs, signal, bytes };
     const begin = () => write(countsWaiting ? Math.max(1, endMs - time.nowMs) : timeoutMs);
     return this.queue.run([key], caller, begin, isTransient);
   }

@@ -25,7 +25,7 @@ export interface Caller {
    *
    * @default Infinity
    */
-  readonly patienceMs?: number;
+  readonly stallTimeoutMs?: number;
   readonly signal?: AbortSignal | null;
   /** The memory in bytes that the request holds, which counts toward `bytesMax`. @default 0 */
   readonly bytes?: number;
@@ -58,7 +58,7 @@ interface WaitList {
  * removed from its front.
  */
 interface WaitListEntry {
-  readonly waiting: Waiter;
+  readonly waiter: Waiter;
   readonly waitList: WaitList;
   before: WaitListEntry | null;
   after: WaitListEntry | null;
@@ -159,7 +159,7 @@ export class KeyQueue {
    * Unlocks the keys and starts the callers that were waiting for them.
    *
    * @param hasFailed True if the request failed in a way that suggests that the next one will fail
-   * too (see {@link Caller.patienceMs}).
+   * too (see {@link Caller.stallTimeoutMs}).
    */
   release(keys: readonly string[], hasFailed = false): void {
     for (const key of keys) {
@@ -179,7 +179,7 @@ export class KeyQueue {
    * Runs `work` while holding the keys. It starts synchronously if none of them is locked.
    *
    * @param isFailure Returns true if an error of `work` counts as a failure for
-   * {@link Caller.patienceMs}.
+   * {@link Caller.stallTimeoutMs}.
    * @throws {RingletError} the errors of {@link acquire}, and any error that `work` throws
    */
   async run<Result>(
@@ -234,7 +234,7 @@ export class KeyQueue {
       reject(this.overload(caller));
       return;
     }
-    const waiting: Waiter = {
+    const waiter: Waiter = {
       caller,
       sinceMs: time.nowMs,
       endMs,
@@ -246,29 +246,29 @@ export class KeyQueue {
       isOver: false,
     };
     for (const key of keys) {
-      if (this.tryAcquire([key])) waiting.held.push(key);
-      else waiting.entries.add(this.enqueue(key, waiting));
+      if (this.tryAcquire([key])) waiter.held.push(key);
+      else waiter.entries.add(this.enqueue(key, waiter));
     }
     this.waitingCount++;
     this.heldBytes += bytes;
     if (signal) {
-      waiting.onAbort = () => {
-        this.reject(waiting, abortError(callName(operation), signal, true));
+      waiter.onAbort = () => {
+        this.reject(waiter, abortError(callName(operation), signal, true));
         this.beginNext();
       };
-      signal.addEventListener('abort', waiting.onAbort);
+      signal.addEventListener('abort', waiter.onAbort);
     }
-    if (endMs !== Number.POSITIVE_INFINITY) this.timed.add(waiting);
+    if (endMs !== Number.POSITIVE_INFINITY) this.timed.add(waiter);
     this.alarm.set(endMs);
   }
 
-  private enqueue(key: string, waiting: Waiter): WaitListEntry {
+  private enqueue(key: string, waiter: Waiter): WaitListEntry {
     let waitList = this.waitLists.get(key)!;
     if (waitList === UNCONTENDED) {
       waitList = { ...UNCONTENDED };
       this.waitLists.set(key, waitList);
     }
-    const entry: WaitListEntry = { waiting, waitList, before: waitList.last, after: null };
+    const entry: WaitListEntry = { waiter, waitList, before: waitList.last, after: null };
     if (waitList.last === null) waitList.first = entry;
     else waitList.last.after = entry;
     waitList.last = entry;
@@ -276,12 +276,12 @@ export class KeyQueue {
   }
 
   private dequeue(entry: WaitListEntry): void {
-    const { waiting, waitList, before, after } = entry;
+    const { waiter, waitList, before, after } = entry;
     if (before === null) waitList.first = after;
     else before.after = after;
     if (after === null) waitList.last = before;
     else after.before = before;
-    waiting.entries.delete(entry);
+    waiter.entries.delete(entry);
   }
 
   /** Grants a key to the next waiter, or unlocks it if there is none. */
@@ -290,12 +290,12 @@ export class KeyQueue {
       this.waitLists.delete(key);
       return;
     }
-    const { waiting } = first;
+    const { waiter } = first;
     this.dequeue(first);
-    waiting.held.push(key);
-    if (waiting.entries.size > 0) return;
-    this.endWait(waiting);
-    this.beginning.push(waiting);
+    waiter.held.push(key);
+    if (waiter.entries.size > 0) return;
+    this.endWait(waiter);
+    this.beginning.push(waiter);
   }
 
   private beginNext(): void {
@@ -308,25 +308,25 @@ export class KeyQueue {
     this.isBeginning = false;
   }
 
-  private endWait(waiting: Waiter): void {
-    const { signal, bytes = 0 } = waiting.caller;
-    waiting.isOver = true;
+  private endWait(waiter: Waiter): void {
+    const { signal, bytes = 0 } = waiter.caller;
+    waiter.isOver = true;
     this.waitingCount--;
     this.heldBytes -= bytes;
-    this.timed.delete(waiting);
-    if (waiting.onAbort !== null) signal!.removeEventListener('abort', waiting.onAbort);
+    this.timed.delete(waiter);
+    if (waiter.onAbort !== null) signal!.removeEventListener('abort', waiter.onAbort);
   }
 
   /**
    * Fails a waiter and passes on the keys that it holds. Call {@link beginNext} afterward, because
    * other waiters may now hold all their keys.
    */
-  private reject(waiting: Waiter, error: unknown): void {
-    if (waiting.isOver) return;
-    this.endWait(waiting);
-    for (const entry of waiting.entries) this.dequeue(entry);
-    for (const key of waiting.held) this.grantToNext(key, this.waitLists.get(key)!);
-    waiting.reject(error);
+  private reject(waiter: Waiter, error: unknown): void {
+    if (waiter.isOver) return;
+    this.endWait(waiter);
+    for (const entry of waiter.entries) this.dequeue(entry);
+    for (const key of waiter.held) this.grantToNext(key, this.waitLists.get(key)!);
+    waiter.reject(error);
   }
 
   /**
@@ -336,15 +336,12 @@ export class KeyQueue {
   private rejectStalled(waitList: WaitList): void {
     const { nowMs } = this.options.time;
     for (let entry = waitList.first; entry !== null; entry = entry.after) {
-      const { waiting } = entry;
-      const { operation, patienceMs = Number.POSITIVE_INFINITY } = waiting.caller;
-      if (nowMs - Math.max(waiting.sinceMs, waitList.succeededMs) < patienceMs) continue;
+      const { waiter } = entry;
+      const { operation, stallTimeoutMs = Number.POSITIVE_INFINITY } = waiter.caller;
+      if (nowMs - Math.max(waiter.sinceMs, waitList.succeededMs) < stallTimeoutMs) continue;
       const problem = `${callName(operation)}: timed out waiting for earlier requests on the same key, which got no response`;
       const advice = 'Check `cluster.stats()` for slow or unreachable nodes, then retry.';
-      this.reject(
-        waiting,
-        new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice }),
-      );
+      this.reject(waiter, new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice }));
     }
   }
 
@@ -352,21 +349,18 @@ export class KeyQueue {
     const { nowMs } = this.options.time;
     const late: Waiter[] = [];
     let nextMs = Number.POSITIVE_INFINITY;
-    for (const waiting of this.timed) {
-      if (waiting.endMs <= nowMs) late.push(waiting);
-      else nextMs = Math.min(nextMs, waiting.endMs);
+    for (const waiter of this.timed) {
+      if (waiter.endMs <= nowMs) late.push(waiter);
+      else nextMs = Math.min(nextMs, waiter.endMs);
     }
     this.alarm.set(
       Math.max(nextMs, nowMs + (this.timed.size - late.length) / DEADLINE_CHECKS_PER_MS),
     );
-    for (const waiting of late) {
+    for (const waiter of late) {
       const problem = `${callName(waiting.caller.operation)}: timed out waiting for earlier requests on the same key to finish`;
       const advice =
         'Retry with a larger `timeoutMs`, or make fewer concurrent changes to one key.';
-      this.reject(
-        waiting,
-        new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice }),
-      );
+      this.reject(waiter, new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice }));
     }
     this.beginNext();
   }

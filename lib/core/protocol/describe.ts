@@ -66,11 +66,11 @@ function contentOf(message: Message): string {
       const kind = `${message.lastWriterWins ? ' lww' : ''}${message.isReplacing ? ' replacing' : ''}`;
       const flags = `${describePrimaries(message)}${kind}`;
       const quorum = `n=${replicationFactor} w=${writeQuorum}${flags}`;
-      const { versioned: made } = message;
+      const { versioned } = message;
       const write =
-        made === null
+        versioned === null
           ? `${describeExpiring(message)} after ${describeVector(context)}`
-          : describeVersioned(made);
+          : describeVersioned(versioned);
       return `${describeRequest(message)} ${write} ${quorum} ${describeMs(timeoutMs)}`;
     }
     case MessageKind.ClientPutReply: {
@@ -79,15 +79,17 @@ function contentOf(message: Message): string {
       return `${idOf(requestId)} ${status} ${received}/${needed} ${known}`;
     }
     case MessageKind.RequestStalled: {
-      const { requestId, versioned: made } = message;
-      return made === null ? idOf(requestId) : `${idOf(requestId)} ${describeVersioned(made)}`;
+      const { requestId, versioned } = message;
+      return versioned === null
+        ? idOf(requestId)
+        : `${idOf(requestId)} ${describeVersioned(versioned)}`;
     }
     case MessageKind.ReplicaGet:
       return `${idOf(message.requestId)} ${message.reads.map(describePartitionAndKey).join(', ')}`;
     case MessageKind.ReplicaGetReply: {
-      const { requestId, status, results: answers } = message;
-      const said = status === 'read' ? answers.map(describeReadResult).join(', ') : status;
-      return `${idOf(requestId)} ${said}`;
+      const { requestId, status, results } = message;
+      const outcome = status === 'read' ? results.map(describeReadResult).join(', ') : status;
+      return `${idOf(requestId)} ${outcome}`;
     }
     case MessageKind.ReplicaPut:
       return `${idOf(message.requestId)} ${message.writes.map(describeReplicaWrite).join(', ')}`;
@@ -149,8 +151,8 @@ function contentOf(message: Message): string {
     }
     case MessageKind.CollectCheckReply: {
       const { requestId, epoch, isClear, confirmed } = message;
-      const answer = `${isClear ? 'clear' : 'not clear'}, ${countBits(confirmed)} confirmed`;
-      return `${idOf(requestId)} ${answer}, epoch ${epoch}`;
+      const outcome = `${isClear ? 'clear' : 'not clear'}, ${countBits(confirmed)} confirmed`;
+      return `${idOf(requestId)} ${outcome}, epoch ${epoch}`;
     }
     case MessageKind.CollectReply:
       return `${idOf(message.requestId)} removed ${message.removedCount}`;
@@ -257,13 +259,13 @@ function countBits(bytes: Uint8Array): number {
   return count;
 }
 
-function describeReplicaWrite(copy: ReplicaWrite): string {
-  const hint = copy.hintFor === null ? '' : ` for ${describeAddress(copy.hintFor)}`;
-  return `${describePartitionAndKey(copy)} ${describeRecord(copy.record)}${hint}`;
+function describeReplicaWrite(write: ReplicaWrite): string {
+  const hint = write.hintFor === null ? '' : ` for ${describeAddress(write.hintFor)}`;
+  return `${describePartitionAndKey(write)} ${describeRecord(write.record)}${hint}`;
 }
 
-function describeReadResult(answer: ReplicaReadResult): string {
-  return `${statusOfRead(answer)} ${describeRecord(answer.record)}`;
+function describeReadResult(result: ReplicaReadResult): string {
+  return `${statusOfRead(result)} ${describeRecord(result.record)}`;
 }
 
 function describePartitionAndKey({

@@ -30,17 +30,17 @@ export function tracedPartOf(message: Message): TracedMessage | null {
     case MessageKind.ReplicaScan:
       return partOf(message.requestId, null);
     case MessageKind.ReplicaPut: {
-      const { requestId, progress, writes: copies } = message;
+      const { requestId, progress, writes } = message;
       // Traced writes are not batched with others, so the first write represents the message.
-      const [{ hintFor }] = copies as [ReplicaWrite];
+      const [{ hintFor }] = writes as [ReplicaWrite];
       return partOf(requestId, null, hintFor, progress === null && requestId > 0);
     }
     case MessageKind.ReplicaPutReply:
       return partOf(message.requestId, statusOfWrite(message, 0).status);
     case MessageKind.ReplicaGetReply: {
-      const { requestId, status, results: answers } = message;
+      const { requestId, status, results } = message;
       // Traced reads are not batched with others, so the first result represents the message.
-      return partOf(requestId, status === 'read' ? statusOfRead(answers[0]!) : status);
+      return partOf(requestId, status === 'read' ? statusOfRead(results[0]!) : status);
     }
     case MessageKind.ReplicaScanReply:
       return partOf(message.requestId, message.status);

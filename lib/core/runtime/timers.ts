@@ -11,7 +11,7 @@ import type { TimerId } from './actor.ts';
  * The number of canceled timers that may always stay in the queue. Without this slack, a short
  * queue would be rebuilt on almost every cancellation.
  */
-const CANCELLED_COUNT_MAX = 16;
+const CANCELED_COUNT_MAX = 16;
 
 /**
  * The timers of one node. Timers with the same due time fire in the order in which they were
@@ -20,7 +20,7 @@ const CANCELLED_COUNT_MAX = 16;
  * Invariants:
  * 1. The first entry of the queue is never a canceled timer, so {@link Timers.dueMs} is the time of
  *    a timer that will fire.
- * 2. Canceled timers make up at most half of the queue, plus {@link CANCELLED_COUNT_MAX} entries.
+ * 2. Canceled timers make up at most half of the queue, plus {@link CANCELED_COUNT_MAX} entries.
  */
 export class Timers {
   private readonly queue = new DelayQueue<TimerId>();
@@ -54,7 +54,7 @@ export class Timers {
 
   /** Cancels a timer. It does nothing if the timer is unknown or has already fired. */
   cancel(id: TimerId): void {
-    if (this.messages.delete(id)) this.dropCancelled();
+    if (this.messages.delete(id)) this.dropCanceled();
   }
 
   /**
@@ -71,14 +71,14 @@ export class Timers {
     const message = this.messages.get(first);
     assert(message !== undefined, 'the first timer was not cancelled');
     this.messages.delete(first);
-    this.dropCancelled();
+    this.dropCanceled();
     return message;
   }
 
-  private dropCancelled(): void {
+  private dropCanceled(): void {
     const { queue, messages } = this;
     while (queue.first !== undefined && !messages.has(queue.first)) queue.pop();
-    if (queue.size > 2 * messages.size + CANCELLED_COUNT_MAX) {
+    if (queue.size > 2 * messages.size + CANCELED_COUNT_MAX) {
       queue.retain((id) => messages.has(id));
     }
     this.dueMs = queue.dueMs;

@@ -145,9 +145,9 @@ test('what waits has a limit of bytes, but one value may always wait', (t) => {
 test('a failure ends the wait of those who have seen no success for too long', (t) => {
   const { time, queue, log, take } = openQueue();
   take(0);
-  take(1, ['k'], { patienceMs: 100 });
-  take(2, ['k'], { patienceMs: 300 });
-  take(3, ['k'], { patienceMs: 300 });
+  take(1, ['k'], { stallTimeoutMs: 100 });
+  take(2, ['k'], { stallTimeoutMs: 300 });
+  take(3, ['k'], { stallTimeoutMs: 300 });
   time.runUntil(90);
   queue.release(['k'], true);
   t.deepEqual(log.splice(0), [0, 1], 'it has not waited for long');
@@ -156,7 +156,7 @@ test('a failure ends the wait of those who have seen no success for too long', (
   time.runUntil(400);
   queue.release(['k'], true);
   t.deepEqual(log.splice(0), [2, 3], 'there was a success in between');
-  take(4, ['k'], { patienceMs: 300 });
+  take(4, ['k'], { stallTimeoutMs: 300 });
   take(5);
   time.runUntil(701);
   queue.release(['k'], true);
@@ -190,7 +190,7 @@ test(`seed ${seed}: whatever callers do, each ends, and no two have a key at the
       const caller = {
         operation: 'set',
         endMs: random.chance(0.3) ? time.nowMs + 20 * random.float() : Number.POSITIVE_INFINITY,
-        patienceMs: random.chance(0.2) ? 5 : Number.POSITIVE_INFINITY,
+        stallTimeoutMs: random.chance(0.2) ? 5 : Number.POSITIVE_INFINITY,
         signal: aborter.signal,
       };
       openCount++;
