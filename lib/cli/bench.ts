@@ -17,13 +17,13 @@ import {
 } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { quote } from '../core/errors.ts';
-import type { Cluster, ClusterConfig, Replication } from '../index.ts';
+import type { Cluster, ClusterConfig } from '../index.ts';
 import { asInput, ExitStatus, InputError } from '../terminal/exit.ts';
 import { summaryHead, summaryRow } from '../terminal/latencies.ts';
 import { clusterLine, clusterOptionsOf } from '../terminal/options.ts';
 import { formatTable, type Output, plural } from '../terminal/output.ts';
-import { showProgress } from '../terminal/progress.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
+import { measureInRounds, ROUND_COUNT } from './bench/comparison.ts';
 import { figuresOf, type Measure } from './bench/figures.ts';
 import { type PhaseReport, runLoad, runTransactions } from './bench/phase.ts';
 import {
@@ -228,68 +228,4 @@ function readHead(file: string): string {
   } finally {
     closeSync(descriptor);
   }
-}
-
-// Compares settings of N, R and W in rounds. In each round every setting runs the same operations for a short time, because
-// the load of a machine changes while it measures. Every other round has the opposite order, so that the work that a setting
-// leaves behind does not always burden the same one.
-
-const ROUND_COUNT = 21;
-
-/** The plan of one setting in one round. */
-function planRound(plan: BenchPlan): BenchPlan {
-  const { operationCount, secondsMax } = plan.workload;
-  const workload = {
-    ...plan.workload,
-    operationCount: Math.ceil(operationCount / ROUND_COUNT),
-    secondsMax: secondsMax === null ? null : secondsMax / ROUND_COUNT,
-  };
-  return { ...plan, workload };
-}
-
-/**
- * @param isLoaded The cluster has the records, from an earlier comparison.
- * @returns for each setting, its rounds
- * @throws {InputError}
- */
-async function measureInRounds(
-  plan: BenchPlan,
-  settings: readonly Replication[],
-  cluster: Cluster,
-  isLoaded: boolean,
-  terminal: Terminal,
-): Promise<PhaseReport[][]> {
-  const round = planRound(plan);
-  const { operationCount } = round.workload;
-  const total = { ...plan.workload, operationCount: operationCount * (ROUND_COUNT + 1) };
-  const contestants = settings.map((replication) => {
-    const { n, r, w } = replication;
-    const name = `${plan.workload.table} ${n},${r},${w}`;
-    const options = { lastWriterWins: !plan.isVersioned, replication };
-    const store = cluster.bucket<Uint8Array>(name, options);
-    const source = new CoreWorkload(total, cluster.config.seed);
-    return { name, store, source, rounds: [] as PhaseReport[] };
-  });
-  for (const { name, store, source } of contestants) {
-    if (!isLoaded) await runLoad(plan, source, store, terminal);
-    else if ((await store.keys({ limit: 1 }).next()).done === true) {
-      throw new InputError(
-        `--no-load needs records in the bucket ${quote(name)}, but it is empty. Run the same comparison once without --no-load.`,
-      );
-    }
-  }
-  let doneCount = 0;
-  const runCount = (ROUND_COUNT + 1) * settings.length;
-  using _progress = showProgress('compare', runCount, () => doneCount);
-  for (let index = 0; index <= ROUND_COUNT; index++) {
-    const order = index % 2 === 0 ? contestants : contestants.toReversed();
-    for (const { store, source, rounds } of order) {
-      terminal.signal.throwIfAborted();
-      const report = await runTransactions(round, source, store, terminal);
-      // In the first round Node.js still compiles.
-      if (index > 0) rounds.push(report);
-      doneCount++;
-    }
-  }
-  return contestants.map(({ rounds }) => rounds);
 }

@@ -1,0 +1,74 @@
+/**
+ * Compares settings of N, R and W in rounds. In each round every setting runs the same operations for a short time, because
+ * the load of a machine changes while it measures. Every other round has the opposite order, so that the work that a setting
+ * leaves behind does not always burden the same one.
+ */
+
+import { quote } from '../../core/errors.ts';
+import type { Cluster, Replication } from '../../index.ts';
+import { InputError } from '../../terminal/exit.ts';
+import { showProgress } from '../../terminal/progress.ts';
+import type { Terminal } from '../../terminal/with-cluster.ts';
+import { CoreWorkload } from '../workload/core-workload.ts';
+import { type PhaseReport, runLoad, runTransactions } from './phase.ts';
+import type { BenchPlan } from './plan.ts';
+
+export const ROUND_COUNT = 21;
+
+/** The plan of one setting in one round. */
+function planRound(plan: BenchPlan): BenchPlan {
+  const { operationCount, secondsMax } = plan.workload;
+  const workload = {
+    ...plan.workload,
+    operationCount: Math.ceil(operationCount / ROUND_COUNT),
+    secondsMax: secondsMax === null ? null : secondsMax / ROUND_COUNT,
+  };
+  return { ...plan, workload };
+}
+
+/**
+ * @param isLoaded The cluster has the records, from an earlier comparison.
+ * @returns for each setting, its rounds
+ * @throws {InputError}
+ */
+export async function measureInRounds(
+  plan: BenchPlan,
+  settings: readonly Replication[],
+  cluster: Cluster,
+  isLoaded: boolean,
+  terminal: Terminal,
+): Promise<PhaseReport[][]> {
+  const round = planRound(plan);
+  const { operationCount } = round.workload;
+  const total = { ...plan.workload, operationCount: operationCount * (ROUND_COUNT + 1) };
+  const contestants = settings.map((replication) => {
+    const { n, r, w } = replication;
+    const name = `${plan.workload.table} ${n},${r},${w}`;
+    const options = { lastWriterWins: !plan.isVersioned, replication };
+    const store = cluster.bucket<Uint8Array>(name, options);
+    const source = new CoreWorkload(total, cluster.config.seed);
+    return { name, store, source, rounds: [] as PhaseReport[] };
+  });
+  for (const { name, store, source } of contestants) {
+    if (!isLoaded) await runLoad(plan, source, store, terminal);
+    else if ((await store.keys({ limit: 1 }).next()).done === true) {
+      throw new InputError(
+        `--no-load needs records in the bucket ${quote(name)}, but it is empty. Run the same comparison once without --no-load.`,
+      );
+    }
+  }
+  let doneCount = 0;
+  const runCount = (ROUND_COUNT + 1) * settings.length;
+  using _progress = showProgress('compare', runCount, () => doneCount);
+  for (let index = 0; index <= ROUND_COUNT; index++) {
+    const order = index % 2 === 0 ? contestants : contestants.toReversed();
+    for (const { store, source, rounds } of order) {
+      terminal.signal.throwIfAborted();
+      const report = await runTransactions(round, source, store, terminal);
+      // In the first round Node.js still compiles.
+      if (index > 0) rounds.push(report);
+      doneCount++;
+    }
+  }
+  return contestants.map(({ rounds }) => rounds);
+}
