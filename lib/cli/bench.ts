@@ -6,19 +6,9 @@
  * first to get its context.
  */
 
-import {
-  accessSync,
-  closeSync,
-  constants,
-  openSync,
-  readSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
-import { dirname, resolve } from 'node:path';
-import { quote } from '../core/errors.ts';
+import { resolve } from 'node:path';
 import type { Cluster, ClusterConfig } from '../index.ts';
-import { asInput, ExitStatus, InputError } from '../terminal/exit.ts';
+import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { summaryHead, summaryRow } from '../terminal/latencies.ts';
 import { clusterLine, clusterOptionsOf } from '../terminal/options.ts';
 import { formatTable, type Output, plural } from '../terminal/output.ts';
@@ -35,7 +25,8 @@ import {
   describeWorkload,
   settingsOf,
 } from './bench/plan.ts';
-import { commandOf, drawReport, REPORT_MARK, type Report } from './bench/report.ts';
+import { commandOf, drawReport, type Report } from './bench/report.ts';
+import { checkReportFile, writeReportFile } from './bench/report-file.ts';
 import { notesOf, tablesOf } from './bench/tables.ts';
 import { CoreWorkload } from './workload/core-workload.ts';
 import { operationKinds } from './workload/settings.ts';
@@ -185,47 +176,4 @@ function report(
     if (phase.notFound > 0) output.say(`${plural(phase.notFound, 'read')} found no record`);
   }
   output.result({ ...run, load, workload: plan.name, settings: settingsOf(plan, config) });
-}
-
-// The file of the report. An earlier report is replaced, and any other file is refused.
-
-/** The mark is among the first bytes. */
-const HEAD_BYTES = 1024;
-
-const REPORT_ADVICE = 'Pass --out the name of a new file in a writable directory.';
-
-/** Called before the measurement, since it would be a pity to fail after it. @throws {InputError} */
-function checkReportFile(file: string): void {
-  asInput(
-    `Cannot write the report to ${quote(file)}`,
-    () => {
-      if (/^$|[/\\]$/.test(file)) throw new Error('the path has no file name');
-      const found = statSync(file, { throwIfNoEntry: false });
-      accessSync(found === undefined ? dirname(file) : file, constants.W_OK);
-      if (found?.isDirectory() === true) throw new Error('the path is a directory');
-      if (found?.isFile() === true && found.size > 0 && !readHead(file).includes(REPORT_MARK)) {
-        throw new Error('the file exists and is not a benchmark report');
-      }
-    },
-    REPORT_ADVICE,
-  );
-}
-
-/** @throws {InputError} */
-function writeReportFile(file: string, text: string): void {
-  asInput(
-    `Cannot write the report to ${quote(file)}`,
-    () => writeFileSync(file, text),
-    REPORT_ADVICE,
-  );
-}
-
-function readHead(file: string): string {
-  const descriptor = openSync(file, 'r');
-  try {
-    const bytes = Buffer.alloc(HEAD_BYTES);
-    return bytes.toString('utf8', 0, readSync(descriptor, bytes));
-  } finally {
-    closeSync(descriptor);
-  }
 }
