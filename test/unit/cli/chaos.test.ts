@@ -1,6 +1,6 @@
 /** Faults for a cluster on threads, and the plan of `--chaos`. */
 import test from 'ava';
-import { drawChaosPlan } from '../../../lib/cli/chaos/chaos.ts';
+import { drawChaosPlan } from '../../../lib/cli/chaos/chaos-plan.ts';
 import { Faults, halves } from '../../../lib/cli/chaos/faults.ts';
 import { faultTarget } from '../../helpers/command/fault-target.ts';
 
