@@ -4,16 +4,13 @@
  * Invariant: faults happen in the order of the plan, while lines are added. Lines wait where a fault is due and the one
  * before it has not ended, so that a short file does not run past all faults.
  */
-import fs from 'node:fs';
-import path from 'node:path';
-import { blocksSuffix, storeFiles, storePathIn } from '../../../workers/internal.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { Prng } from '../../core/base/prng.ts';
 import type { Cluster, ClusterConfig } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
-import { plural } from '../../terminal/output.ts';
 import { CHAOS_NODES_MIN, type ChaosAction, type ChaosStep, drawChaosPlan } from './chaos-plan.ts';
 import type { Faults } from './faults.ts';
+import { damageFile, wipeFiles } from './file-faults.ts';
 import { isRepaired, waitUntilRepaired } from './repair.ts';
 
 /** How long a fault lasts at least, and at most, however many lines are added meanwhile. */
@@ -164,38 +161,5 @@ export class Chaos {
     this.isRepaired = isRepaired(report);
     const outcome = this.isRepaired ? 'all replicas repaired' : 'replicas still not repaired';
     onEvent(`${outcome} after ${seconds.toFixed(1)} s`);
-  }
-}
-
-// Destroys the files of a node that is down: all of them are deleted, or parts of one are overwritten.
-
-/** How many places of a file are overwritten, and how many bytes at each. */
-const PLACE_COUNT = 12;
-const PLACE_BYTES = 48;
-
-/** Deletes all files of a node, as if its disk had been replaced. @returns a description */
-function wipeFiles(directory: string, nodeId: string): string {
-  const files = storeFiles(nodeId).map((name) => path.join(directory, name));
-  const present = files.filter((file) => fs.existsSync(file));
-  for (const file of present) fs.rmSync(file);
-  return `wiped (${plural(present.length, 'file')})`;
-}
-
-/** Overwrites a node's store file, or its blocks if they are larger, with random bytes at random places. @returns a description */
-function damageFile(directory: string, nodeId: string, random: Prng): string {
-  const store = storePathIn(directory, nodeId);
-  const blockBytes = fs.statSync(store + blocksSuffix, { throwIfNoEntry: false })?.size ?? 0;
-  const file = blockBytes > fs.statSync(store).size ? store + blocksSuffix : store;
-  const descriptor = fs.openSync(file, 'r+');
-  try {
-    const { size } = fs.fstatSync(descriptor);
-    for (let count = 0; count < PLACE_COUNT; count++) {
-      const bytes = Uint8Array.from({ length: PLACE_BYTES }, () => random.int(256));
-      fs.writeSync(descriptor, bytes, 0, PLACE_BYTES, random.int(size - PLACE_BYTES));
-    }
-    fs.fsyncSync(descriptor);
-    return `data file corrupted (${plural(PLACE_COUNT * PLACE_BYTES, 'byte')} at ${PLACE_COUNT} offsets)`;
-  } finally {
-    fs.closeSync(descriptor);
   }
 }
