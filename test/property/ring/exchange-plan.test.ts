@@ -4,7 +4,7 @@
  */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import { planExchange } from '../../../lib/cli/paper/fig6-day.ts';
+import { planExchange } from '../../../lib/cli/paper/fig6-balancer.ts';
 import { nodeAddress } from '../../../lib/core/base/address.ts';
 import { createHashSeed } from '../../../lib/core/base/hash.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
@@ -12,7 +12,6 @@ import { createRing, type Ring } from '../../../lib/core/ring/ring.ts';
 import { applyChanges } from '../../../lib/core/ring/ring-change.ts';
 import { countCrowded } from '../../../lib/core/ring/spacing.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';
-import '../../helpers/runner/same-cases.ts';
 
 function ringOf(nodeCount: number, partitionCount: number, replicationFactor = 3): Ring {
   const members = equalMembers(nodeCount);
