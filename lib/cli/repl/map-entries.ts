@@ -1,10 +1,11 @@
 /** A map as the prompt reads and writes it: with the methods of a bucket. */
-import { formatItemKey, parseIndexValue, parseItemKey, textOf } from '../../core/base/json-form.ts';
+import { formatItemKey, parseIndexValue, parseItemKey } from '../../core/base/json-form.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { isRingletError } from '../../core/errors.ts';
 import type { ClusterMap } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import type { Entries } from './command.ts';
+import { bytesOfTyped, isJsonValue, shownValue } from './map-values.ts';
 
 /** Items of a map that show how its program writes them. */
 const SAMPLE_COUNT = 8;
@@ -86,42 +87,5 @@ function itemOfName(name: string): ItemKey {
     throw new InputError(
       `The key \`${name}\` starts like JSON but is not a valid JSON key. Check for a missing quote or bracket, and write a space inside brackets as \\u0020.`,
     );
-  }
-}
-
-// Values of a map as a person types and reads them.
-//
-// Invariant: programs that open the map without a codec can read whatever is typed, because text that is no JSON becomes a
-// JSON string. What is shown can be typed again and gives the same value.
-
-const encoder = new TextEncoder();
-
-/** @param isPlain The map's values are text that is no JSON: its program has another codec. */
-function bytesOfTyped(text: string, isPlain: boolean): Uint8Array {
-  return encoder.encode(isPlain || isJson(text) ? text : JSON.stringify(text));
-}
-
-/** Text, JSON in one line, or bytes in hex. */
-function shownValue(bytes: Uint8Array): string {
-  const text = textOf(bytes);
-  if (text === null) return `${Buffer.from(bytes).toString('hex')} (hex)`;
-  if (!text.startsWith('"') || !isJson(text)) return text;
-  const value = JSON.parse(text) as string;
-  // A string that looks like a number or an object keeps its quotes.
-  return isJson(value) ? text : value;
-}
-
-/** True if a program that opens the map without a codec can read the value. */
-function isJsonValue(bytes: Uint8Array): boolean {
-  const text = textOf(bytes);
-  return text !== null && isJson(text);
-}
-
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
   }
 }
