@@ -5,23 +5,15 @@
  */
 
 import { setImmediate } from 'node:timers/promises';
-import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
 import { storyLink } from '../../page/story-link.ts';
 import {
-  CORRUPT,
   createTraceFilter,
-  describeAddress,
-  describeKey,
-  describeRecord,
   joinObservers,
   MessageTrace,
-  type ObservedEnvelope,
   type RunPlan,
   reproduceCommand,
   type ShrinkProgress,
-  type StoredRecord,
   shrinking,
-  type WorldObserver,
 } from '../../sim/internal.ts';
 import type { Plan, SeedReport, World } from '../../simulator.ts';
 import { ExitStatus, endAtInterrupts } from '../../terminal/exit.ts';
@@ -30,6 +22,7 @@ import { showProgress } from '../../terminal/progress.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
 import { failureOf, pageLine, RunTotals, remarkFailure, sayFaults, wrapWords } from './report.ts';
 import run, { type RunResult, type SeedRunner, seedRunner } from './worker.ts';
+import { describeWorld, RecentKeys } from './world-dump.ts';
 
 interface ReplayOptions {
   readonly plan: Plan;
@@ -180,72 +173,4 @@ async function shrinkPlan(
 function shrunkSummary({ plan, violation, tried }: ShrinkProgress) {
   const { checker, message, step, timeMs } = violation ?? {};
   return { checker, message, step, timeMs, tried, command: reproduceCommand(plan) };
-}
-
-// Prints the state of a simulated world: what each node is doing, and which records it holds for some keys.
-
-interface KeyPlace {
-  readonly partition: PartitionId;
-  readonly key: RecordKey;
-}
-
-const KEY_COUNT_MAX = 8;
-
-/** Remembers the keys of the latest messages. */
-class RecentKeys {
-  /** The newest last. */
-  private readonly places = new Map<RecordKey, KeyPlace>();
-  readonly observer: WorldObserver = { onMessage: (envelope) => this.note(envelope) };
-
-  private note({ message }: ObservedEnvelope): void {
-    if (!('key' in message)) return;
-    const { partition, key } = message;
-    this.places.delete(key);
-    this.places.set(key, { partition, key });
-    const [oldest] = this.places.keys();
-    if (this.places.size > KEY_COUNT_MAX) this.places.delete(oldest!);
-  }
-
-  /** The newest first. */
-  list(): KeyPlace[] {
-    return [...this.places.values()].reverse();
-  }
-}
-
-/** Describes every node, then each key with the records of all nodes that are up and have it. */
-function describeWorld(world: World, keys: readonly KeyPlace[]): string[] {
-  const head = ['node', 'state', 'mailbox', 'requests', 'commits', 'durable commits', 'clock skew'];
-  const nodes = world.nodes.map((node) => describeNode(world, node));
-  return [
-    ...formatTable([head, ...nodes]),
-    ...keys.flatMap((place) => describePlace(world, place)),
-  ];
-}
-
-function describeNode(world: World, node: ActorAddress): string[] {
-  const name = describeAddress(node);
-  if (!world.isUp(node)) return [name, 'down'];
-  const cell = world.cell(node);
-  const { commitNumber, durableNumber } = cell.store;
-  return [
-    name,
-    world.isPaused(node) ? 'paused' : cell.awaitsFsync ? 'syncing' : 'up',
-    String(cell.mailbox.count),
-    String(world.node(node).queueDepth),
-    String(commitNumber),
-    String(durableNumber),
-    `${cell.wallSkewMs >= 0 ? '+' : ''}${cell.wallSkewMs.toFixed(0)} ms`,
-  ];
-}
-
-function describePlace(world: World, { partition, key }: KeyPlace): string[] {
-  const holders = world
-    .recordsOf(partition, key)
-    .filter(({ record }) => record !== null)
-    .map(({ node, record }) => `  ${describeAddress(node)}  ${describeStored(record)}`);
-  return [`p${partition} ${describeKey(key)}`, ...holders];
-}
-
-function describeStored(record: StoredRecord): string {
-  return record === CORRUPT ? 'corrupt' : describeRecord(record);
 }

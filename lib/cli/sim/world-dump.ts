@@ -1,0 +1,82 @@
+/**
+ * Prints the state of a simulated world: what each node is doing, and which records it holds for some keys.
+ */
+
+import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
+import {
+  CORRUPT,
+  describeAddress,
+  describeKey,
+  describeRecord,
+  type ObservedEnvelope,
+  type StoredRecord,
+  type WorldObserver,
+} from '../../sim/internal.ts';
+import type { World } from '../../simulator.ts';
+import { formatTable } from '../../terminal/output.ts';
+
+interface KeyPlace {
+  readonly partition: PartitionId;
+  readonly key: RecordKey;
+}
+
+const KEY_COUNT_MAX = 8;
+
+/** Remembers the keys of the latest messages. */
+export class RecentKeys {
+  /** The newest last. */
+  private readonly places = new Map<RecordKey, KeyPlace>();
+  readonly observer: WorldObserver = { onMessage: (envelope) => this.note(envelope) };
+
+  private note({ message }: ObservedEnvelope): void {
+    if (!('key' in message)) return;
+    const { partition, key } = message;
+    this.places.delete(key);
+    this.places.set(key, { partition, key });
+    const [oldest] = this.places.keys();
+    if (this.places.size > KEY_COUNT_MAX) this.places.delete(oldest!);
+  }
+
+  /** The newest first. */
+  list(): KeyPlace[] {
+    return [...this.places.values()].reverse();
+  }
+}
+
+/** Describes every node, then each key with the records of all nodes that are up and have it. */
+export function describeWorld(world: World, keys: readonly KeyPlace[]): string[] {
+  const head = ['node', 'state', 'mailbox', 'requests', 'commits', 'durable commits', 'clock skew'];
+  const nodes = world.nodes.map((node) => describeNode(world, node));
+  return [
+    ...formatTable([head, ...nodes]),
+    ...keys.flatMap((place) => describePlace(world, place)),
+  ];
+}
+
+function describeNode(world: World, node: ActorAddress): string[] {
+  const name = describeAddress(node);
+  if (!world.isUp(node)) return [name, 'down'];
+  const cell = world.cell(node);
+  const { commitNumber, durableNumber } = cell.store;
+  return [
+    name,
+    world.isPaused(node) ? 'paused' : cell.awaitsFsync ? 'syncing' : 'up',
+    String(cell.mailbox.count),
+    String(world.node(node).queueDepth),
+    String(commitNumber),
+    String(durableNumber),
+    `${cell.wallSkewMs >= 0 ? '+' : ''}${cell.wallSkewMs.toFixed(0)} ms`,
+  ];
+}
+
+function describePlace(world: World, { partition, key }: KeyPlace): string[] {
+  const holders = world
+    .recordsOf(partition, key)
+    .filter(({ record }) => record !== null)
+    .map(({ node, record }) => `  ${describeAddress(node)}  ${describeStored(record)}`);
+  return [`p${partition} ${describeKey(key)}`, ...holders];
+}
+
+function describeStored(record: StoredRecord): string {
+  return record === CORRUPT ? 'corrupt' : describeRecord(record);
+}
