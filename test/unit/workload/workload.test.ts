@@ -1,11 +1,7 @@
 /** The operations of a workload, and the runner that performs them. */
 import test from 'ava';
-import {
-  CoreWorkload,
-  createValuePool,
-  type Operation,
-  recordName,
-} from '../../../lib/cli/workload/core-workload.ts';
+import { CoreWorkload, type Operation } from '../../../lib/cli/workload/core-workload.ts';
+import { createValuePool, recordName } from '../../../lib/cli/workload/records.ts';
 import { resolveWorkload, type WorkloadSettings } from '../../../lib/cli/workload/settings.ts';
 import { ByteReader } from '../../../lib/core/base/bytes.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
