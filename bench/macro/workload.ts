@@ -5,8 +5,8 @@
 
 import { CoreWorkload, type Operation } from '../../lib/cli/workload/core-workload.ts';
 import type { Properties } from '../../lib/cli/workload/properties.ts';
-import { standardWorkloads } from '../../lib/cli/workload/properties.ts';
 import { resolveWorkload } from '../../lib/cli/workload/settings.ts';
+import { standardWorkloads } from '../../lib/cli/workload/standard-workloads.ts';
 import type { Bucket, Cluster, Durability } from '../../lib/index.ts';
 import { round } from '../../lib/terminal/output.ts';
 import type { Point } from '../harness/matrix.ts';

@@ -8,12 +8,7 @@ import { InputError } from '../../terminal/exit.ts';
 import { type ClusterArguments, clusterSettings } from '../../terminal/options.ts';
 import { formatCount, type Output, round } from '../../terminal/output.ts';
 import { readText, type TextForm } from '../text/text-input.ts';
-import {
-  type Properties,
-  parseOverride,
-  parseProperties,
-  standardWorkloads,
-} from '../workload/properties.ts';
+import { type Properties, parseOverride, parseProperties } from '../workload/properties.ts';
 import {
   operationKinds,
   resolveWorkload,
@@ -21,6 +16,7 @@ import {
   usedProperties,
   type WorkloadSettings,
 } from '../workload/settings.ts';
+import { standardWorkloads } from '../workload/standard-workloads.ts';
 
 /** The options, as commander parses them. */
 export interface BenchArguments extends ClusterArguments {
