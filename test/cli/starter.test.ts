@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import test from 'ava';
-import { isStartedByNpm } from '../../lib/terminal/exit.ts';
+import { isStartedByNpm } from '../../lib/terminal/npm-parent.ts';
 import { commandLine } from '../helpers/command/command.ts';
 
 const END_MS_MAX = 60_000;
