@@ -21,7 +21,7 @@
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { HostMemory } from '../../lib/api/client/host-memory.ts';
-import type { NodeStatus } from '../../lib/api/client/node-choice.ts';
+import type { NodeStatus } from '../../lib/api/client/node-selector.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { type ClusterConfig, threadCountOf } from '../../lib/core/config/cluster-config.ts';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';

@@ -28,7 +28,7 @@ import { decodeMembershipState, decodeRing } from '../../core/ring/membership-co
 import type { Ring } from '../../core/ring/ring.ts';
 import type { ClientLink, ClientTracer, EndListener } from './client-link.ts';
 import type { DirectReads } from './direct-reads.ts';
-import { NodeChoice, type NodeStatus } from './node-choice.ts';
+import { NodeSelector, type NodeStatus } from './node-selector.ts';
 import {
   ChangeRingRequest,
   type ClientPutResult,
@@ -75,7 +75,7 @@ const DIRECT_COUNT_MAX = 256;
 /** The internal client that routes requests to coordinator nodes and tracks their responses. */
 export class Client {
   private readonly options: ClientOptions;
-  private readonly nodes: NodeChoice;
+  private readonly nodes: NodeSelector;
   private readonly requests: ClientRequests;
   private isClosed = false;
   /** The reader of the shared-memory cache, or `null` if the host has no such cache. */
@@ -94,7 +94,7 @@ export class Client {
     this.ownDirect = options.direct ?? null;
     this.direct = this.ownDirect;
     const { address, ring, random, link, limits, onEnded = ignoreEnd } = options;
-    this.nodes = new NodeChoice({ ring, random, link });
+    this.nodes = new NodeSelector({ ring, random, link });
     const firstId = 1 + random.int(2 ** 20) * 2 ** 32;
     const { nodes } = this;
     this.requests = new ClientRequests({ address, link, nodes, limits, firstId, onEnded });

@@ -27,7 +27,7 @@ import {
 } from '../../core/protocol/messages.ts';
 import type { Linked, RequestList } from '../../core/runtime/request-list.ts';
 import type { ClientOperation, Reply } from './client-link.ts';
-import type { NodeChoice } from './node-choice.ts';
+import type { NodeSelector } from './node-selector.ts';
 import { putError, readError } from './request-errors.ts';
 
 /** Returns true for operations that may have been applied even if no response arrived. */
@@ -139,13 +139,13 @@ export abstract class Request implements Linked<Request> {
    * @param avoided Nodes to select only if there are no others.
    */
   abstract chooseNode(
-    nodes: NodeChoice,
+    nodes: NodeSelector,
     avoided: readonly ActorAddress[],
     nowMs: number,
   ): ActorAddress | null;
 
   /** Adjusts the message's quorums to the nodes that are currently excluded from quorums. */
-  fitQuorums(_: NodeChoice): void {}
+  fitQuorums(_: NodeSelector): void {}
 
   /**
    * Rechecks the successful reply to a strict request that was sent with lowered quorums. If an
@@ -153,7 +153,7 @@ export abstract class Request implements Linked<Request> {
    *
    * @returns the reply, or a failure in its place
    */
-  recount(_: NodeChoice, reply: Reply): Reply {
+  recount(_: NodeSelector, reply: Reply): Reply {
     return reply;
   }
 
@@ -262,7 +262,7 @@ abstract class ReadRequest extends Request {
   }
 
   chooseNode(
-    nodes: NodeChoice,
+    nodes: NodeSelector,
     avoided: readonly ActorAddress[],
     nowMs: number,
   ): ActorAddress | null {
@@ -271,11 +271,11 @@ abstract class ReadRequest extends Request {
     return nodes.coordinator('get', place, this.quorumsBy(nodes), null, avoided, nowMs);
   }
 
-  private quorumsBy(nodes: NodeChoice): Replication {
+  private quorumsBy(nodes: NodeSelector): Replication {
     return this.countsExcused ? this.replication : nodes.quorumsOf(this.place, this.replication);
   }
 
-  override fitQuorums(nodes: NodeChoice): void {
+  override fitQuorums(nodes: NodeSelector): void {
     const { r, pr } = this.quorumsBy(nodes);
     this.readQuorum = r;
     this.primaryQuorum = pr;
@@ -286,7 +286,7 @@ abstract class ReadRequest extends Request {
    * Turns a reply without a full quorum into a `moved` reply, which makes the client retry the
    * read.
    */
-  override recount(nodes: NodeChoice, reply: Reply): Reply {
+  override recount(nodes: NodeSelector, reply: Reply): Reply {
     const { kind } = reply;
     if (kind !== MessageKind.ClientGetReply && kind !== MessageKind.ClientScanReply) return reply;
     return reply.needed < this.quorumsBy(nodes).r ? { ...reply, status: 'moved' } : reply;
@@ -382,7 +382,7 @@ export interface ClientWrite {
   /** A prefix that is stored as part of the value. @default no bytes */
   readonly head?: Uint8Array;
   readonly context: VersionVector;
-  /** The preferred coordinator. See {@link NodeChoice.coordinator}. */
+  /** The preferred coordinator. See {@link NodeSelector.coordinator}. */
   readonly preferred: ActorAddress | 'first' | null;
   readonly lastWriterWins: boolean;
   /** The expiry time, as an integer Unix time in milliseconds. @default NO_EXPIRY */
@@ -464,7 +464,7 @@ export class PutRequest extends Request implements ClientPut {
   }
 
   chooseNode(
-    nodes: NodeChoice,
+    nodes: NodeSelector,
     avoided: readonly ActorAddress[],
     nowMs: number,
   ): ActorAddress | null {
@@ -477,7 +477,7 @@ export class PutRequest extends Request implements ClientPut {
     return nodes.coordinator('put', partition, replication, preferred, avoided, nowMs);
   }
 
-  override fitQuorums(nodes: NodeChoice): void {
+  override fitQuorums(nodes: NodeSelector): void {
     const { w, pw, dw = w } = nodes.quorumsOf(this.partition, this.replication);
     this.writeQuorum = w;
     this.primaryQuorum = pw;
@@ -485,7 +485,7 @@ export class PutRequest extends Request implements ClientPut {
     this.isLowered ||= w < this.replication.w;
   }
 
-  override recount(nodes: NodeChoice, reply: Reply): Reply {
+  override recount(nodes: NodeSelector, reply: Reply): Reply {
     if (reply.kind !== MessageKind.ClientPutReply) return reply;
     const { w: needed } = nodes.quorumsOf(this.partition, this.replication);
     return reply.received < needed ? { ...reply, status: 'quorum-unmet', needed } : reply;
@@ -559,7 +559,7 @@ export class RepairRequest extends Request implements RepairRange {
     this.onDone = onDone;
   }
 
-  chooseNode(nodes: NodeChoice): ActorAddress | null {
+  chooseNode(nodes: NodeSelector): ActorAddress | null {
     return nodes.firstOwner(this.partition, this.replicationFactor);
   }
 
@@ -598,7 +598,7 @@ export class ChangeRingRequest extends Request implements ChangeRing {
   }
 
   chooseNode(
-    nodes: NodeChoice,
+    nodes: NodeSelector,
     avoided: readonly ActorAddress[],
     nowMs: number,
   ): ActorAddress | null {

@@ -36,7 +36,7 @@ import {
 import { RequestList } from '../../core/runtime/request-list.ts';
 import { RequestTable } from '../../core/runtime/request-table.ts';
 import type { ClientLink, ClientTracer, EndListener, Reply } from './client-link.ts';
-import type { NodeChoice } from './node-choice.ts';
+import type { NodeSelector } from './node-selector.ts';
 import { type ClientRequest, isWriting, NO_NODES, NOT_SENT } from './request.ts';
 import {
   BACKPRESSURE_ADVICE,
@@ -88,7 +88,7 @@ const TABLE_PLACE_COUNT_MIN = 1024;
 interface ClientRequestsOptions {
   readonly address: ActorAddress;
   readonly link: ClientLink;
-  readonly nodes: NodeChoice;
+  readonly nodes: NodeSelector;
   readonly limits: ClientLimits;
   /** The ID of the first request. Later IDs count up from it. */
   readonly firstId: number;

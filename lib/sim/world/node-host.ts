@@ -11,7 +11,7 @@
  */
 import { Node } from '../../../actors/node.ts';
 import { type HostMemory, memoryOf } from '../../api/client/host-memory.ts';
-import type { NodeStatus } from '../../api/client/node-choice.ts';
+import type { NodeStatus } from '../../api/client/node-selector.ts';
 import { type ActorAddress, nodeAddress } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import type { Prng } from '../../core/base/prng.ts';

@@ -8,7 +8,7 @@ const requestIds = 'actors/replica/request-ids.ts';
 const putCore = 'actors/request/writes/put-core.ts';
 const mailbox = 'lib/core/runtime/mailbox.ts';
 const clientRequests = 'lib/api/client/requests.ts';
-const nodeChoice = 'lib/api/client/node-choice.ts';
+const nodeChoice = 'lib/api/client/node-selector.ts';
 
 export const requestMutants: readonly Mutant[] = [
   // ------------------------------------------------------------------------------- outcomes

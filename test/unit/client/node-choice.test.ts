@@ -2,11 +2,11 @@
 import test from 'ava';
 import {
   CUT_OFF_MS,
-  NodeChoice,
+  NodeSelector,
   SILENT_MS,
   Silence,
   WRITE_RETRY_MS,
-} from '../../../lib/api/client/node-choice.ts';
+} from '../../../lib/api/client/node-selector.ts';
 import {
   type ActorAddress,
   nodeAddress,
@@ -27,12 +27,12 @@ function ringOf(weights: readonly number[]): Ring {
   return createRing({ partitionCount: 8, replicationFactor: 3, members, hashSeed });
 }
 
-function open(ring = ringOf([1, 1, 1])): NodeChoice {
-  return new NodeChoice({ ring, random: new Prng(1), link: { threadOf: (node) => node } });
+function open(ring = ringOf([1, 1, 1])): NodeSelector {
+  return new NodeSelector({ ring, random: new Prng(1), link: { threadOf: (node) => node } });
 }
 
 /** The share of reads that each node gets, if all answer at once and report the work that they did. */
-function sharesOf(choice: NodeChoice, nowMs = 0): number[] {
+function sharesOf(choice: NodeSelector, nowMs = 0): number[] {
   const counts = [0, 0, 0];
   for (let done = 0; done < 3000; done++) {
     const node = choice.coordinator('get', partition, replication, null, [], nowMs)!;
@@ -60,7 +60,7 @@ test('a node of more weight gets more requests, also when a later ring gives it 
 });
 
 test('nodes that are down, silent or cut off are left out while there are others', (t) => {
-  const leaveOut: Record<string, (choice: NodeChoice, node: ActorAddress) => void> = {
+  const leaveOut: Record<string, (choice: NodeSelector, node: ActorAddress) => void> = {
     down: (choice, node) => choice.onMemberStatus(node, 'down'),
     silent: (choice, node) => choice.silence.onSent(node, 0),
     'cut off': (choice, node) => choice.silence.onCutOff(node, SILENT_MS),

@@ -8,7 +8,7 @@ import {
   type ClientPutResult,
   type RequestSettings,
 } from '../../../lib/api/client/client.ts';
-import { type NodeStatus, SILENT_MS } from '../../../lib/api/client/node-choice.ts';
+import { type NodeStatus, SILENT_MS } from '../../../lib/api/client/node-selector.ts';
 import {
   type ActorAddress,
   bucketPrefix,

@@ -35,7 +35,7 @@ export const WRITE_RETRY_MS = 60_000;
 /** A node that reported that it cannot reach a quorum is avoided for this long. */
 export const CUT_OFF_MS = 1000;
 
-interface NodeChoiceOptions {
+interface NodeSelectorOptions {
   readonly ring: Ring;
   readonly random: Prng;
   readonly link: Pick<ClientLink, 'threadOf'>;
@@ -48,10 +48,10 @@ interface NodeChoiceOptions {
  */
 export type NodeStatus = 'up' | 'down' | 'returning' | 'excused';
 
-export class NodeChoice {
+export class NodeSelector {
   readonly load = new LoadEstimates();
   readonly silence = new Silence();
-  private readonly options: NodeChoiceOptions;
+  private readonly options: NodeSelectorOptions;
   private readonly isDown = new Uint8Array(NODE_COUNT_MAX);
   downCount = 0;
   /** The nodes that the host is restarting. */
@@ -70,7 +70,7 @@ export class NodeChoice {
   private owners: readonly ActorAddress[] = [];
   private needed = 0;
 
-  constructor(options: NodeChoiceOptions) {
+  constructor(options: NodeSelectorOptions) {
     this.options = options;
     this.lists = new PreferenceLists(options.ring);
     this.disks = RingDisks.of(options.ring.members);
