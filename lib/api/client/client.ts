@@ -198,7 +198,7 @@ export class Client {
     onDone: (isRecalled: boolean) => void,
   ): void {
     const owners = this.nodes.lists.of(partition, settings.replication.n);
-    if (this.directFor(settings)?.areAnswering(owners, this.ring.epoch) === true) {
+    if (this.directFor(settings)?.areResponsive(owners, this.ring.epoch) === true) {
       this.options.onEnded?.('get', 0, false, NOT_SENT, null);
       this.endDirectly(true, onDone);
     } else onDone(false);

@@ -42,7 +42,7 @@ export class DirectReads {
    * Returns true if all these nodes would respond to a read immediately, and their links have
    * neither injected faults nor observers.
    */
-  areAnswering(owners: readonly ActorAddress[], ringEpoch: number): boolean {
+  areResponsive(owners: readonly ActorAddress[], ringEpoch: number): boolean {
     const { gate } = this;
     for (const node of owners) if (!gate.isAt(node, ringEpoch) || gate.isPaused(node)) return false;
     return gate.isOpen;

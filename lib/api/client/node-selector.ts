@@ -28,12 +28,12 @@ import { LoadEstimates } from '../../core/runtime/load.ts';
 import type { ClientLink } from './client-link.ts';
 
 /** A node is considered unresponsive after a request has waited this long for a reply. */
-export const SILENT_MS = 500;
+export const UNRESPONSIVE_MS = 500;
 const READ_RETRY_MS = 5000;
 export const WRITE_RETRY_MS = 60_000;
 
 /** A node that reported that it cannot reach a quorum is avoided for this long. */
-export const CUT_OFF_MS = 1000;
+export const ISOLATED_MS = 1000;
 
 interface NodeSelectorOptions {
   readonly ring: Ring;
@@ -50,7 +50,7 @@ export type NodeStatus = 'up' | 'down' | 'returning' | 'excused';
 
 export class NodeSelector {
   readonly load = new LoadEstimates();
-  readonly silence = new Silence();
+  readonly health = new NodeHealth();
   private readonly options: NodeSelectorOptions;
   private readonly isDown = new Uint8Array(NODE_COUNT_MAX);
   downCount = 0;
@@ -98,7 +98,7 @@ export class NodeSelector {
     this.downCount += isDown - this.isDown[member]!;
     this.outageCount += isDown;
     this.isDown[member] = isDown;
-    this.silence.onHeard(member);
+    this.health.onMessage(member);
     if (isDown === 1) this.load.reset(member);
   }
 
@@ -168,8 +168,8 @@ export class NodeSelector {
   }
 
   /** Returns true if a node is up and responsive. It may still be isolated from other nodes. */
-  isAnswering(node: ActorAddress, nowMs: number): boolean {
-    return this.isDown[node] === 0 && !this.silence.isSilent(node, nowMs);
+  isResponsive(node: ActorAddress, nowMs: number): boolean {
+    return this.isDown[node] === 0 && !this.health.isUnresponsive(node, nowMs);
   }
 
   /** Returns the member with this ID, or `null` if it is down or unknown. */
@@ -223,11 +223,11 @@ export class NodeSelector {
     retryMs: number,
   ): readonly ActorAddress[] {
     for (let index = 0; index < nodes.length; index++) {
-      if (this.silence.isAwake(nodes[index]!, nowMs, retryMs)) continue;
-      const others = nodes.filter((node) => this.silence.isAwake(node, nowMs, retryMs));
+      if (this.health.isHealthy(nodes[index]!, nowMs, retryMs)) continue;
+      const others = nodes.filter((node) => this.health.isHealthy(node, nowMs, retryMs));
       if (others.length > 0) return others;
       const heard = nodes.filter(
-        (node) => this.silence.isOnlyCutOff(node, nowMs) && !avoided.includes(node),
+        (node) => this.health.isOnlyIsolated(node, nowMs) && !avoided.includes(node),
       );
       return heard.length > 0 ? heard : nodes;
     }
@@ -243,37 +243,37 @@ export class NodeSelector {
 const NOT_SET = Number.POSITIVE_INFINITY;
 
 /** Tracks which nodes are unresponsive, and which are isolated from their peers. */
-export class Silence {
+export class NodeHealth {
   /** For each node, the send time of the first request since the node's last message. */
   private readonly sinceMs = new Float64Array(NODE_COUNT_MAX).fill(NOT_SET);
   /** For each node, the time until which it is considered isolated. */
-  private readonly cutOffUntilMs = new Float64Array(NODE_COUNT_MAX);
+  private readonly isolatedUntilMs = new Float64Array(NODE_COUNT_MAX);
 
   onSent(node: ActorAddress, nowMs: number): void {
     const sinceMs = this.sinceMs[node]!;
     if (sinceMs === NOT_SET) this.sinceMs[node] = nowMs;
     // This request is a probe. The node must stay unresponsive, or all other requests would go to
     // it too.
-    else if (nowMs - sinceMs >= READ_RETRY_MS) this.sinceMs[node] = nowMs - SILENT_MS;
+    else if (nowMs - sinceMs >= READ_RETRY_MS) this.sinceMs[node] = nowMs - UNRESPONSIVE_MS;
   }
 
   /** Marks a node as responsive. Call this for every message from it, and when it starts. */
-  onHeard(node: ActorAddress): void {
+  onMessage(node: ActorAddress): void {
     this.sinceMs[node] = NOT_SET;
   }
 
   /** Records that a node has reported that it cannot reach a quorum. */
-  onCutOff(node: ActorAddress, nowMs: number): void {
-    this.cutOffUntilMs[node] = nowMs + CUT_OFF_MS;
+  onIsolated(node: ActorAddress, nowMs: number): void {
+    this.isolatedUntilMs[node] = nowMs + ISOLATED_MS;
   }
 
-  isSilent(node: ActorAddress, nowMs: number): boolean {
+  isUnresponsive(node: ActorAddress, nowMs: number): boolean {
     const silenceMs = nowMs - this.sinceMs[node]!;
-    return silenceMs >= SILENT_MS && silenceMs < READ_RETRY_MS;
+    return silenceMs >= UNRESPONSIVE_MS && silenceMs < READ_RETRY_MS;
   }
 
-  isOnlyCutOff(node: ActorAddress, nowMs: number): boolean {
-    return nowMs < this.cutOffUntilMs[node]! && !this.isSilent(node, nowMs);
+  isOnlyIsolated(node: ActorAddress, nowMs: number): boolean {
+    return nowMs < this.isolatedUntilMs[node]! && !this.isUnresponsive(node, nowMs);
   }
 
   /**
@@ -281,8 +281,10 @@ export class Silence {
    *
    * @param retryMs An unresponsive node is probed this long after its first unanswered request.
    */
-  isAwake(node: ActorAddress, nowMs: number, retryMs: number): boolean {
+  isHealthy(node: ActorAddress, nowMs: number, retryMs: number): boolean {
     const silenceMs = nowMs - this.sinceMs[node]!;
-    return nowMs >= this.cutOffUntilMs[node]! && (silenceMs < SILENT_MS || silenceMs >= retryMs);
+    return (
+      nowMs >= this.isolatedUntilMs[node]! && (silenceMs < UNRESPONSIVE_MS || silenceMs >= retryMs)
+    );
   }
 }

@@ -87,7 +87,7 @@ export abstract class Request implements Linked<Request> {
   /** The number of times that a node has redirected the request to another node. */
   redirectCount = 0;
   /** The nodes that reported that they cannot reach a quorum for this request. */
-  cutOff: readonly ActorAddress[] = NO_NODES;
+  isolatedNodes: readonly ActorAddress[] = NO_NODES;
   /**
    * Earlier coordinators of this request that were unresponsive or isolated, but may still respond.
    */
@@ -267,7 +267,7 @@ abstract class ReadRequest extends Request {
     nowMs: number,
   ): ActorAddress | null {
     const { place, reader } = this;
-    if (reader !== null && nodes.isAnswering(reader, nowMs)) return reader;
+    if (reader !== null && nodes.isResponsive(reader, nowMs)) return reader;
     return nodes.coordinator('get', place, this.quorumsBy(nodes), null, avoided, nowMs);
   }
 

@@ -62,7 +62,7 @@ export type ClientLimits = Pick<
 const REDIRECT_COUNT_MAX = 16;
 
 /** A request fails once this many nodes have reported that they cannot reach a quorum. */
-const CUT_OFF_COUNT_MAX = 3;
+const ISOLATED_COUNT_MAX = 3;
 
 /**
  * A queued request fails if no node has responded to anything for this many times its timeout. With
@@ -258,7 +258,7 @@ export class ClientRequests {
     const sent = isNamed ? routedTo(address, message) : message;
     if (!link.send(address, coordinator, sent)) return false;
     nodes.load.onSent(coordinator);
-    nodes.silence.onSent(coordinator, nowMs);
+    nodes.health.onSent(coordinator, nowMs);
     request.coordinator = coordinator;
     request.lastSentMs = nowMs;
     request.deadlineMs = deadlineMs;
@@ -341,7 +341,7 @@ export class ClientRequests {
   receive(source: ActorAddress, answer: Reply): void {
     // Every reply shows that the node is responsive, and most also report its load.
     const { nodes, link } = this.options;
-    nodes.silence.onHeard(source);
+    nodes.health.onMessage(source);
     if ('load' in answer) nodes.load.onReply(source, answer.load);
 
     // A late or duplicate reply belongs to a request that has already finished.
@@ -389,8 +389,8 @@ export class ClientRequests {
   onStalled(source: ActorAddress, { requestId, versioned: made }: RequestStalled): void {
     const { nodes, link } = this.options;
     const nowMs = link.nowMs();
-    nodes.silence.onHeard(source);
-    nodes.silence.onCutOff(source, nowMs);
+    nodes.health.onMessage(source);
+    nodes.health.onIsolated(source, nowMs);
     const request = this.table.get(requestId);
     if (request === null || request.coordinator !== source) return;
     if (request.settings.coordinatorId !== undefined) return;
@@ -411,7 +411,7 @@ export class ClientRequests {
     const isUnavailable = reply.status === 'unavailable' || isFull;
     if (!hasMoved && !isUnavailable && reply.status !== 'overloaded') return false;
     if (isUnavailable) {
-      this.options.nodes.silence.onCutOff(source, nowMs);
+      this.options.nodes.health.onIsolated(source, nowMs);
       return this.askAnother(request, nowMs);
     }
     // If the client's queue is disabled, a request that an overloaded node rejects is not retried.
@@ -436,11 +436,11 @@ export class ClientRequests {
     { load }: ClientPutReply,
     nowMs: number,
   ): boolean {
-    const { disks, membersUp, silence } = this.options.nodes;
+    const { disks, membersUp, health } = this.options.nodes;
     request.hasMetFullDisk = true;
     if (load > 0 || request.isDoubtful) return true;
     if (disks === null) return false;
-    for (const node of membersUp) if (!disks.areApart(source, node)) silence.onCutOff(node, nowMs);
+    for (const node of membersUp) if (!disks.areApart(source, node)) health.onIsolated(node, nowMs);
     return true;
   }
 
@@ -450,10 +450,10 @@ export class ClientRequests {
    */
   private askAnother(request: ClientRequest, nowMs: number): boolean {
     if (request.settings.coordinatorId !== undefined) return false;
-    request.cutOff = [...request.cutOff, request.coordinator];
-    if (request.cutOff.length >= CUT_OFF_COUNT_MAX) return false;
-    const node = this.choose(request, request.cutOff, nowMs);
-    if (node === null || request.cutOff.includes(node)) return false;
+    request.isolatedNodes = [...request.isolatedNodes, request.coordinator];
+    if (request.isolatedNodes.length >= ISOLATED_COUNT_MAX) return false;
+    const node = this.choose(request, request.isolatedNodes, nowMs);
+    if (node === null || request.isolatedNodes.includes(node)) return false;
     return this.send(request, node, nowMs, request.deadlineMs);
   }
 
@@ -517,7 +517,7 @@ export class ClientRequests {
   private askSecondNode(request: ClientRequest, nowMs: number): void {
     const { coordinator, mayAskSecondNode } = request;
     const { nodes } = this.options;
-    if (!mayAskSecondNode || !nodes.silence.isSilent(coordinator, nowMs)) return;
+    if (!mayAskSecondNode || !nodes.health.isUnresponsive(coordinator, nowMs)) return;
     request.mayAskSecondNode = false;
     const other = this.choose(request, [coordinator], nowMs);
     if (other === null || other === coordinator) return;

@@ -1,10 +1,10 @@
 /** Which node a client sends a request to, as the ring and what it hears of the nodes change. */
 import test from 'ava';
 import {
-  CUT_OFF_MS,
+  ISOLATED_MS,
+  NodeHealth,
   NodeSelector,
-  SILENT_MS,
-  Silence,
+  UNRESPONSIVE_MS,
   WRITE_RETRY_MS,
 } from '../../../lib/api/client/node-selector.ts';
 import {
@@ -62,28 +62,28 @@ test('a node of more weight gets more requests, also when a later ring gives it 
 test('nodes that are down, silent or cut off are left out while there are others', (t) => {
   const leaveOut: Record<string, (choice: NodeSelector, node: ActorAddress) => void> = {
     down: (choice, node) => choice.onMemberStatus(node, 'down'),
-    silent: (choice, node) => choice.silence.onSent(node, 0),
-    'cut off': (choice, node) => choice.silence.onCutOff(node, SILENT_MS),
+    silent: (choice, node) => choice.health.onSent(node, 0),
+    'cut off': (choice, node) => choice.health.onIsolated(node, UNRESPONSIVE_MS),
   };
   for (const [how, apply] of Object.entries(leaveOut)) {
     const choice = open();
     apply(choice, b);
-    const [ofA, ofB, ofC] = sharesOf(choice, SILENT_MS);
+    const [ofA, ofB, ofC] = sharesOf(choice, UNRESPONSIVE_MS);
     t.is(ofB, 0, how);
     t.true(ofA! > 0 && ofC! > 0, how);
     apply(choice, a);
     apply(choice, c);
-    const last = choice.coordinator('get', partition, replication, null, [], SILENT_MS);
+    const last = choice.coordinator('get', partition, replication, null, [], UNRESPONSIVE_MS);
     t.is(last === null, how === 'down', `${how}: all of them`);
   }
 });
 
 test('nodes that are cut off come before one that is silent', (t) => {
   const choice = open();
-  choice.silence.onSent(c, 0);
-  for (const node of [a, b, c]) choice.silence.onCutOff(node, SILENT_MS);
-  t.is(sharesOf(choice, SILENT_MS)[2], 0);
-  t.is(choice.coordinator('get', partition, replication, null, [a, b], SILENT_MS), c);
+  choice.health.onSent(c, 0);
+  for (const node of [a, b, c]) choice.health.onIsolated(node, UNRESPONSIVE_MS);
+  t.is(sharesOf(choice, UNRESPONSIVE_MS)[2], 0);
+  t.is(choice.coordinator('get', partition, replication, null, [a, b], UNRESPONSIVE_MS), c);
 });
 
 test('a node that is asked by its name must be a member and up', (t) => {
@@ -114,43 +114,43 @@ test('a read waits for an owner that starts again, and leaves nodes alone that l
 // --- silence -------------------------------------------------------------------------------------
 
 test('a node is silent while its oldest request has no answer for too long', (t) => {
-  const silence = new Silence();
+  const silence = new NodeHealth();
   silence.onSent(a, 100);
   silence.onSent(a, 300);
-  t.false(silence.isSilent(a, 99 + SILENT_MS));
-  t.true(silence.isSilent(a, 100 + SILENT_MS));
-  t.false(silence.isSilent(b, 100 + SILENT_MS), 'nothing was asked of it');
-  silence.onHeard(a);
-  t.false(silence.isSilent(a, 100 + SILENT_MS));
+  t.false(silence.isUnresponsive(a, 99 + UNRESPONSIVE_MS));
+  t.true(silence.isUnresponsive(a, 100 + UNRESPONSIVE_MS));
+  t.false(silence.isUnresponsive(b, 100 + UNRESPONSIVE_MS), 'nothing was asked of it');
+  silence.onMessage(a);
+  t.false(silence.isUnresponsive(a, 100 + UNRESPONSIVE_MS));
 });
 
 test('a node that stays silent is tried again and again', (t) => {
-  const silence = new Silence();
+  const silence = new NodeHealth();
   silence.onSent(a, 0);
   let tryCount = 0;
   for (let nowMs = 0; nowMs < 60_000; nowMs += 10) {
-    if (silence.isSilent(a, nowMs)) continue;
+    if (silence.isUnresponsive(a, nowMs)) continue;
     silence.onSent(a, nowMs);
     tryCount++;
   }
   // All requests of the first half second, and then one every 4.5 seconds.
   t.true(tryCount > 50 && tryCount <= 65, `${tryCount}`);
-  t.false(silence.isAwake(a, 60_000, WRITE_RETRY_MS), 'reads try it, so that writes need not');
+  t.false(silence.isHealthy(a, 60_000, WRITE_RETRY_MS), 'reads try it, so that writes need not');
 });
 
 test('without reads, a write tries the node again, after a longer time', (t) => {
-  const silence = new Silence();
+  const silence = new NodeHealth();
   silence.onSent(a, 0);
-  t.false(silence.isAwake(a, WRITE_RETRY_MS - 1, WRITE_RETRY_MS));
-  t.true(silence.isAwake(a, WRITE_RETRY_MS, WRITE_RETRY_MS));
+  t.false(silence.isHealthy(a, WRITE_RETRY_MS - 1, WRITE_RETRY_MS));
+  t.true(silence.isHealthy(a, WRITE_RETRY_MS, WRITE_RETRY_MS));
   silence.onSent(a, WRITE_RETRY_MS);
-  t.false(silence.isAwake(a, WRITE_RETRY_MS, WRITE_RETRY_MS), 'one write, not all');
+  t.false(silence.isHealthy(a, WRITE_RETRY_MS, WRITE_RETRY_MS), 'one write, not all');
 });
 
 test('a node that is cut off is tried again after a while, and answers its own copy meanwhile', (t) => {
-  const silence = new Silence();
-  silence.onCutOff(a, 100);
-  t.false(silence.isAwake(a, 99 + CUT_OFF_MS, WRITE_RETRY_MS));
-  t.false(silence.isSilent(a, 101));
-  t.true(silence.isAwake(a, 100 + CUT_OFF_MS, WRITE_RETRY_MS));
+  const silence = new NodeHealth();
+  silence.onIsolated(a, 100);
+  t.false(silence.isHealthy(a, 99 + ISOLATED_MS, WRITE_RETRY_MS));
+  t.false(silence.isUnresponsive(a, 101));
+  t.true(silence.isHealthy(a, 100 + ISOLATED_MS, WRITE_RETRY_MS));
 });

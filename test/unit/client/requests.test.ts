@@ -8,7 +8,7 @@ import {
   type ClientPutResult,
   type RequestSettings,
 } from '../../../lib/api/client/client.ts';
-import { type NodeStatus, SILENT_MS } from '../../../lib/api/client/node-selector.ts';
+import { type NodeStatus, UNRESPONSIVE_MS } from '../../../lib/api/client/node-selector.ts';
 import {
   type ActorAddress,
   bucketPrefix,
@@ -672,7 +672,7 @@ test('a write that may be applied twice goes to a second node if the first is si
   fixture.put(1, {}, 8, true);
   fixture.put(2);
   const [first, other] = fixture.sent;
-  fixture.pass(SILENT_MS);
+  fixture.pass(UNRESPONSIVE_MS);
   const again = fixture.sent.filter(({ message }) => message === first!.message);
   t.is(again.length, 2);
   t.not(again[1]!.target, first!.target);
@@ -691,7 +691,7 @@ test('the second node is another one, also if all are silent', (t) => {
   const fixture = new Fixture();
   const count = 30;
   for (let number = 0; number < count; number++) fixture.put(number, {}, 8, true);
-  fixture.pass(SILENT_MS);
+  fixture.pass(UNRESPONSIVE_MS);
   for (const { message, target } of fixture.sent.slice(0, count)) {
     const again = fixture.sent.slice(count).filter((other) => other.message === message);
     t.true(again.length === 1 && again[0]!.target !== target);
@@ -701,7 +701,7 @@ test('the second node is another one, also if all are silent', (t) => {
 test('a write that went to a second node is in doubt, even if that node refuses it', (t) => {
   const fixture = new Fixture();
   fixture.put(1, {}, 8, true);
-  fixture.pass(SILENT_MS);
+  fixture.pass(UNRESPONSIVE_MS);
   fixture.sent.shift();
   fixture.answer('overloaded');
   fixture.pass(TIMEOUT_MS);
