@@ -130,7 +130,7 @@ export class Client {
 
   /** Handles the loss of the host. Reads wait for {@link moveTo}, and writes in flight fail. */
   leaveHost(): void {
-    this.requests.keepReads();
+    this.requests.requeueReads();
     for (const { address } of this.ring.members) this.onMemberStatus(address, 'returning');
   }
 

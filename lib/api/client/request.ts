@@ -104,7 +104,7 @@ export abstract class Request implements Linked<Request> {
   /** True if the timeout starts at the call instead of at the first send. */
   countsWaiting: boolean;
   /** The queue in which the request waits to be sent, or `null` once it is in flight. */
-  heldIn: RequestList<ClientRequest> | null = null;
+  queuedIn: RequestList<ClientRequest> | null = null;
   previous: this | null = null;
   next: this | null = null;
 
@@ -171,7 +171,7 @@ export abstract class Request implements Linked<Request> {
   /** True if the request has had no effect so far, so an error at this point is definite. */
   get isUndone(): boolean {
     if (!isWriting(this.operation)) return true;
-    return !this.isDoubtful && (this.heldIn !== null || this.refusal !== null);
+    return !this.isDoubtful && (this.queuedIn !== null || this.refusal !== null);
   }
 }
 

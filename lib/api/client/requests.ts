@@ -8,7 +8,7 @@
  * Invariants:
  * 1. Every request finishes exactly once. A request in flight finishes no later than the first
  *    sweep after its deadline. A queued request fails when no node has responded to any request for
- *    {@link HELD_TIMEOUTS_MAX} times its timeout.
+ *    {@link QUEUED_TIMEOUTS_MAX} times its timeout.
  * 2. A request fails immediately when the last coordinator that could still respond fails or stops.
  * 3. If a coordinator is unresponsive, a read is hedged: it is sent to a second node, once. A write
  *    is hedged only if it is idempotent. If a coordinator reports that it is isolated, the client
@@ -68,7 +68,7 @@ const ISOLATED_COUNT_MAX = 3;
  * A queued request fails if no node has responded to anything for this many times its timeout. With
  * a factor of 1, one slow request that fills the window would fail all requests behind it.
  */
-const HELD_TIMEOUTS_MAX = 3;
+const QUEUED_TIMEOUTS_MAX = 3;
 
 /**
  * A request that overloaded nodes keep rejecting fails after this many times its timeout. An
@@ -103,12 +103,12 @@ export class ClientRequests {
   private lastId: number;
   private readonly nextId = () => ++this.lastId as RequestId;
   private readonly sent = new RequestList<ClientRequest>();
-  private readonly held = new RequestList<ClientRequest>();
+  private readonly queued = new RequestList<ClientRequest>();
   /** The requests that have no quorum of live nodes, and wait for nodes to restart. */
   private readonly awaiting = new RequestList<ClientRequest>();
-  private heldBytes = 0;
+  private queuedBytes = 0;
   /** A lower bound for the deadlines of all queued requests. */
-  private heldDueMs = Number.POSITIVE_INFINITY;
+  private queuedDueMs = Number.POSITIVE_INFINITY;
   /** The time of the last response from any node that was not a timeout. */
   private answeredMs = 0;
   /** For each node, the time of its last response that was not a timeout. */
@@ -154,10 +154,10 @@ export class ClientRequests {
 
     // The request is sent only if the window has room and no earlier request is queued.
     const { bytes, isThrottled, settings } = request;
-    const mayBegin = !isThrottled || (this.held.count === 0 && this.window.hasRoom(bytes));
+    const mayBegin = !isThrottled || (this.queued.count === 0 && this.window.hasRoom(bytes));
     const isSent = coordinator !== null && mayBegin && this.sendFirst(request, coordinator, nowMs);
-    const list = coordinator === null ? this.awaiting : this.held;
-    if (!isSent && !this.hold(request, list)) {
+    const list = coordinator === null ? this.awaiting : this.queued;
+    if (!isSent && !this.enqueue(request, list)) {
       this.table.remove(request);
       const problem = `${callName(request.caller)}: the client's request queue is full, with ${this.table.count} requests pending (\`limits.clientHeldCountMax\`, \`limits.clientHeldBytesMax\`)`;
       const advice = BACKPRESSURE_ADVICE;
@@ -218,7 +218,7 @@ export class ClientRequests {
   private listen(request: ClientRequest, signal: AbortSignal): void {
     request.onAbort = () => {
       this.fail(request, abortError(callName(request.caller), signal, request.isUndone));
-      this.sendHeld();
+      this.sendQueued();
     };
     signal.addEventListener('abort', request.onAbort);
   }
@@ -230,7 +230,7 @@ export class ClientRequests {
     request.firstSentMs = request.countsWaiting ? request.openedMs : nowMs;
     const deadlineMs = request.firstSentMs + request.settings.timeoutMs;
     if (!this.send(request, coordinator, nowMs, deadlineMs)) return false;
-    this.release(request);
+    this.dequeue(request);
     this.sent.add(request);
     if (request.isThrottled) this.window.onBegun(request.bytes);
     return true;
@@ -267,52 +267,52 @@ export class ClientRequests {
   }
 
   /** Queues a request in the client. Returns `false` if the queue is full. */
-  private hold(request: ClientRequest, list: RequestList<ClientRequest>): boolean {
+  private enqueue(request: ClientRequest, list: RequestList<ClientRequest>): boolean {
     const { clientHeldCountMax, clientHeldBytesMax } = this.options.limits;
-    const { held } = this;
+    const { queued } = this;
     // The application may issue requests for a long time before it yields to the event loop. Flush
     // now, so that the nodes can start on those that fit in the window.
-    if (held.count === 0) this.options.link.flush();
-    const count = held.count + this.awaiting.count;
+    if (queued.count === 0) this.options.link.flush();
+    const count = queued.count + this.awaiting.count;
     if (!request.isThrottled || count >= clientHeldCountMax) return false;
-    if (this.heldBytes + request.bytes > clientHeldBytesMax) return false;
-    this.heldBytes += request.bytes;
+    if (this.queuedBytes + request.bytes > clientHeldBytesMax) return false;
+    this.queuedBytes += request.bytes;
     this.keepIn(list, request);
     return true;
   }
 
   private keepIn(list: RequestList<ClientRequest>, request: ClientRequest): void {
     list.add(request);
-    request.heldIn = list;
+    request.queuedIn = list;
     if (list === this.awaiting) request.countsWaiting = true;
-    this.heldDueMs = Math.min(this.heldDueMs, this.heldDeadlineOf(request));
+    this.queuedDueMs = Math.min(this.queuedDueMs, this.queuedDeadlineOf(request));
   }
 
   /** Removes a request from its queue. Returns `false` if it was not queued. */
-  private release(request: ClientRequest): boolean {
-    if (request.heldIn === null) return false;
-    request.heldIn.remove(request);
-    request.heldIn = null;
-    this.heldBytes -= request.bytes;
+  private dequeue(request: ClientRequest): boolean {
+    if (request.queuedIn === null) return false;
+    request.queuedIn.remove(request);
+    request.queuedIn = null;
+    this.queuedBytes -= request.bytes;
     return true;
   }
 
   /** Moves a queued request to the end of another queue. */
   private moveTo(list: RequestList<ClientRequest>, request: ClientRequest): void {
-    request.heldIn!.remove(request);
+    request.queuedIn!.remove(request);
     this.keepIn(list, request);
   }
 
   /** Retries the requests that are waiting for nodes. Call this whenever a node starts or stops. */
   onNodesChanged(): void {
     if (this.awaiting.count === 0) return;
-    for (const request of this.awaiting.all()) this.moveTo(this.held, request);
-    this.sendHeld();
+    for (const request of this.awaiting.all()) this.moveTo(this.queued, request);
+    this.sendQueued();
   }
 
   /** Sends queued requests until the send window is full. */
-  private sendHeld(): void {
-    for (let { first } = this.held; first !== null; first = this.held.first) {
+  private sendQueued(): void {
+    for (let { first } = this.queued; first !== null; first = this.queued.first) {
       if (this.isClosed || !this.window.hasRoom(first.bytes)) return;
       const { link } = this.options;
       const nowMs = link.nowMs();
@@ -330,10 +330,10 @@ export class ClientRequests {
    * Returns the deadline of a queued request. Each response from a node extends it, unless the
    * request's timeout started at the call.
    */
-  private heldDeadlineOf({ countsWaiting, openedMs, settings }: ClientRequest): number {
+  private queuedDeadlineOf({ countsWaiting, openedMs, settings }: ClientRequest): number {
     const { timeoutMs } = settings;
     if (countsWaiting) return openedMs + timeoutMs;
-    return Math.max(openedMs, this.answeredMs) + HELD_TIMEOUTS_MAX * timeoutMs;
+    return Math.max(openedMs, this.answeredMs) + QUEUED_TIMEOUTS_MAX * timeoutMs;
   }
 
   // ------------------------------------------------------------------------------- responses
@@ -379,7 +379,7 @@ export class ClientRequests {
     // The first response may come from an earlier coordinator.
     request.coordinator = source;
     if (this.end(request, nowMs, hasFailed, reply)) request.settle(reply);
-    if (this.held.count > 0) this.sendHeld();
+    if (this.queued.count > 0) this.sendQueued();
   }
 
   /**
@@ -494,8 +494,8 @@ export class ClientRequests {
       else if (request.refusal === null) this.askSecondNode(request, nowMs);
       else if (againCount++ < this.window.size) this.resend(request, nowMs);
     }
-    if (nowMs >= this.heldDueMs) this.endHeld(nowMs);
-    this.sendHeld();
+    if (nowMs >= this.queuedDueMs) this.expireQueued(nowMs);
+    this.sendQueued();
   }
 
   private endOverdue(request: ClientRequest, nowMs: number): void {
@@ -526,15 +526,15 @@ export class ClientRequests {
     request.onRepeated();
   }
 
-  private endHeld(nowMs: number): void {
-    this.heldDueMs = Number.POSITIVE_INFINITY;
-    for (const request of [...this.awaiting.all(), ...this.held.all()]) {
-      const dueMs = this.heldDeadlineOf(request);
+  private expireQueued(nowMs: number): void {
+    this.queuedDueMs = Number.POSITIVE_INFINITY;
+    for (const request of [...this.awaiting.all(), ...this.queued.all()]) {
+      const dueMs = this.queuedDeadlineOf(request);
       if (nowMs < dueMs) {
-        this.heldDueMs = Math.min(this.heldDueMs, dueMs);
+        this.queuedDueMs = Math.min(this.queuedDueMs, dueMs);
         continue;
       }
-      if (request.heldIn === this.awaiting) {
+      if (request.queuedIn === this.awaiting) {
         this.fail(request, this.unavailable(request));
         continue;
       }
@@ -559,28 +559,28 @@ export class ClientRequests {
         : 'See `cluster.events.recent` for why it stopped.';
       this.fail(request, new RingletError('RINGLET_NODE_STOPPED', problem, { definite, advice }));
     }
-    this.sendHeld();
+    this.sendQueued();
   }
 
   /**
    * Requeues the reads in flight during a failover, so that they are resent to the new host. Call
    * this before the nodes are reported as down.
    */
-  keepReads(): void {
+  requeueReads(): void {
     for (const request of this.sent.all()) {
       const { bytes, isThrottled, operation, settings } = request;
       if (!isThrottled || isWriting(operation) || settings.coordinatorId !== undefined) continue;
       this.sent.remove(request);
       this.window.onEnded(bytes);
       request.earlier = NO_NODES;
-      this.heldBytes += bytes;
+      this.queuedBytes += bytes;
       this.keepIn(this.awaiting, request);
     }
   }
 
   close(): void {
     this.isClosed = true;
-    for (const request of [...this.sent.all(), ...this.held.all(), ...this.awaiting.all()]) {
+    for (const request of [...this.sent.all(), ...this.queued.all(), ...this.awaiting.all()]) {
       const problem = `${callName(request.caller)}: the cluster was closed before the request finished`;
       const definite = request.isUndone;
       const advice = 'Await all requests before you call close().';
@@ -602,7 +602,7 @@ export class ClientRequests {
     end: Reply | RingletError,
   ): boolean {
     if (!this.table.remove(request)) return false;
-    if (!this.release(request)) {
+    if (!this.dequeue(request)) {
       this.sent.remove(request);
       if (request.isThrottled) this.window.onEnded(request.bytes);
     }

@@ -113,7 +113,7 @@ export const requestMutants: readonly Mutant[] = [
     changes: [
       {
         file: clientRequests,
-        replace: 'if (nowMs >= this.heldDueMs) this.endHeld(nowMs);',
+        replace: 'if (nowMs >= this.queuedDueMs) this.expireQueued(nowMs);',
         by: '',
       },
     ],
