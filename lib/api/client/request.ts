@@ -81,9 +81,9 @@ export abstract class Request implements Linked<Request> {
    * The reply with which the coordinator rejected the request, or `null` while a response is
    * awaited. The next sweep resends a rejected request.
    */
-  refusal: Reply | null = null;
+  rejection: Reply | null = null;
   /** True if the request may be hedged: sent to a second node when the first is unresponsive. */
-  mayAskSecondNode: boolean;
+  mayHedge: boolean;
   /** The number of times that a node has redirected the request to another node. */
   redirectCount = 0;
   /** The nodes that reported that they cannot reach a quorum for this request. */
@@ -95,9 +95,9 @@ export abstract class Request implements Linked<Request> {
   /**
    * True if some node may have stored the write, so a rejection by another node is not definite.
    */
-  isDoubtful = false;
+  mayHaveApplied = false;
   /** True if a node has rejected the write because its disk is full. */
-  hasMetFullDisk = false;
+  sawFullDisk = false;
   /** True if the request was sent with lowered quorums, because some replica nodes are excluded. */
   isLowered = false;
   onAbort: (() => void) | null = null;
@@ -120,7 +120,7 @@ export abstract class Request implements Linked<Request> {
     this.bytes = bytes;
     this.reject = reject;
     this.countsWaiting = settings.countsWaiting ?? false;
-    this.mayAskSecondNode = operation === 'get' || operation === 'scan';
+    this.mayHedge = operation === 'get' || operation === 'scan';
   }
 
   /** The API method to name in error messages. */
@@ -163,15 +163,15 @@ export abstract class Request implements Linked<Request> {
   onMade(_: VersionedWrite): void {}
 
   /** Called when the request is hedged, because its first coordinator is unresponsive. */
-  onRepeated(): void {}
+  onHedged(): void {}
 
   /** Completes the request with the reply from {@link coordinator}. */
   abstract settle(reply: Reply): void;
 
   /** True if the request has had no effect so far, so an error at this point is definite. */
-  get isUndone(): boolean {
+  get hasNoEffect(): boolean {
     if (!isWriting(this.operation)) return true;
-    return !this.isDoubtful && (this.queuedIn !== null || this.refusal !== null);
+    return !this.mayHaveApplied && (this.queuedIn !== null || this.rejection !== null);
   }
 }
 
@@ -240,7 +240,7 @@ abstract class ReadRequest extends Request {
   /** The number of responses that must come from replica nodes. Only gets use it. */
   primaryQuorum: number;
   private readonly countsExcused: boolean;
-  private readonly place: PartitionId;
+  private readonly routingPartition: PartitionId;
   private readonly replication: Replication;
   private readonly reader: ActorAddress | null;
 
@@ -256,7 +256,7 @@ abstract class ReadRequest extends Request {
     this.readQuorum = replication.r;
     this.primaryQuorum = replication.pr;
     this.countsExcused = settings.countsExcused === true;
-    this.place = partition;
+    this.routingPartition = partition;
     this.replication = replication;
     this.reader = reader;
   }
@@ -266,13 +266,15 @@ abstract class ReadRequest extends Request {
     avoided: readonly ActorAddress[],
     nowMs: number,
   ): ActorAddress | null {
-    const { place, reader } = this;
+    const { routingPartition, reader } = this;
     if (reader !== null && nodes.isResponsive(reader, nowMs)) return reader;
-    return nodes.coordinator('get', place, this.quorumsBy(nodes), null, avoided, nowMs);
+    return nodes.coordinator('get', routingPartition, this.quorumsBy(nodes), null, avoided, nowMs);
   }
 
   private quorumsBy(nodes: NodeSelector): Replication {
-    return this.countsExcused ? this.replication : nodes.quorumsOf(this.place, this.replication);
+    return this.countsExcused
+      ? this.replication
+      : nodes.quorumsOf(this.routingPartition, this.replication);
   }
 
   override fitQuorums(nodes: NodeSelector): void {
@@ -458,7 +460,7 @@ export class PutRequest extends Request implements ClientPut {
     this.isReplacing = isReplacing;
     this.expiresMs = expiresMs;
     this.preferred = write.preferred;
-    this.mayAskSecondNode = write.isRepeatable === true;
+    this.mayHedge = write.isRepeatable === true;
     this.replication = replication;
     this.onDone = onDone;
   }
@@ -468,11 +470,11 @@ export class PutRequest extends Request implements ClientPut {
     avoided: readonly ActorAddress[],
     nowMs: number,
   ): ActorAddress | null {
-    const { partition, refusal, coordinator } = this;
+    const { partition, rejection, coordinator } = this;
     const replication = nodes.quorumsOf(partition, this.replication);
     // A preferred node that rejected the write may be isolated and full of stalled requests. It
     // would reject every retry, so any replica node is accepted instead.
-    const hasRefused = refusal !== null && this.preferred === coordinator;
+    const hasRefused = rejection !== null && this.preferred === coordinator;
     const preferred = hasRefused ? null : this.preferred;
     return nodes.coordinator('put', partition, replication, preferred, avoided, nowMs);
   }
@@ -496,11 +498,11 @@ export class PutRequest extends Request implements ClientPut {
     this.versioned = made;
     this.head = NO_BYTES;
     this.value = null;
-    this.isDoubtful = true;
+    this.mayHaveApplied = true;
   }
 
-  override onRepeated(): void {
-    this.isDoubtful = true;
+  override onHedged(): void {
+    this.mayHaveApplied = true;
   }
 
   override get subject(): RecordKey {
@@ -513,8 +515,8 @@ export class PutRequest extends Request implements ClientPut {
     if (status !== 'stored') {
       // A node stops when its disk fills up, so `unavailable` from the next node has the same
       // cause.
-      const cause = this.hasMetFullDisk && status === 'unavailable' ? 'disk-full' : status;
-      this.reject(putError(this, this.isDoubtful ? 'timeout' : cause, reply));
+      const cause = this.sawFullDisk && status === 'unavailable' ? 'disk-full' : status;
+      this.reject(putError(this, this.mayHaveApplied ? 'timeout' : cause, reply));
     } else {
       const { coordinator } = this;
       this.onDone({ context: context.length > 0 ? context : null, dot, coordinator });

@@ -16,7 +16,7 @@
  * 4. A node that rejects a request has not applied it, so the client resends it. If the node is no
  *    longer a replica node, the client retries until the deadline. If the node is overloaded, the
  *    client retries while that node responds to other requests, for at most
- *    {@link REFUSED_TIMEOUTS_MAX} times the timeout. If the node cannot reach a quorum or its disk
+ *    {@link REJECTED_TIMEOUTS_MAX} times the timeout. If the node cannot reach a quorum or its disk
  *    is full, the client tries a few other nodes.
  */
 
@@ -74,7 +74,7 @@ const QUEUED_TIMEOUTS_MAX = 3;
  * A request that overloaded nodes keep rejecting fails after this many times its timeout. An
  * example is a write for a node that is down while the others have no room for hints.
  */
-const REFUSED_TIMEOUTS_MAX = 10;
+const REJECTED_TIMEOUTS_MAX = 10;
 
 /**
  * The coordinator gets this fraction of the remaining timeout, or all but {@link REPLY_MS_MAX} if
@@ -83,7 +83,7 @@ const REFUSED_TIMEOUTS_MAX = 10;
 const COORDINATOR_SHARE = 0.9;
 const REPLY_MS_MAX = 50;
 
-const TABLE_PLACE_COUNT_MIN = 1024;
+const TABLE_SLOT_COUNT_MIN = 1024;
 
 interface ClientRequestsOptions {
   readonly address: ActorAddress;
@@ -99,7 +99,7 @@ export class ClientRequests {
   private readonly options: ClientRequestsOptions;
   private readonly window: SendWindow;
   /** All pending requests by ID. Each of them is also in exactly one of the lists below. */
-  readonly table = new RequestTable<ClientRequest>(TABLE_PLACE_COUNT_MIN);
+  readonly table = new RequestTable<ClientRequest>(TABLE_SLOT_COUNT_MIN);
   private lastId: number;
   private readonly nextId = () => ++this.lastId as RequestId;
   private readonly sent = new RequestList<ClientRequest>();
@@ -137,8 +137,8 @@ export class ClientRequests {
    * @returns the request's ID, or {@link NOT_SENT} if the client rejected it
    */
   open(request: ClientRequest): RequestId {
-    const refusal = this.refusalOf(request);
-    if (refusal !== null) return this.refuse(request, refusal);
+    const rejection = this.refusalOf(request);
+    if (rejection !== null) return this.refuse(request, rejection);
 
     const nowMs = this.options.link.nowMs();
     const coordinator = this.choose(request, NO_NODES, nowMs);
@@ -183,11 +183,11 @@ export class ClientRequests {
       : nodes.memberById(coordinatorId);
   }
 
-  private refuse(request: ClientRequest, refusal: RingletError): RequestId {
+  private refuse(request: ClientRequest, rejection: RingletError): RequestId {
     const { operation, requestId } = request;
-    this.options.onEnded(operation, 0, true, requestId, refusal);
-    this.tracer?.onEnded(operation, 0, true, requestId, refusal);
-    request.reject(refusal);
+    this.options.onEnded(operation, 0, true, requestId, rejection);
+    this.tracer?.onEnded(operation, 0, true, requestId, rejection);
+    request.reject(rejection);
     return NOT_SENT;
   }
 
@@ -217,7 +217,7 @@ export class ClientRequests {
 
   private listen(request: ClientRequest, signal: AbortSignal): void {
     request.onAbort = () => {
-      this.fail(request, abortError(callName(request.caller), signal, request.isUndone));
+      this.fail(request, abortError(callName(request.caller), signal, request.hasNoEffect));
       this.sendQueued();
     };
     signal.addEventListener('abort', request.onAbort);
@@ -262,7 +262,7 @@ export class ClientRequests {
     request.coordinator = coordinator;
     request.lastSentMs = nowMs;
     request.deadlineMs = deadlineMs;
-    request.refusal = null;
+    request.rejection = null;
     return true;
   }
 
@@ -361,7 +361,7 @@ export class ClientRequests {
     // A node that rejects a request has not applied it, so the request can be resent.
     const nowMs = link.nowMs();
     if (hasFailed) {
-      if (request.isThrottled && this.handleRefusal(request, source, reply, nowMs)) return;
+      if (request.isThrottled && this.handleRejection(request, source, reply, nowMs)) return;
       if (leaveToEarlier(request)) return;
     }
 
@@ -372,7 +372,7 @@ export class ClientRequests {
     }
     if (request.coordinator === source && request.isThrottled) {
       const latencyMs = nowMs - request.lastSentMs;
-      this.window.onAnswer(request.bytes, latencyMs, request.settings.timeoutMs);
+      this.window.onResponse(request.bytes, latencyMs, request.settings.timeoutMs);
       if (request.operation === 'get') nodes.load.onLatency(source, latencyMs);
     }
 
@@ -395,11 +395,11 @@ export class ClientRequests {
     if (request === null || request.coordinator !== source) return;
     if (request.settings.coordinatorId !== undefined) return;
     if (made !== null) request.onMade({ ...made, record: copyBytes(made.record) });
-    if (this.askAnother(request, nowMs)) request.earlier = [...request.earlier, source];
+    if (this.tryAnotherNode(request, nowMs)) request.earlier = [...request.earlier, source];
   }
 
   /** Schedules a retry if a node rejected a request. Returns `false` if the reply is final. */
-  private handleRefusal(
+  private handleRejection(
     request: ClientRequest,
     source: ActorAddress,
     reply: Reply,
@@ -412,11 +412,11 @@ export class ClientRequests {
     if (!hasMoved && !isUnavailable && reply.status !== 'overloaded') return false;
     if (isUnavailable) {
       this.options.nodes.health.onIsolated(source, nowMs);
-      return this.askAnother(request, nowMs);
+      return this.tryAnotherNode(request, nowMs);
     }
     // If the client's queue is disabled, a request that an overloaded node rejects is not retried.
     if (!hasMoved && this.options.limits.clientHeldCountMax === 0) return false;
-    request.refusal = reply;
+    request.rejection = reply;
     if (!hasMoved) this.onOverloaded(request, source);
     else if (++request.redirectCount <= REDIRECT_COUNT_MAX) this.resend(request, nowMs);
     return true;
@@ -437,8 +437,8 @@ export class ClientRequests {
     nowMs: number,
   ): boolean {
     const { disks, membersUp, health } = this.options.nodes;
-    request.hasMetFullDisk = true;
-    if (load > 0 || request.isDoubtful) return true;
+    request.sawFullDisk = true;
+    if (load > 0 || request.mayHaveApplied) return true;
     if (disks === null) return false;
     for (const node of membersUp) if (!disks.areApart(source, node)) health.onIsolated(node, nowMs);
     return true;
@@ -448,7 +448,7 @@ export class ClientRequests {
    * Sends the request to another coordinator. Returns `false` if there is none, or if too many have
    * been tried.
    */
-  private askAnother(request: ClientRequest, nowMs: number): boolean {
+  private tryAnotherNode(request: ClientRequest, nowMs: number): boolean {
     if (request.settings.coordinatorId !== undefined) return false;
     request.isolatedNodes = [...request.isolatedNodes, request.coordinator];
     if (request.isolatedNodes.length >= ISOLATED_COUNT_MAX) return false;
@@ -458,18 +458,18 @@ export class ClientRequests {
   }
 
   private onOverloaded(request: ClientRequest, node: ActorAddress): void {
-    this.window.onRefused(request.bytes);
+    this.window.onRejected(request.bytes);
     const { countsWaiting, firstSentMs, settings } = request;
     if (countsWaiting) return;
     const { timeoutMs } = settings;
     const deadlineMs = Math.max(firstSentMs, this.answeredMsOf[node]!) + timeoutMs;
-    request.deadlineMs = Math.min(deadlineMs, firstSentMs + REFUSED_TIMEOUTS_MAX * timeoutMs);
+    request.deadlineMs = Math.min(deadlineMs, firstSentMs + REJECTED_TIMEOUTS_MAX * timeoutMs);
   }
 
   /** Resends a rejected request, avoiding a node that is no longer a replica node of the key. */
   private resend(request: ClientRequest, nowMs: number): void {
-    const { coordinator, refusal, settings, deadlineMs } = request;
-    const hasMoved = refusal?.status === 'moved';
+    const { coordinator, rejection, settings, deadlineMs } = request;
+    const hasMoved = rejection?.status === 'moved';
     const avoided = hasMoved ? [coordinator] : NO_NODES;
     const node = this.choose(request, avoided, nowMs);
     if (node === null) return;
@@ -491,7 +491,7 @@ export class ClientRequests {
       // The application may have aborted this request from the callback of an earlier one.
       if (this.table.get(request.requestId) === null) continue;
       if (nowMs >= request.deadlineMs) this.endOverdue(request, nowMs);
-      else if (request.refusal === null) this.askSecondNode(request, nowMs);
+      else if (request.rejection === null) this.hedge(request, nowMs);
       else if (againCount++ < this.window.size) this.resend(request, nowMs);
     }
     if (nowMs >= this.queuedDueMs) this.expireQueued(nowMs);
@@ -499,13 +499,13 @@ export class ClientRequests {
   }
 
   private endOverdue(request: ClientRequest, nowMs: number): void {
-    const { caller, operation, settings, refusal } = request;
+    const { caller, operation, settings, rejection } = request;
     const { timeoutMs } = settings;
-    if (refusal !== null) {
-      if (this.end(request, nowMs, isFailure(refusal), refusal)) request.settle(refusal);
+    if (rejection !== null) {
+      if (this.end(request, nowMs, isFailure(rejection), rejection)) request.settle(rejection);
       return;
     }
-    if (request.isThrottled) this.window.onAnswer(request.bytes, timeoutMs, timeoutMs);
+    if (request.isThrottled) this.window.onResponse(request.bytes, timeoutMs, timeoutMs);
     const definite = !isWriting(operation);
     const problem = `${callName(caller)}: timed out with no response from the coordinator node`;
     this.fail(
@@ -514,16 +514,16 @@ export class ClientRequests {
     );
   }
 
-  private askSecondNode(request: ClientRequest, nowMs: number): void {
-    const { coordinator, mayAskSecondNode } = request;
+  private hedge(request: ClientRequest, nowMs: number): void {
+    const { coordinator, mayHedge } = request;
     const { nodes } = this.options;
-    if (!mayAskSecondNode || !nodes.health.isUnresponsive(coordinator, nowMs)) return;
-    request.mayAskSecondNode = false;
+    if (!mayHedge || !nodes.health.isUnresponsive(coordinator, nowMs)) return;
+    request.mayHedge = false;
     const other = this.choose(request, [coordinator], nowMs);
     if (other === null || other === coordinator) return;
     if (!this.send(request, other, nowMs, request.deadlineMs)) return;
     request.earlier = [...request.earlier, coordinator];
-    request.onRepeated();
+    request.onHedged();
   }
 
   private expireQueued(nowMs: number): void {
@@ -547,11 +547,11 @@ export class ClientRequests {
   /** Fails the requests whose only remaining coordinator was the member that stopped. */
   onMemberDown(member: ActorAddress): void {
     for (const request of this.sent.all()) {
-      const { caller, coordinator, operation, refusal } = request;
+      const { caller, coordinator, operation, rejection } = request;
       if (request.earlier.includes(member)) {
         request.earlier = request.earlier.filter((node) => node !== member);
       }
-      if (coordinator !== member || refusal !== null || leaveToEarlier(request)) continue;
+      if (coordinator !== member || rejection !== null || leaveToEarlier(request)) continue;
       const definite = !isWriting(operation);
       const problem = `${callName(caller)}: the coordinator node stopped while the request was in flight`;
       const advice = definite
@@ -582,7 +582,7 @@ export class ClientRequests {
     this.isClosed = true;
     for (const request of [...this.sent.all(), ...this.queued.all(), ...this.awaiting.all()]) {
       const problem = `${callName(request.caller)}: the cluster was closed before the request finished`;
-      const definite = request.isUndone;
+      const definite = request.hasNoEffect;
       const advice = 'Await all requests before you call close().';
       this.fail(request, new RingletError('RINGLET_INTERRUPTED', problem, { definite, advice }));
     }

@@ -37,7 +37,7 @@ export class SendWindow {
   /** The current window, as a fraction of the limits on both count and bytes. */
   private share = FIRST_SHARE;
   /** True during slow start, which lasts until the first slow response or rejection of a burst. */
-  private isRising = true;
+  private isSlowStart = true;
   private count = 0;
   private bytes = 0;
 
@@ -60,7 +60,7 @@ export class SendWindow {
   onBegun(bytes: number): void {
     if (this.count === 0) {
       this.share = Math.min(this.share, FIRST_SHARE);
-      this.isRising = true;
+      this.isSlowStart = true;
     }
     this.count++;
     this.bytes += bytes;
@@ -72,24 +72,24 @@ export class SendWindow {
   }
 
   /** Adjusts the window. Call this for each response, and for each request that timed out. */
-  onAnswer(bytes: number, latencyMs: number, timeoutMs: number): void {
+  onResponse(bytes: number, latencyMs: number, timeoutMs: number): void {
     if (latencyMs > timeoutMs * LATE_SHARE) this.shrink(bytes, LATE_SHARE_MIN);
     // The next burst starts with the initial window, so the last response of this one need not grow
     // it further.
     else if (this.share < (this.count === 1 ? FIRST_SHARE : 1)) {
-      const step = this.isRising ? this.share : Math.min(STEP, this.share);
+      const step = this.isSlowStart ? this.share : Math.min(STEP, this.share);
       this.share = Math.min(1, this.share + this.partOf(bytes) * step);
     }
   }
 
   /** Shrinks the window after an overloaded node has rejected a request. */
-  onRefused(bytes: number): void {
+  onRejected(bytes: number): void {
     this.shrink(bytes, REFUSED_SHARE_MIN);
   }
 
   /** Shrinks the window so that a full window of slow responses roughly halves it. */
   private shrink(bytes: number, shareMin: number): void {
-    this.isRising = false;
+    this.isSlowStart = false;
     const share = this.share * (1 - this.partOf(bytes) / 2);
     this.share = Math.max(Math.min(this.share, shareMin), share);
   }

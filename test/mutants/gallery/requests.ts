@@ -155,8 +155,8 @@ export const requestMutants: readonly Mutant[] = [
     changes: [
       {
         file: clientRequests,
-        replace: '    request.refusal = reply;\n    if (!hasMoved)',
-        by: '    if (request.redirectCount === REDIRECT_COUNT_MAX) return false;\n    request.refusal = reply;\n    if (!hasMoved)',
+        replace: '    request.rejection = reply;\n    if (!hasMoved)',
+        by: '    if (request.redirectCount === REDIRECT_COUNT_MAX) return false;\n    request.rejection = reply;\n    if (!hasMoved)',
       },
     ],
     scenario: 'ring/joiners-take-over',
