@@ -2,7 +2,7 @@
  * Distributes simulated link faults and message observers to all threads, and reapplies both to a
  * thread that restarts.
  */
-import type { HostMemory } from '../../lib/api/client/host-memory.ts';
+import type { HostReadCaches } from '../../lib/api/client/host-read-caches.ts';
 import { queueMicrotask } from '../../lib/core/base/time.ts';
 import { Network } from '../../lib/core/network/network.ts';
 import type { VerdictEvent, VerdictFilter } from '../../lib/core/network/observers.ts';
@@ -16,7 +16,7 @@ interface Observer {
 }
 
 export class HostNetwork {
-  private readonly memory: HostMemory;
+  private readonly memory: HostReadCaches;
   private readonly threads: ThreadFleet;
   /**
    * A network that delivers no messages. It only tracks the active fault commands for threads that
@@ -26,7 +26,7 @@ export class HostNetwork {
   private readonly observers = new Map<number, Observer>();
   private nextObserver = 1;
 
-  constructor(seed: number, memory: HostMemory, threads: ThreadFleet) {
+  constructor(seed: number, memory: HostReadCaches, threads: ThreadFleet) {
     this.network = new Network({ seed, heldCountMax: 1 });
     this.memory = memory;
     this.threads = threads;

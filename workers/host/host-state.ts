@@ -2,7 +2,7 @@
  * The shared state of a host: its lifecycle phase (opening, open or closed), and the status of each
  * of its nodes, including those that are down.
  */
-import type { HostMemory } from '../../lib/api/client/host-memory.ts';
+import type { HostReadCaches } from '../../lib/api/client/host-read-caches.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import { RingletError } from '../../lib/core/errors.ts';
@@ -90,10 +90,10 @@ export interface HostedNode {
 export class HostedNodes {
   /** The thread index of each node by address, including nodes that have left. */
   readonly threadOf: number[] = [];
-  private readonly memory: HostMemory;
+  private readonly memory: HostReadCaches;
   private nodes = new Map<ActorAddress, HostedNode>();
 
-  constructor(memory: HostMemory) {
+  constructor(memory: HostReadCaches) {
     this.memory = memory;
   }
 

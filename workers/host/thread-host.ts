@@ -20,7 +20,7 @@
  * 2. Link faults, observers and clock skews are reapplied to a thread that restarts.
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
-import { HostMemory } from '../../lib/api/client/host-memory.ts';
+import { HostReadCaches } from '../../lib/api/client/host-read-caches.ts';
 import type { NodeStatus } from '../../lib/api/client/node-selector.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { type ClusterConfig, threadCountOf } from '../../lib/core/config/cluster-config.ts';
@@ -86,7 +86,7 @@ type NodeFailure = Extract<ThreadNotice, { type: 'node-failed' }>;
 export class ThreadHost implements ClusterHost<ThreadStats[]> {
   private readonly options: ThreadHostOptions;
   private readonly phase = new HostPhase();
-  private readonly memory: HostMemory;
+  private readonly memory: HostReadCaches;
   private readonly hosted: HostedNodes;
   private readonly threads: ThreadFleet;
   private readonly network: HostNetwork;
@@ -135,7 +135,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     // same size.
     const { sharedBytesMax } = config.limits;
     const copyBytes = sharedBytesMax / Math.max(1, members.length);
-    this.memory = new HostMemory(sharedBytesMax === 0 ? null : copyBytes);
+    this.memory = new HostReadCaches(sharedBytesMax === 0 ? null : copyBytes);
     const memory = this.memory.shared;
     const nodes = new HostedNodes(this.memory);
     this.hosted = nodes;

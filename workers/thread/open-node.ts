@@ -1,6 +1,6 @@
 /** Opens the store of a node and creates the node on it. */
 import { Node } from '../../actors/node.ts';
-import { memoryOf } from '../../lib/api/client/host-memory.ts';
+import { memoryOf } from '../../lib/api/client/host-read-caches.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
 import type { Prng } from '../../lib/core/base/prng.ts';

@@ -10,7 +10,7 @@
  * Invariant: only a node's {@link Machine} survives when the node stops.
  */
 import { Node } from '../../../actors/node.ts';
-import { type HostMemory, memoryOf } from '../../api/client/host-memory.ts';
+import { type HostReadCaches, memoryOf } from '../../api/client/host-read-caches.ts';
 import type { NodeStatus } from '../../api/client/node-selector.ts';
 import { type ActorAddress, nodeAddress } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
@@ -65,7 +65,7 @@ interface NodeHostOptions {
   /** The mean duration of an fsync, or 0 if commits are durable immediately. */
   readonly syncMs: number;
   readonly durabilityOf: (nodeId: string) => Durability;
-  readonly memory: HostMemory;
+  readonly memory: HostReadCaches;
   readonly observer: WorldObserver;
   readonly probe: Probe;
   readonly hasher: Fingerprint;

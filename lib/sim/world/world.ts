@@ -25,7 +25,7 @@
 import type { Node } from '../../../actors/node.ts';
 import type { Client } from '../../api/client/client.ts';
 import { DirectReads } from '../../api/client/direct-reads.ts';
-import { HostMemory } from '../../api/client/host-memory.ts';
+import { HostReadCaches } from '../../api/client/host-read-caches.ts';
 import {
   type ActorAddress,
   isClientAddress,
@@ -154,7 +154,7 @@ export class World {
   private readonly router: SimulatedRouter;
   private readonly threads: readonly VirtualThread[];
   private readonly host: NodeHost;
-  private readonly memory: HostMemory;
+  private readonly memory: HostReadCaches;
   /**
    * The clients' access to the shared-memory read cache, or `null` if all reads are sent as
    * messages.
@@ -198,7 +198,7 @@ export class World {
     if (observer.onVerdict !== undefined) {
       this.observeNetwork(everything, (event) => observer.onVerdict?.(event));
     }
-    this.memory = new HostMemory(readsDirectly ? READ_CACHE_BYTES : null);
+    this.memory = new HostReadCaches(readsDirectly ? READ_CACHE_BYTES : null);
     this.router = this.createRouter(clients);
     this.threads = Array.from({ length: threadCountOf(config) }, (_, index) =>
       this.createThread(index),

@@ -1,7 +1,7 @@
 /** Direct reads from shared memory: when they succeed, and when the client must send a message. */
 import test from 'ava';
 import { DirectReads } from '../../../lib/api/client/direct-reads.ts';
-import { HostMemory, memoryOf } from '../../../lib/api/client/host-memory.ts';
+import { HostReadCaches, memoryOf } from '../../../lib/api/client/host-read-caches.ts';
 import {
   type ActorAddress,
   nodeAddress,
@@ -19,7 +19,7 @@ const EPOCH = 5;
 
 /** Three nodes that share memory with a reader. */
 function share() {
-  const memory = new HostMemory(0);
+  const memory = new HostReadCaches(0);
   for (const owner of owners) memory.addNode(owner);
   const shared = memory.shared!;
   const nodes = owners.map((owner) => memoryOf(shared, owner)!.copies);
@@ -86,7 +86,7 @@ test('the host forbids direct reads while links are watched, and forgets nodes t
   memory.forgetNode(owners[2]!);
   t.deepEqual(read(1), [7, 'at 0']);
   t.is(memoryOf(memory.shared, owners[2]!), null);
-  t.is(new HostMemory(null).shared, null);
+  t.is(new HostReadCaches(null).shared, null);
 });
 
 test('a copy that was overwritten is not found', (t) => {

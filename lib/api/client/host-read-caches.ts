@@ -7,7 +7,7 @@ import { createReadCache, ReadCache } from '../../core/runtime/read-cache.ts';
 import { createReadGate, HOST, ReadGate } from '../../core/runtime/read-gate.ts';
 import type { SharedMemory } from './direct-reads.ts';
 
-export class HostMemory {
+export class HostReadCaches {
   /** The shared buffers, or `null` if caching is disabled and every read is a message. */
   readonly shared: SharedMemory | null;
   private readonly copies = new Map<ActorAddress, SharedArrayBuffer>();
