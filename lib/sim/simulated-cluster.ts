@@ -159,7 +159,7 @@ export class SimulatedCluster extends MapAccess {
    */
   protected readonly mapEnvironment: MapEnvironment;
   private readonly time: VirtualTime;
-  private readonly onFewerCopies = fewerCopiesListener(this.events, (node) =>
+  private readonly onUnderReplicated = fewerCopiesListener(this.events, (node) =>
     this.names.idOf(node),
   );
   /** The source of random numbers for buckets and maps. */
@@ -286,7 +286,7 @@ export class SimulatedCluster extends MapAccess {
         return new Bucket(name, options, {
           ...this.environmentOf(client),
           queue: this.queues[index],
-          onFewerCopies: this.onFewerCopies,
+          onUnderReplicated: this.onUnderReplicated,
         });
       },
     };

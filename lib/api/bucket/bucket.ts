@@ -46,7 +46,7 @@ import {
   checkDistinct,
   readOperation,
 } from './batch.ts';
-import { Entry, nothingReturned, type PutResult, refusePromise, tokenOf } from './entry.ts';
+import { Entry, nothingReturned, type PutResult, rejectPromise, tokenOf } from './entry.ts';
 import { BucketFormat, type Located } from './format.ts';
 import {
   type BucketOptions,
@@ -87,7 +87,7 @@ import {
 import { ValueFormat } from './value-format.ts';
 
 /** Describes a key that was written with a lower replication factor than its bucket now has. */
-export interface FewerCopies {
+export interface UnderReplicatedKey {
   readonly bucket: string;
   /** A node that stores the key. */
   readonly node: ActorAddress;
@@ -108,7 +108,7 @@ export interface BucketEnvironment extends RetryEnvironment, RequestEnvironment 
    * Called when a read finds a key that was written with a lower replication factor than its bucket
    * now has.
    */
-  readonly onFewerCopies?: (found: FewerCopies) => void;
+  readonly onUnderReplicated?: (found: UnderReplicatedKey) => void;
 }
 
 const RETRY_COUNT_MAX = 1000;
@@ -369,7 +369,7 @@ export class Bucket<T> {
     const attempt = async (timeoutMs: number): Promise<T> => {
       const timed = { ...settings, timeoutMs };
       const entry = await this.read(located, 'quorum', timed);
-      const changed = refusePromise('update', change(entry.value));
+      const changed = rejectPromise('update', change(entry.value));
       const write = { located, value: this.encodeChanged(changed), ttlMs };
       await this.requests.write(write, this.seenOf(located, entry.context), timed);
       return changed;
@@ -618,7 +618,7 @@ export class Bucket<T> {
     const { n: opened } = this.settings.replication;
     // Deleted keys are not reported, because they have no value that a read could miss.
     if (written < opened && siblings.length > 0) {
-      this.environment.onFewerCopies?.({ bucket: this.name, node: preferred, written, opened });
+      this.environment.onUnderReplicated?.({ bucket: this.name, node: preferred, written, opened });
     }
     return new Entry<T>(key, siblings, this.resolve, () =>
       tokenOf(contextOf(set), preferred, located.hash),

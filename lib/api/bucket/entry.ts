@@ -107,7 +107,7 @@ function resolveSiblings<T>(
       },
     );
   }
-  const value: T | undefined = refusePromise('resolve', resolve(siblings, key));
+  const value: T | undefined = rejectPromise('resolve', resolve(siblings, key));
   if (value !== undefined) return value;
   const problem = "The bucket's `resolve` function returned undefined";
   throw new RingletError('RINGLET_OPTION_INVALID', problem, {
@@ -121,7 +121,7 @@ function resolveSiblings<T>(
  * @param name The method that took the callback, or `resolve` for a bucket's resolver.
  * @throws {RingletError} RINGLET_VALUE_TYPE, or RINGLET_OPTION_INVALID for a resolver
  */
-export function refusePromise<T>(name: 'update' | 'transaction' | 'resolve', value: T): T {
+export function rejectPromise<T>(name: 'update' | 'transaction' | 'resolve', value: T): T {
   if (typeof value !== 'object' || value === null || !('then' in value)) return value;
   if (typeof value.then !== 'function') return value;
   // Nothing awaits this promise, so an unhandled rejection would crash the process.

@@ -27,12 +27,12 @@ import { RingletError, withCaller } from '../../core/errors.ts';
 import type { Client, ClientPutResult, ClientWrite, GetResult } from '../client/client.ts';
 import { type Session, type SessionKey, sessionContext } from '../client/session.ts';
 import type { WriteQueue } from '../client/write-queue.ts';
-import { readSoundCopies, type SoundCopiesEnvironment } from './damaged-key.ts';
 import { type PutResult, tokenOf } from './entry.ts';
 import type { Located } from './format.ts';
+import { type IntactReplicasEnvironment, readIntactReplicas } from './intact-replicas.ts';
 import type { Settings } from './options.ts';
 
-export interface RequestEnvironment extends SoundCopiesEnvironment {
+export interface RequestEnvironment extends IntactReplicasEnvironment {
   readonly client: Pick<Client, 'get' | 'startGet' | 'startPut'>;
   readonly time: HostTime;
   readonly queue: WriteQueue;
@@ -178,17 +178,17 @@ export class BucketRequests {
     });
     const found = isConditional
       ? await reading
-      : await reading.catch((error) => this.contextOfDamaged(error, located, first, endMs));
+      : await reading.catch((error) => this.contextOfCorruptKey(error, located, first, endMs));
     return this.write(write, seen ?? found, settings, isReplacing);
   }
 
-  private async contextOfDamaged(
+  private async contextOfCorruptKey(
     error: unknown,
     located: Located,
     settings: Settings,
     endMs: number,
   ): Promise<SeenContext> {
-    const copies = await readSoundCopies(error, this.environment, located, settings, endMs);
+    const copies = await readIntactReplicas(error, this.environment, located, settings, endMs);
     return { vector: vectorOf(copies.record), preferred: copies.preferred };
   }
 

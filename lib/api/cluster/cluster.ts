@@ -122,8 +122,8 @@ export class RunningCluster<NodeStats> extends MapAccess {
     this.events = new ClusterEvents(onListenerError);
     this.network = new ClusterNetwork(this.names, parts.host, onListenerError);
     const nameOf = (node: ActorAddress) => this.names.idOf(node);
-    const onFewerCopies = fewerCopiesListener(this.events, nameOf);
-    this.environment = { ...parts.environment, onFewerCopies };
+    const onUnderReplicated = fewerCopiesListener(this.events, nameOf);
+    this.environment = { ...parts.environment, onUnderReplicated };
     if (parts.items === undefined) {
       const items = openItems(this.environment);
       parts.serveItems?.(items);

@@ -6,7 +6,7 @@ import { checkFunction, checkOneOf } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
 import { queueMicrotask } from '../../core/base/time.ts';
 import type { FolderReport } from '../../core/runtime/host.ts';
-import type { FewerCopies } from '../bucket/bucket.ts';
+import type { UnderReplicatedKey } from '../bucket/bucket.ts';
 import { guardListener, type OnListenerError } from './listener-guard.ts';
 
 /** An event about a node, store, disk or bucket. The `type` field identifies the kind of event. */
@@ -200,7 +200,7 @@ export class ClusterEvents {
 export function fewerCopiesListener(
   events: ClusterEvents,
   nameOf: (node: ActorAddress) => string,
-): (found: FewerCopies) => void {
+): (found: UnderReplicatedKey) => void {
   const told = new Set<string>();
   return ({ bucket, node, written, opened }) => {
     if (told.has(bucket) || told.size === REPORTED_BUCKET_COUNT_MAX) return;

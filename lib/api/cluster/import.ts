@@ -38,8 +38,8 @@ import {
 } from '../../core/errors.ts';
 import { createMembers, createRing, type Ring } from '../../core/ring/ring.ts';
 import type { BucketEnvironment } from '../bucket/bucket.ts';
-import { readSoundCopies, type SoundCopies } from '../bucket/damaged-key.ts';
 import { BucketFormat } from '../bucket/format.ts';
+import { type IntactReplicas, readIntactReplicas } from '../bucket/intact-replicas.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import { retry } from '../client/retry.ts';
 import { hasSameValue, type Item, itemAt } from '../map/item.ts';
@@ -222,9 +222,9 @@ class Importer {
     if (kind === 'map') return this.replaceItem(location, values[0]!, settings);
     const { partition, recordKey } = location;
     const endMs = time.nowMs + settings.timeoutMs;
-    const read: Promise<SoundCopies> = client.get(partition, recordKey, 'quorum', settings);
+    const read: Promise<IntactReplicas> = client.get(partition, recordKey, 'quorum', settings);
     const { record, preferred } = await read.catch((error) =>
-      readSoundCopies(error, this.environment, location, settings, endMs),
+      readIntactReplicas(error, this.environment, location, settings, endMs),
     );
     const found = record === null ? [] : valuesOf(decodeVersionSet(record));
     if (areSame(found, values)) return false;

@@ -32,7 +32,7 @@ import {
   renameGet,
   withCaller,
 } from '../../core/errors.ts';
-import { nothingReturned, refusePromise } from '../bucket/entry.ts';
+import { nothingReturned, rejectPromise } from '../bucket/entry.ts';
 import { type Listing, type Page, readPage } from '../bucket/page.ts';
 import { ValueFormat } from '../bucket/value-format.ts';
 import type { RequestSettings } from '../client/client.ts';
@@ -365,7 +365,7 @@ export class ClusterMap<T> {
       // Without `withEntry`, no second argument is passed, so a default parameter of the callback
       // applies.
       const result = entry === null ? change(this.decode(key, item!)) : change(entry.value, entry);
-      const decided = refusePromise('update', result);
+      const decided = rejectPromise('update', result);
       const { value, expiry } = splitExpiry(decided, given);
       if (value === undefined) throw nothingReturned();
       changed = value;

@@ -14,7 +14,7 @@ import {
 import type { ItemKey } from '../../core/base/key.ts';
 import { checkEach, withIndex } from '../../core/base/lists.ts';
 import { RingletError } from '../../core/errors.ts';
-import { refusePromise } from '../bucket/entry.ts';
+import { rejectPromise } from '../bucket/entry.ts';
 import { ClusterMap, handleOf, type ItemHandle } from './cluster-map.ts';
 import { type ExpiryOptions, splitExpiry, type ValueWithExpiry } from './expiry.ts';
 import type { Item } from './item.ts';
@@ -189,7 +189,7 @@ function newValues(
 ): readonly unknown[] {
   // The callback gets a copy of the array, so that a change of its length is detected.
   const decided = entries === null ? change([...before]) : change([...before], entries);
-  const values = refusePromise('transaction', decided);
+  const values = rejectPromise('transaction', decided);
   if (Array.isArray(values) && values.length === before.length) return values;
   const got = Array.isArray(values) ? `an array of length ${values.length}` : show(values);
   const problem = `transaction(): the callback must return an array of length ${before.length}, but it returned ${got}`;

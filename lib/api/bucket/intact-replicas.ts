@@ -11,12 +11,12 @@ import { isRingletError } from '../../core/errors.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 
 /** Like a `GetResult`, but `preferred` is `null` if no node returned a record. */
-export interface SoundCopies {
+export interface IntactReplicas {
   readonly record: Uint8Array | null;
   readonly preferred: ActorAddress | null;
 }
 
-export interface SoundCopiesEnvironment {
+export interface IntactReplicasEnvironment {
   readonly client: Pick<Client, 'get'>;
   readonly ring: { readonly members: readonly unknown[] };
   readonly time: Pick<HostTime, 'nowMs'>;
@@ -30,13 +30,13 @@ export interface SoundCopiesEnvironment {
  * @throws `error`, unless it is RINGLET_RECORD_CORRUPT; {RingletError} RINGLET_UNAVAILABLE if no
  * replica is intact and a replica node is down
  */
-export async function readSoundCopies(
+export async function readIntactReplicas(
   error: unknown,
-  { client, ring, time }: SoundCopiesEnvironment,
+  { client, ring, time }: IntactReplicasEnvironment,
   { partition, recordKey }: { readonly partition: PartitionId; readonly recordKey: RecordKey },
   settings: RequestSettings,
   endMs: number,
-): Promise<SoundCopies> {
+): Promise<IntactReplicas> {
   if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
   const { replication } = settings;
   const ownerCount = Math.min(replication.n, ring.members.length);
