@@ -1,8 +1,8 @@
 /**
- * A client of DynamoDB's API for any server that speaks it.
+ * A minimal HTTP client for any server that implements the DynamoDB API.
  *
- * Invariant: a request that may succeed later is sent again, with growing pauses. So every request must be one
- * that can be carried out twice.
+ * Invariant: transient failures are retried with exponential backoff, so every request must be
+ * idempotent.
  */
 
 import { setTimeout } from 'node:timers/promises';
@@ -12,10 +12,10 @@ import { type Credentials, signedHeaders } from './request-signing.ts';
 
 /** The backoff between retries of a request. */
 const BACKOFF: JitteredBackoff = { firstMs: 25, maxMs: 5000, jitter: 0.5 };
-/** A server that fails for longer than this has a problem that waiting does not solve. */
+/** How long a request is retried. A failure that lasts longer is unlikely to be transient. */
 const PATIENCE_MS = 120_000;
 
-/** The server has answered with an error. Its name is the type that DynamoDB gives it. */
+/** An error response from the server. Its `name` is the DynamoDB error type. */
 export class ApiError extends Error {
   constructor(type: string, message: string) {
     super(`${type}: ${message}`);
@@ -23,7 +23,7 @@ export class ApiError extends Error {
   }
 }
 
-/** There is no answer from the server. */
+/** The error for a request that got no response from the server. */
 export class UnreachableError extends Error {
   override readonly name = 'UnreachableError';
 }
@@ -32,7 +32,7 @@ export function isApiError(error: unknown, ...types: readonly string[]): boolean
   return error instanceof ApiError && types.includes(error.name);
 }
 
-/** Waits longer each time. */
+/** The exponential backoff of one retry loop: each `wait` sleeps longer, with jitter. */
 export class Pauses {
   private retryCount = 0;
   private readonly signal: AbortSignal;
@@ -47,15 +47,19 @@ export class Pauses {
   }
 }
 
-/** Where a server's operations are, and in which region requests to them are signed. */
+/** The URLs of a server's API, and the region for which requests are signed. */
 export interface Endpoint {
   readonly root: URL;
-  /** AWS has a host of its own for streams, all others have one for everything. */
+  /** The URL of the Streams API. AWS has a separate host for it, while other servers use `root`. */
   readonly streamsRoot: URL;
   readonly region: string;
 }
 
-/** @param region For servers whose address does not name one. */
+/**
+ * Derives the API endpoints from a server's URL.
+ *
+ * @param region The region to use if the URL does not contain one.
+ */
 export function endpointOf(url: string, region: string): Endpoint {
   const root = new URL('/', url);
   const streamsRoot = new URL(root);
@@ -69,25 +73,29 @@ export function endpointOf(url: string, region: string): Endpoint {
 
 export interface ApiClientOptions {
   readonly credentials: Credentials;
-  /** For servers whose address does not name one. */
+  /** The region to use if the server's URL does not contain one. */
   readonly region: string;
   readonly signal: AbortSignal;
 }
 
-/** Carries out operations of the API, wherever. */
+/** Executes DynamoDB API operations, either over HTTP or in process. */
 export interface ApiCaller {
-  /** Where that is, for messages. */
+  /** The server's address, for error messages. */
   readonly url: string;
-  /** Ends what waits. */
+  /** Aborts any backoff or polling that is in progress. */
   readonly signal: AbortSignal;
-  /** @throws {ApiError} */
+  /**
+   * Executes an operation and returns its response body.
+   *
+   * @throws {ApiError} If the server responds with an error.
+   */
   request<T>(operation: string, body: object): Promise<T>;
 }
 
 export class ApiClient implements ApiCaller {
   readonly url: string;
   readonly signal: AbortSignal;
-  /** The server's clock at its last answer, in seconds since 1970. */
+  /** The server's clock at its last response, as Unix time in seconds. */
   clockSeconds = 0;
   private readonly endpoint: Endpoint;
   private readonly credentials: Credentials;
@@ -100,7 +108,12 @@ export class ApiClient implements ApiCaller {
     this.credentials = credentials;
   }
 
-  /** @throws {ApiError} {@link UnreachableError} */
+  /**
+   * Sends a request, retrying transient failures, and returns the response body.
+   *
+   * @throws {ApiError} If the server responds with an error.
+   * @throws {UnreachableError} If the server does not respond.
+   */
   request<T>(operation: string, body: object): Promise<T> {
     return this.send(this.endpoint.root, `DynamoDB_20120810.${operation}`, JSON.stringify(body));
   }
@@ -120,7 +133,8 @@ export class ApiClient implements ApiCaller {
       const answer = await this.attempt<T>(url, target, body);
       if ('body' in answer) return answer.body;
       this.signal.throwIfAborted();
-      // An address that has never answered is probably wrong.
+      // If the server has never responded, the URL is probably wrong, so the request is not
+      // retried.
       const isHopeless = answer.error instanceof UnreachableError && !this.hasAnswered;
       if (!answer.isTransient || isHopeless || performance.now() > endMs) throw answer.error;
       await pauses.wait();
@@ -138,13 +152,13 @@ export class ApiClient implements ApiCaller {
         method: 'POST',
         headers: signedHeaders({ url, headers, body }, this.credentials, this.endpoint.region),
         body,
-        // A redirection would send what is signed for this server to another one.
+        // Following a redirect would send this server's signed request to another server.
         redirect: 'error',
       });
       const text = await response.text();
       this.hasAnswered = true;
       this.clockSeconds = Date.parse(response.headers.get('date') ?? '') / 1000 || 0;
-      // Some operations answer without a body, such as TagResource.
+      // Some operations, such as TagResource, respond without a body.
       if (response.ok) return { body: JSON.parse(text || '{}') as T };
       const error = errorOf(text, response.status);
       return { error, isTransient: response.status >= 500 || isThrottling(error.name) };
@@ -159,7 +173,7 @@ export class ApiClient implements ApiCaller {
   }
 }
 
-/** Another server's text must not control the terminal. */
+/** Removes control characters, so that text from a server cannot control the terminal. */
 function printable(text: string): string {
   return text.replace(/\p{Cc}+/gu, ' ');
 }

@@ -1,20 +1,28 @@
 /**
- * Reads from a table's stream which items have changed.
+ * Change data capture for a table migration: reads the keys of changed items from the table's
+ * DynamoDB stream.
  *
- * Only the keys are used, and the items are read again from the table. So the order of the shards does not matter, streams
- * of every kind will do, and a change that is met twice does no harm.
+ * Only the keys are used, and the caller reads the current items from the table. Therefore the
+ * order of shards does not matter, any stream view type works, and processing a change twice is
+ * idempotent.
  */
 import { inParallel } from '../core/base/parallel.ts';
 import { type ApiClient, isApiError } from './api-client.ts';
 import { canonicalText, type Item } from './items.ts';
 
-/** Shards that are read at the same time. */
+/** The maximum number of shards that are read concurrently. */
 const SHARD_COUNT_MAX = 8;
-/** The position of a shard that has no more changes. No sequence number looks like this. */
+/**
+ * The position of a closed shard that has been fully read. It cannot be confused with a sequence
+ * number.
+ */
 const ENDED = 'ended';
-/** The name under which the service itself deletes expired items. */
+/** The principal under which DynamoDB's TTL process deletes expired items. */
 const SERVICE = 'dynamodb.amazonaws.com';
-/** Before an iterator, as the position of a shard of which no change has been copied. */
+/**
+ * The prefix of a position that holds a shard iterator, which is used until the first change of
+ * that shard has been copied.
+ */
 const ITERATOR = 'iterator ';
 
 interface Shard {
@@ -23,12 +31,12 @@ interface Shard {
 }
 
 interface ChangeRecord {
-  /** Missing if a program has changed the item. */
+  /** Identifies DynamoDB itself as the writer. Missing if an application changed the item. */
   readonly userIdentity?: { readonly PrincipalId?: string };
   readonly dynamodb: {
     readonly Keys: Item;
     readonly SequenceNumber: string;
-    /** In seconds since 1970. */
+    /** The time of the change, as Unix time in seconds. */
     readonly ApproximateCreationDateTime?: number;
   };
 }
@@ -39,21 +47,22 @@ interface RecordPage {
 }
 
 export interface Changes {
-  /** The keys of changed items, each once. */
+  /** The distinct keys of the changed items. */
   readonly keys: readonly Item[];
-  /** Programs have made some of the changes. The others are items that expired. */
+  /** True if an application made any of the changes, as opposed to TTL deletions only. */
   readonly isWritten: boolean;
-  /** False if nothing further is known at present. */
+  /** False if the stream currently has no further changes. */
   readonly mayHaveMore: boolean;
-  /** All earlier changes have been read, in seconds since 1970. */
+  /** All changes before this Unix time in seconds have been read. */
   readonly untilSeconds: number;
-  /** Notes that the changes have been copied. */
+  /** Advances the shard positions. Call it once the changes have been copied. */
   advance(): void;
 }
 
 /**
- * Returns the positions at which a copy begins that is made from now on. The iterators expire after some
- * time. Then all is read that the shard still has.
+ * Returns the latest position of each shard, from which a copy that starts now must follow the
+ * stream. If such an iterator expires before it is used, the shard is read from its oldest retained
+ * change.
  */
 export async function presentPositions(
   client: ApiClient,
@@ -105,12 +114,14 @@ export class ChangeReader {
   private readonly positions: Record<string, string>;
   private readonly sinceSeconds: number;
   private readonly iterators = new Map<string, string>();
-  /** The shards that may have changes; `null` if there may be new shards. */
+  /** The shards that may still have changes, or `null` if the shards must be listed again. */
   private open: readonly Shard[] | null = null;
 
   /**
-   * @param positions The last change of each shard that has been copied. `advance` updates them.
-   * @param sinceSeconds Older changes are left out.
+   * Creates a reader that resumes from saved positions.
+   *
+   * @param positions The last copied change of each shard. `advance` updates this object in place.
+   * @param sinceSeconds Changes before this Unix time are skipped.
    */
   constructor(
     client: ApiClient,
@@ -124,7 +135,9 @@ export class ChangeReader {
     this.sinceSeconds = sinceSeconds;
   }
 
-  /** Reads one page of each shard. Changes are returned again until `advance` is called. */
+  /**
+   * Reads one page from each shard. The same changes are returned again until `advance` is called.
+   */
   async read(): Promise<Changes> {
     const keys = new Map<string, Item>();
     const steps: (() => void)[] = [];
@@ -145,7 +158,7 @@ export class ChangeReader {
       if (!next) hasEnded = true;
       if (next && last === undefined) this.iterators.set(id, next);
       else {
-        // A shard that has ended may have successors with more.
+        // A closed shard gives no time bound, because its child shards may hold further changes.
         const seconds = next ? records.at(-1)!.dynamodb.ApproximateCreationDateTime : undefined;
         untilSeconds = Math.min(untilSeconds, seconds ?? 0);
         steps.push(() => {
@@ -154,7 +167,8 @@ export class ChangeReader {
         });
       }
     });
-    // A shard that ends has successors.
+    // The shards are listed again after one has closed or the stream was idle, to discover child
+    // shards.
     if (hasEnded || steps.length === 0) this.open = null;
     return {
       keys: [...keys.values()],
@@ -171,7 +185,8 @@ export class ChangeReader {
     const position = this.positions[id] ?? '';
     const first = position.startsWith(ITERATOR) ? position.slice(ITERATOR.length) : undefined;
     const known = this.iterators.get(id) ?? first;
-    // If the changes are not copied, they are read again from the last position.
+    // The cached iterator is dropped, so that changes that are not copied are read again from the
+    // saved position.
     this.iterators.delete(id);
     if (known !== undefined) {
       try {
@@ -198,7 +213,8 @@ export class ChangeReader {
           SequenceNumber: position,
         });
       } catch (error) {
-        // A stream keeps changes for a day. The comparison finds what is lost when a move rests for longer.
+        // A stream retains changes for 24 hours. If the migration was paused for longer, the final
+        // comparison finds the missed changes.
         if (!isApiError(error, 'TrimmedDataAccessException')) throw error;
       }
     }

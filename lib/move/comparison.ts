@@ -1,8 +1,10 @@
 /**
- * Compares a table on two servers without holding it in memory: both sides are added up in buckets, and only the items of
- * buckets that differ are looked at one by one.
+ * Verifies that a table has the same items on two servers, without holding it in memory. Each
+ * side's items are hashed by key into buckets, and each bucket gets a count and a checksum. Only
+ * the items in buckets that differ are then compared individually.
  *
- * Invariant: the sums and the positions up to which they were made change in one step, so a killed comparison can go on.
+ * Invariant: the checksums and the scan positions that they cover are updated atomically, so an
+ * interrupted comparison can resume.
  */
 import { hash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
@@ -11,10 +13,13 @@ import type { SideSums } from './progress-file.ts';
 import { newSegments, type TableAccess } from './table-access.ts';
 
 const BUCKET_COUNT = 1024;
-/** 48 bits: sums stay exact in a number. */
+/** The size of an item's digest. With 48 bits, sums are exact in a JavaScript number. */
 const DIGEST_BYTES = 6;
 const DIGEST_LIMIT = 2 ** (8 * DIGEST_BYTES);
-/** Items whose digests are in memory at a time. Of more buckets only the first are looked at. */
+/**
+ * The maximum number of item digests in memory. If the differing buckets hold more items, only the
+ * first buckets are examined.
+ */
 const EXAMINED_COUNT_MAX = 1_000_000;
 
 export interface Difference {
@@ -22,7 +27,7 @@ export interface Difference {
   readonly problem: 'missing there' | 'only there' | 'different';
 }
 
-/** Both sides of a table. */
+/** A pair of values, for the source and the target of a migration. */
 export interface Sides<T> {
   readonly from: T;
   readonly to: T;
@@ -37,7 +42,11 @@ export function newSums(segmentCount: number): Sides<SideSums> {
   return { from: side(), to: side() };
 }
 
-/** Adds up what is left of both sides. @param save Called whenever there is progress. */
+/**
+ * Scans the remaining items of both sides into the bucket checksums.
+ *
+ * @param save Called after each page, to persist the progress.
+ */
 export async function addUp(
   tables: Sides<TableAccess>,
   sums: Sides<SideSums>,
@@ -57,9 +66,8 @@ export async function addUp(
 }
 
 /**
- * Returns the keys of items that differed when they were read.
- *
- * @returns `isComplete`: false if there may be more
+ * Rescans the buckets whose checksums differ, and returns the keys of the items that differed when
+ * they were read. `isComplete` is false if some differing buckets were not examined.
  */
 export async function findSuspects(
   tables: Sides<TableAccess>,
@@ -95,7 +103,7 @@ export async function findSuspects(
   return { keys: [...suspects.values(), ...missing], isComplete };
 }
 
-/** Reads single items on both sides, and returns those that differ. */
+/** Reads the given keys on both sides, and returns the differences. */
 export async function compareItems(
   tables: Sides<TableAccess>,
   keys: readonly Item[],
@@ -119,7 +127,10 @@ function digestOf(item: Item): number {
   return hash('sha256', canonicalText(item), 'buffer').readUIntBE(0, DIGEST_BYTES);
 }
 
-/** The key that a canonical text stands for. Keys are text, numbers or bytes, which it has in full. */
+/**
+ * Parses the canonical text of a key. This is lossless, because keys contain only strings, numbers
+ * and binary values.
+ */
 function keyOfText(text: string): Item {
   const attributes = JSON.parse(text) as [name: string, [type: string, content: string]][];
   return Object.fromEntries(

@@ -1,17 +1,20 @@
-/** Header. */
+/** Creates the secondary indexes of a source map on the target map. */
 
 import { indexesOf } from '../api/map/internal.ts';
 import { json, type MapStore } from '../index.ts';
 import type { Sides } from './comparison.ts';
 
-/** Every store reads the values of this codec, whichever codec writes them. Others are the program's own. */
+/**
+ * The only codec whose indexes the migration can create, because every store can decode JSON. Other
+ * codecs belong to the application.
+ */
 const KNOWN_CODEC = json().name;
 
 /**
- * Call this before the first item is copied: the indexes are then whole at once.
+ * Creates the missing indexes, and returns descriptions of those that it could not create. Call it
+ * before the first item is copied, so that the indexes need no backfill.
  *
- * @returns the indexes that the target still lacks, in words
- * @throws {RingletError} as `map.indexNames`
+ * @throws {RingletError} Any error of `map.indexNames`.
  */
 export async function copyIndexes(stores: Sides<MapStore>, map: string): Promise<string[]> {
   const wanted = await indexesOf(stores.from.map(map));

@@ -1,15 +1,15 @@
 /**
- * Writes a table as the files that DynamoDB's own ImportTable reads, which are also those of its export:
+ * Exports a table in the file format that DynamoDB's ImportTable reads and its own export writes:
  *
- * | file in `AWSDynamoDB/TABLE/` | content |
+ * | File in `AWSDynamoDB/TABLE/` | Content |
  * | --- | --- |
- * | `data/00000.json.gz` and so on | a line for each item: `{"Item":{"id":{"S":"a"}}}` |
- * | `manifest-files.json` | a line for each file with data |
- * | `manifest-summary.json` | the number of items, and where the other manifest is |
- * | `table.json` | the table's definition as ImportTable wants it; not part of the service's exports |
+ * | `data/00000.json.gz` and so on | One line for each item: `{"Item":{"id":{"S":"a"}}}` |
+ * | `manifest-files.json` | One line for each data file |
+ * | `manifest-summary.json` | The item count and the path of the other manifest |
+ * | `table.json` | The table definition for ImportTable, which DynamoDB's exports do not include |
  *
- * Invariant: the summary comes last, when all others are on the disk. So files with a summary are complete, also after a loss
- * of power.
+ * Invariant: the summary is written last, after all other files are fsynced. An export that has a
+ * summary is therefore complete, even after a power loss.
  */
 import { createHash } from 'node:crypto';
 import { createWriteStream } from 'node:fs';
@@ -21,10 +21,15 @@ import { syncDirectory } from '../../workers/system/sync-files.ts';
 import type { Item } from './items.ts';
 import { creationOf, type TableDescription } from './table-definition.ts';
 
-/** Characters of the lines in a file. */
+/** The number of uncompressed characters after which a new data file is started. */
 const FILE_LENGTH = 256 * 1024 * 1024;
 
-/** @returns the number of items @throws what `mkdir` of Node.js reports, such as EEXIST for a table that is there */
+/**
+ * Writes the export files of a table, and returns the number of items.
+ *
+ * @throws {Error} The Node.js error, such as EEXIST if the directory already has an export of this
+ * table.
+ */
 export async function writeImportFiles(
   folder: string,
   table: TableDescription,
@@ -56,7 +61,7 @@ export async function writeImportFiles(
   }
 }
 
-/** @returns the lines of the manifest */
+/** Writes the gzipped data files, and returns the lines of their manifest and the item count. */
 async function writeData(
   root: string,
   absolute: (key: string) => string,
@@ -103,7 +108,10 @@ async function writeData(
   return { lines, itemCount };
 }
 
-/** ImportTable creates no local indexes, and refuses definitions of attributes that no key has. */
+/**
+ * Returns the table definition for ImportTable, which does not support local indexes and rejects
+ * attribute definitions that no key uses.
+ */
 function importedDefinition(table: TableDescription): object {
   const { LocalSecondaryIndexes: _, ...rest } = table;
   const schemas = [rest, ...(rest.GlobalSecondaryIndexes ?? [])].flatMap((one) => one.KeySchema);

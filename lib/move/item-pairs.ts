@@ -1,4 +1,7 @@
-/** Header. */
+/**
+ * A merge join of one map in two stores. Both sides are scanned in key order, so neither has to fit
+ * in memory.
+ */
 
 import { keyTextsOf } from '../api/map/internal.ts';
 import { equalBytes } from '../core/base/bytes.ts';
@@ -9,14 +12,18 @@ import type { Sides } from './comparison.ts';
 export type ByteMap = ClusterMap<Uint8Array>;
 export type ByteItem = ListedItem<Uint8Array>;
 
-/** The items of a key in the source and in the target; `null` where there is none. */
+/** A key's item in the source and in the target. A side is `null` if it has no such item. */
 export interface ItemPair extends Sides<ByteItem | null> {
   readonly key: ItemKey;
-  /** See `keyTextsOf`. */
+  /** The key as a string that sorts in scan order (see `keyTextsOf`). */
   readonly text: string;
 }
 
-/** @throws {RingletError} as `map.items` */
+/**
+ * Yields a pair for every key that exists on either side, in key order.
+ *
+ * @throws {RingletError} Any error of `map.items`.
+ */
 export async function* listPairs(maps: Sides<ByteMap>): AsyncGenerator<ItemPair, void, void> {
   const textOf = keyTextsOf(maps.from);
   const lists = { from: maps.from.items(), to: maps.to.items() };

@@ -1,9 +1,9 @@
 /**
- * Items as the API has them, and one spelling for equal ones. Servers may answer with attributes and sets in another
- * order, and with other spellings of a number.
+ * DynamoDB items in their wire format, and a canonical form for comparing them. Servers may differ
+ * in the order of attributes and set members, and in how they format numbers.
  */
 
-/** Such as `{ S: 'text' }` or `{ N: '1' }`. */
+/** A typed attribute value, such as `{ S: 'text' }` or `{ N: '1' }`. */
 export type AttributeValue = Readonly<Record<string, unknown>>;
 export type Item = Readonly<Record<string, AttributeValue>>;
 
@@ -11,13 +11,13 @@ export function keyOf(item: Item, names: readonly string[]): Item {
   return Object.fromEntries(names.map((name) => [name, item[name]!]));
 }
 
-/** A key as JSON, without characters that control a terminal. */
+/** Formats a key as JSON, with terminal control characters escaped. */
 export function showKey(key: Item): string {
   const escaped = (text: string) => `\\u${text.charCodeAt(0).toString(16).padStart(4, '0')}`;
   return JSON.stringify(key).replace(/\p{Cc}/gu, escaped);
 }
 
-/** Returns the same text for equal items, and different ones for others. */
+/** Returns a string that is the same for two items exactly if the items are equal. */
 export function canonicalText(item: Item): string {
   return JSON.stringify(canonicalItem(item));
 }
@@ -50,14 +50,17 @@ function canonicalValue(value: AttributeValue): unknown {
   }
 }
 
-/** Digits without zeros at either end, and a power of ten: `1.50E2` and `150` are both `15E1`. */
+/**
+ * Normalizes a number to its significant digits and an exponent. For example, both `1.50E2` and
+ * `150` become `15E1`.
+ */
 function canonicalNumber(text: string): string {
   const [, sign, whole = '', fraction = '', power = '0'] =
     /^([+-]?)(\d*)(?:\.(\d*))?(?:[eE]([+-]?\d+))?$/.exec(text) ?? [];
   const digits = whole + fraction;
   let start = 0;
   while (digits[start] === '0') start++;
-  // A text without digits is no number. It equals only itself.
+  // A string without digits is not a number, so it is returned unchanged.
   if (start === digits.length) return digits === '' ? text : '0';
   let end = digits.length;
   while (digits[end - 1] === '0') end--;

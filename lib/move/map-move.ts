@@ -1,11 +1,14 @@
 /**
- * Moves one map: copies the items that differ, follows its changes, and compares both sides.
+ * Migrates one map: copies the items that differ, follows the source's changes, and compares both
+ * sides.
  *
  * Invariants:
- * 1. A watch begins before the items are listed, and only notes keys. These are read again after the list, so an old
- *    state of an item never stays.
- * 2. An item is written only if it differs, and only if the target still has what the move has seen there.
- * 3. Unless it is replacing, the move overwrites and deletes only items that it has written itself.
+ *
+ * 1. A watch starts before the initial scan, and records only keys. Those items are read again
+ *    after the scan, so a stale value never remains in the target.
+ * 2. An item is written only if it differs, and only with a compare-and-set on the version that was
+ *    read from the target.
+ * 3. Without `--replace`, the migration overwrites and deletes only items that it wrote itself.
  */
 
 import { keyTextsOf } from '../api/map/internal.ts';
@@ -21,19 +24,21 @@ import { type ByteItem, type ByteMap, type ItemPair, isEqual, listPairs } from '
 import type { OwnItems } from './own-items.ts';
 import { RefusedMoveError } from './table-move.ts';
 
-/** Items that are in memory, and those of them that are written at the same time. */
+/** The number of items in a batch. Up to `WRITE_COUNT_MAX` of them are written concurrently. */
 const PART_COUNT = 256;
 const WRITE_COUNT_MAX = 64;
-/** With more changed keys the map is listed again instead. */
+/**
+ * The maximum number of pending changed keys. Beyond it, the whole map is scanned again instead.
+ */
 const CHANGED_COUNT_MAX = 1_000_000;
 const DIFFERENCE_COUNT_MAX = 100_000;
-/** Refused items that are named at once. The report has the others. */
+/** The number of rejected items that are reported immediately. The final report lists the rest. */
 const REMARK_COUNT_MAX = 10;
 
 /** The version of a key that does not exist. */
 const NO_VERSION = '0';
 
-/** The target does not take the item. */
+/** The error codes with which the target permanently rejects an item. */
 const refusals: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'RINGLET_KEY_TOO_LARGE',
   'RINGLET_VALUE_TOO_LARGE',
@@ -44,44 +49,54 @@ const refusals: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 const watchEnds: ReadonlySet<ErrorCode> = new Set(['RINGLET_CLOSED', 'RINGLET_WATCH_BEHIND']);
 
 export interface MapMoveContext {
-  /** The stores as they are open now. A folder is opened again when its program has ended. */
+  /**
+   * Returns the currently open stores. A data directory is reopened when its host application
+   * exits.
+   */
   readonly stores: () => Sides<MapStore>;
   readonly ownItems: OwnItems;
-  /** The target may have items already. In the end it has those of the source. */
+  /**
+   * True with `--replace`: the target may already have items, and ends up with exactly those of the
+   * source.
+   */
   readonly isReplacing: boolean;
-  /** Tells the user something. */
+  /** Prints a message for the user. */
   readonly remark: (line: string) => void;
-  /** The source cannot tell its changes. */
+  /** Called if the source's changes cannot be watched. */
   readonly onUnwatched: (reason: string) => void;
 }
 
 export interface MapDifference {
   readonly key: ItemKey;
   readonly problem: Difference['problem'];
-  /** Why the target has refused the item; `null` if it has not. */
+  /** The reason why the target rejected the item, or `null` if it did not. */
   readonly refusal: string | null;
 }
 
 export interface MapResult {
   readonly map: string;
-  /** Items of the source when they were compared, and the bytes of their values. */
+  /**
+   * The number of items in the source at the comparison. `byteCount` is the size of their values.
+   */
   readonly itemCount: number;
   readonly byteCount: number;
-  /** Items of the target that were changed since the command was started. */
+  /** The number of items that this run of the command wrote to the target. */
   readonly writtenCount: number;
   readonly deletedCount: number;
   readonly differences: readonly MapDifference[];
-  /** False if more items may differ. */
+  /** False if the list of differences was truncated, so that more items may differ. */
   readonly isComplete: boolean;
-  /** Indexes that the map has only here, in words. */
+  /** Descriptions of the source's indexes that the target does not have. */
   readonly missingSettings: readonly string[];
 }
 
 export class MapMove {
   readonly name: string;
-  /** Items of the source that the last list has come to. */
+  /** The number of source items that the latest scan has reached. */
   itemCount = 0;
-  /** Grows when an item that differs is not copied. A comparison from before may have missed that. */
+  /**
+   * Incremented whenever a differing item is not copied, which invalidates any earlier comparison.
+   */
   missCount = 0;
   private byteCount = 0;
   private writtenCount = 0;
@@ -89,7 +104,10 @@ export class MapMove {
   private readonly context: MapMoveContext;
   private readonly textOf: (key: ItemKey) => string;
   private watch: ItemChanges<Uint8Array> | null = null;
-  /** All items were copied, and {@link changed} has what has changed since. */
+  /**
+   * True while the watch has run without a gap since the last full scan, so that {@link changed}
+   * has all pending keys.
+   */
   private isListed = false;
   private changed = new Map<string, ItemKey>();
   private readonly refused = new Map<string, string>();
@@ -100,7 +118,7 @@ export class MapMove {
     this.textOf = keyTextsOf(this.maps.from);
   }
 
-  /** Grows with each change of the target. */
+  /** The number of writes and deletes that have been applied to the target. */
   get changeCount(): number {
     return this.writtenCount + this.deletedCount;
   }
@@ -110,7 +128,11 @@ export class MapMove {
     return { from: from.map(this.name, { codec: bytes }), to: to.map(this.name, { codec: bytes }) };
   }
 
-  /** @throws {RefusedMoveError} if the target has an item that this move has not written */
+  /**
+   * Checks that the target has only items that this migration wrote.
+   *
+   * @throws {RefusedMoveError}
+   */
   async checkTarget(): Promise<void> {
     for await (const item of this.maps.to.items()) {
       if (this.context.ownItems.has(this.textOf(item.key), item)) continue;
@@ -120,7 +142,10 @@ export class MapMove {
     }
   }
 
-  /** Copies all items the first time and after the watch has ended, and then what has changed. */
+  /**
+   * Copies the pending changes. The first call, and any call after the watch has stopped, scans the
+   * whole map first.
+   */
   async catchUp(): Promise<void> {
     if (!this.isListed) await this.copyAll();
     const keys = [...this.changed];
@@ -162,7 +187,8 @@ export class MapMove {
         if (this.changed.set(this.textOf(key), key).size > CHANGED_COUNT_MAX) break;
       }
     } catch (error) {
-      // After these failures the next watch gets further, or the list before it fails too.
+      // A closed or lagging watch and transient errors lead to a rescan with a new watch. Any other
+      // error means that the source cannot be watched.
       const hasEnded = isRingletError(error) && watchEnds.has(error.code);
       if (!hasEnded && !isTransient(error)) {
         if (this.watch === watch) this.context.onUnwatched(problemOf(error));
@@ -181,7 +207,10 @@ export class MapMove {
     }
   }
 
-  /** Items that meet trouble are tried again later. @throws the trouble if all of them do */
+  /**
+   * Runs `work` for each item, and requeues the items that fail. Throws if any error is not
+   * transient, or if all items fail.
+   */
   private async tryEach<One extends Pick<ItemPair, 'key' | 'text'>>(
     items: readonly One[],
     work: (item: One) => Promise<void>,
@@ -208,7 +237,8 @@ export class MapMove {
     try {
       if (!isEqual(pair)) {
         if (to === null || isReplacing || ownItems.has(text, to)) await this.write(maps.to, pair);
-        // The comparison names it.
+        // The target's item was written by someone else, so it is kept and the comparison reports
+        // it.
         else this.missCount++;
       }
       this.refused.delete(text);
@@ -246,7 +276,7 @@ export class MapMove {
     refused.set(text, reason);
   }
 
-  /** Compares both sides. A move that is replacing copies what differs. */
+  /** Compares both sides. With `--replace`, differing items are also queued to be copied. */
   async compare(): Promise<MapResult> {
     const { maps } = this;
     const missingSettings = await copyIndexes(this.context.stores(), this.name);
@@ -254,7 +284,8 @@ export class MapMove {
     let isComplete = true;
     for await (const suspects of inBatches(this.differing(maps), PART_COUNT)) {
       await inParallel(suspects, WRITE_COUNT_MAX, async (suspect) => {
-        // The item may have ended between the two lists.
+        // Each suspect is read again, because it may have expired between the scans of the two
+        // sides.
         const pair = await readPair(maps, suspect);
         if (isEqual(pair)) return;
         if (this.context.isReplacing) this.changed.set(pair.text, pair.key);
@@ -273,7 +304,7 @@ export class MapMove {
     return { key, problem: to === null ? 'missing there' : 'different', refusal };
   }
 
-  /** Ends the watch. */
+  /** Stops watching the source. */
   close(): void {
     void this.watch?.return();
     this.watch = null;
@@ -293,7 +324,7 @@ async function readItem(map: ByteMap, key: ItemKey): Promise<ByteItem | null> {
     const { value, version, expiresMs = null } = await map.entry(key);
     return value === undefined ? null : { key, value, version, expiresMs };
   } catch (error) {
-    // Only the other store can have such a key.
+    // A key that is too large for this store can exist only in the other one.
     if (isRingletError(error, 'RINGLET_KEY_TOO_LARGE')) return null;
     throw error;
   }

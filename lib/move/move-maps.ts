@@ -1,8 +1,9 @@
 /**
- * Moves maps from any store to any other, while programs go on writing to them.
+ * Online migration of maps between any two stores, while applications keep writing to the source.
+ * It copies the items, follows changes until the source is idle, and then compares both sides.
  *
- * Invariant: the results are of a comparison after which nothing was left to copy. If a program writes meanwhile, the
- * move follows it again.
+ * Invariant: the results come from a comparison after which nothing was left to copy. If an
+ * application writes during the comparison, the migration goes back to following changes.
  */
 
 import { setTimeout } from 'node:timers/promises';
@@ -10,32 +11,49 @@ import { isTransient } from '../core/base/transient.ts';
 import { problemOf } from '../core/errors.ts';
 import { MapMove, type MapMoveContext, type MapResult } from './map-move.ts';
 
-/** The pause between two looks at the changes. */
+/** The longest interval between polls for changes. */
 const LOOK_MS_MAX = 100;
-/** The pause between two lists of the maps. In a table each costs some queries for every map. */
+/**
+ * The interval at which maps are listed again to find new ones. On a table, each listing costs
+ * several queries per map.
+ */
 const LIST_MS = 5000;
-/** A move gives up after so many failures in a row, most of which take the time of a request. */
+/**
+ * The number of consecutive failures after which the migration gives up. Most failures take a full
+ * request timeout.
+ */
 const FAILURE_COUNT_MAX = 12;
 const FAILURE_PAUSE_MS = 250;
 
 export interface MapsMoveOptions extends MapMoveContext {
-  /** `null`: all maps of both sides, also those that come later. */
+  /**
+   * The maps to migrate. `null` means all maps on either side, including those that are created
+   * during the migration.
+   */
   readonly names: readonly string[] | null;
-  /** Writes have ended once nothing has changed for this long. */
+  /** The source counts as idle once nothing has changed for this long. */
   readonly quietMs: number;
   readonly signal: AbortSignal;
-  /** Called before each use of the stores. It may open them again. */
+  /** Called before each use of the stores, and may reopen them. */
   readonly prepare: () => Promise<void>;
-  /** Called once, after the target was checked and before anything is written. */
+  /** Called once, after the target has been checked and before anything is written. */
   readonly begin: () => Promise<void>;
-  /** Called when a step begins, with a function that counts the items that it has come to. */
+  /**
+   * Called when a phase begins, with a function that returns the number of items scanned so far.
+   */
   readonly onStep: (step: 'copy' | 'follow' | 'compare', count: () => number) => void;
 }
 
-/** @throws {RefusedMoveError} {@link ProgressFileError} {@link RingletError} */
+/**
+ * Migrates the maps, and returns the result of comparing each one.
+ *
+ * @throws {RefusedMoveError} If the target has items that the migration did not write.
+ * @throws {ProgressFileError} If the progress cannot be saved.
+ * @throws {RingletError} If a store fails.
+ */
 export async function moveMaps(options: MapsMoveOptions): Promise<MapResult[]> {
   using mover = new MapsMover(options);
-  // Without `await` the watches would end at once.
+  // Without `await`, `using` would close the watches before the migration has run.
   return await mover.run();
 }
 
@@ -71,7 +89,8 @@ class MapsMover implements Disposable {
 
   private async findMaps(): Promise<void> {
     const { from, to } = this.options.stores();
-    // A map of the target may have lost its last item in the source.
+    // The target's maps are included, because a map disappears from the source when its last item
+    // is deleted.
     const names = this.options.names ?? (await Promise.all([from.maps(), to.maps()])).flat();
     for (const name of names) {
       if (!this.moves.has(name)) this.moves.set(name, new MapMove(name, this.options));
@@ -79,7 +98,7 @@ class MapsMover implements Disposable {
     this.listedMs = performance.now();
   }
 
-  /** @returns whether there was anything to copy */
+  /** Copies the pending changes of all maps, and returns true if there were any. */
   private async catchUp(): Promise<boolean> {
     const workCount = () => this.sum((move) => move.changeCount + move.missCount);
     const before = workCount();
@@ -96,7 +115,10 @@ class MapsMover implements Disposable {
     }
   }
 
-  /** After a failure it goes on with the map at which it was. */
+  /**
+   * Runs `work` for each map in turn. After a transient failure, it resumes with the map that
+   * failed.
+   */
   private async forEachMap<Result>(work: (move: MapMove) => Promise<Result>): Promise<Result[]> {
     const moves = [...this.moves.values()];
     const results: Result[] = [];
@@ -106,7 +128,10 @@ class MapsMover implements Disposable {
     return results;
   }
 
-  /** Repeats work through restarts of a program and trouble of a server. */
+  /**
+   * Runs `work`, and retries it after transient errors such as an application restart or a server
+   * outage. Progress resets the failure count.
+   */
   private async insist(work: () => Promise<void>): Promise<void> {
     const { prepare, remark, signal } = this.options;
     for (let failureCount = 0; ; ) {

@@ -1,7 +1,9 @@
 /**
- * Moves tables from one server of DynamoDB's API to another, while programs go on writing to them.
+ * Online migration of tables between two servers that implement the DynamoDB API, while
+ * applications keep writing to the source.
  *
- * All tables are copied before any is compared, so that programs have to stop once, and only for the end.
+ * All tables are copied before any is compared, so applications have to stop only once, for the
+ * final comparison.
  */
 import { setTimeout } from 'node:timers/promises';
 import type { ApiCaller } from './api-client.ts';
@@ -11,21 +13,31 @@ const LOOK_MS_MAX = 500;
 
 export interface MoveOptions extends MoveContext {
   readonly tables: readonly string[];
-  /** Writes have ended once nothing has changed for this long. */
+  /** The source counts as idle once nothing has changed for this long. */
   readonly quietMs: number;
-  /** Called when a step begins, with the tables that are ready for it. */
+  /** Called when a phase begins, with the migrations of all tables. */
   readonly onStep: (step: 'copy' | 'follow' | 'compare', moves: readonly TableMove[]) => void;
 }
 
 export interface TableResult extends Outcome {
   readonly table: string;
-  /** Bytes of the items as JSON, when they were copied. */
+  /** The JSON size of the items at the time they were copied. */
   readonly byteCount: number;
-  /** Settings that the table has only here, in words. They are copied when the items are equal. */
+  /**
+   * Descriptions of the source's settings that the target does not have. Settings are copied only
+   * if all items match.
+   */
   readonly missingSettings: readonly string[];
 }
 
-/** @throws {RefusedMoveError} {@link ApiError} {@link UnreachableError} */
+/**
+ * Migrates the tables, and returns the result of comparing each one.
+ *
+ * @throws {RefusedMoveError} If a table is missing in the source or conflicts with one in the
+ * target.
+ * @throws {ApiError} If a server responds with an error.
+ * @throws {UnreachableError} If a server does not respond.
+ */
 export async function moveTables(options: MoveOptions): Promise<TableResult[]> {
   try {
     return await moveAll(options);
@@ -72,7 +84,7 @@ async function untilQuiet(
   }
 }
 
-/** The names of all tables of a server. */
+/** Returns the names of all tables on a server. */
 export async function listTables(client: ApiCaller): Promise<string[]> {
   const names: string[] = [];
   let after: string | undefined;

@@ -1,34 +1,45 @@
 /**
- * Which items of the target a move of maps has written itself: a digest of each, in memory and in a file. An item that
- * differs from the source may be an old copy or the work of a program, and only this tells which.
+ * The set of target items that a map migration has written, kept as digests in memory and in an
+ * append-only file. A target item that differs from the source is either an outdated copy or an
+ * application's write, and only this set can tell which.
  *
- * Invariant: the file has a digest before the item is written. It is not synced. After a loss of power some items may
- * look like those of a program, and the move then refuses to go on without `--replace`.
+ * Invariant: an item's digest is in the file before the item is written. The file is not fsynced.
+ * After a power loss, some items may therefore look like an application's writes, and the migration
+ * does not resume without `--replace`.
  */
 import { createHash } from 'node:crypto';
 import fs from 'node:fs';
 import { messageOf } from '../core/errors.ts';
 import { ProgressFileError } from './progress-file.ts';
 
-/** An item as a move copies it. */
+/** The parts of an item that a migration copies. */
 export interface ItemContent {
   readonly value: Uint8Array;
   readonly expiresMs: number | null;
 }
 
-/** Two bytes choose one of many sets, because a set has at most 2^24 members. Four are the member. */
+/**
+ * The size of a digest. Two bytes select one of many sets, because a `Set` holds at most 2^24
+ * members, and the other four are the member.
+ */
 export const DIGEST_BYTES = 6;
 const READ_BYTES = 65_536 * DIGEST_BYTES;
 
 export class OwnItems implements Disposable {
   private readonly path: string;
-  /** -1 once it is closed: an interrupted move may still write, and the number may be another file's by then. */
+  /**
+   * The file descriptor, or -1 once closed. An interrupted migration may still try to write, and
+   * the number may have been reused by then.
+   */
   private file: number;
   private readonly sets = new Map<number, Set<number>>();
   private size = 0;
 
   /**
-   * @param isGoingOn The file is of this move. Otherwise it is emptied.
+   * Opens the file and loads its digests.
+   *
+   * @param isGoingOn True if the file is from an earlier run of this migration. Otherwise it is
+   * truncated.
    * @throws {ProgressFileError}
    */
   constructor(path: string, isGoingOn: boolean) {
@@ -38,20 +49,28 @@ export class OwnItems implements Disposable {
     const part = Buffer.alloc(READ_BYTES);
     for (let length = READ_BYTES; length === READ_BYTES; ) {
       length = orRefuse(() => fs.readSync(this.file, part, 0, READ_BYTES, this.size));
-      // The next digest overwrites one that was cut off.
+      // A partially written digest at the end is ignored, and the next digest overwrites it.
       for (let at = 0; at + DIGEST_BYTES <= length; at += DIGEST_BYTES) {
         this.remember(part.subarray(at));
       }
     }
   }
 
-  /** @param place Stands for the map and the key. */
+  /**
+   * True if the migration wrote this content under this key.
+   *
+   * @param place A string that identifies both the map and the key.
+   */
   has(place: string, item: ItemContent): boolean {
     const digest = digestOf(place, item);
     return this.sets.get(digest.readUInt16BE(0))?.has(digest.readInt32BE(2)) === true;
   }
 
-  /** Call this before the item is written. @throws {ProgressFileError} */
+  /**
+   * Records an item. Must be called before the item is written.
+   *
+   * @throws {ProgressFileError}
+   */
   add(place: string, item: ItemContent): void {
     const digest = digestOf(place, item);
     orRefuse(() => fs.writeSync(this.file, digest, 0, DIGEST_BYTES, this.size));

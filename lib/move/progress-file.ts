@@ -1,8 +1,9 @@
 /**
- * How far a move has got, in a file, so that a killed one goes on where it was.
+ * The checkpoint file of a migration, from which an interrupted run resumes.
  *
- * Invariant: all that the file says has happened. What happened may be missing, and is then done again. So nobody waits for
- * the file, and it is replaced as a whole.
+ * Invariant: everything that the file records has happened. The file may lag behind, in which case
+ * that work is redone. Saves therefore run in the background, and each replaces the file
+ * atomically.
  */
 import fs from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
@@ -11,35 +12,47 @@ import { renameFileAsync } from '../../workers/system/rename-file.ts';
 import { syncDirectory } from '../../workers/system/sync-files.ts';
 import type { Item } from './items.ts';
 
-/** Raise it when an older `ringlet` could not go on with the file. */
+/**
+ * The version of the file format. Increment it when an older `ringlet` could not resume from the
+ * file.
+ */
 const FORMAT = 1;
 
-/** How far a table, or a share of it, has been read. */
+/** The scan position in one segment of a parallel table scan. */
 export interface SegmentProgress {
-  /** The key of the last item that is done with. */
+  /** The key of the last processed item, or `null` if there is none to continue from. */
   after: Item | null;
   isDone: boolean;
 }
 
-/** All items of one side. Those of a bucket have the same hash of their keys. */
+/**
+ * The checksums of one side of a comparison. Items are assigned to buckets by the hash of their
+ * key.
+ */
 export interface SideSums {
   readonly segments: SegmentProgress[];
-  /** The items of each bucket. */
+  /** The number of items in each bucket. */
   readonly counts: number[];
-  /** The sum of the digests of each bucket. */
+  /** The sum of the item digests in each bucket. */
   readonly digests: number[];
 }
 
 export interface TableProgress {
   readonly segments: SegmentProgress[];
   itemCount: number;
-  /** Bytes of the items as JSON. */
+  /** The JSON size of the items that have been copied. */
   byteCount: number;
-  /** The stream's shards, and up to where the changes of each were copied. `null`: there is no stream. */
+  /**
+   * The position up to which each stream shard has been copied, or `null` if the table has no
+   * stream.
+   */
   readonly shards: Record<string, string> | null;
-  /** Changes before this time were copied with the items. In seconds since 1970, by the clock of the source. */
+  /**
+   * Changes before this time are covered by the initial scan. It is Unix time in seconds on the
+   * source's clock.
+   */
   readonly sinceSeconds: number;
-  /** The comparison, once it has begun. */
+  /** The checksums of the comparison in progress, or `null` if none has started. */
   sums: { readonly from: SideSums; readonly to: SideSums } | null;
 }
 
@@ -48,30 +61,39 @@ interface Content {
   readonly from: string;
   readonly to: string;
   readonly tables: Record<string, TableProgress>;
-  /** The move may go on, but need not: another one replaces the file. */
+  /**
+   * True if the migration has finished. It can still be rerun, but another migration may replace
+   * the file.
+   */
   isDone?: boolean;
 }
 
-/** The file cannot be used for this move. */
+/**
+ * The error for a progress file that cannot be read or written, or belongs to another migration.
+ */
 export class ProgressFileError extends Error {
   override readonly name = 'ProgressFileError';
 }
 
 export class ProgressFile {
   readonly path: string;
-  /** An earlier run of this move has left the file. */
+  /** True if the file was left by an earlier run of the same migration. */
   readonly isGoingOn: boolean;
   private readonly content: Content;
   private isStale = false;
-  /** The file would be found after a loss of power. Without it the target's items would look like those of somebody else. */
+  /**
+   * True once the file's directory entry is fsynced. If a power loss removed the file, the copied
+   * items would look like someone else's.
+   */
   private isLasting = false;
   private writing: Promise<void> | null = null;
 
   /**
-   * Reads the file, if there is one.
+   * Loads the file if it exists, or starts with empty progress.
    *
-   * @param from The source, as a text that stays the same when the command is repeated.
-   * @throws {ProgressFileError} if the file belongs to another move, or is something else
+   * @param from Identifies the source, and must be the same in every run of the command.
+   * @throws {ProgressFileError} If the file belongs to another unfinished migration or is not a
+   * progress file.
    */
   static open(path: string, from: string, to: string): ProgressFile {
     const content = readContent(path);
@@ -102,7 +124,8 @@ export class ProgressFile {
   }
 
   /**
-   * Writes the present state soon. Wait for it only where the next step rests on the file.
+   * Saves the current state, coalescing concurrent calls. Await it only if the next step depends on
+   * the file.
    *
    * @throws {ProgressFileError}
    */
@@ -114,12 +137,15 @@ export class ProgressFile {
     return this.writing;
   }
 
-  /** Waits until nothing is being written, whether that succeeds or not. */
+  /** Waits for the save in flight, if any, and ignores its errors. */
   async ended(): Promise<void> {
     await this.writing?.catch(() => {});
   }
 
-  /** Keeps the file for a further run of this move, without barring other moves. */
+  /**
+   * Marks the migration as finished. The file stays for a rerun, but no longer blocks other
+   * migrations.
+   */
   finish(): Promise<void> {
     this.content.isDone = true;
     return this.save();
@@ -161,7 +187,7 @@ function readContent(path: string): Content | null {
     const content = JSON.parse(text) as Content;
     if (content.format === FORMAT) return content;
   } catch {
-    // The message below fits this too.
+    // Invalid JSON gets the same error as an unknown format, below.
   }
   throw new ProgressFileError(
     `${path} is not a progress file that this version of Ringlet can read. Choose another file with --progress.`,

@@ -1,22 +1,27 @@
-/** Header. */
+/**
+ * Signs DynamoDB requests with AWS Signature Version 4. Most local servers accept any signature.
+ */
 
 import { createHmac, hash } from 'node:crypto';
 
 export interface Credentials {
   readonly keyId: string;
   readonly secret: string;
-  /** Temporary credentials have one. */
+  /** The session token, which only temporary credentials have. */
   readonly sessionToken?: string | undefined;
 }
 
 interface SignedRequest {
-  /** A POST to the root of a host. */
+  /** The URL of the request, which must be a POST to the root path of a host. */
   readonly url: URL;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string;
 }
 
-/** Returns the headers with those that sign the request. The names of the given ones are in small letters. */
+/**
+ * Returns the request's headers with the signature headers added. The given header names must be
+ * lowercase.
+ */
 export function signedHeaders(
   { url, headers, body }: SignedRequest,
   { keyId, secret, sessionToken }: Credentials,
@@ -27,7 +32,7 @@ export function signedHeaders(
   const scope = [time.slice(0, 8), region, 'dynamodb', 'aws4_request'];
   const sent: Record<string, string> = { ...headers, 'x-amz-date': time };
   if (sessionToken !== undefined) sent['x-amz-security-token'] = sessionToken;
-  // `fetch` sends the host by itself.
+  // The Host header is signed but not returned, because `fetch` sets it automatically.
   const signed = Object.entries({ ...sent, host: url.host }).sort(([a], [b]) => (a < b ? -1 : 1));
   const names = signed.map(([name]) => name).join(';');
   const lines = signed.map(([name, value]) => `${name}:${value.trim()}\n`).join('');

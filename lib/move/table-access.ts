@@ -1,17 +1,20 @@
-/** Reads and writes many items of a table on any server. What a server leaves unprocessed is asked for again. */
+/**
+ * Bulk reads and writes of a table on any DynamoDB-compatible server: parallel scans and batch
+ * requests. Unprocessed batch items are retried with backoff.
+ */
 import { inParallel } from '../core/base/parallel.ts';
 import { type ApiCaller, isApiError, Pauses } from './api-client.ts';
 import { canonicalText, type Item, keyOf } from './items.ts';
 import type { SegmentProgress } from './progress-file.ts';
 
-/** Shares in which a table is read that is longer than a page. */
+/** The number of parallel scan segments for a table that is larger than one page. */
 const SEGMENT_COUNT = 64;
-/** Segments that are read at the same time. */
+/** The maximum number of segments that are scanned concurrently. */
 const READ_COUNT_MAX = 8;
-/** Batches that are written at the same time for one page. */
+/** The maximum number of batch requests in flight for one page of items. */
 const WRITE_COUNT_MAX = 4;
 const WRITE_BATCH_COUNT_MAX = 25;
-/** The service takes 16 MB. */
+/** The maximum size of a write batch, with a margin below DynamoDB's limit of 16 MB. */
 const WRITE_BATCH_BYTES_MAX = 12 * 1024 * 1024;
 const READ_BATCH_COUNT_MAX = 100;
 
@@ -33,7 +36,7 @@ export class TableAccess {
   readonly name: string;
   private readonly keyNames: readonly string[];
 
-  /** @param keyNames The attributes of the primary key. */
+  /** @param keyNames The names of the table's primary key attributes. */
   constructor(client: ApiCaller, name: string, keyNames: readonly string[]) {
     this.client = client;
     this.name = name;
@@ -49,7 +52,7 @@ export class TableAccess {
     return (await this.client.request<Page>('Scan', request)).Items.length === 0;
   }
 
-  /** Chooses in how many segments to read the table. */
+  /** Chooses the number of segments in which to scan the table. */
   async segmentCount(): Promise<number> {
     const request = { TableName: this.name, ConsistentRead: true };
     const page = await this.client.request<Page>('Scan', request);
@@ -57,10 +60,10 @@ export class TableAccess {
   }
 
   /**
-   * Reads those segments that are not done.
+   * Scans the unfinished segments in `range`.
    *
-   * @param handle Gets a page. It calls `advance` in the same step in which it notes what became of
-   * the items, so that both are saved together.
+   * @param handle Processes a page. It must call `advance` synchronously with recording the page's
+   * results, so that both are saved together.
    */
   async read(
     segments: readonly SegmentProgress[],
@@ -87,7 +90,9 @@ export class TableAccess {
     });
   }
 
-  /** Returns the items that are there, by the canonical texts of their keys. */
+  /**
+   * Reads items by key, and returns those that exist, indexed by the canonical text of their keys.
+   */
   async get(keys: readonly Item[]): Promise<Map<string, Item>> {
     const found = new Map<string, Item>();
     await inParallel(batchesOf(keys, READ_BATCH_COUNT_MAX), WRITE_COUNT_MAX, async (batch) => {
@@ -110,10 +115,10 @@ export class TableAccess {
   }
 
   /**
-   * Writes items and deletes others. No key may occur twice.
+   * Puts and deletes items in batches, and returns the JSON size of the writes. Each key may occur
+   * only once.
    *
-   * @param refuse Called for a write that the server will never accept.
-   * @returns bytes that were written, as JSON
+   * @param refuse Called for each write that the server rejects as invalid.
    */
   async write(
     writes: readonly Write[],
@@ -143,7 +148,7 @@ export class TableAccess {
         if (left.length > 0) await pauses.wait();
       } catch (error) {
         if (!isApiError(error, 'ValidationException', 'SerializationException')) throw error;
-        // One item that the server refuses spoils its whole batch.
+        // One invalid item fails its whole batch, so the items are retried individually.
         if (left.length === 1) refuse(left[0]!, error as Error);
         else for (const write of left) await this.writeBatch([write], refuse);
         return;
@@ -152,7 +157,7 @@ export class TableAccess {
   }
 }
 
-/** Cuts a list into parts with limits for their lengths and sizes. */
+/** Splits an array into batches that are limited in both count and total size. */
 function batchesOf<T>(
   items: readonly T[],
   countMax: number,

@@ -1,4 +1,7 @@
-/** Definitions of tables: turns a server's description into the request that creates the same table, and compares two. */
+/**
+ * Table schemas: converts a DescribeTable response into the CreateTable request for the same table,
+ * and compares the schemas of two tables.
+ */
 
 interface KeyElement {
   readonly AttributeName: string;
@@ -20,7 +23,7 @@ interface IndexDescription {
   readonly ProvisionedThroughput?: Units;
 }
 
-/** The parts of an answer to DescribeTable that matter here. */
+/** The subset of a DescribeTable response that migrations use. */
 export interface TableDescription {
   readonly TableName: string;
   readonly TableStatus: string;
@@ -48,7 +51,7 @@ export interface TableDescription {
   readonly SSEDescription?: { readonly SSEType?: string };
 }
 
-/** The request that creates the same table on another server. */
+/** Returns the CreateTable request that creates the same table on another server. */
 export function creationOf(table: TableDescription): object {
   const isOnDemand = table.BillingModeSummary?.BillingMode === 'PAY_PER_REQUEST';
   const local = table.LocalSecondaryIndexes?.map(indexOf);
@@ -75,7 +78,10 @@ function indexOf({ IndexName, KeySchema, Projection }: IndexDescription): object
   return { IndexName, KeySchema, Projection: Projection ?? { ProjectionType: 'ALL' } };
 }
 
-/** Descriptions have further members, which a request must not have. Some servers count no units: a table needs one. */
+/**
+ * Extracts the capacity units, since CreateTable rejects the description's other fields. Some
+ * servers report 0, but the minimum is 1.
+ */
 function unitsOf(units: Units | undefined): Units {
   return {
     ReadCapacityUnits: Math.max(1, units?.ReadCapacityUnits ?? 1),
@@ -84,8 +90,8 @@ function unitsOf(units: Units | undefined): Units {
 }
 
 /**
- * Lists the keys and indexes that only one of two tables has, in words. An index that has all attributes there will do for one
- * with some: ScyllaDB makes no others.
+ * Describes the keys and indexes that only one of two tables has. A target index that projects all
+ * attributes matches any projection, because ScyllaDB supports no other kind.
  */
 export function definitionDifferences(here: TableDescription, there: TableDescription): string[] {
   const [own, others] = [partsOf(here), partsOf(there)];
@@ -107,10 +113,10 @@ export function definitionDifferences(here: TableDescription, there: TableDescri
   ];
 }
 
-/** The key of a table, or an index. */
+/** One comparable part of a schema: the table's primary key or an index. */
 interface Part {
   readonly what: string;
-  /** The attributes that an index has; `null` for a table. */
+  /** The index's projection, or `null` for the primary key. */
   readonly attributes: string | null;
 }
 

@@ -1,7 +1,9 @@
 /**
- * Moves one table: creates it, copies its items, follows its changes, and compares both sides.
+ * Migrates one table: creates it in the target, copies its items, follows its stream, and compares
+ * both sides.
  *
- * Invariant: an item is written by one request at a time. Otherwise an old state of it could replace a newer one.
+ * Invariant: at most one write per item is in flight. Otherwise an older value could overwrite a
+ * newer one.
  */
 import { type ApiClient, isApiError } from './api-client.ts';
 import { ChangeReader, presentPositions } from './change-reader.ts';
@@ -19,12 +21,18 @@ import { newSegments, TableAccess, type Write } from './table-access.ts';
 import { creationOf, definitionDifferences, type TableDescription } from './table-definition.ts';
 import { copySettings, expiryAttribute, findTable, untilActive } from './table-settings.ts';
 
-/** Between this many segments the changes are copied, because a stream forgets them after a day. */
+/**
+ * The number of segments to copy before catching up with the stream, which retains changes for only
+ * 24 hours.
+ */
 const STAGE_SEGMENT_COUNT = 16;
-/** The time of a change is approximate. */
+/** A safety margin, because the timestamps of stream records are approximate. */
 const CLOCK_ERROR_SECONDS = 10;
 
-/** The tables cannot be moved as they are. Nothing was written. */
+/**
+ * The error for a migration that fails its checks of the source or target, before any item is
+ * written.
+ */
 export class RefusedMoveError extends Error {
   override readonly name = 'RefusedMoveError';
 }
@@ -32,17 +40,20 @@ export class RefusedMoveError extends Error {
 export interface MoveContext {
   readonly clients: Sides<ApiClient>;
   readonly progress: ProgressFile;
-  /** The target may have items already. In the end it has those of the source. */
+  /**
+   * True with `--replace`: the target may already have items, and ends up with exactly those of the
+   * source.
+   */
   readonly isReplacing: boolean;
-  /** Tells the user something. */
+  /** Prints a message for the user. */
   readonly remark: (line: string) => void;
 }
 
 export interface Outcome {
-  /** Items of the source when they were compared. */
+  /** The number of items in the source at the comparison. */
   readonly itemCount: number;
   readonly differences: readonly Difference[];
-  /** False if more items may differ. */
+  /** False if the comparison was truncated, so that more items may differ. */
   readonly isComplete: boolean;
 }
 
@@ -55,9 +66,10 @@ export class TableMove {
   private isSaveRefused = false;
 
   /**
-   * Creates the table on the target.
+   * Starts or resumes the migration of a table, and creates the table in the target if necessary.
    *
-   * @throws {RefusedMoveError} if the target has a different table of that name, or items in it
+   * @throws {RefusedMoveError} If the source table is missing, or the target table has a different
+   * schema or already has items.
    */
   static async open(name: string, context: MoveContext): Promise<TableMove> {
     const { clients, progress, isReplacing } = context;
@@ -74,7 +86,8 @@ export class TableMove {
     const { LatestStreamArn: arn, StreamSpecification: specification } = source;
     const stream = specification?.StreamEnabled ? arn : undefined;
     const target = await findTable(clients.to, name);
-    // If somebody has deleted the table there, all begins anew.
+    // If the target table has been deleted, the saved progress is invalid and the migration starts
+    // over.
     let state = target === null ? undefined : progress.table(name);
     if (state === undefined) {
       if (target !== null) {
@@ -122,12 +135,14 @@ export class TableMove {
     this.changes = changes;
   }
 
-  /** True if writes may go on while the table is copied. */
+  /**
+   * True if the source table has a stream, so that applications may keep writing during the copy.
+   */
   get hasStream(): boolean {
     return this.changes !== null;
   }
 
-  /** Items that were copied, also before the command was killed. */
+  /** The number of items copied, including those from earlier, interrupted runs. */
   get itemCount(): number {
     return this.state.itemCount;
   }
@@ -136,12 +151,12 @@ export class TableMove {
     return this.state.byteCount;
   }
 
-  /** Items of the source that the comparison has read. */
+  /** The number of source items that the current comparison has read. */
   get comparedCount(): number {
     return this.state.sums?.from.counts.reduce((sum, count) => sum + count, 0) ?? 0;
   }
 
-  /** Copies all items, and what has changed meanwhile. */
+  /** Copies all items, and the changes that are made during the copy. */
   async copy(): Promise<void> {
     const { state } = this;
     for (let from = 0; from < state.segments.length; from += STAGE_SEGMENT_COUNT) {
@@ -162,15 +177,15 @@ export class TableMove {
   }
 
   /**
-   * Copies what has changed since the last time. Of changes that are made meanwhile some may be left.
-   *
-   * @returns whether a program has written
+   * Copies the changes since the last call, and returns true if an application made any of them.
+   * Changes that are made during the call may be left for the next one.
    */
   async catchUp(): Promise<boolean> {
     let isWritten = false;
     if (this.changes === null) return isWritten;
     const { from } = this.context.clients;
-    // Programs that never pause would otherwise keep this from ending. A server tells whole seconds.
+    // Without this cutoff, continuous writes would keep the loop running forever. The server's
+    // clock has a resolution of one second.
     const endSeconds = from.clockSeconds + 1;
     for (;;) {
       const changes = await this.changes.read();
@@ -182,10 +197,12 @@ export class TableMove {
     }
   }
 
-  /** Brings the target to the present state of single items. */
+  /**
+   * Copies the current state of the given items to the target, deleting those that no longer exist.
+   */
   private async copyAgain(keys: readonly Item[]): Promise<void> {
     if (keys.length === 0) return;
-    // Sums of earlier items say nothing any more.
+    // Changing the target invalidates the checksums of any comparison in progress.
     this.state.sums = null;
     const items = await this.tables.from.get(keys);
     await this.write(
@@ -208,7 +225,10 @@ export class TableMove {
     });
   }
 
-  /** Compares both sides. What changes meanwhile is copied, and is no difference. */
+  /**
+   * Compares both sides. Changes that are made during the comparison are copied, and not reported
+   * as differences.
+   */
   async compare(): Promise<Outcome> {
     for (;;) {
       this.state.sums ??= newSums(this.state.segments.length);
@@ -223,7 +243,7 @@ export class TableMove {
         await this.copyAgain(differences.map(({ key }) => key));
         differences = await compareItems(this.tables, keys);
       }
-      // The next comparison begins anew.
+      // The checksums are discarded so that the next comparison starts from scratch.
       this.state.sums = null;
       this.save();
       if (isComplete || differences.length > 0) return { itemCount, differences, isComplete };
@@ -231,10 +251,9 @@ export class TableMove {
   }
 
   /**
-   * Deletes items there that have expired here. Without a stream nobody tells of them, and with one they may expire at
-   * any moment of a comparison.
-   *
-   * @returns the other differences
+   * Deletes the target's items that have expired in the source, and returns the remaining
+   * differences. Without a stream, such expiries are not reported, and with one they can still
+   * happen during a comparison.
    */
   private async withoutExpired(differences: readonly Difference[]): Promise<Difference[]> {
     const extra = differences.filter(({ problem }) => problem === 'only there');
@@ -261,15 +280,17 @@ export class TableMove {
   }
 
   /**
-   * Gives the table there the settings that it has here. Call it when both sides are equal.
-   *
-   * @returns what the target lacks, in words
+   * Copies the table's settings to the target, and returns descriptions of those that could not be
+   * applied. Call it only after both sides match.
    */
   copySettings(): Promise<string[]> {
     return copySettings(this.context.clients, this.name);
   }
 
-  /** A full disk does not end the move. It only could not go on after being killed. */
+  /**
+   * Saves the progress in the background. A failure such as a full disk is only reported, because
+   * it affects nothing but resuming.
+   */
   private save(): void {
     this.context.progress.save().catch(({ message }: Error) => {
       if (!this.isSaveRefused) this.context.remark(`${this.name}: ${message}`);
@@ -278,7 +299,7 @@ export class TableMove {
   }
 }
 
-/** Creates a table, unless it is being created, and waits until it can be used. */
+/** Creates a table unless it already exists, and waits until it is active. */
 async function createTable(
   client: ApiClient,
   table: TableDescription,
@@ -287,7 +308,7 @@ async function createTable(
   try {
     if (!isThere) await client.request('CreateTable', creationOf(table));
   } catch (error) {
-    // The answer to an earlier attempt was lost.
+    // ResourceInUseException means that an earlier attempt succeeded but its response was lost.
     if (!isApiError(error, 'ResourceInUseException')) throw error;
   }
   await untilActive(client, table.TableName);

@@ -1,22 +1,25 @@
 /**
- * Gives a table on the target the settings that it has on the source: its stream, tags, time to live and so on.
+ * Copies a table's settings, such as its stream, tags and TTL, from the source to the target.
  *
- * Invariant: whatever the target does not have in the end is named. So each setting is looked at again after the request for
- * it, because some servers take a setting and ignore it.
+ * Invariant: every setting that the target ends up without is reported. Settings are read back
+ * after they are applied, because some servers accept a setting but ignore it.
  */
 import { type ApiCaller, type ApiClient, ApiError, isApiError, Pauses } from './api-client.ts';
 import type { Sides } from './comparison.ts';
 import type { TableDescription } from './table-definition.ts';
 
-/** The service needs some minutes for a large change. */
+/**
+ * How long to wait for a table to become active. DynamoDB can take several minutes for a large
+ * change.
+ */
 const READY_MS_MAX = 900_000;
 
-/** Something that a table has on the source. */
+/** A setting of the source table that is to be applied to the target. */
 interface Setting {
-  /** In words. */
+  /** The setting's description for the report. */
   readonly what: string;
   isThere(): Promise<boolean>;
-  /** May be sent twice, because an answer can be lost. */
+  /** Applies the setting to the target. The request may be sent twice if a response is lost. */
   apply(): Promise<unknown>;
 }
 
@@ -35,14 +38,15 @@ interface Backups {
 }
 
 /**
- * Copies all settings but keys and indexes. The table must have its items: a target that expires them earlier than the source
- * would seem to lack them, and a stream that is there earlier would tell of each as if it were new.
+ * Copies all settings except keys and indexes, and returns descriptions of those that the target
+ * did not get.
  *
- * @returns what the target lacks, in words
+ * Call it after the items are copied and compared. An earlier TTL could expire items before the
+ * source does, and an earlier stream would report every copied item as new.
  */
 export async function copySettings(clients: Sides<ApiClient>, name: string): Promise<string[]> {
   const source = await findTable(clients.from, name);
-  // Somebody has deleted it. There is nothing left to copy.
+  // The source table has been deleted, so there are no settings to copy.
   if (source === null) return [];
   const lacks: string[] = [];
   const target = await untilActive(clients.to, name);
@@ -53,7 +57,8 @@ export async function copySettings(clients: Sides<ApiClient>, name: string): Pro
   lacks.push(...(await copyTags(clients, source)));
   lacks.push(...(await copyBackups(clients, name)));
   lacks.push(...(await copyTimeToLive(clients, name)));
-  // The last one: a protected table could not be replaced if one of the others failed.
+  // Deletion protection comes last, because a protected table could not be replaced if another
+  // setting failed.
   const protection = protectionOf(source, clients.to);
   if (protection !== null) lacks.push(...(await copy(protection)));
   return lacks;
@@ -71,7 +76,10 @@ async function copy({ what, isThere, apply }: Setting): Promise<string[]> {
   return (await isThere()) ? [] : [`${what} (${reason})`];
 }
 
-/** The settings that UpdateTable changes. Protection is not among it: see {@link protectionOf}. */
+/**
+ * Returns the settings that UpdateTable applies, except for deletion protection
+ * ({@link protectionOf}).
+ */
 function updatesOf(source: TableDescription, to: ApiClient): Setting[] {
   const { StreamSpecification: stream, OnDemandThroughput: limits } = source;
   const view = stream?.StreamViewType;
@@ -111,7 +119,7 @@ function protectionOf(source: TableDescription, to: ApiClient): Setting | null {
 
 interface Change {
   readonly what: string;
-  /** Finds the change in a description. */
+  /** True if a table's description already includes this change. */
   readonly isIn: (table: TableDescription) => boolean;
   readonly update: object;
 }
@@ -123,7 +131,7 @@ function updateOf(
 ): Setting {
   return {
     what,
-    // A table takes one change after the other.
+    // A table accepts only one update at a time, so the check waits until the table is active.
     isThere: async () => isIn(await untilActive(to, TableName)),
     apply: () => to.request('UpdateTable', { TableName, ...update }),
   };
@@ -141,14 +149,14 @@ async function copyTags({ from, to }: Sides<ApiClient>, source: TableDescription
     for (const { Key, Value } of 'answer' in found ? found.answer : []) present.set(Key, Value);
   }
   const missing = wanted.answer.filter(({ Key, Value }) => present.get(Key) !== Value);
-  // Only the service itself sets these.
+  // Only AWS itself can set tags with the prefix `aws:`.
   const [own, others] = [true, false].map((isOwn) =>
     missing.filter(({ Key }) => Key.startsWith('aws:') === isOwn),
   );
   const lacks = own!.map(({ Key }) => `the tag ${Key} (only AWS can set it)`);
   if (others!.length === 0) return lacks;
   try {
-    // The service may list the old tags for some seconds, so nobody looks again.
+    // Tags are not read back, because DynamoDB may list the old tags for several seconds.
     await to.request('TagResource', { ResourceArn: target?.TableArn ?? arn, Tags: others });
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
@@ -205,7 +213,8 @@ async function copyTimeToLive({ from, to }: Sides<ApiClient>, TableName: string)
   };
   const present = await findPresent();
   if (attribute === present) return [];
-  // The service lets nobody change the attribute at once, and a wrong one deletes items.
+  // A different TTL attribute is only reported. DynamoDB does not allow changing it immediately,
+  // and a wrong one deletes items.
   if (present !== null) {
     const own = attribute === null ? 'has no TTL' : `uses the attribute ${attribute}`;
     return [
@@ -223,7 +232,7 @@ async function copyTimeToLive({ from, to }: Sides<ApiClient>, TableName: string)
   });
 }
 
-/** Returns the attribute that says when an item expires, or `null` if none does. */
+/** Returns the name of a table's TTL attribute, or `null` if TTL is disabled. */
 export async function expiryAttribute(
   client: ApiClient,
   TableName: string,
@@ -234,7 +243,10 @@ export async function expiryAttribute(
   return found?.TimeToLiveStatus?.startsWith('ENABL') ? (found.AttributeName ?? null) : null;
 }
 
-/** Asks for settings. A server that does not know the operation has no such settings. */
+/**
+ * Reads a setting, or describes why it could not be read. A server that does not implement the
+ * operation is assumed not to have the setting.
+ */
 async function ask<T>(
   what: string,
   request: () => Promise<T>,
@@ -248,7 +260,7 @@ async function ask<T>(
   }
 }
 
-/** @returns `null` if there is no such table */
+/** Returns a table's description, or `null` if the table does not exist. */
 export async function findTable(client: ApiCaller, name: string): Promise<TableDescription | null> {
   try {
     const request = { TableName: name };
@@ -261,9 +273,9 @@ export async function findTable(client: ApiCaller, name: string): Promise<TableD
 }
 
 /**
- * Waits until a table can be used and changed.
+ * Waits until a table is active, and returns its description.
  *
- * @throws {ApiError} after a quarter of an hour
+ * @throws {ApiError} If the table is still not active after 15 minutes.
  */
 export async function untilActive(client: ApiClient, name: string): Promise<TableDescription> {
   const endMs = performance.now() + READY_MS_MAX;

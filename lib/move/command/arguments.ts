@@ -1,6 +1,6 @@
-/** The options of `ringlet move`, and the variables of the environment that it reads. */
+/** The options of `ringlet move`, and the environment variables that it reads. */
 
-/** The options, as commander parses them. */
+/** The command-line options as parsed by commander. */
 export interface MoveArguments {
   readonly all?: boolean;
   readonly maps?: boolean;
@@ -13,7 +13,10 @@ export interface MoveArguments {
   readonly json?: boolean;
 }
 
-/** The variables that all SDKs of AWS read. Servers on one's own machine take any credentials. */
+/**
+ * Reads the credentials and region from the standard AWS environment variables. The defaults suit
+ * local servers, which accept any credentials.
+ */
 export function environmentOptions() {
   const { env } = process;
   return {

@@ -1,4 +1,7 @@
-/** `ringlet move --maps`: copies maps between folders and tables, and says when a program can change over. */
+/**
+ * Implements `ringlet move --maps`, which migrates maps between data directories and DynamoDB
+ * tables and tells the user when the application can cut over.
+ */
 import { formatItemKey } from '../../core/base/json-form.ts';
 import { untilAborted } from '../../core/base/until-aborted.ts';
 import { ExitStatus, InputError } from '../../terminal/exit.ts';
@@ -15,7 +18,11 @@ import type { MoveArguments } from './arguments.ts';
 import { copiedMessage, problemLabels, sayOutcome } from './outcome.ts';
 import { type OpenPlace, openPlace, type Place } from './places.ts';
 
-/** @param names None: all maps. */
+/**
+ * Runs the migration and returns the command's exit status.
+ *
+ * @param names The maps to migrate. An empty array means all maps.
+ */
 export async function moveBetween(
   names: readonly string[],
   locations: Sides<Place>,
@@ -64,7 +71,8 @@ async function run(
   const status = report({ results, seconds, leftovers: await from.leftovers() }, to, output);
   if (status !== ExitStatus.Ok) return status;
   if (await from.hasProgram()) {
-    // With the files a later run takes along what the program still writes.
+    // The progress files are kept, so that a later run can copy what the application writes from
+    // now on.
     await progress.finish();
     return status;
   }
@@ -73,7 +81,12 @@ async function run(
   return status;
 }
 
-/** With `--replace` a mistaken source or name would empty the target. @throws {InputError} */
+/**
+ * Checks that the source has maps, including all named ones. With `--replace`, a wrong source or
+ * name would empty the target.
+ *
+ * @throws {InputError}
+ */
 async function checkNames(names: readonly string[], { store }: OpenPlace): Promise<void> {
   const present = await store.maps();
   if (present.length === 0)
@@ -85,7 +98,7 @@ async function checkNames(names: readonly string[], { store }: OpenPlace): Promi
     );
 }
 
-/** Shows the steps of a move, and tells the user what to do. */
+/** Creates the progress display, which also tells the user when to stop writing to the source. */
 function createDisplay(
   quietSeconds: number,
   output: Output,
@@ -142,7 +155,7 @@ function report(
   }
   const maps = results.map((result) => ({
     ...result,
-    // Keys have the form that `ringlet export` gives them.
+    // Keys are reported in the same JSON form that `ringlet export` uses.
     differences: result.differences.map((one) => ({
       ...one,
       key: JSON.parse(formatItemKey(one.key)) as unknown,

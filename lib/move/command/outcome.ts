@@ -1,4 +1,4 @@
-/** Tells people how a table or a map has come out of a move. */
+/** Prints the result of migrating a table or a map. */
 
 import { formatCount, type Output, plural } from '../../terminal/output.ts';
 import type { Difference } from '../comparison.ts';
@@ -6,12 +6,12 @@ import type { Difference } from '../comparison.ts';
 interface MovedItems {
   readonly itemCount: number;
   readonly byteCount: number;
-  /** False if more items may differ. */
+  /** False if the list of differences was truncated, so that more items may differ. */
   readonly isComplete: boolean;
   readonly missingSettings: readonly string[];
 }
 
-/** Items that are listed for people. With `--json` all are. */
+/** The maximum number of differing items that are printed. `--json` lists all of them. */
 const LISTED_COUNT_MAX = 100;
 
 /** How each value of `problem` in the JSON output is shown in the terminal. */
@@ -21,12 +21,16 @@ export const problemLabels: Readonly<Record<Difference['problem'], string>> = {
   different: 'different',
 };
 
-/** Tells the user that the initial copy is done, and that writes must now stop. */
+/** Returns the message that the initial copy is complete and that writes must now stop. */
 export function copiedMessage(quietSeconds: number): string {
   return `The initial copy is complete. Stop the applications that write to the source. Source and target are compared once nothing has changed for ${quietSeconds} s.`;
 }
 
-/** @param differences A line for each item that differs. */
+/**
+ * Prints whether the source and target of one table or map match.
+ *
+ * @param differences One line for each item that differs.
+ */
 export function sayOutcome(
   name: string,
   { itemCount, byteCount, isComplete, missingSettings }: MovedItems,

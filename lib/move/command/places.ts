@@ -1,4 +1,7 @@
-/** The folders and tables between which maps move: how the user names them, and how they are opened. */
+/**
+ * The source and target of a map migration. Each is a data directory or a DynamoDB table, which
+ * this file parses from the command line and opens.
+ */
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
@@ -16,41 +19,58 @@ import type { Terminal } from '../../terminal/with-cluster.ts';
 import { endpointOf } from '../api-client.ts';
 import { environmentOptions } from './arguments.ts';
 
-/** `name` stays the same when the command is repeated. */
+/**
+ * The location of a map store. `name` is normalized, so it identifies the store across runs of the
+ * command.
+ */
 export type Place =
   | { readonly kind: 'folder'; readonly name: string }
   | { readonly kind: 'table'; readonly name: string; readonly url: string; readonly table: string };
 
 export interface OpenPlace extends AsyncDisposable {
   readonly store: MapStore;
-  /** The code with which a program opens the store. */
+  /** The lines of code with which an application opens this store. */
   readonly code: readonly string[];
-  /** Call this before the store is used. It may replace the store. */
+  /**
+   * Must be called before each use of `store`. It reopens the store if its host process has exited.
+   */
   prepare(): Promise<void>;
-  /** True if it is known that a program has the store open. */
+  /** True if an application is known to have the store open. */
   hasProgram(): Promise<boolean>;
-  /** Lines for the user about data that a move from here leaves behind. */
+  /** Returns warnings about data that a migration from this store leaves behind. */
   leftovers(): Promise<string[]>;
 }
 
 interface Opening extends Terminal {
   readonly isTarget: boolean;
-  /** How long a program that has ended gets to come back. */
+  /**
+   * How long to wait for an application that has exited to restart, before the command runs the
+   * nodes itself.
+   */
   readonly returnMs: number;
 }
 
-/** The pause between two looks for a program that has ended. */
+/** The poll interval while waiting for an application to restart. */
 const RETURN_PAUSE_MS = 20;
 
-/** A data folder has one of these from its first moment on. */
+/**
+ * Matches the files of which every data directory has at least one from the moment it is created.
+ */
 const OWN_FILE = /^(?:cluster\.json|ringlet\.lock)/;
 
-/** A folder does not tell with which limits its program has written it. Keys cannot be longer than this. */
+/**
+ * A data directory does not record the limits that its application used, so the source is opened
+ * with the largest possible key size.
+ */
 const SOURCE_LIMITS = { keyBytesMax: 65_536 };
 
-/** @throws {InputError} */
+/**
+ * Parses the value of `--from` or `--to` as a directory path or a table URL.
+ *
+ * @throws {InputError}
+ */
 export function placeOf(option: string, text: string): Place {
-  // A host with a port is an address that lacks its protocol.
+  // Text such as `localhost:8000` is treated as a URL that is missing its scheme, not as a path.
   if (text !== '' && !/^[a-z][\w+.-]+:(?:\/\/|\d)|^[\d.]+:\d/i.test(text)) {
     checkLocalPath(text);
     return { kind: 'folder', name: path.resolve(text) };
@@ -71,14 +91,22 @@ export function isSamePlace(one: Place, other: Place): boolean {
   return realName(one) === realName(other);
 }
 
-/** @throws {InputError} {@link RingletError} */
+/**
+ * Opens the store at a location.
+ *
+ * @throws {InputError} If the location cannot be used for the migration.
+ * @throws {RingletError} If the store fails to open.
+ */
 export function openPlace(place: Place, opening: Opening): Promise<OpenPlace> {
   return place.kind === 'folder'
     ? openFolder(place.name, opening)
     : openTablePlace(place.url, place.table, opening);
 }
 
-/** The command is a guest of the program that has the folder, and runs the nodes only if no program does. */
+/**
+ * Opens a data directory. The command connects as a client if an application is hosting the
+ * directory, and otherwise runs the nodes itself.
+ */
 async function openFolder(dataDir: string, opening: Opening): Promise<OpenPlace> {
   const { isTarget, returnMs, output, signal } = opening;
   const names = isTarget && fs.existsSync(dataDir) ? listWithoutSystemEntries(dataDir) : [];
@@ -120,7 +148,8 @@ async function openFolder(dataDir: string, opening: Opening): Promise<OpenPlace>
         cluster = await open(true);
         isGuest = false;
         await guest.close();
-        // An interrupted command has closed only the guest.
+        // If the command was interrupted during the reopen, its cleanup has closed only the
+        // previous cluster.
         if (signal.aborted) await cluster.close();
       }
     },
@@ -137,7 +166,10 @@ async function openFolder(dataDir: string, opening: Opening): Promise<OpenPlace>
   };
 }
 
-/** The maps are already copied at this point, so a failure is only reported. */
+/**
+ * Returns a warning about buckets, which are not migrated. An error only becomes a warning, because
+ * the maps are already copied.
+ */
 async function describeBuckets(cluster: Cluster): Promise<string[]> {
   try {
     const buckets = await cluster.buckets({ r: cluster.config.replication.r });
@@ -166,7 +198,7 @@ async function openTablePlace(
   const { region, root, streamsRoot } = endpointOf(endpoint, given.region);
   const { keyId: accessKeyId, secret: secretAccessKey, sessionToken } = given.credentials;
   const credentials = { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) };
-  // For AWS the SDK also finds profiles and roles.
+  // For AWS, the SDK resolves the credentials itself, which also covers profiles and roles.
   const isAws = root.hostname !== streamsRoot.hostname;
   const client = new DynamoDBClient({ endpoint, region, ...(!isAws && { credentials }) });
   const store = await openTable({ client, table, create: isTarget }).catch((error: unknown) => {
