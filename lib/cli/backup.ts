@@ -1,4 +1,7 @@
-/** `ringlet backup`: copies a data folder, also while a program has it open, and removes old copies. */
+/**
+ * `ringlet backup`: copies a data directory, even while an application has it open, and deletes old
+ * backups (backup retention). With `--follow`, it runs a continuous backup instead.
+ */
 import fs from 'node:fs';
 import path from 'node:path';
 import {
@@ -16,12 +19,12 @@ import { follow } from './backup-follow.ts';
 import { waitForHints } from './chaos/repair.ts';
 import { surveyFolder } from './folder-survey.ts';
 
-/** The options, as commander parses them. */
+/** The options of `ringlet backup`, as parsed by Commander. */
 export interface BackupArguments {
-  /** Backups that stay in the target, which gets a folder for each. */
+  /** The number of backups to retain. Each backup gets its own subdirectory of the target. */
   readonly keep?: number;
   readonly follow?: boolean;
-  /** Milliseconds between two of these backups, for a follower. */
+  /** The interval between the restore points of a continuous backup, in milliseconds. */
   readonly every?: number;
   readonly json?: boolean;
 }
@@ -45,7 +48,8 @@ export async function backup(
   const work = (source: string, isCopy: boolean) =>
     withCluster({ dataDir: source, shared: true }, terminal, async (cluster) => {
       if (isCopy) {
-        // Each node was copied at another moment. Afterwards all have the latest that any of them had.
+        // The nodes were copied at different times, so their replicas can differ. Hinted handoff
+        // and a repair bring every replica up to the newest version that any node has.
         await waitForHints(cluster, signal);
         await cluster.repair();
       }
@@ -86,8 +90,10 @@ export async function backup(
 }
 
 /**
- * Where a folder in use is copied to first: beside the backup, because that disk needs room for it anyway. A target that
- * exists may be a disk of its own, and must stay empty.
+ * Returns the directory that receives the temporary copy of a data directory that is in use. It is
+ * the parent of the backup, because that disk needs space for the data anyway. If the target
+ * already exists, the result is `undefined` (the system's temporary directory), because the target
+ * may be a mount point and must stay empty.
  */
 function parentOfCopy(place: string): string | undefined {
   if (fs.existsSync(place)) return undefined;

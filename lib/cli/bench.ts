@@ -1,9 +1,10 @@
 /**
- * `ringlet bench`: runs a YCSB core workload and measures it, with one setting of N, R and W or with several.
+ * `ringlet bench`: runs a YCSB core workload and measures throughput and latency, for one setting
+ * of N, R and W or for several.
  *
- * A record is one value. An update writes the whole record without reading it, as YCSB's bindings for key-value stores
- * do. By default the bucket keeps the last write. With `--versioned` it keeps siblings, and an update reads the record
- * first to get its context.
+ * A record is stored as one value. An update overwrites the whole record without reading it, as in
+ * YCSB's bindings for key-value stores. By default, the bucket uses last-writer-wins. With
+ * `--versioned` it keeps siblings, and an update first reads the record to get its context.
  */
 
 import { resolve } from 'node:path';

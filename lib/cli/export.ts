@@ -1,6 +1,7 @@
 /**
- * `ringlet export`: writes the contents of a data folder as lines of JSON, to a file or to stdout, or its tables as files
- * for DynamoDB. If another process has the folder open, or the folder is read-only, the command exports a copy of it.
+ * `ringlet export`: writes the contents of a data directory as JSON Lines to a file or stdout, or
+ * writes its tables in DynamoDB's import format. If another process has locked the directory, or if
+ * it is read-only, the command exports a temporary copy.
  */
 import { open, rm } from 'node:fs/promises';
 import { codeOf } from '../core/errors.ts';
@@ -22,32 +23,35 @@ import { waitForHints } from './chaos/repair.ts';
 import { surveyFolder } from './folder-survey.ts';
 import { ServiceCaller } from './tables/service-caller.ts';
 
-/** The options, as commander parses them. */
+/** The options of `ringlet export`, as parsed by Commander. */
 export interface ExportArguments {
   readonly bucket: readonly string[];
   readonly map?: readonly string[];
   readonly replication?: Replication;
-  /** A folder for the tables of `ringlet serve`. */
+  /** The directory to which the tables of `ringlet serve` are exported. */
   readonly dynamodb?: string;
-  /** There is no such option: stdout is for the lines. */
+  /** The command has no `--json` option, because stdout carries the exported lines. */
   readonly json?: never;
 }
 
-/** Writes text, and settles when there is room for more. */
+/** Writes text, and resolves when the destination can accept more (backpressure). */
 type WriteText = (text: string) => Promise<void>;
 
 interface Export {
   readonly given: ExportArguments;
   readonly terminal: Terminal;
   readonly write: WriteText;
-  /** The lines go to a terminal. Then there is no progress bar. */
+  /** True if the lines are written to a terminal, in which case no progress bar is shown. */
   readonly isShown: boolean;
 }
 
-/** Lines are written together in chunks of this many characters. */
+/** Lines are buffered and written in chunks of about this many characters. */
 const CHUNK_LENGTH = 64 * 1024;
 
-/** @param file `undefined`: the lines go to stdout. */
+/**
+ * Runs `ringlet export`.
+ * @param file The output file, or `undefined` for stdout.
+ */
 export async function exportFolder(
   folder: string,
   file: string | undefined,
@@ -68,7 +72,8 @@ export async function exportFolder(
   const copyCount = survey.cluster?.replicationFactor;
   const run = (write: WriteText) =>
     useOrCopy(survey.path, terminal, (path, isCopy) => {
-      // The files of the nodes were copied one after the other. A key is complete only if all its owners answer.
+      // In a temporary copy, the nodes' files date from different times. The export must therefore
+      // read all replicas of a key to find its latest version.
       const r = given.replication?.r ?? (isCopy ? copyCount : undefined);
       return writeLines(path, r, { given, terminal, write, isShown });
     });
@@ -76,7 +81,10 @@ export async function exportFolder(
   return ExitStatus.Ok;
 }
 
-/** @param r Owners that must answer for each key. @default as many as `cluster.export` asks */
+/**
+ * Opens the data directory and writes its keys as JSON Lines.
+ * @param r The read quorum for each key, or `undefined` for the default of `cluster.export`.
+ */
 async function writeLines(
   folder: string,
   r: number | undefined,
@@ -120,7 +128,7 @@ async function writeLines(
   });
 }
 
-/** Writes all tables of `ringlet serve`. */
+/** Exports all tables of `ringlet serve` to `target`, in DynamoDB's import format. */
 async function writeTables(
   folder: string,
   target: string,
@@ -149,7 +157,7 @@ async function writeTables(
   await service.close();
 }
 
-/** Explains what the system reports about a file. */
+/** Rethrows a file system error as an input error with advice, and any other error unchanged. */
 function refuseFile(error: unknown): never {
   if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
   throw inputErrorOf(
@@ -159,12 +167,17 @@ function refuseFile(error: unknown): never {
   );
 }
 
-/** Ignores errors: if the reader is gone, the terminal's signal aborts. */
+/**
+ * Writes to stdout. Errors are ignored here, because a closed stdout aborts the command's signal.
+ */
 function toStdout(text: string): Promise<void> {
   return new Promise((resolve) => process.stdout.write(text, () => resolve()));
 }
 
-/** Creates a file for `work` to write. If `work` fails, the file is deleted. */
+/**
+ * Creates a new file, lets `work` write to it, and fsyncs it. If any step fails, the file is
+ * deleted.
+ */
 async function withFile(file: string, work: (write: WriteText) => Promise<void>): Promise<void> {
   const refuse = (error: unknown) => {
     const advice =

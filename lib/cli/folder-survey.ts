@@ -1,4 +1,7 @@
-/** Looks into the data folder that a command was given, and refuses other folders. */
+/**
+ * Reads the metadata of the data directory that a command was given, and rejects any other
+ * directory.
+ */
 import fs from 'node:fs';
 import path from 'node:path';
 import {
@@ -14,9 +17,9 @@ import { plural } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 
 /**
- * The contents of a data folder. Commands that only read one look first, since opening a cluster would create it.
- *
- * @throws {InputError} if it is another folder
+ * Returns the survey of a data directory. Commands that only read call this first, because opening
+ * a cluster would create a missing directory.
+ * @throws {InputError} if the path is not a data directory
  */
 export function surveyFolder(folder: string): DirectorySurvey {
   const survey = surveyDirectory(folder);
@@ -27,7 +30,7 @@ export function surveyFolder(folder: string): DirectorySurvey {
       `${quote(folder)} is the target of a continuous backup, not a data directory. Use ${quote(latest)} instead.`,
     );
   }
-  // An interrupted backup has no cluster.json.
+  // Interrupted backups have no cluster.json, and are not counted.
   const backups = timedNames(folder)
     .map((name) => path.join(folder, name))
     .filter((backup) => fs.existsSync(path.join(backup, 'cluster.json')));
@@ -41,7 +44,7 @@ export function surveyFolder(folder: string): DirectorySurvey {
   );
 }
 
-/** Inspects all nodes of a folder, and shows the progress. */
+/** Inspects the files of all nodes in a data directory, and shows a progress bar. */
 export async function inspectNodes(
   survey: DirectorySurvey,
   signal: AbortSignal,

@@ -1,6 +1,5 @@
 /**
- * The help screens of the commands, except for the descriptions of options, which are in
- * `lib/cli/program.ts`.
+ * The help text of each command. The descriptions of options are in `lib/cli/program.ts`.
  *
  * Invariant: no line of a help screen is longer than 80 columns.
  */
@@ -9,11 +8,11 @@ import { exitStatuses } from '../terminal/help-format.ts';
 import type { Experiment } from './paper/experiment.ts';
 
 export interface CommandHelp {
-  /** The line in the list of commands. */
+  /** The one-line summary in the list of commands. */
   readonly summary: string;
   /** The paragraph above the options. Commander wraps it. */
   readonly description: string;
-  /** The text below the options. It begins with a newline and is printed as it is. */
+  /** The text below the options, which begins with a newline and is printed verbatim. */
   readonly details: string;
 }
 
@@ -405,7 +404,10 @@ ${exitStatuses({
 })}`,
 };
 
-/** @param reference The lists of faults and fields, and the exit statuses: see `lib/cli/sim/help.ts`. */
+/**
+ * Returns the help text of `ringlet sim`.
+ * @param reference The lists of faults, fields and exit statuses from `lib/cli/sim/help.ts`.
+ */
 export function simHelp(reference: string): CommandHelp {
   return {
     summary: 'Test Ringlet in a deterministic simulator with random faults',

@@ -1,6 +1,6 @@
 /**
- * `ringlet import`: writes lines of JSON, as `ringlet export` makes them, into a data folder, or the tables that DynamoDB has
- * exported.
+ * `ringlet import`: loads the JSON Lines of `ringlet export`, or tables that were exported from
+ * DynamoDB, into a data directory.
  */
 import fs from 'node:fs';
 import { isBlank, problemOfLine } from '../../workers/internal.ts';
@@ -16,23 +16,26 @@ import { importTables } from './tables/table-import.ts';
 import { BadLines } from './text/bad-lines.ts';
 import { openText, type TextForm, type TextInput } from './text/text-input.ts';
 
-/** The options, as commander parses them. */
+/** The options of `ringlet import`, as parsed by Commander. */
 export interface ImportArguments extends ClusterArguments {
   readonly skipBad?: boolean;
-  /** The name of a table of DynamoDB. */
+  /** The name of the table into which a DynamoDB export is imported. */
   readonly table?: string;
-  /** The attributes of its key. */
+  /** The names of the table's partition key and optional sort key. */
   readonly keys?: readonly string[];
 }
 
 const FORM: TextForm = {
   what: 'the file',
   remedy: 'Pass a JSON Lines file, such as the output of `ringlet export`.',
-  // An exported key with several siblings of the largest size has a line of this length. It must be importable.
+  // The limit must allow for an exported key with several siblings of the maximum size.
   lineBytesMax: 256 * 2 ** 20,
 };
 
-/** @param file `undefined`: the lines come from stdin. */
+/**
+ * Runs `ringlet import`.
+ * @param file The input file or DynamoDB export directory, or `undefined` for stdin.
+ */
 export async function importFolder(
   folder: string,
   file: string | undefined,
@@ -59,13 +62,15 @@ export async function importFolder(
   const input = await untilAborted(openText(file, FORM), terminal.signal);
   try {
     const { first, all } = await untilAborted(peek(singly(input.lines)), terminal.signal);
-    // Tables are read from their files, and a pipe can be read only once.
+    // The first line shows whether this is a DynamoDB export. Importing one reopens the file, which
+    // is impossible for a pipe.
     if (stats?.isFile() && first !== null && typeof contentOf(first) !== 'string') {
       input.close();
       return await toTables();
     }
     const bad = new BadLines(terminal.output, given.skipBad ?? false);
-    // Look for a usable line first, so that a file without one creates no folder.
+    // The first valid line is found before the cluster opens, so that input without one creates no
+    // data directory.
     const lines = await untilAborted(fromFirstUsable(all, bad), terminal.signal);
     const options = { ...clusterOptionsOf(given), dataDir: folder, shared: true };
     return await withCluster(options, terminal, async (cluster) => {
@@ -85,7 +90,7 @@ export async function importFolder(
   }
 }
 
-/** @throws {InputError} */
+/** @throws {InputError} if a cluster option was given, because a DynamoDB import cannot use it */
 function refuseClusterOptions(given: ImportArguments): void {
   for (const name of ['nodes', 'threads', 'replication', 'seed'] as const) {
     if (given[name] === undefined) continue;
@@ -99,7 +104,10 @@ async function* singly(batches: TextInput['lines']): AsyncGenerator<Buffer> {
   for await (const lines of batches) yield* lines;
 }
 
-/** Returns the first line that is not empty, `null` if there is none, and all lines together with it. */
+/**
+ * Returns the first non-blank line (`null` if there is none), and an iterator over all lines
+ * including that one.
+ */
 async function peek(
   lines: AsyncGenerator<Buffer>,
 ): Promise<{ readonly first: Buffer | null; readonly all: AsyncGenerator<Uint8Array> }> {
@@ -111,9 +119,9 @@ async function peek(
 }
 
 /**
- * Skips lines up to the first usable one. They are replaced by empty lines, so that the others keep their numbers.
- *
- * @throws {InputError} if no line can be used
+ * Skips the invalid lines before the first valid one. They are replaced by empty lines, so that the
+ * remaining lines keep their numbers.
+ * @throws {InputError} if no line is valid
  */
 async function fromFirstUsable(
   lines: AsyncGenerator<Uint8Array>,

@@ -1,6 +1,6 @@
 /**
- * `ringlet inspect`: reports what a data folder holds and whether it is damaged. It changes nothing in the folder, which
- * may be in use.
+ * `ringlet inspect`: reports the contents of a data directory and checks it for corruption. The
+ * command is read-only, so the directory may be in use.
  */
 import {
   combineReports,
@@ -17,7 +17,7 @@ import { formatCount, formatTable, type Output, plural } from '../terminal/outpu
 import type { Terminal } from '../terminal/with-cluster.ts';
 import { inspectNodes, surveyFolder } from './folder-survey.ts';
 
-/** The options, as commander parses them. */
+/** The options of `ringlet inspect`, as parsed by Commander. */
 export interface InspectArguments {
   readonly json?: boolean;
 }
@@ -39,7 +39,10 @@ async function inspectFolder(folder: string, signal: AbortSignal): Promise<Direc
   return combineReports(survey, await inspectNodes(survey, signal));
 }
 
-/** Turns errors of reading and copying into bad input: they do not show that a file is damaged. */
+/**
+ * Runs `work`, and converts errors from reading or copying files into input errors, because they
+ * are no evidence of corruption.
+ */
 async function asInput<T>(folder: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work();
@@ -78,14 +81,14 @@ function sayReport(report: DirectoryReport, output: Output): void {
   );
 }
 
-/** Further buckets and maps are counted, but not listed. */
+/** The maximum number of buckets, and of maps, that the report lists. The rest are only counted. */
 const NAMES_LISTED = 20;
 
-/** A line for each bucket and each map, over all nodes. */
+/** Returns one report line for each bucket and each map, with its size summed over all nodes. */
 function contentLines({ nodes, cluster }: DirectoryReport): string[] {
   const contents = nodes.flatMap(({ content }) => content ?? []);
   const copyCount = Math.min(cluster?.replicationFactor ?? 1, nodes.length);
-  // The copies on nodes that cannot be read are not among those that were counted.
+  // `n` estimates how often each key was counted, which excludes the replicas on unreadable nodes.
   const n = Math.max(1, (copyCount * contents.length) / nodes.length);
   const buckets = contents.flatMap((content) => content.buckets);
   const maps = contents.flatMap((content) => content.maps);
@@ -94,7 +97,7 @@ function contentLines({ nodes, cluster }: DirectoryReport): string[] {
     ...nameLines(
       'bucket',
       buckets.map(({ bucket, count }) => [bucket, count]),
-      // A bucket may have another number of copies.
+      // The key count is only an estimate, because a bucket can have its own replication factor.
       (copies) => `about ${plural(Math.ceil(copies / n), 'key')}`,
     ),
     ...nameLines(
@@ -106,7 +109,10 @@ function contentLines({ nodes, cluster }: DirectoryReport): string[] {
   ];
 }
 
-/** @param describe Says how many keys a number of copies stands for. */
+/**
+ * Sums the replica counts by name, and returns one line for each name.
+ * @param describe Converts a number of replicas to a phrase with the number of keys.
+ */
 function nameLines(
   kind: string,
   counts: readonly [name: string, count: number][],
@@ -164,7 +170,10 @@ function fileRows({ nodes, isInUse }: DirectoryReport): string[][] {
   return [[...head, 'incarnation', 'last commit', 'expected'], ...rows];
 }
 
-/** The files of a store in use look like those of a process that has died. Only the folder's lock tells them apart. */
+/**
+ * Returns a node's state for the report. The files of an open store look like those left by a
+ * crash, so only the directory lock distinguishes the two cases.
+ */
 function stateOf({ opening, isWhole }: NodeReport, isFolderInUse: boolean): string {
   const isInUse = isFolderInUse && opening.status === 'recovered';
   return isInUse || !isWhole ? 'in use' : stateNames[opening.status];
@@ -208,7 +217,7 @@ function formatNumber(value: number | undefined): string {
 
 const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
 
-/** Formats bytes with at most one digit after the point. `null` becomes `-`. */
+/** Formats a size in binary units with at most one decimal place. `null` is formatted as `-`. */
 export function formatSize(bytes: number | null): string {
   if (bytes === null) return '-';
   let [value, unit] = [bytes, 0];

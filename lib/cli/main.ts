@@ -1,7 +1,8 @@
 #!/usr/bin/env node
 /**
- * The command `ringlet`. It checks the version of Node.js before it loads anything else: on a version that is too old
- * the native module of the store would end the process without a message.
+ * The entry point of the `ringlet` command. It checks the Node.js version before it loads anything
+ * else, because on an older version the store's native module would crash the process without a
+ * message.
  */
 import { checkNodeVersion } from '../core/base/node-version.ts';
 

@@ -1,4 +1,7 @@
-/** `ringlet move`: copies tables from one server of DynamoDB's API to another, or maps between stores, and says what differs. */
+/**
+ * `ringlet move`: migrates tables between DynamoDB-compatible servers, or maps between stores, and
+ * reports any remaining differences.
+ */
 
 import { realpathSync } from 'node:fs';
 import { untilAborted } from '../core/base/until-aborted.ts';
@@ -46,7 +49,7 @@ export async function move(
   remarkOnLostData(cluster, terminal.output);
   await using server = await serve(cluster, { port: 0 });
   const work = run({ names, from: server.url, source, to }, given, terminal);
-  // Without `await` the server would close at once.
+  // Without `await`, the server would be closed before the migration has finished.
   return await untilAborted(work, terminal.signal);
 }
 
@@ -82,7 +85,7 @@ function addressOf(option: string, text: string): string {
 interface Route {
   readonly names: readonly string[];
   readonly from: string;
-  /** The server or the folder, as the file of progress names it. */
+  /** The server URL or directory path that identifies the source in the checkpoint file. */
   readonly source: string;
   readonly to: string;
 }
@@ -93,7 +96,7 @@ async function run(
   { output, signal }: Terminal,
 ): Promise<ExitStatus> {
   const startMs = performance.now();
-  // Nobody else can write to it, so there is nothing to wait for.
+  // No other process can write to a source directory, so the migration need not wait for changes.
   const isFolder = data !== undefined;
   const options = { ...environmentOptions(), signal };
   const clients = { from: new ApiClient(from, options), to: new ApiClient(to, options) };
@@ -123,7 +126,8 @@ async function run(
     bar?.stop();
     const seconds = round((performance.now() - startMs) / 1000, 1);
     const status = report(results, seconds, output);
-    // This comes last: a command that is killed before has no result yet, and finds it when it is repeated.
+    // The checkpoint file is removed last, so that a command that is killed before it has printed
+    // its result can resume.
     if (status === ExitStatus.Ok) await progress.remove();
     return status;
   } catch (error) {

@@ -1,4 +1,7 @@
-/** `ringlet page`: serves the pages that need no cluster, or writes them into a folder for any server of files. */
+/**
+ * `ringlet page`: serves the parts of the web UI that need no cluster, or writes them to a
+ * directory as static files.
+ */
 import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -8,15 +11,18 @@ import { LocalPages } from '../page/local-pages.ts';
 import { ExitStatus, InputError, inputErrorOf } from '../terminal/exit.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 
-/** The options, as commander parses them. */
+/** The options of `ringlet page`, as parsed by Commander. */
 export interface PageArguments {
   readonly port: number;
-  /** A folder. It is created if it does not exist. */
+  /** The output directory, which is created if it does not exist. */
   readonly out?: string;
 }
 
 const INDEX = 'index.html';
-/** Every page has this line, by which a folder with pages is known again. */
+/**
+ * The tag in every page of the web UI. It identifies an earlier output directory, which may be
+ * overwritten.
+ */
 const PAGE_MARK = '<meta name="generator" content="Ringlet">';
 
 export async function page(
@@ -36,7 +42,7 @@ export async function page(
   return ExitStatus.Ok;
 }
 
-/** @throws {InputError} if it cannot listen there */
+/** @throws {InputError} if the server cannot listen on the port */
 async function listen(port: number): Promise<LocalPages> {
   try {
     return await LocalPages.open({ port, files: staticFiles });
@@ -50,7 +56,10 @@ async function listen(port: number): Promise<LocalPages> {
   }
 }
 
-/** @throws {InputError} if the folder has other files of these names, or cannot be written */
+/**
+ * Writes the static files of the web UI to a directory.
+ * @throws {InputError} if that would overwrite unrelated files, or if the directory is not writable
+ */
 async function writePages(folder: string): Promise<void> {
   const files = [...staticFiles]
     .filter(([url]) => url !== '/')

@@ -1,4 +1,7 @@
-/** `ringlet paper`: repeats an experiment of the Dynamo paper, and writes a table, a CSV file and a chart. */
+/**
+ * `ringlet paper`: reproduces an experiment from the Dynamo paper, prints a table, and writes a CSV
+ * file and a chart.
+ */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { quote } from '../core/errors.ts';
@@ -10,9 +13,9 @@ import { drawChart } from './charts/line-chart.ts';
 import type { Experiment, ExperimentReport } from './paper/experiment.ts';
 import { formatCsv } from './text/csv.ts';
 
-/** The options, as commander parses them. */
+/** The options of `ringlet paper`, as parsed by Commander. */
 export interface PaperArguments {
-  /** A folder. It is created if it does not exist. */
+  /** The output directory, which is created if it does not exist. */
   readonly out: string;
   readonly seed: number;
   readonly json?: boolean;
@@ -23,7 +26,8 @@ export async function paper(
   { out, seed }: PaperArguments,
   { output, signal }: Terminal,
 ): Promise<ExitStatus> {
-  // Checked first: after a minute of work it would be too late.
+  // The output directory is created first, so that a bad path does not waste a minute-long
+  // experiment.
   const advice = 'Pass a writable directory with --out.';
   asInput(`Cannot write to ${quote(out)}`, () => mkdirSync(out, { recursive: true }), advice);
   const report = await runExperiment(experiment, seed, signal);

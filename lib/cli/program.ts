@@ -1,6 +1,7 @@
 /**
- * The commands of `ringlet` and their options. The longer help texts are in `lib/cli/help.ts`. Each command is
- * implemented in a file of the same name, such as `lib/cli/export.ts`, which is loaded only when the command runs.
+ * Defines the subcommands and options of `ringlet`. The longer help texts are in `lib/cli/help.ts`.
+ * Each command is implemented in a file of the same name, such as `lib/cli/export.ts`, which is
+ * loaded only when the command runs.
  */
 import { type Command, CommanderError, Help, Option } from 'commander';
 import { readVersion } from '../../workers/system/version.ts';
@@ -35,11 +36,14 @@ import type { Terminal } from '../terminal/with-cluster.ts';
 import * as help from './help.ts';
 import { experiments } from './paper/experiments.ts';
 
-/** Runs a command line and sets the exit status of the process. @param args The words after `ringlet`. */
+/**
+ * Runs a command line and sets the exit status of the process.
+ * @param args The arguments after `ringlet`.
+ */
 export async function runCommandLine(args: readonly string[]): Promise<void> {
   const signal = listenForInterrupts();
   let status: ExitStatus = ExitStatus.Ok;
-  // The help of `sim` lists what a seed decides. No other command needs the simulator for its help.
+  // The help of `sim` needs the simulator's code, so it is loaded only for that command.
   const simHelp = args.includes('sim') ? (await import('./sim/help.ts')).simHelp() : '';
   const onStatus = (result: ExitStatus) => {
     status = result;
@@ -51,18 +55,21 @@ export async function runCommandLine(args: readonly string[]): Promise<void> {
     status = statusAfter(error);
   }
   process.exitCode = status;
-  // Timers of the interrupted work would keep the process alive.
+  // The process exits explicitly, because the timers of the interrupted work would keep it alive.
   if (status === ExitStatus.Interrupted) process.exit(status);
 }
 
-/** Prints the error that ended a command, unless commander has done so. */
+/**
+ * Prints the error that stopped a command, unless Commander has printed it, and returns the exit
+ * status.
+ */
 function statusAfter(error: unknown): ExitStatus {
   if (error instanceof CommanderError) {
     return error.exitCode === 0 ? ExitStatus.Ok : ExitStatus.BadInput;
   }
   if (!(error instanceof OutputClosedError)) process.stderr.write(`${errorLine(error)}\n`);
   const status = exitStatusOf(error);
-  // Any error that the library does not explain is a bug: print where it happened.
+  // An error that is neither a RingletError nor bad input is a bug, so its stack trace is printed.
   const isBug = status === ExitStatus.Failed && !isRingletError(error);
   if (isBug && error instanceof Error) process.stderr.write(`${stacksOf(error)}\n`);
   return status;
@@ -70,7 +77,7 @@ function statusAfter(error: unknown): ExitStatus {
 
 const SEED_MAX = Number.MAX_SAFE_INTEGER;
 
-// The values that options take.
+// The parsers for option values that several commands share.
 const seed = whole(0, SEED_MAX);
 const port = whole(0, 65_535);
 const share = number(0, 1);
@@ -82,7 +89,9 @@ const HELP_COMMAND = ['help [command]', 'Show the help of a command'] as const;
 /** These commands print only their status, so they keep working if stdout is closed or full. */
 const statusOnlyCommands = new Set(['backup', 'import', 'move', 'page', 'serve']);
 
-/** The function of a command. Its last two arguments are the options, as commander parses them, and the terminal. */
+/**
+ * The implementation of a command. Its last two arguments are the parsed options and the terminal.
+ */
 type RunCommand = (...args: never[]) => Promise<ExitStatus>;
 
 interface ProgramContext {
@@ -92,11 +101,15 @@ interface ProgramContext {
 }
 
 function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
-  /** @param load Loads the file of a command, when it is called. */
+  /**
+   * Creates the Commander action of a command. `load` imports the command's file when the action
+   * runs.
+   */
   const run =
     (load: () => Promise<RunCommand>) =>
     async (...parsed: unknown[]): Promise<void> => {
-      // Commander adds the command itself.
+      // Commander passes the `Command` object as the last argument, which the implementation does
+      // not need.
       const args = parsed.slice(0, -1);
       if (statusOnlyCommands.has((parsed.at(-1) as Command).name())) continueWithoutStdout();
       const { json = false } = args.at(-1) as { readonly json?: boolean };
@@ -111,9 +124,11 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .helpOption('-h, --help', 'show this help')
     .configureHelp({
       helpWidth: HELP_COLUMNS,
-      // Each command's own help screen shows its arguments.
+      // The list of commands shows only their names, because each command's own help shows its
+      // arguments.
       subcommandTerm: (command) => command.name(),
-      // A repeatable option defaults to an empty array, which tells the reader nothing.
+      // The default of a repeatable option is an empty array, which is not worth showing in the
+      // help.
       optionDescription: (option) =>
         new Help().optionDescription(option).replace(' (default: [])', ''),
     })
@@ -495,8 +510,8 @@ function addCommand(parent: Command, name: string, texts: help.CommandHelp): Com
 }
 
 /**
- * Commander shows the help of all commands for `ringlet no-command --help`, as if that were one. If it gets the word
- * alone, it says that there is no such command.
+ * Reports an unknown command in `ringlet no-command --help`, for which Commander would print the
+ * general help. Parsing the word alone makes Commander report the error.
  */
 function refuseUnknownCommand({ command }: { readonly command: Command }): string {
   const word = command.args.find((one) => one !== 'help' && !one.startsWith('-'));

@@ -1,6 +1,7 @@
 /**
- * `ringlet recover`: says what a cluster has lost, and after the user has agreed opens what is left and makes
- * new copies of it.
+ * `ringlet recover`: reports which nodes have lost their files and which writes may be missing.
+ * After the user confirms, it opens the cluster and rebuilds the lost nodes from the remaining
+ * replicas.
  */
 import path from 'node:path';
 import { createInterface } from 'node:readline/promises';
@@ -26,15 +27,18 @@ import { showProgress } from '../terminal/progress.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import { inspectNodes, surveyFolder } from './folder-survey.ts';
 
-/** The options, as commander parses them. */
+/** The options of `ringlet recover`, as parsed by Commander. */
 export interface RecoverArguments {
-  /** Each is `NODE=PATH`. */
+  /** The new directories of nodes, each in the form `NODE=PATH`. */
   readonly folder: readonly string[];
   readonly yes?: boolean;
   readonly json?: boolean;
 }
 
-/** After a repair the nodes need a few seconds to be sure that nothing is owed. */
+/**
+ * The time limit for the nodes to confirm, after a repair, that redundancy is restored. They
+ * normally need a few seconds.
+ */
 const SETTLE_MS_MAX = 30_000;
 const SETTLE_PAUSE_MS = 100;
 
@@ -134,7 +138,7 @@ function checkDisks({ folders }: DirectorySurvey, moves: ReadonlyMap<string, str
   }
 }
 
-/** True if nodes are in folders whose disks are not their racks yet. */
+/** True if a node's rack in the ring does not yet match the disk of the directory that it is in. */
 function hasMoved(
   members: readonly { readonly id: string; readonly rack: string | null }[],
   folders: readonly Pick<FolderReport, 'nodes' | 'disk'>[],
@@ -155,7 +159,8 @@ function sayLosses(
   for (const problem of problems) say('lost', `${problem} (its spare copy will be used)`);
   const troubled = folders.filter(({ trouble }) => trouble !== null);
   const missing = describeMissing(losses);
-  // The folders that are left cannot know what a program did while they were away themselves.
+  // The remaining directories have no record of writes that an application made while they were
+  // offline themselves.
   const alone = `only writes after ${timeOf(cluster!.savedMs)} that reached none of the remaining directories`;
   const isOpen = troubled.length > 0 && !losses.mayMissWrites;
   say('missing', isOpen ? alone : missing);
@@ -183,7 +188,10 @@ function timeOf(timeMs: number): string {
   return `${new Date(timeMs).toISOString().slice(0, 19).replace('T', ' ')} UTC`;
 }
 
-/** Only a person at a terminal is asked. */
+/**
+ * Asks the user for confirmation. Returns false without asking if stdin is not a terminal or
+ * `--json` is set.
+ */
 async function ask({ output, signal }: Terminal): Promise<boolean> {
   if (process.stdin.isTTY !== true || output.isJson) return false;
   const lines = createInterface({ input: process.stdin, output: process.stdout });
@@ -208,9 +216,12 @@ function explainDownNodes(cluster: Cluster, output: Output): void {
   }
 }
 
-/** @returns whether all nodes have all that is left */
+/**
+ * Rebuilds the lost replicas by running a repair.
+ * @returns true if every node now has all of its replicas that survived elsewhere
+ */
 async function makeCopies(cluster: Cluster, signal: AbortSignal): Promise<boolean> {
-  // A plan without steps gives nodes that have moved the racks of their new disks.
+  // Committing an empty ring plan assigns moved nodes to the racks of their new disks.
   const { folders } = await cluster.disks();
   if (hasMoved(cluster.ring().members, folders)) await cluster.plan().commit();
   await cluster.transition()?.done;

@@ -1,6 +1,7 @@
 /**
- * `ringlet replay carts`: writes a shop's invoices into a cluster as shopping carts while nodes and links fail, and
- * compares every cart with the file at the end. Each invoice is a cart, and each of its lines is one update.
+ * `ringlet replay carts`: writes a shop's invoices to a cluster as shopping carts while it injects
+ * node and network faults, and finally compares every cart with the file. Each invoice is a cart,
+ * and each invoice line is one update.
  */
 import type { Cluster, ClusterConfig, ClusterOptions } from '../index.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
@@ -26,30 +27,38 @@ import {
 import { Faults } from './chaos/faults.ts';
 import { isRepaired, type Repair, waitUntilRepaired } from './chaos/repair.ts';
 
-/** The options, as commander parses them. */
+/** The options of `ringlet replay carts`, as parsed by Commander. */
 export interface ReplayArguments extends ClusterArguments {
   readonly clients: number;
-  /** The share of the lines after which a node is killed. Infinity: never. */
+  /** The fraction of the lines after which a node is killed, or infinity for never. */
   readonly killAt: number;
-  /** The share of the lines after which links are cut. Infinity: never. */
+  /** The fraction of the lines after which the network is partitioned, or infinity for never. */
   readonly partitionAt: number;
-  /** Faults of all kinds, instead of these two. */
+  /** True if a random schedule of many faults replaces `killAt` and `partitionAt`. */
   readonly chaos?: boolean;
   readonly strict?: boolean;
   readonly lines?: number;
 }
 
-/** Short, so that a request that is stuck behind a cut is soon tried elsewhere. */
+/**
+ * The timeout is short, so that a request that a network partition blocks is soon retried on
+ * another node.
+ */
 const REQUEST_TIMEOUT_MS = 1000;
 
-/** Links are cut for this share of the lines, but not for longer than {@link CUT_MS_MAX}. */
+/**
+ * The network stays partitioned for this fraction of the lines, but at most for {@link CUT_MS_MAX}.
+ */
 const CUT_SHARE = 0.02;
 const CUT_MS_MAX = 3000;
 
-/** The killed node is restarted half-way between the kill and the end of the file, but after this time at the latest. */
+/**
+ * The killed node is restarted halfway between the kill and the end of the file, or after this time
+ * if that is sooner.
+ */
 const DOWN_MS_MAX = 30_000;
 
-/** Further broken lines are counted, but not printed. */
+/** The maximum number of invalid or failed lines that are printed. The rest are only counted. */
 const BROKEN_LINES_NAMED = 20;
 
 interface FaultEvent {
@@ -63,9 +72,9 @@ interface Replayed {
   readonly lines: number;
   readonly brokenLines: number;
   readonly seconds: number;
-  /** The faults of `--chaos`; `null` without it. */
+  /** The number of faults of each type that `--chaos` injected, or `null` without that option. */
   readonly chaos: ChaosCounts | null;
-  /** All planned faults happened. */
+  /** True if all planned faults were injected. */
   readonly isComplete: boolean;
 }
 
@@ -121,7 +130,9 @@ async function checkCarts(replay: CartReplay): Promise<{ check: CartCheck; check
   return { check, checkSeconds: (performance.now() - startMs) / 1000 };
 }
 
-/** Adds the lines of the file to the carts, and starts each fault after its share of the lines. */
+/**
+ * Adds the lines of the file to the carts, and injects each fault after its fraction of the lines.
+ */
 async function addLines(
   file: string,
   survey: InvoiceSurvey,
@@ -148,7 +159,8 @@ async function addLines(
   let takenCount = 0;
   let brokenCount = 0;
   let steps = Promise.resolve();
-  // Counts the lines that are written, not those that were read: thousands may be under way.
+  // Starts the faults that are due. Progress counts written lines instead of read lines, because
+  // thousands can be in flight.
   const runSteps = () => {
     while (script.length > 0 && replay.doneCount + brokenCount >= script[0]!.line) {
       steps = steps.then(script.shift()!.run);
@@ -184,7 +196,7 @@ async function addLines(
   };
 }
 
-/** The lines that the survey counted, including broken ones. */
+/** Yields the lines that the survey counted, including invalid ones. */
 async function* takeLines(file: string, { lineCount, decimalMark }: InvoiceSurvey) {
   let count = 0;
   for await (const items of readInvoices(file, decimalMark)) {
@@ -196,7 +208,10 @@ async function* takeLines(file: string, { lineCount, decimalMark }: InvoiceSurve
   }
 }
 
-/** The faults without `--chaos`, and the number of lines after which each is due. */
+/**
+ * Returns the fault schedule of a run without `--chaos`, with the line count at which each step is
+ * due.
+ */
 function faultScript(faults: Faults, { partitionAt, killAt }: ReplayArguments, lineCount: number) {
   const script = [
     { share: partitionAt, run: () => faults.cut(CUT_MS_MAX) },
@@ -230,7 +245,7 @@ function onBrokenLine(
 interface Outcome {
   readonly replay: CartReplay;
   readonly replayed: Replayed;
-  /** The state of all copies after the last fault had ended. */
+  /** The state of the replicas after the last fault was cleared and the repair finished. */
   readonly repair: Repair;
   readonly check: CartCheck;
   readonly checkSeconds: number;

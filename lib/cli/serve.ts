@@ -1,6 +1,6 @@
 /**
- * `ringlet serve`: a cluster for programs that speak DynamoDB's API or Redis's protocol. It runs until it is interrupted,
- * which is its normal end.
+ * `ringlet serve`: runs a cluster behind a DynamoDB server and a Redis server. The command runs
+ * until it is interrupted, which counts as a normal shutdown.
  *
  * Invariant: the first line of stdout has both addresses, so that scripts can read them.
  */
@@ -13,7 +13,7 @@ import { remarkOnLostData } from '../terminal/lost-data.ts';
 import { openPage } from '../terminal/page.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 
-/** The options, as commander parses them. */
+/** The options of `ringlet serve`, as parsed by Commander. */
 export interface ServeArguments extends FaultOptions {
   readonly port: number;
   readonly redisPort?: number;
@@ -25,7 +25,7 @@ export interface ServeArguments extends FaultOptions {
   readonly requestTimeoutMs?: number;
   readonly controlTimeoutMs?: number;
   readonly like: 'dynamodb' | 'alternator';
-  /** `true` takes a free port. */
+  /** The port of the web UI, or `true` for any free port. */
   readonly page?: number | true;
 }
 
@@ -51,7 +51,8 @@ export async function serveCluster(
     ...(redisPort === undefined ? {} : { redisPort }),
     ...(host === undefined ? {} : { host }),
   });
-  // Scripts start their clients when they see the addresses, so nothing may fail after that line.
+  // The web UI opens before the addresses are printed, because scripts treat that line as the
+  // signal that startup has succeeded.
   await using _page = await openPage(pagePort, cluster, output, server);
   output.say(`DynamoDB ${server.url}  Redis ${server.redisUrl}`);
   if (redisPort === undefined && port !== 0 && !server.redisUrl.endsWith(`:${REDIS_PORT}`)) {

@@ -1,20 +1,21 @@
 /**
- * `ringlet sim`: runs simulated clusters. `--seeds` runs many seeds on all cores (`lib/cli/sim/sweep.ts`), `--seed`
- * runs one in detail (`lib/cli/sim/replay.ts`). This file checks the options.
+ * `ringlet sim`: validates the options and runs the deterministic simulator. `--seeds` runs many
+ * seeds on all cores (`lib/cli/sim/sweep.ts`), and `--seed` runs one seed in detail
+ * (`lib/cli/sim/replay.ts`).
  */
 import { availableParallelism } from 'node:os';
 import { parseChanges, planOf } from '../sim/internal.ts';
 import { type ExitStatus, InputError } from '../terminal/exit.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 
-/** The options, as commander parses them. */
+/** The options of `ringlet sim`, as parsed by Commander. */
 export interface SimArguments {
   readonly seeds?: number;
   readonly from?: number;
   readonly jobs?: number;
   readonly lastWriterWins?: boolean;
   readonly seed?: number;
-  /** `true` without a filter. */
+  /** The filter of `--trace`, or `true` if the option was given without one. */
   readonly trace?: string | true;
   readonly breakAtStep?: number;
   readonly shrink?: boolean;
@@ -59,7 +60,10 @@ export async function sim(given: SimArguments, terminal: Terminal): Promise<Exit
   return sweep({ seeds, from, jobs: Math.min(jobs, seeds), changes, lastWriterWins }, terminal);
 }
 
-/** @throws {InputError} if one of these options was given: they work only together with `needed` */
+/**
+ * @throws {InputError} if any option in `names` was given, because these require the option
+ * `needed`
+ */
 function refuse(given: SimArguments, names: readonly OptionName[], needed: string): void {
   const name = names.find((candidate) => given[candidate] !== undefined);
   if (name === undefined) return;

@@ -1,6 +1,6 @@
 /**
- * `ringlet start`: opens a cluster and a prompt. Commands may also come from a pipe or a file, one per line. With
- * `--json` their results are printed together at the end.
+ * `ringlet start`: opens a cluster and runs the REPL. Commands can also come from a pipe or a file,
+ * one per line. With `--json`, their results are printed together at the end.
  */
 import { fstatSync } from 'node:fs';
 import { createInterface } from 'node:readline';
@@ -17,18 +17,18 @@ import { mapEntries } from './repl/map-entries.ts';
 import { createShell, type Shell } from './repl/shell.ts';
 import { openScript, type Script } from './text/script.ts';
 
-/** The options, as commander parses them. */
+/** The options of `ringlet start`, as parsed by Commander. */
 export interface StartArguments extends ClusterArguments {
   readonly bucket?: string;
   readonly map?: string;
-  /** `true` takes a free port. */
+  /** The port of the web UI, or `true` for any free port. */
   readonly page?: number | true;
 }
 
-/** Maps and buckets of a folder that are named when it is opened. */
+/** The maximum number of existing maps and buckets that the REPL lists at startup. */
 const SHOWN_COUNT_MAX = 10;
 
-/** The result of a command, for `--json`. */
+/** The result of one REPL command, as `--json` prints it. */
 interface CommandRecord {
   readonly command: string;
   readonly result?: unknown;
@@ -36,14 +36,17 @@ interface CommandRecord {
 }
 
 export async function start(given: StartArguments, terminal: Terminal): Promise<ExitStatus> {
-  // Check a file before the cluster opens. Do not wait for a pipe: its writer may be waiting for the cluster.
+  // A script file is checked before the cluster opens. A pipe is opened later, because its writer
+  // may be waiting for the cluster.
   const isFile = process.stdin.isTTY !== true && fstatSync(process.stdin.fd).isFile();
   const script = isFile ? await openScript() : null;
-  // Another program may have the folder open, and go on with it.
+  // The directory is opened as shared, because an application may be using it and must be able to
+  // continue.
   const options = { ...clusterOptionsOf(given), shared: given.data !== undefined };
   return withCluster(options, terminal, async (cluster) => {
     const { output } = terminal;
-    // R owners are enough for what the prompt writes. To ask all owners would fail while a node is down.
+    // Listing with a quorum of R is enough to see the REPL's own writes. Reading all replicas would
+    // fail while a node is down.
     const { r } = cluster.config.replication;
     const open = ({ kind, name }: EntryPlace) =>
       kind === 'bucket'
@@ -54,7 +57,8 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
       given.data === undefined
         ? [[], []]
         : await Promise.all([cluster.maps({ r }), cluster.buckets({ r })]).catch((error) => {
-            // The prompt may be needed to start the nodes that are missing.
+            // This is only a warning, because the user may need the REPL to restart the nodes that
+            // are down.
             output.remark(
               `Warning: the existing maps and buckets cannot be listed. ${messageOf(error)}`,
             );
@@ -105,14 +109,16 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
     const records = await readCommands(target, script, terminal);
     output.result({ commands: records });
     const hasFailed = records.some((record) => record.error !== undefined);
-    // At a prompt the person has seen the error. In a script it is a failure.
+    // A failed command makes a script fail. An interactive user has already seen the error, so the
+    // session succeeds.
     return hasFailed && !isPrompt ? ExitStatus.Failed : ExitStatus.Ok;
   });
 }
 
 /**
- * Chooses what the prompt opens if the options name nothing: whatever is called `entries`. In an empty cluster a person gets
- * a map, and a script a bucket, since scripts may cut the cluster and write to both sides.
+ * Chooses the map or bucket that the REPL starts with. Without an option, it is whichever one is
+ * named `entries`. If neither or both exist, an interactive user gets the map and a script gets the
+ * bucket, because scripts may partition the network and write to both sides.
  */
 function firstPlace(
   { map, bucket }: StartArguments,
@@ -129,7 +135,10 @@ function firstPlace(
   return { kind: maps.includes(name) && !buckets.includes(name) ? 'map' : 'bucket', name };
 }
 
-/** Runs commands until the input ends or says `quit`. @param script `null`: it is not open yet, or there is a prompt. */
+/**
+ * Runs commands until the input ends or contains `quit`.
+ * @param script The open script, or `null` if stdin is a terminal or has not been opened yet.
+ */
 async function readCommands(
   target: ShellTarget,
   script: Script | null,
@@ -155,7 +164,7 @@ async function readCommands(
   return records;
 }
 
-/** The same for what a person types. */
+/** Runs the commands that a user types in a terminal, with line editing and tab completion. */
 async function readPrompt(target: ShellTarget, terminal: Terminal): Promise<CommandRecord[]> {
   const { output, signal } = terminal;
   const completer = (line: string) => shell.complete(line);
@@ -169,7 +178,8 @@ async function readPrompt(target: ShellTarget, terminal: Terminal): Promise<Comm
   const closing = new AbortController();
   lines.once('close', () => closing.abort());
   const screen = new LineScreen(lines, closing.signal);
-  // At a prompt, readline takes Ctrl-C for itself. It ends what is shown, or takes back what is typed; else the cluster closes.
+  // Readline intercepts Ctrl-C. It stops the live view if one is active, or else clears the typed
+  // line. On an empty line, it closes the cluster.
   lines.on('SIGINT', () => {
     if (screen.interrupt()) return;
     if (lines.line !== '') {
@@ -190,7 +200,7 @@ async function readPrompt(target: ShellTarget, terminal: Terminal): Promise<Comm
       const record = await runCommand(shell, command, terminal, true);
       if (record.error !== undefined) records.push(record);
     }
-    // Ctrl-D may have come while the command ran.
+    // The user may have closed the input with Ctrl-D while the command was running.
     if (!closing.signal.aborted) lines.prompt();
   }
   lines.close();
@@ -209,7 +219,8 @@ async function runCommand(
     return { command, ...outcome };
   } catch (error) {
     const message = messageOf(error);
-    // At a prompt the command stands right above its error. After Ctrl-C it fails only because the cluster closes.
+    // A script's error names its command, which an interactive user can already see. After Ctrl-C,
+    // errors only result from the shutdown and are not printed.
     if (!signal.aborted) output.remark(isPrompt ? message : `${shorten(command)}: ${message}`);
     return { command, error: message };
   }

@@ -1,9 +1,10 @@
 /**
- * `ringlet tour`, which `npm start` runs: cuts links and kills a node while clients write, and proves at the end that no
- * acknowledged write is lost.
+ * `ringlet tour`, the demo that `npm start` runs. It partitions the network and kills a node while
+ * clients write, and finally verifies that no acknowledged write was lost.
  *
- * Clients add numbers to baskets, each number once, and note the acknowledged ones. A full basket is replaced by a new
- * one, so that values stay small. At the end the tour reads every basket and looks for these numbers.
+ * Clients add unique numbers to baskets and record the acknowledged ones. A full basket is replaced
+ * by a new one, so that values stay small. At the end, the tour reads every basket and checks that
+ * it contains its recorded numbers.
  */
 import { hostTime } from '../../workers/system/host-time.ts';
 import { ByteReader, ByteWriter } from '../core/base/bytes.ts';
@@ -22,13 +23,13 @@ import { Faults, halves } from './chaos/faults.ts';
 import { Ledger } from './workload/ledger.ts';
 import { CountedStore, type WorkloadStore } from './workload/store.ts';
 
-/** The options, as commander parses them. */
+/** The options of `ringlet tour`, as parsed by Commander. */
 export interface TourArguments extends ClusterArguments {
   readonly seconds: number;
   readonly clients: number;
 }
 
-/** A set of numbers. Siblings are merged by their union. */
+/** A shopping cart, modeled as a set of numbers. Siblings are merged by set union. */
 export type Basket = ReadonlySet<number>;
 
 export function mergeBaskets(siblings: readonly Basket[]): Basket {
@@ -50,13 +51,16 @@ export const basketCodec: Codec<Basket> = {
   },
 };
 
-/** With two threads the tour has nodes that share a thread as well as messages between threads. */
+/** With two threads, the tour exercises messages both within a thread and between threads. */
 const THREADS_DEFAULT = 2;
 
-/** A busy machine needs some hundred milliseconds. With a longer timeout clients would mostly wait while links are cut. */
+/**
+ * A busy machine needs a timeout of several hundred milliseconds. With a much longer one, clients
+ * would spend most of the network partition waiting.
+ */
 const REQUEST_TIMEOUT_MS = 1000;
 
-/** Explanations of the usual errors. Others are shown by their codes. */
+/** The explanations of the expected errors. Other errors are shown by their codes. */
 const errorTexts: Readonly<Record<string, string>> = {
   RINGLET_TIMEOUT: `timed out after ${REQUEST_TIMEOUT_MS} ms`,
   RINGLET_QUORUM_UNMET: `did not reach a quorum of replicas within ${REQUEST_TIMEOUT_MS} ms`,
@@ -66,7 +70,7 @@ const errorTexts: Readonly<Record<string, string>> = {
 const OPEN_BASKETS = 128;
 const ITEMS_PER_BASKET = 24;
 
-/** How often the final check reads a basket that lacks something. */
+/** The maximum number of times that the final check reads a basket with missing items. */
 const CHECK_ATTEMPTS = 20;
 const CHECK_CLIENTS = 64;
 const PAUSE_MS = 50;
@@ -78,9 +82,9 @@ interface Phase {
   readonly title: string;
   /** A headline and an explanation, which are printed when the phase begins. */
   readonly narration: readonly string[];
-  /** The share of the tour's time that the phase takes. */
+  /** The phase's fraction of the tour's duration. */
   readonly share: number;
-  /** Starts or ends a fault. */
+  /** Injects or clears a fault at the start of the phase. */
   readonly enter?: (faults: Faults, forMs: number) => Promise<void>;
 }
 
@@ -155,11 +159,11 @@ interface PhaseResult {
   readonly name: string;
   readonly title: string;
   readonly total: OperationSummary;
-  /** Number of errors of each code. */
+  /** The number of errors, keyed by error code. */
   readonly errorsByCode: Readonly<Record<string, number>>;
 }
 
-/** The result, as `--json` prints it. */
+/** The result of the tour, as `--json` prints it. */
 interface Outcome {
   readonly phases: Readonly<Record<string, OperationSummary>>;
   readonly operations: number;
@@ -193,7 +197,7 @@ export async function tour(given: TourArguments, terminal: Terminal): Promise<Ex
     output.say();
     const store = cluster.bucket('baskets', { codec: basketCodec, resolve: mergeBaskets });
     const shoppers = new Shoppers(store, config.seed, terminal.signal);
-    // The phases narrate the faults themselves.
+    // The fault injector's events are not printed, because each phase narrates its own fault.
     const faults = new Faults(cluster, () => {});
     const results = await runPhases(phasesOf(cluster.nodeIds), given, shoppers, faults, output);
     const { siblingsResolved, indefinite, writes: acknowledged } = shoppers.store.counts;
@@ -213,7 +217,7 @@ export async function tour(given: TourArguments, terminal: Terminal): Promise<Ex
   });
 }
 
-/** Runs the clients through all phases, and ends all faults. */
+/** Runs the clients through all phases, and finally clears all faults. */
 async function runPhases(
   phases: readonly Phase[],
   given: TourArguments,
@@ -251,11 +255,11 @@ async function runPhases(
   return results;
 }
 
-/** Clients that read baskets and add items to them. */
+/** The tour's workload: concurrent clients that read baskets and add items to them. */
 export class Shoppers {
-  /** The latencies of the present phase. */
+  /** The latencies of the current phase. */
   latencies = new Latencies();
-  /** The acknowledged items. */
+  /** The items whose writes were acknowledged, by basket. */
   private readonly ledger = new Ledger();
   readonly store: CountedStore<Basket>;
   private readonly random: Prng;
@@ -272,7 +276,7 @@ export class Shoppers {
     this.signal = signal;
   }
 
-  /** Runs `clientCount` clients until {@link stop} is called. */
+  /** Runs the given number of concurrent clients until {@link stop} is called. */
   shop(clients: number): Promise<void> {
     return runOperations({
       clock: hostTime,
@@ -292,7 +296,10 @@ export class Shoppers {
     this.isStopped = true;
   }
 
-  /** Picks a basket for one more item, and opens a new one in its place if this fills it. */
+  /**
+   * Picks a random basket for the next item. If that item fills the basket, a new basket replaces
+   * it.
+   */
   private chooseForAdding(): number {
     const index = this.random.int(OPEN_BASKETS);
     const basket = this.openBaskets[index]!;
@@ -314,9 +321,9 @@ export class Shoppers {
 
   /**
    * Reads all baskets and counts the acknowledged items that are missing.
-   *
-   * @param attemptCount How often a basket that lacks an item is read. An item that was written while its owners could
-   * not be reached is at first held by a fallback, which reads do not ask.
+   * @param attemptCount The maximum number of reads of a basket with missing items. An item that
+   * was written while its replica nodes were unreachable is not visible until a fallback node has
+   * delivered its hint.
    */
   async countLost(attemptCount = CHECK_ATTEMPTS): Promise<number> {
     let lost = 0;
@@ -377,7 +384,7 @@ function report(results: readonly PhaseResult[], outcome: Outcome, output: Outpu
   const verdict = lost === 0 ? 'none lost' : `${formatCount(lost)} LOST`;
   output.say(`Result: ${plural(acknowledged, 'acknowledged write')}, ${verdict}.`);
   output.say();
-  // A checkout has no built command, so `npx ringlet` would fail there.
+  // A source checkout has no built command, so `npx ringlet` would fail there.
   const ringlet = import.meta.url.endsWith('.ts') ? 'npm run ringlet --' : 'npx ringlet';
   output.say('To break a cluster yourself in the REPL and the web UI, run:');
   output.say(`  ${ringlet} start --page`);

@@ -1,7 +1,8 @@
 /**
- * How a command ends: exit statuses, errors, and Ctrl-C.
+ * Exit statuses, error reporting and graceful shutdown for all commands.
  *
- * Invariant: however a command ends, its cluster is closed first. Bad input gives one line on stderr.
+ * Invariant: a command closes its cluster before it exits, whatever the cause. Invalid input
+ * produces one line on stderr.
  */
 
 import { SAME_SIGNAL_MS, stopSignals } from '../../workers/system/signals.ts';
@@ -18,16 +19,17 @@ import { watchStarter } from './npm-parent.ts';
 export const ExitStatus = { Ok: 0, Failed: 1, BadInput: 2, Interrupted: 130 } as const;
 export type ExitStatus = (typeof ExitStatus)[keyof typeof ExitStatus];
 
-/** An argument, a file or another input cannot be used. The user sees the message alone, as one line. */
+/**
+ * An error for an invalid argument, file or other input. Only its message is printed, on one line.
+ */
 export class InputError extends Error {
   override readonly name = 'InputError';
 }
 
 /**
- * Runs `work`, and turns any error into an {@link InputError}.
- *
- * @param what What failed, such as `Cannot write to "x"`.
- * @param advice What to do about it, as a complete sentence.
+ * Runs `work`, and converts any error into an {@link InputError}.
+ * @param what The action that failed, such as `Cannot write to "x"`.
+ * @param advice How to fix the problem, as a complete sentence.
  */
 export function asInput<T>(what: string, work: () => T, advice?: string): T {
   try {
@@ -43,7 +45,10 @@ export function inputErrorOf(what: string, cause: unknown, advice = adviceOf(cau
   return new InputError(advice === undefined ? problem : `${problem} ${advice}`, { cause });
 }
 
-/** Something outside ended the command: see {@link listenForInterrupts}. */
+/**
+ * The abort reason of a command that was interrupted from outside (see
+ * {@link listenForInterrupts}).
+ */
 export class InterruptedError extends Error {
   override readonly name = 'InterruptedError';
 
@@ -52,7 +57,10 @@ export class InterruptedError extends Error {
   }
 }
 
-/** Errors of the library that mean bad input: an argument or a folder cannot be used. */
+/**
+ * The library's error codes that indicate bad input, such as an invalid argument or an unusable
+ * directory.
+ */
 const inputCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'RINGLET_OPTION_INVALID',
   'RINGLET_OPTION_UNKNOWN',
@@ -72,7 +80,7 @@ const inputCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'RINGLET_LINE_INVALID',
 ]);
 
-/** The exit status after an error. */
+/** Returns the exit status of a command that failed with this error. */
 export function exitStatusOf(error: unknown): ExitStatus {
   if (error instanceof InterruptedError) return ExitStatus.Interrupted;
   if (error instanceof InputError) return ExitStatus.BadInput;
@@ -86,13 +94,17 @@ export function errorLine(error: unknown): string {
   return `ringlet: ${messageOf(error).replace(/\s*\n\s*/g, ' ')}${code}`;
 }
 
-/** Stdout accepts no more output, as with `ringlet export … | head`. This error is not printed. */
+/**
+ * The abort reason when stdout accepts no more output, as with `ringlet export … | head`. It is not
+ * printed.
+ */
 export class OutputClosedError extends InterruptedError {}
 
 /**
- * Creates a signal that aborts on Ctrl-C, on SIGTERM, when the terminal closes, when the reader of stdout is gone, and when
- * npm has started the command and is gone.
- * A second Ctrl-C or signal, a second or more later, ends the process at once.
+ * Returns the signal that starts a graceful shutdown. It aborts on Ctrl-C, on SIGTERM, when the
+ * terminal closes, when stdout fails, and when the npm process that started the command exits.
+ *
+ * A second Ctrl-C or signal, at least a second after the first, exits the process immediately.
  */
 export function listenForInterrupts(): AbortSignal {
   const controller = new AbortController();
@@ -108,7 +120,8 @@ export function listenForInterrupts(): AbortSignal {
     if (error.code !== 'EPIPE') reportLostOutput(error);
     if (needsStdout) controller.abort(new OutputClosedError());
   });
-  // Warnings and progress are advisory, and this error cannot be reported anywhere.
+  // Errors on stderr are ignored, because it carries only warnings and progress, and they cannot be
+  // reported anywhere.
   process.stderr.on('error', () => {});
   watchStarter(process.env, () => controller.abort(new InterruptedError()));
   return controller.signal;
@@ -117,12 +130,18 @@ export function listenForInterrupts(): AbortSignal {
 let needsStdout = true;
 let hasLostOutput = false;
 
-/** Lets the command continue if stdout fails. Use it if the command's work is not its output. */
+/**
+ * Lets the command continue if stdout fails. Commands whose main result is not their output call
+ * this.
+ */
 export function continueWithoutStdout(): void {
   needsStdout = false;
 }
 
-/** Reports the first failed write. It can arrive after the command has chosen its exit status. */
+/**
+ * Reports the first failed write to stdout and makes the command fail, even if it has already set
+ * its exit status.
+ */
 function reportLostOutput(error: Error): void {
   if (hasLostOutput) return;
   hasLostOutput = true;
@@ -132,7 +151,10 @@ function reportLostOutput(error: Error): void {
   });
 }
 
-/** Lets Ctrl-C end the process at once. For long synchronous work, during which no listener would be called. */
+/**
+ * Removes the signal handlers, so that Ctrl-C kills the process immediately. Call this before long
+ * synchronous work, during which handlers cannot run.
+ */
 export function endAtInterrupts(): void {
   for (const name of stopSignals) process.removeAllListeners(name);
 }

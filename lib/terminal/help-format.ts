@@ -7,11 +7,14 @@ interface StatusMeanings {
   readonly 0: string;
   readonly 1: string;
   readonly 2?: string;
-  /** `null` for a command that normally ends with Ctrl-C. */
+  /**
+   * The meaning of an interrupt, or `null` to omit it for a command that is normally stopped with
+   * Ctrl-C.
+   */
   readonly 130?: string | null;
 }
 
-/** Formats the last section of a help screen. A meaning may have several lines. */
+/** Formats the "Exit status" section of a help screen. A meaning may span several lines. */
 export function exitStatuses(meanings: StatusMeanings): string {
   const all = { 2: 'invalid arguments or input', 130: 'interrupted', ...meanings };
   const rows = Object.entries(all).flatMap(([status, meaning]) =>

@@ -1,11 +1,14 @@
-/** Latencies of one phase of a load by kind of operation, and their table for the terminal. */
+/**
+ * Records the latencies of a workload phase by operation type, and formats them as a table for the
+ * terminal.
+ */
 import { LatencyRecorder } from '../../workers/internal.ts';
 import { isRingletError } from '../core/errors.ts';
 import { formatCount, formatMs, round } from './output.ts';
 
 /**
- * Operations of one kind, or of all. Latencies are in milliseconds, and include those of failed
- * operations.
+ * The statistics of one operation type, or of all operations. Latencies are in milliseconds and
+ * include failed operations.
  */
 export interface OperationSummary {
   readonly operations: number;
@@ -18,17 +21,15 @@ export interface OperationSummary {
   readonly max: number;
 }
 
-/** Counts and latencies of one phase. */
+/** The operation counts, error counts and latencies of one workload phase. */
 export class Latencies {
   private readonly kinds = new Map<string, LatencyRecorder>();
   private readonly codes = new Map<string, number>();
 
   /**
    * Records one operation.
-   *
-   * @param error What it failed with, or `null`.
-   *
-   * @throws `error`, unless it is a {@link RingletError}: any other one is a bug
+   * @param error The error with which the operation failed, or `null` if it succeeded.
+   * @throws `error` if it is not a {@link RingletError}, because any other error is a bug
    */
   record(kind: string, latencyMs: number, error: unknown): void {
     if (error !== null) {
@@ -43,19 +44,25 @@ export class Latencies {
     recorder.record(latencyMs, error !== null);
   }
 
-  /** How often each error occurred, by its code. */
+  /** Returns the number of errors for each error code. */
   errorsByCode(): Record<string, number> {
     return Object.fromEntries(this.codes);
   }
 
-  /** All kinds together. @param seconds How long the phase took. */
+  /**
+   * Returns the statistics over all operation types.
+   * @param seconds The duration of the phase.
+   */
   total(seconds: number): OperationSummary {
     const all = new LatencyRecorder();
     for (const recorder of this.kinds.values()) all.add(recorder);
     return summarize(all, seconds);
   }
 
-  /** Each kind that occurred. @param seconds How long the phase took. */
+  /**
+   * Returns the statistics of each operation type that occurred.
+   * @param seconds The duration of the phase.
+   */
   byKind(seconds: number): Record<string, OperationSummary> {
     return Object.fromEntries(
       [...this.kinds].map(([kind, recorder]) => [kind, summarize(recorder, seconds)]),
@@ -63,7 +70,7 @@ export class Latencies {
   }
 }
 
-/** Adds up counts by their names, such as errors by their codes. */
+/** Adds up several records of counts by key, such as error counts by error code. */
 export function addCounts(
   records: readonly Readonly<Record<string, number>>[],
 ): Record<string, number> {
@@ -88,7 +95,10 @@ function summarize(recorder: LatencyRecorder, seconds: number): OperationSummary
   };
 }
 
-/** The header of a table of summaries. @param label The header of the first column. */
+/**
+ * Returns the header row for a table of {@link summaryRow} rows.
+ * @param label The header of the first column.
+ */
 export function summaryHead(label: string): string[] {
   return [label, 'operations', 'ops/s', 'p50 ms', 'p99 ms', 'p99.9 ms', 'max ms', 'errors'];
 }

@@ -1,12 +1,16 @@
-/** Serves a cluster for a command, and says which option helps if it cannot listen. */
+/**
+ * Starts the DynamoDB and Redis servers for a command. If a server cannot listen, the error names
+ * the option to change.
+ */
 import type { Cluster } from '../index.ts';
 import type { FaultSelector } from '../serve/fault-selector.ts';
 import { openServed, type ServedCluster, type ServeOptions } from '../serve/own-cluster.ts';
 import { InputError } from './exit.ts';
 
 /**
- * @param trial The program that is being tried, if one is.
- * @throws {InputError} if it cannot listen there
+ * Starts the servers for a cluster.
+ * @param trial The selector that decides which requests get faults under `ringlet try`, or `null`.
+ * @throws {InputError} if a server cannot listen on its address or port
  */
 export async function listen(
   cluster: Cluster,

@@ -1,4 +1,7 @@
-/** Tells a person of folders with trouble, and of nodes that may have lost something, when a cluster was opened. */
+/**
+ * Prints warnings, after a cluster has opened, about unhealthy data directories and about nodes
+ * that may have lost data.
+ */
 import { quote } from '../core/errors.ts';
 import type { Cluster } from '../index.ts';
 import type { Output } from './output.ts';

@@ -1,4 +1,4 @@
-/** The options of a cluster, which several commands share, and parsers for the values of options. */
+/** The cluster options that several commands share, and the parsers for option values. */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { NODE_COUNT_MAX } from '../core/base/address.ts';
 import { isInteger, isNumber } from '../core/base/check.ts';
@@ -8,7 +8,7 @@ import { REPLICATION_FACTOR_MAX } from '../core/config/replication.ts';
 import type { ClusterConfig, ClusterOptions, Durability, Replication } from '../index.ts';
 import { plural } from './output.ts';
 
-/** The options that {@link addClusterOptions} adds, as commander parses them. */
+/** The options that {@link addClusterOptions} adds, as parsed by Commander. */
 export interface ClusterArguments {
   readonly nodes?: number;
   readonly threads?: number;
@@ -31,7 +31,10 @@ export function addClusterOptions(command: Command, threadsDefault = THREADS_DEF
   );
 }
 
-/** Adds the same options but `--data`, for a command whose argument is the folder. */
+/**
+ * Adds `--json` and all cluster options except `--data`, for a command that takes the data
+ * directory as an argument.
+ */
 export function addClusterOptionsWithoutFolder(
   command: Command,
   threadsDefault = THREADS_DEFAULT,
@@ -69,7 +72,10 @@ export function addClusterOptionsWithoutFolder(
     );
 }
 
-/** The options for `Cluster.open`, which checks them and fills in the defaults. */
+/**
+ * Converts command-line options to options for `Cluster.open`, which validates them and fills in
+ * the defaults.
+ */
 export function clusterOptionsOf(given: ClusterArguments): ClusterOptions {
   return {
     durability: given.durability,
@@ -81,7 +87,7 @@ export function clusterOptionsOf(given: ClusterArguments): ClusterOptions {
   };
 }
 
-/** The settings that decide how a cluster performs, for reports. */
+/** Returns the settings that affect a cluster's performance, for JSON reports. */
 export function clusterSettings(config: ClusterConfig) {
   return {
     nodes: config.nodes.length,
@@ -92,7 +98,10 @@ export function clusterSettings(config: ClusterConfig) {
   };
 }
 
-/** The same as a line of text. @param replication `null` to leave it out. */
+/**
+ * Formats the main settings of a cluster as one line.
+ * @param replication The N, R and W to show, or `null` to omit them.
+ */
 export function clusterLine(
   config: ClusterConfig,
   replication: Replication | null = config.replication,
@@ -109,7 +118,7 @@ export function replicationText({ n, r, w }: Pick<Replication, 'n' | 'r' | 'w'>)
   return `N=${n} R=${r} W=${w}`;
 }
 
-/** A parser for whole numbers from `min` to `max`. */
+/** Returns a parser for integers from `min` to `max`. */
 export function whole(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = Number(text);
@@ -125,14 +134,14 @@ const unitsMs: Readonly<Record<string, number>> = {
   d: 86_400_000,
 };
 
-/** Parses a time such as `90s`, `15m`, `1h` or `7d` into milliseconds. */
+/** Parses a duration such as `90s`, `15m`, `1h` or `7d` into milliseconds. */
 export function parseInterval(text: string): number {
   const [, count, unit] = /^([1-9]\d{0,3})([smhd])$/.exec(text) ?? [];
   if (unit !== undefined) return Number(count) * unitsMs[unit]!;
   throw new InvalidArgumentError('Expected an interval such as 90s, 15m, 1h or 7d.');
 }
 
-/** A parser for numbers from `min` to `max`. */
+/** Returns a parser for numbers from `min` to `max`. */
 export function number(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = Number(text);
@@ -141,12 +150,15 @@ export function number(min: number, max: number): (text: string) => number {
   };
 }
 
-/** Parses `a,b` to a list. */
+/** Splits a comma-separated list such as `a,b` into an array. */
 export function splitList(text: string): readonly string[] {
   return text.split(',');
 }
 
-/** Parses `3,2,2`. How the numbers relate to each other is checked when the cluster opens. */
+/**
+ * Parses N, R and W from a text such as `3,2,2`. The cluster checks that they are consistent when
+ * it opens.
+ */
 export function parseReplication(text: string): Replication {
   const [n, r, w, ...rest] = text.split(',').map(whole(1, REPLICATION_FACTOR_MAX));
   if (n === undefined || r === undefined || w === undefined || rest.length > 0) {
@@ -158,8 +170,8 @@ export function parseReplication(text: string): Replication {
 const COMPARED_COUNT_MAX = 16;
 
 /**
- * Parses settings of {@link parseReplication} that are to be compared, such as `3,1,1 3,2,2`. People also write them as
- * `3/1/1; 3/2/2` and `3, 1, 1, 3, 2, 2`.
+ * Parses the replication settings of `--compare`, such as `3,1,1 3,2,2`. The forms `3/1/1; 3/2/2`
+ * and `3, 1, 1, 3, 2, 2` are accepted too.
  */
 export function parseComparison(
   text: string,
@@ -190,7 +202,10 @@ export function parseComparison(
   return settings;
 }
 
-/** Parses `50%` to 0.5, and `never` to infinity, a share that is never reached. */
+/**
+ * Parses a percentage such as `50%` into a fraction. `never` gives infinity, which is never
+ * reached.
+ */
 export function parseShare(text: string): number {
   if (text === 'never') return Number.POSITIVE_INFINITY;
   const percent = /^(\d+(?:\.\d+)?)%?$/.exec(text)?.[1];

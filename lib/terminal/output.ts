@@ -1,16 +1,16 @@
 /**
- * The output of a command: a report for people, or with `--json` one JSON object. Remarks go to
- * stderr in both cases.
+ * The output of a command, which is either a human-readable report or, with `--json`, one JSON
+ * object. Warnings and status messages go to stderr in both cases.
  */
 import { clearProgress } from './progress.ts';
 
 export interface Output {
   readonly isJson: boolean;
-  /** Prints a line of the report. Does nothing with `--json`. */
+  /** Prints a line of the report to stdout. It does nothing with `--json`. */
   say(line?: string): void;
-  /** Prints a line on stderr. */
+  /** Prints a warning or status message to stderr. */
   remark(line: string): void;
-  /** Prints the result as JSON. Does nothing without `--json`. Call it once. */
+  /** Prints the command's result as JSON, and does nothing without `--json`. Call it only once. */
   result(value: object): void;
 }
 
@@ -32,7 +32,10 @@ export function createOutput(isJson: boolean): Output {
   };
 }
 
-/** Pads the cells of a table. The first column is aligned to the left, the others to the right. */
+/**
+ * Formats rows as aligned lines. The first column is left-aligned, and the others are
+ * right-aligned.
+ */
 export function formatTable(rows: readonly (readonly string[])[]): string[] {
   const widths: number[] = [];
   for (const row of rows) {
@@ -55,18 +58,21 @@ export function formatCount(count: number): string {
   return Math.round(count).toLocaleString('en-US');
 }
 
-/** Formats milliseconds with three significant digits, but no more than the three after the point that are measured. */
+/**
+ * Formats milliseconds with up to three significant digits, and with at most the three decimal
+ * places that are measured.
+ */
 export function formatMs(ms: number): string {
   if (ms > 0 && ms < 0.1) return ms.toFixed(3);
   return ms >= 100 ? ms.toFixed(0) : ms >= 10 ? ms.toFixed(1) : ms.toFixed(2);
 }
 
-/** Rounds to `digits` digits after the point, for JSON that is easy to read. */
+/** Rounds a value to `digits` decimal places, to keep JSON output readable. */
 export function round(value: number, digits: number): number {
   return Math.round(value * 10 ** digits) / 10 ** digits;
 }
 
-/** Formats a number of things: `1 line`, `2 lines`. */
+/** Formats a count with a singular or plural noun, such as `1 line` or `2 lines`. */
 export function plural(count: number, one: string, many = `${one}s`): string {
   return `${formatCount(count)} ${count === 1 ? one : many}`;
 }

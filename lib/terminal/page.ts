@@ -1,4 +1,7 @@
-/** The option `--page` of several commands: a page that shows their cluster to browsers on this machine. */
+/**
+ * Implements the `--page` option of several commands, which serves the web UI for their cluster on
+ * localhost.
+ */
 import type { Cluster } from '../index.ts';
 import type { PageServer } from '../page/server.ts';
 import type { ServedCluster } from '../serve/serve.ts';
@@ -6,11 +9,10 @@ import { InputError } from './exit.ts';
 import type { Output } from './output.ts';
 
 /**
- * Opens the page if it is asked for, and says where it is.
- *
- * @param port `true` takes a free one.
- * @param server The server of the cluster, if it has one.
- * @throws {InputError} if it cannot listen there
+ * Starts the web UI if `--page` was given, and prints its URL.
+ * @param port The port, `true` for any free port, or `undefined` without `--page`.
+ * @param server The cluster's DynamoDB and Redis server, if it has one.
+ * @throws {InputError} if the web UI cannot listen on the port
  */
 export async function openPage(
   port: number | true | undefined,

@@ -6,14 +6,16 @@ const SHOW_AFTER_MS = 1000;
 const INTERVAL_MS = 100;
 
 interface ProgressBar extends Disposable {
-  /** Removes the bar. So does the end of a block that has it with `using`. */
+  /**
+   * Removes the bar. A bar that is declared with `using` is also removed at the end of its block.
+   */
   stop(): void;
 }
 
-/** Makes the terminal save the position of the cursor. */
+/** The escape sequence that makes the terminal save the cursor position. */
 const SAVE_CURSOR = '\x1b7';
 
-/** The bar that is on the terminal; there is one at most. */
+/** The bar that is currently displayed. At most one bar is displayed at a time. */
 let shown: cliProgress.SingleBar | null = null;
 
 /** Clears the bar, so that a line can be printed in its place. The bar is drawn again below that line. */
@@ -23,19 +25,22 @@ export function clearProgress(): void {
   clearLine(process.stderr, 0);
 }
 
-/** Width of the bar, alone and beside details. */
+/** The width of the bar without details, and its width when details are shown next to it. */
 const BAR_COLUMNS = 40;
 const SHORT_BAR_COLUMNS = 10;
 
-/** Width of the fixed parts of the format below. */
+/**
+ * The width of the fixed parts of the progress line, such as the percentage and the elapsed time.
+ */
 const FIXED_COLUMNS = 22;
 
 /**
- * Shows the progress of some work until the bar is removed.
- *
- * @param total The value of `done` at the end. `null`: it is unknown, and a count is shown instead of a bar.
- * @param done How much is done. Called about ten times a second.
- * @param details More to show, the most important first. What does not fit the terminal is left out.
+ * Shows the progress of some work until the returned bar is stopped.
+ * @param total The final value of `done`, or `null` if it is unknown, in which case a count
+ * replaces the bar.
+ * @param done Returns the amount of completed work. It is called about ten times per second.
+ * @param details Returns extra information, most important first. Entries that do not fit the
+ * terminal are omitted.
  */
 export function showProgress(
   label: string,
@@ -57,7 +62,7 @@ export function showProgress(
     stream: process.stderr,
     clearOnComplete: true,
     hideCursor: true,
-    // Leave Ctrl-C to the command, which closes the cluster first.
+    // The command handles Ctrl-C itself, because it must close the cluster before it exits.
     gracefulExit: false,
     forceRedraw: true,
   });
@@ -72,7 +77,8 @@ export function showProgress(
   const stop = () => {
     clearInterval(timer);
     if (shown !== bar) return;
-    // The bar is removed at the saved position. Save it again: lines may have been printed since.
+    // The library erases the bar at the saved cursor position. That position is saved again here,
+    // because lines may have been printed since.
     process.stderr.write(SAVE_CURSOR);
     bar.stop();
     shown = null;
@@ -80,7 +86,7 @@ export function showProgress(
   return { stop, [Symbol.dispose]: stop };
 }
 
-/** Joins as many of the parts as fit, each after two spaces. */
+/** Joins as many parts as fit into `columns`, with two spaces before each. */
 export function fitParts(parts: readonly string[], columns: number): string {
   let text = '';
   for (const part of parts) {

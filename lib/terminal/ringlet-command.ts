@@ -1,4 +1,7 @@
-/** A command whose usage errors are one line that says what to do, with Ringlet's own "Did you mean". */
+/**
+ * A Commander command that prints each usage error as one line with advice, including Ringlet's own
+ * "Did you mean" suggestions.
+ */
 import { Command, type ErrorOptions } from 'commander';
 import { equivalentName, intendedName, suggestion } from '../core/base/suggestion.ts';
 import { asSentence } from '../core/errors.ts';
@@ -24,7 +27,10 @@ export class RingletCommand extends Command {
     return super.error(`ringlet: ${problem} ${advice}`.trimEnd(), options);
   }
 
-  /** @param word The word of the command line that the error quotes. */
+  /**
+   * Returns the advice for a usage error.
+   * @param word The command-line argument that the error message quotes.
+   */
   private adviceFor(code: string | undefined, word: string): string {
     const help = this.createHelp();
     const seeHelp = `Run \`${pathOf(this)} --help\``;
@@ -56,14 +62,17 @@ export class RingletCommand extends Command {
   }
 }
 
-/** Misspellings are compared without the dashes, which would make all short flags look similar. */
+/**
+ * Returns the flag that the user probably meant, or `null`. Flags are compared without their
+ * dashes, which would make all short flags look similar.
+ */
 function intendedFlag(given: string, flags: readonly string[]): string | null {
   const withoutDashes = (flag: string) => flag.replace(/^-+/, '');
   const name = intendedName(withoutDashes(given), flags.map(withoutDashes));
   return equivalentName(given, flags) ?? (name === null ? null : `--${name}`);
 }
 
-/** The words that run a command, such as `ringlet replay carts`. */
+/** Returns the full name of a command, such as `ringlet replay carts`. */
 function pathOf(command: Command): string {
   return command.parent === null ? command.name() : `${pathOf(command.parent)} ${command.name()}`;
 }

@@ -1,11 +1,17 @@
-/** Lets a command read a data folder that another process has open, or that may not be written to: it gets a copy. */
+/**
+ * Lets a command read a data directory that is locked by another process or is read-only, by giving
+ * it a temporary copy.
+ */
 import { copyDirectory, isWritable, lockBackupCopy } from '../../workers/internal.ts';
 import { isRingletError } from '../core/errors.ts';
 import type { Terminal } from './with-cluster.ts';
 
 /**
- * @param work Opens the folder, or a copy of it. Each node is in a copy as of another moment.
- * @param parent The folder that gets the copy. @default the system's for temporary files
+ * Runs `work` on the data directory itself if possible, and otherwise on a temporary copy.
+ * @param work Opens the directory or its copy. A copy is not a consistent snapshot, because the
+ * nodes are copied one at a time.
+ * @param parent The directory in which the copy is created. The default is the system's temporary
+ * directory.
  */
 export async function useOrCopy<T>(
   folder: string,
@@ -13,13 +19,15 @@ export async function useOrCopy<T>(
   work: (path: string, isCopy: boolean) => Promise<T>,
   parent?: string,
 ): Promise<T> {
-  // A follower would not go on with a copy that was opened.
+  // A continuous backup is always copied first, because it cannot continue once a cluster has
+  // opened it.
   const held = await lockBackupCopy(folder);
   if (held === null && isWritable(folder)) {
     try {
       return await work(folder, false);
     } catch (error) {
-      // A locked folder is refused before anything is written.
+      // Falling back to a copy is safe, because a locked directory is rejected before `work` has
+      // written anything.
       if (!isRingletError(error, 'RINGLET_DATADIR_LOCKED')) throw error;
     }
   }

@@ -1,4 +1,7 @@
-/** A cluster for the time of one command. It is closed however the command ends. */
+/**
+ * Opens a cluster for the duration of one command, and closes it whether the command succeeds,
+ * fails or is interrupted.
+ */
 
 import { untilAborted } from '../core/base/until-aborted.ts';
 import type { ClusterOptions } from '../index.ts';
@@ -7,20 +10,19 @@ import { errorLine } from './exit.ts';
 import { remarkOnLostData } from './lost-data.ts';
 import type { Output } from './output.ts';
 
-/** The surroundings of a command: where it prints, and the signal that ends it. */
+/** The environment of a command: its output, and the signal that interrupts it. */
 export interface Terminal {
   readonly output: Output;
-  /** Aborts on Ctrl-C. */
+  /** The signal that aborts when the command is interrupted, for example by Ctrl-C or SIGTERM. */
   readonly signal: AbortSignal;
 }
 
 /**
  * Opens a cluster, runs `work` on it, and closes it.
- *
- * @throws what `work` throws, and {@link InterruptedError} on Ctrl-C. Then `work` is not awaited: its requests fail when
- * the cluster closes.
- * @param hasDamaged The command damages files on purpose. A node may notice that only when it closes, which is no failure
- * then: its records are on other nodes.
+ * @param hasDamaged True if the command corrupts files on purpose. A node may detect the corruption
+ * only when it closes. That error is then ignored, because other nodes have the records.
+ * @throws the error of `work`, or {@link InterruptedError} on Ctrl-C. In that case `work` is not
+ * awaited, and its requests fail when the cluster closes.
  */
 export async function withCluster<T>(
   options: ClusterOptions,
@@ -30,7 +32,8 @@ export async function withCluster<T>(
 ): Promise<T> {
   signal.throwIfAborted();
   const { dataDir, shared = false } = options;
-  // A program that shares the folder keeps its nodes, also if it ends before the command.
+  // If an application hosts the shared directory, the command joins only as a client process. It
+  // never takes over the nodes, even if the application exits first.
   const isGuest = shared && dataDir !== undefined && (await hasProgram(dataDir));
   const cluster = await Cluster.open(isGuest ? { ...options, host: false } : options);
   remarkOnLostData(cluster, output);

@@ -1,7 +1,9 @@
 /**
- * Compares settings of N, R and W in rounds. In each round every setting runs the same operations for a short time, because
- * the load of a machine changes while it measures. Every other round has the opposite order, so that the work that a setting
- * leaves behind does not always burden the same one.
+ * `ringlet bench --compare`: measures several settings of N, R and W in interleaved rounds.
+ *
+ * In each round, every setting runs the same operations for a short time, so changes in the
+ * machine's load affect all settings alike. Every other round reverses the order, so that the
+ * background work left by one setting does not always slow down the same successor.
  */
 
 import { quote } from '../../core/errors.ts';
@@ -15,7 +17,10 @@ import type { BenchPlan } from './plan.ts';
 
 export const ROUND_COUNT = 21;
 
-/** The plan of one setting in one round. */
+/**
+ * Returns the plan for one round of one setting, which has an equal part of the operations and
+ * time.
+ */
 function planRound(plan: BenchPlan): BenchPlan {
   const { operationCount, secondsMax } = plan.workload;
   const workload = {
@@ -27,9 +32,10 @@ function planRound(plan: BenchPlan): BenchPlan {
 }
 
 /**
- * @param isLoaded The cluster has the records, from an earlier comparison.
- * @returns for each setting, its rounds
- * @throws {InputError}
+ * Runs a warm-up round and then the measured rounds of all settings.
+ * @param isLoaded True if the cluster already has the records from an earlier comparison.
+ * @returns the reports of the measured rounds, for each setting
+ * @throws {InputError} if `isLoaded` is true but a bucket is empty
  */
 export async function measureInRounds(
   plan: BenchPlan,
@@ -65,7 +71,7 @@ export async function measureInRounds(
     for (const { store, source, rounds } of order) {
       terminal.signal.throwIfAborted();
       const report = await runTransactions(round, source, store, terminal);
-      // In the first round Node.js still compiles.
+      // The first round is discarded, because it only warms up the JIT compiler.
       if (index > 0) rounds.push(report);
       doneCount++;
     }

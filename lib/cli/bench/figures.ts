@@ -1,20 +1,24 @@
 /**
- * The figures of settings of N, R and W, which the terminal, `--json` and the report share. Each is the median of its
- * rounds, because a single round may have met another program's work.
+ * Computes the benchmark statistics for each setting of N, R and W. The terminal output, `--json`
+ * and the HTML report all use them. Each statistic is the median over the rounds, because other
+ * processes can disturb a single round.
  */
 import type { Replication } from '../../index.ts';
 import { addCounts, type OperationSummary } from '../../terminal/latencies.ts';
 import { formatCount } from '../../terminal/output.ts';
 import type { PhaseReport } from './phase.ts';
 
-/** A figure of several rounds. Half of them lie between the quartiles `q1` and `q3`. */
+/** The median and the quartiles (`q1` and `q3`) of a measurement over several rounds. */
 export interface Spread {
   readonly median: number;
   readonly q1: number;
   readonly q3: number;
 }
 
-/** In milliseconds. In a round with fewer operations such a latency would be that of the slowest one: then it is `null`. */
+/**
+ * The reported latency percentiles. If the rounds have fewer than `operationsMin` operations, the
+ * percentile would just be the maximum, so it is reported as `null`.
+ */
 export const percentiles = {
   p50: { label: 'p50', operationsMin: 2 },
   p99: { label: 'p99', operationsMin: 100 },
@@ -23,25 +27,31 @@ export const percentiles = {
 export type Percentile = keyof typeof percentiles;
 export const percentileNames = Object.keys(percentiles) as readonly Percentile[];
 
-/** Operations of one kind, or of all. */
+/** The statistics of one operation type, or of all operations together. */
 export interface OperationFigures extends Readonly<Record<Percentile, Spread | null>> {
   readonly operations: number;
   readonly errors: number;
   readonly opsPerSecond: Spread;
   /**
-   * The difference of all operations together in their {@link Measure}, or of one kind in p50.
-   * `null` for the first setting.
+   * The difference from the baseline, which is the first setting, or `null` for the baseline
+   * itself. Totals are compared by their {@link Measure}, and single operation types by p50.
    */
   readonly difference: Difference | null;
 }
 
-/** The measure that is compared: with an open loop the throughput is given, and the latency tells. */
+/**
+ * The metric by which settings are compared. An open-loop run has a fixed throughput, so it is
+ * compared by p50 latency.
+ */
 export type Measure = 'opsPerSecond' | 'p50';
 
 export interface Difference {
-  /** To the first setting. */
+  /** The median of this setting divided by the median of the baseline. */
   readonly ratio: number;
-  /** Most rounds agree on which of the two is better. */
+  /**
+   * True if the difference is significant, meaning that most rounds agree on which setting is
+   * better.
+   */
   readonly isClear: boolean;
 }
 
@@ -52,7 +62,10 @@ export interface SettingFigures extends OperationFigures {
   readonly errorsByCode: Readonly<Record<string, number>>;
 }
 
-/** @param rounds For each setting, its rounds in their order. */
+/**
+ * Computes the statistics of each setting, and compares them with those of the first setting.
+ * @param rounds The reports of each setting's rounds, in order.
+ */
 export function figuresOf(
   settings: readonly Replication[],
   rounds: readonly (readonly PhaseReport[])[],
@@ -111,20 +124,26 @@ function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0);
 }
 
-/** One round in five may disagree. Of 21 rounds of equal settings, 17 agree by chance once in 139 comparisons. */
+/**
+ * A difference is significant if at most 20% of the rounds disagree. For equal settings, 17 of 21
+ * rounds agree by chance in one of 139 comparisons.
+ */
 const DISAGREEING_SHARE_MAX = 0.2;
 
-/** A smaller difference would be written as 0 %. */
+/** The smallest relative difference that is reported. A smaller one would be printed as 0%. */
 const DIFFERENCE_MIN = 0.005;
 
-/** Compares the rounds of two settings, which took turns. @returns `null` if that is impossible */
+/**
+ * Compares the interleaved rounds of a setting with those of the baseline, pair by pair.
+ * @returns `null` if the rounds cannot be compared
+ */
 export function compare(
   rounds: readonly OperationSummary[],
   first: readonly OperationSummary[],
   measure: Measure,
 ): Difference | null {
   const [values, others] = [rounds, first].map((some) => some.map((round) => round[measure]));
-  // Of a rare kind of operation some rounds may have none.
+  // The rounds cannot be paired if a rare operation type is missing from some of them.
   if (values!.length !== others!.length) return null;
   const ratio = spreadOf(values!).median / spreadOf(others!).median;
   if (!Number.isFinite(ratio)) return null;

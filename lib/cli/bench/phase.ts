@@ -1,4 +1,6 @@
-/** Runs a phase of a workload on a bucket, and measures it. */
+/**
+ * Runs one phase of a YCSB workload (load or run) on a bucket, and measures throughput and latency.
+ */
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import { runOperations } from '../../core/base/runner.ts';
 import type { Timing } from '../../core/base/time.ts';
@@ -10,10 +12,13 @@ import type { CoreWorkload, Operation } from '../workload/core-workload.ts';
 import type { WorkloadStore } from '../workload/store.ts';
 import type { BenchPlan } from './plan.ts';
 
-/** Timers of Node.js may be this late. */
+/** The time by which a Node.js timer can fire late. */
 const TIMER_MS = 2;
 
-/** It waits exactly. With timers alone every latency of an open loop would be up to a millisecond too long. */
+/**
+ * A clock that polls at the end of each sleep, so that it wakes on time. With timers alone, every
+ * latency of an open-loop run would be up to a millisecond too high.
+ */
 const exactClock: Timing = {
   get nowMs() {
     return performance.now();
@@ -30,16 +35,16 @@ export interface RecordStore extends WorkloadStore<Uint8Array> {
   entries(range: { readonly gte: string; readonly limit: number }): AsyncIterable<unknown>;
 }
 
-/** The results of loading, or of running the operations. */
+/** The results of the load phase or the run phase. */
 export interface PhaseReport extends OperationSummary {
   readonly seconds: number;
-  /** Reads that found nothing. */
+  /** The number of reads and scans that found no record. */
   readonly notFound: number;
   readonly byOperation: Record<string, OperationSummary>;
   readonly errorsByCode: Record<string, number>;
 }
 
-/** Loads the records as fast as possible: `--target` is for the run phase. */
+/** Loads the records as fast as possible, because `--target` applies only to the run phase. */
 export function runLoad(
   plan: BenchPlan,
   source: CoreWorkload,
@@ -50,7 +55,9 @@ export function runLoad(
   return runPhase({ ...plan, targetPerSecond: null }, phase, store, terminal);
 }
 
-/** Runs as many operations as the plan says. `source` may have more of them, for a later run. */
+/**
+ * Runs the plan's number of operations. `source` may have more operations left for a later round.
+ */
 export function runTransactions(
   plan: BenchPlan,
   source: CoreWorkload,
@@ -112,7 +119,7 @@ export async function runPhase(
   };
 }
 
-/** Turns the operations of a workload into requests. */
+/** Executes the operations of a workload as requests to a bucket. */
 class Performer {
   notFoundCount = 0;
   private readonly store: RecordStore;

@@ -1,4 +1,7 @@
-/** The plan of `ringlet bench`: the workload with its properties, the clients, and their rate. */
+/**
+ * Builds the plan of `ringlet bench` from its options: the workload, the number of clients and the
+ * target rate.
+ */
 import { existsSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import { shorten } from '../../core/base/check.ts';
@@ -18,27 +21,27 @@ import {
 } from '../workload/settings.ts';
 import { standardWorkloads } from '../workload/standard-workloads.ts';
 
-/** The options, as commander parses them. */
+/** The options of `ringlet bench`, as parsed by Commander. */
 export interface BenchArguments extends ClusterArguments {
-  /** Property files or names of standard workloads. Later ones override earlier ones. */
+  /** Property files or names of built-in workloads. Later entries override earlier ones. */
   readonly properties: readonly string[];
-  /** Single properties, as `name=value`. They override the files. */
+  /** Single properties in the form `name=value`, which override the property files. */
   readonly property: readonly string[];
   readonly clients?: number;
   readonly target?: number;
-  /** False with `--no-load`. */
+  /** True if the load phase runs, which is the case unless `--no-load` is given. */
   readonly load: boolean;
   readonly loadOnly?: boolean;
   readonly versioned?: boolean;
-  /** Settings to compare. */
+  /** The replication settings to compare. */
   readonly compare?: readonly Replication[];
-  /** The file for a report. */
+  /** The path of the HTML report. */
   readonly out?: string;
 }
 
 interface SourcedProperties {
   readonly properties: Properties;
-  /** The path of a file, or {@link BUILT_IN}. */
+  /** The path of the property file, or {@link BUILT_IN}. */
   readonly source: string;
 }
 
@@ -46,26 +49,39 @@ const BUILT_IN = 'built-in';
 
 export interface BenchPlan {
   readonly name: string;
-  /** The sources of the workloads in `-P`, joined by `+`: paths, or `built-in`. `null` without `-P`. */
+  /**
+   * The origins of the `-P` workloads (file paths or `built-in`) joined by `+`, or `null` without
+   * `-P`.
+   */
   readonly source: string | null;
   readonly workload: WorkloadSettings;
   readonly clients: number;
   readonly targetPerSecond: number | null;
   readonly isVersioned: boolean;
-  /** The options of the command line that give the same workload on any machine. */
+  /**
+   * The command-line options that reproduce the workload on any machine, without its property
+   * files.
+   */
   readonly workloadOptions: readonly string[];
 }
 
 const CLIENTS_DEFAULT = 64;
 
-/** YCSB's own default, 1000 operations, is over too soon to compare anything. */
+/**
+ * The default length of a comparison. YCSB's default of 1,000 operations is too short to compare
+ * settings.
+ */
 const comparedOperations = ['operationcount', '200000'] as const;
 const comparedSeconds = ['maxexecutiontime', '8'] as const;
 
-/** @throws {InputError} or a RingletError if a property or a file cannot be used */
+/**
+ * Reads the workload files, applies the overrides and returns the plan.
+ * @throws {InputError} or a RingletError if a property or a file is invalid
+ */
 export async function createPlan(given: BenchArguments, output: Output): Promise<BenchPlan> {
   const sourced = await Promise.all(given.properties.map((name) => readWorkload(name, output)));
-  // One of several files may have only settings of the database.
+  // A single file may contain only database settings, so it is an error only if no file has a
+  // workload property.
   if (sourced.length > 0 && sourced.every(({ properties }) => properties.size === 0)) {
     throw new InputError(
       `No workload properties were found in ${given.properties.join(', ')}. Pass a YCSB property file to -P, or one of the built-in workloads, workloada to workloadf.`,
@@ -97,7 +113,10 @@ export async function createPlan(given: BenchArguments, output: Output): Promise
   };
 }
 
-/** Later files override earlier ones, and `overrides` override all files. */
+/**
+ * Merges properties. Later files override earlier ones, and `overrides` takes precedence over all
+ * files.
+ */
 function mergeProperties(
   sourced: readonly SourcedProperties[],
   overrides: readonly string[],
@@ -116,10 +135,10 @@ const FORM: TextForm = {
 
 const WORKLOAD_BYTES_MAX = 2 ** 20;
 
-/** Further names of unknown properties are counted, but not printed. */
+/** The maximum number of ignored properties that a warning names. The rest are only counted. */
 const NAMES_LISTED = 10;
 
-/** Reads a workload. A file is preferred to the standard workload of the same name. */
+/** Reads a workload. A file takes precedence over a built-in workload of the same name. */
 async function readWorkload(name: string, output: Output): Promise<SourcedProperties> {
   const standard = standardWorkloads.get(name);
   if (!existsSync(name)) {
@@ -143,7 +162,7 @@ async function readWorkload(name: string, output: Output): Promise<SourcedProper
   return { properties: own, source: resolve(name) };
 }
 
-/** Describes the workload in words. */
+/** Returns a one-line description of the workload's operation mix and key distribution. */
 export function describeWorkload({ name, workload }: BenchPlan, origin = ''): string {
   const mix = operationKinds
     .filter((kind) => workload.proportions[kind] > 0)
@@ -162,7 +181,7 @@ export function describeClients({ clients, targetPerSecond }: BenchPlan): string
   return `${clients}, ${loop}`;
 }
 
-/** The settings for `--json`. */
+/** Returns the benchmark settings that `--json` prints. */
 export function settingsOf(plan: BenchPlan, config: ClusterConfig) {
   const { workload } = plan;
   return {

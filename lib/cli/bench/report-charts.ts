@@ -1,18 +1,20 @@
 /**
- * The charts of the report, as SVG that is as wide as its page allows. Places are shares of the width, and letters keep
- * their size, so that a chart can be read on a telephone too.
+ * Draws the SVG charts of the benchmark report. A chart fills the available width. Horizontal
+ * positions are percentages of that width and text has a fixed size, so charts stay readable on a
+ * phone.
  *
- * Bars begin at 0. Latencies differ by powers of ten, so their scale is logarithmic; a bar's length would mean nothing there.
+ * Bars start at 0. Latencies differ by orders of magnitude, so they are drawn as markers on a
+ * logarithmic scale, on which the length of a bar would be meaningless.
  */
 
 import { drawMark, type Markup, markup, shapes } from '../charts/markup.ts';
 import { createScale, drawTicks, type Scale } from '../charts/scale.ts';
 import { type OperationFigures, percentileNames, type Spread } from './figures.ts';
 
-/** A row of a chart, with a line of text above what is drawn. */
+/** A row of a chart. Its label and note appear above the bar or the markers. */
 interface Row {
   readonly label: string;
-  /** Stands beside the label. */
+  /** The text next to the label, which describes the difference from the baseline. */
   readonly note: string;
   readonly isNoteStrong: boolean;
 }
@@ -27,11 +29,13 @@ interface LatencyRow extends Row {
 
 type Format = (value: number) => string;
 
-/** The scales leave room for the numbers beside the bars and the marks. */
+/**
+ * The horizontal extents of the axes, which leave room for the numbers next to bars and markers.
+ */
 const BARS = { start: 0, end: 78, unit: '%', stepCount: 5 } as const;
 const LATENCIES = { start: 14, end: 86, unit: '%', stepCount: 5 } as const;
 
-// Heights are in pixels.
+// The heights of the axis and of the rows, in pixels.
 const AXIS_HEIGHT = 24;
 const BAR_ROW_HEIGHT = 60;
 const LATENCY_ROW_HEIGHT = 62;
@@ -50,20 +54,27 @@ ${q1 === q3 ? '' : drawRange(at(q1), at(q3), top + 46)}`;
   return drawChart(title, rows.length * BAR_ROW_HEIGHT, scale, bars);
 }
 
-/** The line has its own place below the bar, whose end would otherwise be hard to see. */
+/**
+ * Draws the interquartile range as a whisker. It goes below the bar, where it does not obscure the
+ * bar's end.
+ */
 export function drawRange(start: string, end: string, y: number): Markup {
   return markup`<line class="range" x1="${start}" x2="${end}" y1="${y}" y2="${y}"/>
 ${[start, end].map((x) => markup`<line class="range" x1="${x}" x2="${x}" y1="${y - 3}" y2="${y + 3}"/>\n`)}`;
 }
 
-/** The marks of the percentiles: a circle, a square and a triangle, and where their numbers stand. */
+/** The marker shape of each percentile, and the position of its number relative to the marker. */
 export const percentileMarks = {
   p50: { outline: shapes.circle(5), anchor: 'end', dx: -10, dy: 5 },
   p99: { outline: shapes.square(4.5), anchor: 'middle', dx: 0, dy: -10 },
   p999: { outline: shapes.triangle(5), anchor: 'start', dx: 10, dy: 5 },
 } as const;
 
-/** @param latencies Those of all charts to be compared, which so have the same scale. */
+/**
+ * Draws the latency percentiles of each row on a logarithmic scale.
+ * @param latencies The values of all latency charts in the report, so that the charts share one
+ * scale.
+ */
 export function drawLatencies(
   title: string,
   rows: readonly LatencyRow[],

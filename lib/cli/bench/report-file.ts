@@ -1,5 +1,6 @@
 /**
- * The file of the report. An earlier report is replaced, and any other file is refused.
+ * Writes the HTML report of `ringlet bench --out` to a file. An earlier report is overwritten, but
+ * any other existing file is rejected.
  */
 
 import {
@@ -16,12 +17,16 @@ import { quote } from '../../core/errors.ts';
 import { asInput } from '../../terminal/exit.ts';
 import { REPORT_MARK } from './report.ts';
 
-/** The mark is among the first bytes. */
+/** The number of bytes at the start of a file that are searched for the report's marker. */
 const HEAD_BYTES = 1024;
 
 const REPORT_ADVICE = 'Pass --out the name of a new file in a writable directory.';
 
-/** Called before the measurement, since it would be a pity to fail after it. @throws {InputError} */
+/**
+ * Checks that the report can be written. Call this before the benchmark, so that its results are
+ * not lost.
+ * @throws {InputError} if the path is not writable, or names a file that is not a report
+ */
 export function checkReportFile(file: string): void {
   asInput(
     `Cannot write the report to ${quote(file)}`,
@@ -38,7 +43,7 @@ export function checkReportFile(file: string): void {
   );
 }
 
-/** @throws {InputError} */
+/** @throws {InputError} if the report cannot be written */
 export function writeReportFile(file: string, text: string): void {
   asInput(
     `Cannot write the report to ${quote(file)}`,

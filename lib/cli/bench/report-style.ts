@@ -1,5 +1,6 @@
 /**
- * The style of the report: the colours and letters of the page in `lib/page/browser/style.css`, also on paper.
+ * The style sheet of the benchmark report, for screen and print. It uses the colors and fonts of
+ * the web UI (`lib/page/browser/style.css`).
  */
 export const reportStyle = `
 :root {

@@ -1,6 +1,7 @@
 /**
- * The report of `ringlet bench --out`: one HTML file that needs nothing else, neither a server nor a script, so that it can
- * be mailed and printed. It names no folder, file or host of the machine.
+ * Renders the report of `ringlet bench --out`. The report is a self-contained HTML file that needs
+ * no server or script, so it can be mailed or printed. It does not reveal the machine's paths or
+ * host name.
  */
 import { cpus } from 'node:os';
 import { readVersion } from '../../../workers/system/version.ts';
@@ -32,11 +33,11 @@ export interface Report {
   readonly config: ClusterConfig;
   readonly measure: Measure;
   readonly settings: readonly SettingFigures[];
-  /** How the time was divided, in words. */
+  /** A phrase that describes the rounds of a comparison. It is empty for a single run. */
   readonly rounds: string;
 }
 
-/** Marks a file as a report, which the next one may replace. */
+/** The tag that identifies a file as a benchmark report, which a later run may overwrite. */
 export const REPORT_MARK = '<meta name="generator" content="ringlet bench">';
 
 export function drawReport(report: Report): string {
@@ -80,7 +81,10 @@ ${conditionsOf(report).map(([name, text]) => markup`<div><dt>${name}</dt><dd>${t
 `.text;
 }
 
-/** The greatest clear difference, or the only figure, as one sentence. */
+/**
+ * Returns the report's headline: the largest significant difference, or the throughput if there is
+ * only one setting.
+ */
 function answer({ settings, measure }: Report): string {
   const [first, ...others] = settings;
   if (others.length === 0) {
@@ -92,7 +96,7 @@ function answer({ settings, measure }: Report): string {
       return { setting, difference, what: `for ${pluralOf(kind)}`, measure: 'p50' as const };
     }),
   );
-  // A difference of all operations says more than one of some.
+  // A difference over all operations takes precedence over a difference in one operation type.
   const [most] = [all, byKind].flatMap((some) =>
     some
       .filter(({ difference }) => difference?.isClear)
@@ -113,7 +117,7 @@ function pluralOf(kind: string): string {
   return `${kind.toLowerCase()}s`;
 }
 
-/** The texts above a setting in a chart. */
+/** Returns the label and the note that a chart shows above a setting. */
 function textsOf(setting: SettingFigures, difference: Difference | null, measure: Measure) {
   const note = describeDifference(difference, measure);
   return { label: labelOf(setting), note, isNoteStrong: difference?.isClear === true };
@@ -134,7 +138,7 @@ ${drawBars(title, rows, formats[measure])}
 ${notesOf(settings).map((note) => markup`<p class="problem">${note}</p>\n`)}</figure>`;
 }
 
-/** A chart for each kind of operation, all with the same scale. */
+/** Draws one latency chart for each operation type. All charts use the same scale. */
 function drawAllLatencies(settings: readonly SettingFigures[]): Markup[] {
   const kinds = kindsOf(settings);
   const names = percentilesIn(settings, kinds);
@@ -192,7 +196,7 @@ function conditionsOf({ plan, config, settings, rounds }: Report): [name: string
   ];
 }
 
-/** The command that measures the same again, on any machine: its words, quoted for a shell. */
+/** Returns the shell-quoted words of a command that repeats the benchmark on any machine. */
 export function commandOf({
   plan,
   config,
@@ -217,7 +221,9 @@ export function commandOf({
   ].map((word) => quoteWord(String(word)));
 }
 
-/** Quotes a word for a shell, if it needs that. Double quotes do for spaces everywhere. */
+/**
+ * Quotes a word for a shell if necessary. Spaces get double quotes, which work on every platform.
+ */
 function quoteWord(word: string): string {
   if (/^[\w./:=,@%+-]+$/.test(word)) return word;
   return /^[\w./:=,@%+ -]+$/.test(word) ? `"${word}"` : `'${word.replaceAll("'", "'\\''")}'`;

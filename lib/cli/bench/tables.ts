@@ -1,4 +1,4 @@
-/** The figures of settings as tables, for the terminal and for the report. */
+/** Arranges benchmark statistics as tables, for the terminal and for the HTML report. */
 
 import { replicationText } from '../../terminal/options.ts';
 import { formatCount, formatMs, plural } from '../../terminal/output.ts';
@@ -16,14 +16,14 @@ import {
 
 export interface Cell {
   readonly text: string;
-  /** Said of the text in brackets: between what values half of the rounds lie, or how a setting differs. */
+  /** A note on the cell's text: the interquartile range, or the difference from the baseline. */
   readonly remark: string;
 }
 
-/** The first row is the header. */
+/** The rows of a table, starting with the header row. */
 type Table = readonly (readonly Cell[])[];
 
-/** How the values of a figure are written, everywhere. */
+/** The number format of each metric, which tables and charts share. */
 export const formats = {
   opsPerSecond: formatCount,
   p50: formatMs,
@@ -35,7 +35,7 @@ export function labelOf({ replication }: Pick<SettingFigures, 'replication'>): s
   return replicationText(replication);
 }
 
-/** A table of all operations, and one for each kind. */
+/** Returns one table of totals, and one latency table for each operation type. */
 export function tablesOf(settings: readonly SettingFigures[], measure: Measure): Table[] {
   const names =
     measure === 'p50' ? (['opsPerSecond', 'p50'] as const) : (['opsPerSecond'] as const);
@@ -71,7 +71,7 @@ function createTable(
   ];
 }
 
-/** The percentiles that at least one setting has. */
+/** Returns the percentiles that at least one setting has a value for. */
 export function percentilesIn(
   settings: readonly SettingFigures[],
   kinds: readonly string[],
@@ -81,14 +81,16 @@ export function percentilesIn(
   );
 }
 
-/** The kinds of operation that occurred often enough to say something about them. */
+/** Returns the operation types that occurred often enough to have a median latency. */
 export function kindsOf(settings: readonly SettingFigures[]): string[] {
   return operationKinds.filter((kind) =>
     settings.some(({ byOperation }) => byOperation[kind]?.p50),
   );
 }
 
-/** Remarks that a reader needs to judge the figures, a line each. */
+/**
+ * Returns one warning line for each kind of failed operation and for reads that found no record.
+ */
 export function notesOf(settings: readonly SettingFigures[]): string[] {
   return settings.flatMap((setting) => {
     const errors = Object.entries(setting.errorsByCode).map(

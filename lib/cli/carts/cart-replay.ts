@@ -1,15 +1,18 @@
 /**
- * Adds invoice lines to carts through several clients, and checks afterwards that the carts hold exactly these lines.
+ * The workload of `ringlet replay carts`. Several clients add invoice lines to shopping carts, and
+ * a final check verifies that the carts contain exactly these lines.
  *
- * A client keeps the last version that it has seen of a cart and bases its next write on it. It reads only after an
- * answer shows that other clients have written too. This produces siblings, as in a shop with several front ends.
+ * A client caches the last version that it has seen of a cart, and bases its next write on that
+ * version. It reads the cart again only when a response shows a concurrent write. This creates
+ * siblings, as in a shop with several front ends.
  *
  * Invariants:
- * 1. Several clients add the lines of one cart. Each client adds its lines of a cart one after the other.
- * 2. A line is added completely or given up. Adding it twice changes nothing, so a write with an uncertain outcome is
- *    tried again.
- * 3. At most {@link WINDOW_LINES} lines are under way. Otherwise memory grows by a few bytes per line only: its id
- *    and a checksum, for the check.
+ * 1. The lines of a cart are spread over several clients. Each client adds its lines to a cart
+ *    sequentially.
+ * 2. A line is either added completely or reported as failed. Adding a line is idempotent, so a
+ *    write with an unknown outcome is retried.
+ * 3. At most {@link WINDOW_LINES} lines are in flight. Apart from those, memory grows by only a few
+ *    bytes per line, for the ID and the checksum that the final check needs.
  */
 
 import { hostTime } from '../../../workers/system/host-time.ts';
@@ -28,30 +31,33 @@ const WINDOW_LINES = 8192;
 
 const CLIENTS_PER_CART = 3;
 
-/** Carts that one client remembers. A cart that is forgotten costs one more read. */
+/** The maximum number of carts that one client caches. An evicted cart costs one more read. */
 const VIEWS_MAX = 512;
 
-/** Attempts at a request before it is given up: with the pauses between them, more than a minute. */
+/** The maximum number of attempts for a request. With backoff, they span more than a minute. */
 const ATTEMPT_COUNT_MAX = 150;
 /** The backoff between attempts of a request. */
 const BACKOFF: Backoff = { firstMs: 10, maxMs: 500 };
 
-/** The check reads this many carts at a time. */
+/** The number of carts that the final check reads concurrently. */
 const CHECK_WINDOW_CARTS = 256;
 
-/** Further differences are counted, but not described. */
+/** The maximum number of differences that the check describes. The rest are only counted. */
 const DIFFERENCES_MAX = 20;
 
 export interface CartCheck {
-  /** Lines of the file that are not in their cart, or there with other contents. */
+  /**
+   * The number of lines in the file that are missing from their cart or have different content
+   * there.
+   */
   missing: number;
-  /** Lines in a cart that the file does not have for it, or has with other contents. */
+  /** The number of lines in carts that do not belong there or differ from the file. */
   invented: number;
-  /** Descriptions of the first ones. */
+  /** Descriptions of the first {@link DIFFERENCES_MAX} differences. */
   readonly differences: string[];
 }
 
-/** A cart as a client last saw it. */
+/** The version of a cart that a client has last seen. */
 interface View {
   readonly value: Cart | undefined;
   readonly context: string;
@@ -65,18 +71,18 @@ interface Addition {
 
 export class CartReplay {
   readonly store: CountedStore<Cart>;
-  /** Lines added so far. */
+  /** The number of lines that have been added so far. */
   doneCount = 0;
   retryCount = 0;
-  /** Called after each line that was added. */
+  /** The callback that runs after each successfully added line. */
   onDone: () => void = () => {};
   /** Descriptions of the lines that could not be added. */
   readonly failures: string[] = [];
-  /** The lines that each cart must have, by their ids. */
+  /** The IDs of the lines that each cart must contain. */
   readonly ledger = new Ledger();
-  /** The checksum of each line, by its id. */
+  /** The checksum of each line, indexed by line ID. */
   private readonly checksums: number[] = [];
-  /** For each client the carts that it has seen last, oldest first. */
+  /** Each client's cache of carts, ordered from least to most recently written. */
   private readonly views: readonly Map<string, View>[];
   private readonly signal: AbortSignal;
   private readonly turns = new KeyQueue({ time: hostTime });
@@ -103,7 +109,10 @@ export class CartReplay {
     this.signal = signal;
   }
 
-  /** Starts to add a line, after a wait if too many are under way. Neighbouring lines of a cart go to different clients. */
+  /**
+   * Starts adding a line, but first waits if too many lines are in flight. Consecutive lines of a
+   * cart go to different clients.
+   */
   async add({ invoice, cartLine }: InvoiceLine): Promise<void> {
     const { length } = this.views;
     const offset = this.ledger.of(invoice).length % Math.min(CLIENTS_PER_CART, length);
@@ -114,7 +123,7 @@ export class CartReplay {
     await this.runner.start(() => ({ client, invoice, line }));
   }
 
-  /** Settles when no line is under way. */
+  /** Resolves when no line is in flight. */
   drain(): Promise<void> {
     return this.runner.drain();
   }
@@ -127,12 +136,16 @@ export class CartReplay {
     const value = before.includes(line) ? before : before + line;
     views.delete(key);
     const { context } = await this.store.put(key, value, { context: view.context });
-    // Without a context there are versions that this client has not seen. It reads before its next write.
+    // A put returns no context if the cart has versions that this client has not seen. The cart
+    // then stays out of the cache, so the client reads it before its next write.
     if (context !== undefined) views.set(key, { value, context });
     if (views.size > VIEWS_MAX) views.delete(views.keys().next().value!);
   }
 
-  /** @throws {RingletError} the last error, after {@link ATTEMPT_COUNT_MAX} attempts */
+  /**
+   * Retries a request with exponential backoff.
+   * @throws {RingletError} the last error, after {@link ATTEMPT_COUNT_MAX} attempts
+   */
   private async retry<T>(attempt: () => Promise<T>): Promise<T> {
     for (let attemptCount = 1; ; attemptCount++) {
       try {
@@ -146,7 +159,10 @@ export class CartReplay {
     }
   }
 
-  /** Reads every cart and compares it with the lines of the file. @param onCart Called after each cart. */
+  /**
+   * Reads every cart and compares it with the lines of the file.
+   * @param onCart Called after each cart has been checked.
+   */
   async check(onCart: () => void): Promise<CartCheck> {
     const check: CartCheck = { missing: 0, invented: 0, differences: [] };
     const note = (kind: 'missing' | 'invented', text: string) => {

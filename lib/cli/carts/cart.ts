@@ -1,33 +1,33 @@
 /**
- * Shopping carts as values. Each line has an id of its own, so adding it twice changes nothing, and concurrent versions
- * of a cart are merged by their union (Dynamo §4.4): a line that was added is never lost.
+ * The value format and the resolver of shopping carts. Each line has a unique ID, so adding a line
+ * is idempotent. Siblings are merged by set union (Dynamo §4.4), so an added line is never lost.
  */
 import { ByteReader } from '../../core/base/bytes.ts';
 import type { Codec } from '../../core/base/codec.ts';
 import { string } from '../../core/base/codecs.ts';
 
 export interface CartLine {
-  /** Unique in the cart, and at least 1. */
+  /** The line's ID, which is at least 1 and unique within the cart. */
   readonly id: number;
   readonly stockCode: string;
-  /** Negative for a return. */
+  /** The number of units, which is negative for a returned product. */
   readonly quantity: number;
-  /** The price of one piece, in thousandths of the currency. */
+  /** The unit price, in thousandths of the currency unit. */
   readonly priceThousandths: number;
 }
 
 /**
- * A line of JSON for each line of the cart, such as `[7,"85123A",6,2550]`, in any order. No line stands twice.
- * Text is added and merged several times faster than objects.
+ * A cart as a string with one JSON array per cart line, such as `[7,"85123A",6,2550]`. The lines
+ * are unordered and unique. Strings are several times faster to extend and merge than objects.
  */
 export type Cart = string;
 
-/** The cart that has this line alone. */
+/** Returns a cart that contains only the given line. */
 export function cartOf({ id, stockCode, quantity, priceThousandths }: CartLine): Cart {
   return `${JSON.stringify([id, stockCode, quantity, priceThousandths])}\n`;
 }
 
-/** A cart for each line of a cart, once. */
+/** Splits a cart into its distinct lines, each of which is itself a one-line cart. */
 export function linesOf(cart: Cart): Set<Cart> {
   return new Set(cart.match(/[^\n]+\n/g));
 }
@@ -38,7 +38,8 @@ export function idOf(line: Cart): number {
 
 export function mergeCarts(siblings: readonly Cart[]): Cart {
   return siblings.reduce((a, b) => {
-    // Siblings mostly begin with the same lines. Taking those apart too would be the largest cost of a replay.
+    // Siblings usually share a long prefix. The merge skips it, because splitting it into lines
+    // would dominate the CPU time of a replay.
     let end = 0;
     while (end < a.length && a.charCodeAt(end) === b.charCodeAt(end)) end++;
     const start = a.lastIndexOf('\n', end - 1) + 1;
@@ -49,14 +50,15 @@ export function mergeCarts(siblings: readonly Cart[]): Cart {
 export const cartCodec: Codec<Cart> = {
   ...string,
   name: 'cart',
-  // The first bytes tell the two forms apart. Only a stock code with `,"` in it could make a packed cart look like text.
+  // The first bytes distinguish the text format from the older binary format. A binary cart could
+  // look like text only if a stock code contained `,"`.
   decode: (bytes) =>
     /^\[\d+,"/.test(String.fromCharCode(...bytes.subarray(0, 20)))
       ? string.decode(bytes)
       : unpack(new ByteReader(bytes)),
 };
 
-/** Reads the packed carts that earlier releases have left in data folders. */
+/** Decodes a cart in the binary format that earlier releases wrote to data directories. */
 function unpack(reader: ByteReader): Cart {
   const signed = () => {
     const zigzag = reader.varint();

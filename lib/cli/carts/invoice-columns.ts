@@ -1,12 +1,16 @@
 /**
- * Finds the columns of an invoice file by their names, in any order, among other columns, and below titles.
+ * Recognizes the header of an invoice file. The columns are found by name, so they can be in any
+ * order and mixed with other columns.
  */
 
 import { show } from '../../core/base/check.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { splitFields } from '../text/csv.ts';
 
-/** The names of the columns in the releases of the data set, and in files that were made from them. */
+/**
+ * The accepted names of each column, taken from the releases of the data set and from files derived
+ * from them.
+ */
 const COLUMN_NAMES = {
   invoice: ['InvoiceNo', 'Invoice', 'InvoiceNumber'],
   stockCode: ['StockCode'],
@@ -18,24 +22,26 @@ export type Column = keyof typeof COLUMN_NAMES;
 
 export const columns = Object.keys(COLUMN_NAMES) as Column[];
 
-/** Only the start of a line is searched for names: the first lines of a file may be anything. */
+/**
+ * The number of characters of a line that are searched for column names. The lines before the
+ * header can have any length.
+ */
 const HEADER_LENGTH_MAX = 10_000;
 
 const SEPARATORS = [',', ';', '\t', '|'] as const;
 
 export interface InvoiceColumns {
   readonly separator: string;
-  /** Number of columns in the header. */
+  /** The number of columns in the header. */
   readonly count: number;
   /** The index of each column that a cart needs. */
   readonly places: Readonly<Record<Column, number>>;
 }
 
 /**
- * Reads a line as the header.
- *
- * @returns `null` if it is not one
- * @throws {InputError} if a column that a cart needs is there twice
+ * Tries to parse a line as the header, with each supported separator.
+ * @returns `null` if the line is not a header
+ * @throws {InputError} if a required column appears twice
  */
 export function findColumns(line: string): InvoiceColumns | null {
   for (const separator of SEPARATORS) {
@@ -55,7 +61,9 @@ export function findColumns(line: string): InvoiceColumns | null {
   return null;
 }
 
-/** Explains why none of the first lines is a header, by the line that comes closest to one. */
+/**
+ * Returns an explanation that names the columns missing from the line that most resembles a header.
+ */
 export function missingColumns(lines: readonly { line: number; text: string }[]): string {
   const candidates = lines.flatMap(({ line, text }) =>
     SEPARATORS.map((separator) => {
@@ -70,7 +78,7 @@ export function missingColumns(lines: readonly { line: number; text: string }[])
   return `the closest match, line ${nearest.line} (${show(nearest.text)}), has no column ${names.join(', ')}`;
 }
 
-/** The names in a line, without differences of case, spaces and dashes. */
+/** Splits a line into column names, normalized to ignore case, spaces and punctuation. */
 function fieldsOf(line: string, separator: string): string[] {
   const fields = splitFields(line.slice(0, HEADER_LENGTH_MAX), separator);
   return typeof fields === 'string' ? [] : fields.map(plain);
@@ -83,7 +91,10 @@ function plain(name: string): string {
     .replace(/[^\p{L}\p{N}]/gu, '');
 }
 
-/** Prefers the first name of a column: beside `UnitPrice`, a `Price` may be the price of all pieces. */
+/**
+ * Returns the index of a column, or -1. Earlier names in {@link COLUMN_NAMES} are preferred,
+ * because in a file that has `UnitPrice`, `Price` may be the line's total.
+ */
 function positionOf(column: Column, fields: readonly string[]): number {
   const found = COLUMN_NAMES[column].map((name) => fields.indexOf(plain(name)));
   return found.find((place) => place >= 0) ?? -1;

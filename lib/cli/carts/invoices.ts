@@ -1,6 +1,7 @@
 /**
- * Reads a shop's invoices from a CSV file: the UCI data set "Online Retail" in both of its releases, also after people
- * have saved it again with other programs. Each line of an invoice stands for one product that was put into a cart.
+ * Reads a shop's invoices from a CSV file. It supports both releases of the UCI "Online Retail"
+ * data set, including files that were saved again by other programs. Each invoice line stands for
+ * one product that was added to a cart.
  */
 import { show } from '../../core/base/check.ts';
 import { InputError } from '../../terminal/exit.ts';
@@ -16,34 +17,33 @@ import {
   missingColumns,
 } from './invoice-columns.ts';
 
-/** One line of the file. Its number in the file is the id of the cart line. */
+/** One valid line of the file. Its line number is the ID of the cart line. */
 export interface InvoiceLine {
   readonly invoice: string;
   readonly cartLine: CartLine;
 }
 
-/** Facts about a file, found before its lines are read. */
+/** The result of a first pass over the file, which the second pass needs to parse the lines. */
 export interface InvoiceSurvey {
-  /** Lines below the header, including broken ones. */
+  /** The number of lines below the header, including invalid ones. */
   readonly lineCount: number;
   readonly decimalMark: DecimalMark | null;
 }
 
 const FORM: TextForm = { what: 'the file', remedy: 'Save it as CSV.', lineBytesMax: 2 ** 20 };
 
-/** The header must be among this many lines. */
+/** The number of non-blank lines at the start of the file that are searched for the header. */
 const HEADER_LINES_MAX = 100;
 
-/** The header may go on for so many lines. */
+/** The maximum number of line breaks within the header. */
 const HEADER_BREAKS_MAX = 10;
 
-/** The longest invoice number or stock code, in characters. */
+/** The maximum length of an invoice number or a stock code, in characters. */
 const NAME_LENGTH_MAX = 200;
 
 /**
- * Reads a file, up to `lineMax` invoice lines, to find out how many lines there are and how it writes numbers.
- *
- * @throws {InputError} if none of its lines can be used
+ * Reads up to `lineMax` invoice lines, to count them and to detect the file's decimal mark.
+ * @throws {InputError} if none of the lines is valid
  */
 export async function surveyInvoices(
   file: string,
@@ -56,7 +56,8 @@ export async function surveyInvoices(
   let hasUsable = false;
   for await (const { columns, items } of readRecords(file)) {
     signal.throwIfAborted();
-    // Where commas separate fields, the decimal mark is a point unless a number shows otherwise.
+    // In a comma-separated file, the decimal mark is assumed to be a point unless a number proves
+    // otherwise.
     const usual = columns.separator === ',' ? '.' : null;
     for (const item of items.slice(0, lineMax - lineCount)) {
       lineCount += 1;
@@ -84,10 +85,10 @@ export async function surveyInvoices(
 }
 
 /**
- * The invoice lines of a file, in order and in batches. Broken lines are among them, as problems.
- *
- * @param decimalMark From {@link surveyInvoices}.
- * @throws {InputError} if the file cannot be read or names no columns of invoices
+ * Yields the invoice lines of a file in order and in batches. An invalid line is yielded as a
+ * {@link CsvProblem}.
+ * @param decimalMark The mark that {@link surveyInvoices} has detected.
+ * @throws {InputError} if the file cannot be read or has no header with the invoice columns
  */
 export async function* readInvoices(
   file: string,
@@ -103,7 +104,7 @@ interface Records {
   readonly items: readonly CsvItem[];
 }
 
-/** The records below the header, in batches. */
+/** Yields the CSV records below the header, in batches. */
 async function* readRecords(file: string): AsyncGenerator<Records> {
   const input = await openText(file, FORM);
   try {
@@ -128,12 +129,12 @@ async function* readRecords(file: string): AsyncGenerator<Records> {
   }
 }
 
-/** Takes the lines of a file, finds the header, and parses the lines below it. */
+/** An incremental parser that first searches for the header and then parses the lines below it. */
 class InvoiceTable {
   columns: InvoiceColumns | null = null;
   private parser: CsvParser | null = null;
   private lineCount = 0;
-  /** Lines before the header, such as titles. */
+  /** The non-blank lines before the header, such as titles. */
   private readonly above: { readonly line: number; readonly text: string }[] = [];
 
   /** True if the first {@link HEADER_LINES_MAX} lines had no header. */
@@ -155,7 +156,10 @@ class InvoiceTable {
     return [];
   }
 
-  /** Names of columns may have line breaks. Such a header begins with a line whose last quote is open. */
+  /**
+   * Looks for a header that ends with this line but began on an earlier one. Quoted column names
+   * can contain line breaks, so such a header begins at a line with an unclosed quote.
+   */
   private findBroken(text: string): InvoiceColumns | null {
     const lines = this.above.slice(-HEADER_BREAKS_MAX).map((line) => line.text);
     for (const [index, first] of lines.entries()) {
@@ -170,7 +174,7 @@ class InvoiceTable {
     return this.parser?.end() ?? [];
   }
 
-  /** Explains why there is no header. */
+  /** Returns the reason why no header was found, for an error message. */
   whyNone(): string {
     return this.above.length === 0 ? 'the file is empty' : missingColumns(this.above);
   }
@@ -200,7 +204,8 @@ function invoiceLineOf(
   const refuse = (column: Column, problem: string): CsvProblem => {
     return { line, problem: `${COLUMN_LABELS[column]} ${show(fields[places[column]])} ${problem}` };
   };
-  // Unicode can store an accented letter in two ways. Names that look the same must be equal.
+  // Unicode has two encodings for an accented letter. Names are normalized, so that those that look
+  // the same are equal.
   const invoice = fields[places.invoice]!.trim().normalize();
   const invoiceProblem = nameProblemOf(invoice);
   if (invoiceProblem !== null) return refuse('invoice', invoiceProblem);

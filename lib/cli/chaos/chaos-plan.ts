@@ -1,36 +1,50 @@
 /**
- * The faults of a run with `--chaos`, drawn from its seed and spread over the whole run: nodes are killed, links are
- * cut in many ways, the files of one node are wiped, and the store file of one node is damaged.
+ * Generates the fault schedule of `--chaos` from a seed. Over the whole run, nodes are killed, the
+ * network is partitioned in several ways, the files of one node are deleted, and a file of one node
+ * is corrupted.
  *
  * Invariants:
- * 1. At most one node is down and at most one cut is in place at any time.
- * 2. A `repair` comes before the second time that files are destroyed, so every key has all its copies again by then.
- *    With W of 2 or more no acknowledged write may be lost.
+ * 1. At any time, at most one node is down and at most one network partition is active.
+ * 2. A `repair` step precedes the second fault that destroys files, so every key has all of its
+ *    replicas again by then. With W of at least 2, no acknowledged write may therefore be lost.
  */
 
 import { Prng } from '../../core/base/prng.ts';
 import type { Cut } from './faults.ts';
 
-/** `wipe` and `damage` kill the node and destroy its files; `repair` waits until every key has all its copies again. */
+/**
+ * The action of a step. `cut` partitions the network. `wipe` kills a node and deletes its files,
+ * and `damage` kills a node and corrupts a file. `repair` waits until every key has all of its
+ * replicas again.
+ */
 export type ChaosAction =
   | { readonly type: 'cut'; readonly cut: Cut }
   | { readonly type: 'kill' | 'wipe' | 'damage'; readonly node: string }
   | { readonly type: 'heal' | 'restart' | 'repair' };
 
 export interface ChaosStep {
-  /** The share of the lines, from 0 to 1, after which it happens. */
+  /** The fraction of the input lines, from 0 to 1, after which the step is due. */
   readonly share: number;
   readonly action: ChaosAction;
 }
 
-/** How often a node is killed and keeps its files, and how often links are cut. */
+/**
+ * The number of plain node kills, which leave the files intact, and the number of network
+ * partitions in a run.
+ */
 const KILL_COUNT = 5;
 const CUT_COUNT = 6;
 
-/** With fewer nodes than this, one that is down or cut off would leave too few for a quorum of two. */
+/**
+ * The minimum cluster size. With fewer nodes, a quorum of two is impossible while one node is down
+ * or isolated.
+ */
 export const CHAOS_NODES_MIN = 3;
 
-/** Draws the steps of a run, in order. @param nodeIds At least {@link CHAOS_NODES_MIN}. */
+/**
+ * Generates the steps of a run, in the order in which they are due.
+ * @param nodeIds The IDs of at least {@link CHAOS_NODES_MIN} nodes.
+ */
 export function drawChaosPlan(seed: number, nodeIds: readonly string[]): ChaosStep[] {
   const random = new Prng(seed).split('chaos');
   const steps = [...drawKills(random.split('nodes'), nodeIds), ...drawCuts(random, nodeIds)];
@@ -82,13 +96,16 @@ function drawCut(random: Prng, nodeIds: readonly string[]): Cut {
 }
 
 interface FaultTime {
-  /** The fault before is over by then. */
+  /** The start of the fault's time slot, by which the previous fault has ended. */
   readonly openShare: number;
   readonly startShare: number;
   readonly endShare: number;
 }
 
-/** Draws times for faults that do not overlap and are spread over the whole run. */
+/**
+ * Picks random start and end points for `count` faults, which do not overlap and are spread over
+ * the whole run.
+ */
 function drawTimes(random: Prng, count: number): FaultTime[] {
   const slot = 1 / count;
   return Array.from({ length: count }, (_, index) => {

@@ -1,8 +1,10 @@
 /**
- * Carries out the faults of a run with `--chaos` on a cluster with real threads and files.
+ * The chaos test of `ringlet replay carts --chaos`. It injects the faults of a seeded plan
+ * (`chaos-plan.ts`) into a cluster with real threads and files.
  *
- * Invariant: faults happen in the order of the plan, while lines are added. Lines wait where a fault is due and the one
- * before it has not ended, so that a short file does not run past all faults.
+ * Invariant: the faults are injected in the order of the plan while lines are being added. If a
+ * step is due before the previous one has finished, the input waits, so that a short file does not
+ * end before its faults.
  */
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { Prng } from '../../core/base/prng.ts';
@@ -13,25 +15,35 @@ import type { Faults } from './faults.ts';
 import { damageFile, wipeFiles } from './file-faults.ts';
 import { isRepaired, waitUntilRepaired } from './repair.ts';
 
-/** How long a fault lasts at least, and at most, however many lines are added meanwhile. */
+/**
+ * The minimum and maximum durations of faults, regardless of how many lines are added during them.
+ */
 const STEP_MS_MIN = 300;
 const CUT_MS_MAX = 3000;
 const DOWN_MS_MAX = 15_000;
 
-/** How long a cluster may take to restore all copies after faults. */
+/** The time limit for repairing all replicas after faults. */
 export const REPAIR_MS_MAX = 300_000;
 
-/** How often nodes compare their copies. With the usual 10 s a run would end long after its last line. */
+/**
+ * The anti-entropy interval during a chaos run. With the default of 10 s, the final repair would
+ * take too long.
+ */
 export const CHAOS_ANTI_ENTROPY_MS = 1000;
 
-/** How often each fault happened. */
+/** The number of injected faults of each type, as printed by `--json`. */
 export interface ChaosCounts {
-  /** Includes the kills of nodes whose files were destroyed. */
+  /**
+   * The number of node kills, including those of nodes whose files were then deleted or corrupted.
+   */
   kills: number;
   cuts: number;
   wipes: number;
   damages: number;
-  /** Stores that were found damaged when they were opened, and replaced by empty ones. */
+  /**
+   * The number of stores that were found corrupt when they were opened, and were replaced by empty
+   * ones.
+   */
   setAside: number;
 }
 
@@ -40,13 +52,16 @@ interface ChaosOptions {
   readonly faults: Faults;
   readonly lineCount: number;
   readonly signal: AbortSignal;
-  /** Settles when no line is under way. */
+  /** Resolves when no line is in flight. */
   readonly drain: () => Promise<void>;
-  /** Called with a description of each event that {@link Faults} does not report itself. */
+  /** Receives a description of each event that the fault injector does not report itself. */
   readonly onEvent: (event: string) => void;
 }
 
-/** @throws {InputError} if a cluster with this configuration would lose data along with one node's files */
+/**
+ * Checks that the cluster can survive the loss of one node's files.
+ * @throws {InputError} if a cluster with this configuration would lose data
+ */
 export function checkChaos({ nodes, replication, durability }: ClusterConfig): void {
   const problem =
     durability === 'memory'
@@ -59,15 +74,15 @@ export function checkChaos({ nodes, replication, durability }: ClusterConfig): v
   if (problem !== null) throw new InputError(`--chaos needs ${problem}`);
 }
 
-/** Runs the faults of one run as its lines are added. */
+/** Injects the planned faults of one run as the replay progresses through its lines. */
 export class Chaos {
   readonly counts: ChaosCounts = { kills: 0, cuts: 0, wipes: 0, damages: 0, setAside: 0 };
   private readonly options: ChaosOptions;
   private readonly steps: ChaosStep[];
   private readonly random: Prng;
-  /** Settles when the step that was begun last has ended. */
+  /** Settles when the most recently started step has finished. */
   private underWay = Promise.resolve();
-  /** False from the moment that files are destroyed until all copies are restored. */
+  /** True unless the last repair step timed out before all replicas were repaired. */
   private isRepaired = true;
 
   constructor(options: ChaosOptions) {
@@ -83,24 +98,30 @@ export class Chaos {
     });
   }
 
-  /** True if all that was planned has happened. */
+  /** True if all planned steps have been started and the last repair succeeded. */
   get isComplete(): boolean {
     return this.steps.length === 0 && this.isRepaired;
   }
 
-  /** Starts the faults that are due. Call it before each line. @param count Lines before this one. */
+  /**
+   * Starts the faults that are due. Call this before each line.
+   * @param count The number of lines before this one.
+   */
   async beforeLine(count: number): Promise<void> {
     while (this.steps.length > 0 && count >= this.steps[0]!.share * this.options.lineCount) {
       await this.underWay;
       const { action } = this.steps.shift()!;
       this.underWay = this.perform(action);
-      // The next step waits for this one and gets its error.
+      // The error is not lost here, because the next step awaits this promise.
       this.underWay.catch(() => {});
       if (action.type === 'repair') await this.underWay;
     }
   }
 
-  /** Carries out the remaining steps. Faults that are still in place are left for `Faults.end`. */
+  /**
+   * Runs the remaining steps. The fault injector's `end` clears any faults that are still active
+   * afterwards.
+   */
   async end(): Promise<void> {
     await this.beforeLine(Number.POSITIVE_INFINITY);
     await this.underWay;
@@ -136,7 +157,10 @@ export class Chaos {
     }
   }
 
-  /** Kills a node and destroys its files, unless the last repair failed: then a copy might be the only one left. */
+  /**
+   * Kills a node and deletes or corrupts its files. The step is skipped if the last repair failed,
+   * because the node might then hold the only replica of a write.
+   */
   private async killAndDamage(
     node: string,
     counter: 'wipes' | 'damages',

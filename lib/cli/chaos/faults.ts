@@ -1,10 +1,11 @@
 /**
- * Faults during a run: links between nodes are cut and healed, a node is killed and restarted.
+ * Fault injection for `ringlet tour` and `ringlet replay`. It partitions and heals the network, and
+ * kills and restarts a node.
  *
- * Invariant: after {@link Faults.end} every link works and every node runs.
+ * Invariant: after `end()`, the network is healed and every node is running.
  */
 
-/** The part of a cluster that faults use. */
+/** The part of the cluster API that fault injection needs. */
 interface FaultTarget {
   readonly nodeIds: readonly string[];
   readonly network: {
@@ -15,19 +16,27 @@ interface FaultTarget {
   node(id: string): { kill(): Promise<unknown>; restart(): Promise<unknown> };
 }
 
-/** Links that are cut together: all links between groups, or those from some nodes to others but not back. */
+/**
+ * A network partition. It blocks either all links between groups of nodes, or the links from some
+ * nodes to others in one direction only.
+ */
 export type Cut =
   | { readonly type: 'groups'; readonly groups: readonly (readonly string[])[] }
   | { readonly type: 'one-way'; readonly from: readonly string[]; readonly to: readonly string[] };
 
-/** The first two fifths of the nodes (two of five) against the others; `null` for a single node. */
+/**
+ * Returns a partition that separates the first 40% of the nodes (two of five) from the others, or
+ * `null` for a single node.
+ */
 export function halves(nodeIds: readonly string[]): Cut | null {
   if (nodeIds.length < 2) return null;
   const size = Math.max(1, Math.floor((nodeIds.length * 2) / 5));
   return { type: 'groups', groups: [nodeIds.slice(0, size), nodeIds.slice(size)] };
 }
 
-/** Formats a cut: `a b | c d e`, or `a > b c` if only the links from a are cut. */
+/**
+ * Formats a partition as `a b | c d e`, or as `a > b c` if only the links from node a are blocked.
+ */
 function describeCut(cut: Cut): string {
   return cut.type === 'groups'
     ? cut.groups.map((group) => group.join(' ')).join(' | ')
@@ -36,11 +45,17 @@ function describeCut(cut: Cut): string {
 
 interface Kill {
   readonly node: string;
-  /** Damages the node's files while it is down and returns a description. `null` leaves them as they are. */
+  /**
+   * A function that destroys the node's files while it is down and returns a description, or `null`
+   * to leave them intact.
+   */
   readonly damage: (() => string) | null;
 }
 
-/** Cuts links and kills nodes, one cut and one node at a time, reports each event, and ends every fault. */
+/**
+ * Injects at most one network partition and one node failure at a time, reports each event, and
+ * clears each fault after a time limit.
+ */
 export class Faults {
   private readonly target: FaultTarget;
   private readonly onEvent: (event: string) => void;
@@ -51,13 +66,16 @@ export class Faults {
   private restartTimer: NodeJS.Timeout | undefined;
   private failure: { readonly error: unknown } | null = null;
 
-  /** @param onEvent Called with a description of each event. */
+  /** @param onEvent Receives a description of each injected or cleared fault. */
   constructor(target: FaultTarget, onEvent: (event: string) => void) {
     this.target = target;
     this.onEvent = onEvent;
   }
 
-  /** Cuts links, and heals them after `healAfterMs` at the latest. @param cut @default halves */
+  /**
+   * Partitions the network unless it is already partitioned, and heals it after at most
+   * `healAfterMs`. By default, 40% of the nodes are separated from the rest.
+   */
   async cut(healAfterMs: number, cut = halves(this.target.nodeIds)): Promise<void> {
     if (cut === null || this.isCut) return;
     const { network } = this.target;
@@ -77,9 +95,8 @@ export class Faults {
   }
 
   /**
-   * Kills a node, and restarts it after `restartAfterMs` at the latest.
-   *
-   * @param kill @default the node in the middle of the list, whose files stay as they are
+   * Kills a node unless one is already down, and restarts it after at most `restartAfterMs`. By
+   * default, the node in the middle of the list is killed and keeps its files.
    */
   async kill(restartAfterMs: number, kill: Kill = middle(this.target.nodeIds)): Promise<void> {
     if (this.downNode !== null) return;
@@ -108,7 +125,10 @@ export class Faults {
     this.onEvent(`node ${downNode} restarted`);
   }
 
-  /** Ends the faults that are still in place. @throws the error of a heal or restart that a timer started */
+  /**
+   * Clears the faults that are still active.
+   * @throws the first error of a heal or restart that a timer has triggered
+   */
   async end(): Promise<void> {
     await this.heal();
     await this.restart();

@@ -1,5 +1,6 @@
 /**
- * Destroys the files of a node that is down: all of them are deleted, or parts of one are overwritten.
+ * Injects disk faults into a node that is down, by deleting all of its files or by corrupting one
+ * of them.
  */
 
 import fs from 'node:fs';
@@ -8,11 +9,14 @@ import { blocksSuffix, storeFiles, storePathIn } from '../../../workers/internal
 import type { Prng } from '../../core/base/prng.ts';
 import { plural } from '../../terminal/output.ts';
 
-/** How many places of a file are overwritten, and how many bytes at each. */
+/** The number of byte ranges that are overwritten in a file, and the length of each range. */
 const PLACE_COUNT = 12;
 const PLACE_BYTES = 48;
 
-/** Deletes all files of a node, as if its disk had been replaced. @returns a description */
+/**
+ * Deletes all files of a node, as if its disk had been replaced.
+ * @returns a description of the fault
+ */
 export function wipeFiles(directory: string, nodeId: string): string {
   const files = storeFiles(nodeId).map((name) => path.join(directory, name));
   const present = files.filter((file) => fs.existsSync(file));
@@ -20,7 +24,11 @@ export function wipeFiles(directory: string, nodeId: string): string {
   return `wiped (${plural(present.length, 'file')})`;
 }
 
-/** Overwrites a node's store file, or its blocks if they are larger, with random bytes at random places. @returns a description */
+/**
+ * Overwrites random ranges of a node's database file with random bytes. If the node's block file is
+ * larger, that file is corrupted instead.
+ * @returns a description of the fault
+ */
 export function damageFile(directory: string, nodeId: string, random: Prng): string {
   const store = storePathIn(directory, nodeId);
   const blockBytes = fs.statSync(store + blocksSuffix, { throwIfNoEntry: false })?.size ?? 0;

@@ -1,4 +1,7 @@
-/** Waits until a cluster has recovered from faults: all owners of a key hold the same copy, and no hint is left. */
+/**
+ * Waits until a cluster has converged after faults, which means that all replicas of each key are
+ * identical and all hints are delivered.
+ */
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Backoff, backoffMs } from '../../core/base/backoff.ts';
@@ -9,22 +12,31 @@ import { showProgress } from '../../terminal/progress.ts';
 /** The backoff between polls of the nodes' counters. */
 const POLL_BACKOFF: Backoff = { firstMs: 100, maxMs: 2000 };
 
-/** How long to wait for hints alone. Nodes that are up get theirs sooner; for a node that is down no wait helps. */
+/**
+ * The time limit for hinted handoff. Nodes that are up receive their hints sooner, and for a node
+ * that is down, waiting longer does not help.
+ */
 const HINTS_MS_MAX = 10_000;
 
 export interface Repair {
-  /** The last comparison of all copies. */
+  /** The result of the last comparison of all replicas. */
   readonly report: VerifyReport;
   readonly seconds: number;
 }
 
-/** True if all nodes are up, all copies are equal and undamaged, and no hint waits to be delivered. */
+/**
+ * True if all nodes are up, all replicas are identical and intact, and no hint is waiting for
+ * delivery.
+ */
 export function isRepaired(report: VerifyReport): boolean {
   const { divergedCount, damagedCount, hintCount, downCount } = report;
   return divergedCount === 0 && damagedCount === 0 && hintCount === 0 && downCount === 0;
 }
 
-/** Waits until a cluster is repaired, but at most `timeoutMs`, and shows the progress. Do not write meanwhile. */
+/**
+ * Waits at most `timeoutMs` for the cluster to converge, and shows a progress bar. The caller must
+ * not write concurrently.
+ */
 export async function waitUntilRepaired(
   cluster: Pick<Cluster, 'stats' | 'verify'>,
   timeoutMs: number,
@@ -45,7 +57,8 @@ export async function waitUntilRepaired(
   for (let pollCount = 0; ; pollCount++) {
     signal.throwIfAborted();
     const isLate = elapsedMs() >= timeoutMs;
-    // Only comparing all copies proves it, but that takes long: first the nodes' counters must say so.
+    // Only `verify` proves convergence, but it is slow. It therefore runs only once the nodes'
+    // counters show no backlog.
     if (isLate || (backlog.hintCount === 0 && backlog.behindCount === 0)) {
       const report = await cluster.verify();
       if (isLate || isRepaired(report)) return { report, seconds: elapsedMs() / 1000 };
@@ -55,7 +68,10 @@ export async function waitUntilRepaired(
   }
 }
 
-/** Waits until no node holds a hint for another one, but at most ten seconds. @returns how many hints are left */
+/**
+ * Waits at most ten seconds until all hints have been delivered.
+ * @returns the number of undelivered hints
+ */
 export async function waitForHints(
   cluster: Pick<Cluster, 'stats'>,
   signal: AbortSignal,
@@ -68,7 +84,7 @@ export async function waitForHints(
   }
 }
 
-/** Adds up the hints that are not delivered yet, and the partitions that may lack something. */
+/** Counts the undelivered hints and the partitions that may be out of sync, over all nodes. */
 async function countBacklog(
   cluster: Pick<Cluster, 'stats'>,
 ): Promise<{ hintCount: number; behindCount: number }> {

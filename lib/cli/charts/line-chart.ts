@@ -1,8 +1,8 @@
 /**
- * Draws line charts as SVG, in a single file without external scripts, fonts or styles.
+ * Draws line charts as self-contained SVG files, without external scripts, fonts or styles.
  *
- * A chart has its own background, light or dark as the reader prefers, so it can stand in any page. Series differ in
- * their colour and in the shape of their marks.
+ * A chart has its own background, which follows the reader's light or dark theme, so it can be
+ * embedded in any page. Series differ in both color and marker shape.
  */
 import { drawMark, type Markup, markup, shapes } from './markup.ts';
 import { createScale, drawTicks, type Scale } from './scale.ts';
@@ -10,7 +10,7 @@ import { createScale, drawTicks, type Scale } from './scale.ts';
 export type Point = readonly [x: number, y: number];
 
 export interface Axis {
-  /** With the unit. */
+  /** The title of the axis, including its unit. */
   readonly label: string;
   /** All values on a logarithmic axis must be above 0. */
   readonly scale: 'linear' | 'logarithmic';
@@ -18,11 +18,14 @@ export interface Axis {
 
 export interface Series {
   readonly name: string;
-  /** In the order in which the line joins them. */
+  /** The data points, in the order in which the line connects them. */
   readonly points: readonly Point[];
-  /** Draw a mark at each point. Good for few points. */
+  /** True if each point gets a marker, which suits series with few points. */
   readonly hasMarks: boolean;
-  /** Values from elsewhere to compare with, such as those of the paper: hollow marks without a line. */
+  /**
+   * Reference values to compare with, such as the paper's results. They are drawn as hollow markers
+   * without a line.
+   */
   readonly reference?: readonly Point[];
 }
 
@@ -30,13 +33,13 @@ export interface Chart {
   readonly title: string;
   readonly x: Axis;
   readonly y: Axis;
-  /** All series together must have at least one point. */
+  /** The series to draw, which together must have at least one point. */
   readonly series: readonly Series[];
   /** The source of the reference values, for the legend. */
   readonly referenceName?: string;
 }
 
-// All lengths are in pixels.
+// The layout of a chart. All lengths are in pixels.
 const WIDTH = 760;
 const PLOT = { left: 70, right: 730, top: 56, bottom: 416 } as const;
 const MIDDLE = { x: (PLOT.left + PLOT.right) / 2, y: (PLOT.top + PLOT.bottom) / 2 } as const;
@@ -47,14 +50,17 @@ const AXIS = { unit: '', stepCount: 8 } as const;
 const MARK_RADIUS = 3;
 const REFERENCE_RADIUS = 5;
 
-/** Each has a contrast of 3.8 or more with both backgrounds. */
+/**
+ * The series colors. Each has a contrast ratio of at least 3.8 with both the light and the dark
+ * background.
+ */
 const colors = ['#1a7fc4', '#d55e00', '#00936b', '#b8559a', '#9a7400', '#6b7280'] as const;
 const outlines = Object.values(shapes);
 
-/** A place in the picture, as SVG has it. */
+/** A position in SVG coordinates. */
 type Place = readonly [x: string | number, y: string | number];
 
-/** Draws a chart. @returns an SVG document */
+/** Returns the SVG document of a chart. */
 export function drawChart(chart: Chart): string {
   const { title, series } = chart;
   const points = series.flatMap(({ points, reference = [] }) => [...points, ...reference]);
@@ -85,7 +91,7 @@ ${series.map(({ points, hasMarks, reference = [] }, index) => [
 `.text;
 }
 
-/** The ticks of the vertical axis. */
+/** Draws the grid lines and the tick labels of the vertical axis. */
 function drawLevels({ ticks, at }: Scale): Markup[] {
   return ticks.map(
     ({ value, label }) =>
@@ -95,7 +101,7 @@ function drawLevels({ ticks, at }: Scale): Markup[] {
   );
 }
 
-/** A row for each series, and one for the references. */
+/** Draws the legend, with one row for each series and one for the reference values. */
 function drawLegend({ series, referenceName }: Chart): Markup[] {
   const [left, right] = [PLOT.left, LEGEND_TEXT_LEFT - 12];
   const middleOf = (row: number) => LEGEND_TOP + row * LEGEND_ROW_HEIGHT;

@@ -1,4 +1,7 @@
-/** HTML and SVG from templates. Whatever is put into one is text, unless it is {@link Markup} itself. */
+/**
+ * A tagged template for HTML and SVG. Interpolated values are escaped unless they are
+ * {@link Markup} themselves.
+ */
 
 export class Markup {
   readonly text: string;
@@ -17,7 +20,10 @@ const entities: Readonly<Record<string, string>> = {
   '"': '&quot;',
 };
 
-/** @example markup`<p title="${name}">${parts}</p>` */
+/**
+ * Builds markup from a template, and escapes the interpolated strings.
+ * @example markup`<p title="${name}">${parts}</p>`
+ */
 export function markup(strings: TemplateStringsArray, ...parts: readonly Part[]): Markup {
   return new Markup(String.raw({ raw: strings }, ...parts.map(textOf)));
 }
@@ -28,7 +34,10 @@ function textOf(part: Part): string {
   return String(part).replace(/[&<>"]/g, (character) => entities[character]!);
 }
 
-/** Outlines of the points in charts, around the origin. They tell series apart, also without colours. */
+/**
+ * The SVG paths of the marker shapes, centered on the origin. They distinguish series even without
+ * color.
+ */
 export const shapes = {
   circle: (r: number) => `M${-r},0a${r},${r} 0 1 0 ${2 * r},0a${r},${r} 0 1 0 ${-2 * r},0z`,
   square: (r: number) => `M${-r},${-r}h${2 * r}v${2 * r}h${-2 * r}z`,
@@ -38,8 +47,9 @@ export const shapes = {
 } as const;
 
 /**
- * @param look Attributes of the outline, for charts without a style sheet.
- * @param label Text beside the mark, at places relative to it.
+ * Draws a marker with the given outline at a position.
+ * @param look The SVG attributes of the outline, for charts without a style sheet.
+ * @param label The text next to the marker, whose coordinates are relative to the marker.
  */
 export function drawMark(
   outline: string,

@@ -1,4 +1,7 @@
-/** The axes of charts: where a value stands, and the lines and numbers that tell it. */
+/**
+ * Linear and logarithmic chart axes. A scale maps values to positions, and provides ticks and their
+ * labels.
+ */
 import { roundStep } from '../../core/base/round-steps.ts';
 import { type Markup, markup } from './markup.ts';
 
@@ -8,19 +11,22 @@ interface Tick {
 }
 
 export interface Scale {
-  /** The first and the last tick are the ends of the axis. All values lie between them. */
+  /**
+   * The ticks in ascending order. The first and the last are the ends of the axis, and all values
+   * lie between them.
+   */
   readonly ticks: readonly Tick[];
-  /** The place of a value, as SVG has it. */
+  /** Returns the SVG coordinate of a value. */
   at(value: number): string;
 }
 
-/** The part of a picture that an axis takes. */
+/** The range of coordinates that an axis covers in the image. */
 export interface Extent {
   readonly start: number;
   readonly end: number;
-  /** `%` of the width, or nothing for pixels. */
+  /** The unit of the coordinates: `%` of the width, or an empty string for pixels. */
   readonly unit: '%' | '';
-  /** The number of steps that have room. */
+  /** The approximate number of intervals between ticks that fit on the axis. */
   readonly stepCount: number;
 }
 
@@ -39,10 +45,10 @@ export function createScale(
   return { ticks, at: (value) => `${Math.round(at(value) * 10) / 10}${unit}` };
 }
 
-/** Multiples of 1, 2 or 5 times a power of ten. */
+/** Returns evenly spaced ticks, with a step of 1, 2 or 5 times a power of ten. */
 function linearTicks(min: number, max: number, stepCount: number): Tick[] {
   const step = roundStep((max - min || 1) / stepCount);
-  // The small terms make up for rounding errors where a value lies exactly on a tick.
+  // The epsilons compensate for rounding errors when a value lies exactly on a tick.
   const first = Math.floor(min / step + 1e-9);
   const last = Math.max(first + 1, Math.ceil(max / step - 1e-9));
   const digits = Math.max(0, -Math.floor(Math.log10(step)));
@@ -51,7 +57,10 @@ function linearTicks(min: number, max: number, stepCount: number): Tick[] {
   );
 }
 
-/** Powers of ten. If there are few, also 2 and 5 times each power. */
+/**
+ * Returns ticks at powers of ten. If the range has few decades, 2 and 5 times each power get ticks
+ * too.
+ */
 function logarithmicTicks(min: number, max: number, stepCount: number): Tick[] {
   const low = Math.floor(Math.log10(min));
   const decadeCount = Math.ceil(Math.log10(max)) - low;
@@ -72,7 +81,10 @@ function createTick(value: number, digitsMin: number, digitsMax: number): Tick {
   return { value, label: value.toLocaleString('en-US', digits) };
 }
 
-/** The horizontal axis: for each tick a line from `top` to `bottom`, and its number below. */
+/**
+ * Draws the horizontal axis. Each tick gets a grid line from `top` to `bottom` and a label below
+ * it.
+ */
 export function drawTicks({ ticks, at }: Scale, top: number, bottom: number): Markup {
   return markup`${ticks.map(
     ({ value, label }) =>

@@ -1,9 +1,10 @@
 /**
- * How fast all nodes learn of a change of the ring (Dynamo §4.8.1): by gossip alone, and if a steward tells them. Measured
- * in the simulator by its clock, and on threads by the real one.
+ * Measures how fast a ring change reaches all nodes (Dynamo §4.8.1), by gossip alone and with a
+ * steward that pushes it. The experiment runs in the simulator with virtual time, and on threads
+ * with real time.
  *
- * The change gives one node a greater weight. A node knows of the change when it has begun to carry it out, even if the
- * change is not in force yet.
+ * The change increases the weight of one node. A node counts as knowing the change once it has
+ * started to apply it, even if the new ring is not active yet.
  */
 
 import type { ThreadHost } from '../../../workers/internal.ts';
@@ -22,17 +23,20 @@ import { type ExperimentOptions, type ExperimentReport, pause } from './experime
 /** The delay of a message between any two nodes. */
 const LATENCY_MS = 5;
 const PARTITION_COUNT = 128;
-/** After this time the timers of the nodes no longer fire together. */
+/** The warm-up time, after which the timers of the nodes no longer fire in lockstep. */
 const WARM_UP_MS = 2000;
-/** The threads are quiet when each node gets fewer messages than this within {@link QUIET_MS}. */
+/**
+ * The cluster counts as idle when the nodes receive, on average, fewer messages than this within
+ * {@link QUIET_MS}.
+ */
 const QUIET_COUNT_MAX = 20;
 const QUIET_MS = 500;
 const TIMEOUT_MS = 120_000;
 
-/** Gossip should need at most this many rounds for each doubling of the number of nodes. */
+/** The expected maximum number of gossip rounds for each doubling of the cluster size. */
 const ROUNDS_MAX = 2;
 
-/** Numbers of nodes, each with the number of runs of which the median is taken. */
+/** The cluster sizes to measure, each with the number of runs whose median is reported. */
 type Sizes = readonly (readonly [count: number, runCount: number])[];
 
 interface ConvergenceScale {
@@ -46,7 +50,7 @@ const fullScale: ConvergenceScale = {
     [30, 7],
     [100, 3],
   ],
-  // A hundred nodes take longer to start than to agree.
+  // The largest cluster runs only once, because 100 nodes take longer to start than to converge.
   onThreads: [
     [10, 3],
     [30, 3],
@@ -54,7 +58,7 @@ const fullScale: ConvergenceScale = {
   ],
 };
 
-/** Medians of several runs. */
+/** The median convergence times of one cluster size, by gossip and by push. */
 interface Times {
   /** The number of nodes. */
   readonly count: number;
@@ -68,7 +72,10 @@ interface Run {
   readonly seed: number;
 }
 
-/** Runs the experiment. @param scale Tests use a smaller one. */
+/**
+ * Runs the convergence experiment.
+ * @param scale The cluster sizes and run counts, which tests reduce.
+ */
 export async function convergence(
   options: ExperimentOptions,
   scale = fullScale,
@@ -76,7 +83,10 @@ export async function convergence(
   const { simulated, onThreads } = scale;
   const total = [...simulated, ...onThreads].reduce((sum, [, runs]) => sum + 2 * runs, 0);
   let doneCount = 0;
-  /** Runs with and without a steward, and returns a function for the medians of a measured time. */
+  /**
+   * Measures one cluster size with and without a steward, and returns a function that gives the
+   * medians of a named time.
+   */
   const measure = async <Name extends string>(
     count: number,
     runs: number,
@@ -129,8 +139,6 @@ export async function convergence(
   };
 }
 
-// ---------------------------------------------------------------------------------------------- the runs
-
 function optionsOf({ count, steward, seed }: Run): ClusterOptions & { seed: number } {
   return {
     nodes: count,
@@ -138,7 +146,8 @@ function optionsOf({ count, steward, seed }: Run): ClusterOptions & { seed: numb
     seed,
     partitions: PARTITION_COUNT,
     requestTimeoutMs: TIMEOUT_MS,
-    // No node fails, and with a hundred nodes most of the work would be probes.
+    // Failure detection is slowed down, because no node fails and probes would be most of the work
+    // of 100 nodes.
     background: { idleProbeMs: TIMEOUT_MS, downMs: 2 * TIMEOUT_MS },
   };
 }
@@ -155,7 +164,7 @@ function simulate(run: Run): { knownMs: number; inForceMs: number } {
   const { epoch } = world.ring;
   const isInForce = (node: ActorAddress) => viewOf(node).settled.epoch > epoch;
   const isKnown = (node: ActorAddress) => viewOf(node).planned !== null || isInForce(node);
-  /** Runs until the condition holds at all nodes. @returns the time */
+  /** Runs the simulation until the condition holds on all nodes, and returns the virtual time. */
   const reach = (isSo: (node: ActorAddress) => boolean): number => {
     const missing = [...world.nodes];
     world.runUntil(world.nowMs + TIMEOUT_MS, () => {
@@ -199,7 +208,7 @@ async function runOnThreads(run: Run): Promise<{ knownMs: number }> {
   }
 }
 
-/** Waits until the nodes exchange few messages. After their start they have much to tell each other. */
+/** Waits until the burst of messages that follows the startup of the nodes has subsided. */
 async function untilQuiet(host: ThreadHost): Promise<void> {
   for (let before = 0; ; ) {
     await hostTime.sleep(QUIET_MS);
@@ -214,8 +223,6 @@ function median(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b);
   return Math.round(sorted[Math.floor(sorted.length / 2)]!);
 }
-
-// -------------------------------------------------------------------------------------------- the report
 
 function tableOf(
   nodes: readonly Times[],
@@ -249,7 +256,10 @@ function seriesOf(where: string, times: readonly Times[]): Series[] {
   }));
 }
 
-/** The paper has no figures for this. But in each round every node that knows tells another one, so their number doubles. */
+/**
+ * Checks the times against theory, because the paper gives no figures. In each gossip round, every
+ * informed node informs another one, so their number should double.
+ */
 function deviationsOf({ count, gossipMs, pushMs }: Times): string[] {
   const gossipMsMax = ROUNDS_MAX * Math.log2(count) * defaultBackground.gossipMs;
   return [

@@ -1,10 +1,11 @@
 /**
- * Durable writes at one replica of N (Dynamo §5, §6.1): how much faster writes are if only one of the copies is synced
- * before its node answers.
+ * Measures how much faster writes are if only one of the N replicas fsyncs before it responds
+ * (Dynamo §5, §6.1).
  *
- * Runs in the simulator, where nodes can differ in durability. There are three racks, and only the nodes of one rack sync.
- * The copies of a key are in different racks, so one of its owners syncs. Another owner coordinates the write and waits
- * for W answers from any owners.
+ * The experiment runs in the simulator, where durability can be set for each node. There are three
+ * racks, and only the nodes of one rack fsync. The replicas of a key are in different racks, so
+ * exactly one of them fsyncs. A different replica node coordinates the write and waits for any W
+ * acknowledgments.
  */
 import { type ActorAddress, nodeAddress } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
@@ -23,13 +24,13 @@ import {
 import { type ChooseWriter, SimulatedLoad, withLinkDelays } from './measure/simulated-load.ts';
 
 const NODE_COUNT = 12;
-/** One rack for each copy (N). */
+/** The number of racks, which equals the replication factor N. */
 const RACK_COUNT = 3;
-/** The mean duration of a sync. */
+/** The mean duration of an fsync. */
 const SYNC_MS = 10;
 /** The time between two writes. */
 const WRITE_MS = 5;
-/** After this many writes the experiment yields, so that Ctrl-C works. */
+/** The experiment yields to the event loop after this many writes, so that Ctrl-C works. */
 const BATCH_COUNT = 500;
 
 const ways = [
@@ -40,14 +41,13 @@ const ways = [
 type Durable = (typeof ways)[number]['durable'];
 
 interface Row extends Latency {
-  /** Which copies are synced before their node answers. */
+  /** The replicas that fsync before they respond. */
   readonly durable: Durable;
 }
 
 /**
- * Runs the experiment. It takes some ten seconds.
- *
- * @param writeCount The number of writes for each of the three ways.
+ * Runs the durability experiment, which takes about ten seconds.
+ * @param writeCount The number of writes for each of the three configurations.
  */
 export async function durable(
   options: ExperimentOptions,
@@ -58,7 +58,7 @@ export async function durable(
   for (const [index, { durable, name }] of ways.entries()) {
     const onProgress = (share: number) => options.onProgress((index + share) / ways.length);
     const durationsMs = await measure(durable, writeCount, { ...options, onProgress });
-    // The same delays for all three ways, so that only the syncs differ.
+    // All three configurations get the same link delays, so that they differ only in their fsyncs.
     const latenciesMs = withLinkDelays(durationsMs, new Prng(options.seed).split('journeys'));
     rows.push({ durable, ...summarize(latenciesMs) });
     series.push({ name, points: distribution(latenciesMs), hasMarks: true });

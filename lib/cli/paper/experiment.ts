@@ -7,14 +7,14 @@ export interface ExperimentOptions {
   readonly seed: number;
   /** Aborts the experiment, which then rejects with the signal's reason. */
   readonly signal: AbortSignal;
-  /** Called now and then with the finished share of the work, from 0 to 1. */
+  /** Called periodically with the completed fraction of the work, from 0 to 1. */
   readonly onProgress: (share: number) => void;
 }
 
 /**
- * Reports the finished share of the work, and lets the process see Ctrl-C. Long synchronous work calls it now and then.
- *
- * @throws the signal's reason if it has aborted
+ * Reports the completed fraction of the work and yields to the event loop, so that Ctrl-C is
+ * handled. Long synchronous work must call this periodically.
+ * @throws the signal's reason if the signal has aborted
  */
 export async function pause(
   { signal, onProgress }: ExperimentOptions,
@@ -26,27 +26,37 @@ export async function pause(
 }
 
 export interface ExperimentReport {
-  /** The names of the columns, then the rows. Numbers have no thousands separators, because programs read them too. */
+  /**
+   * The header row, followed by the data rows. Numbers have no thousands separators, so that they
+   * are machine-readable.
+   */
   readonly table: readonly (readonly string[])[];
-  /** Another table for the CSV file. @default the table */
+  /** The rows of the CSV file, if they differ from `table`. */
   readonly csv?: readonly (readonly string[])[];
   /** Results that are printed below the table, one line each. */
   readonly notes?: readonly string[];
   readonly chart: Chart;
-  /** The result for `--json`. */
+  /** The result that `--json` prints. */
   readonly result: object;
-  /** Differences from what is expected, one line each. If there are any, the exit status is 1. */
+  /**
+   * The deviations from the expected result, one line each. If there are any, the exit status is 1.
+   */
   readonly deviations: readonly string[];
 }
 
 export interface Experiment {
-  /** The name of the command and of the files. For a figure or table of the paper it says which one. */
+  /**
+   * The name of the subcommand and of its output files, such as `fig5` for Figure 5 of the paper.
+   */
   readonly name: string;
-  /** One sentence about what it measures. */
+  /** One sentence that says what the experiment measures. */
   readonly description: string;
-  /** The measurement and its expected result, in lines of at most 80 columns. Begins with a line end. */
+  /**
+   * The help text on the method and the expected result. It begins with a newline and has at most
+   * 80 columns.
+   */
   readonly help: string;
-  /** Completes the verdict "The result is ..." or, if there are deviations, "The result is not ...". */
+  /** The phrase that completes the verdict "The result is ..." or "The result is not ...". */
   readonly expected: string;
   readonly run: (options: ExperimentOptions) => Promise<ExperimentReport>;
 }

@@ -1,8 +1,8 @@
 /**
- * The experiments of the Dynamo paper that can be repeated.
+ * The list of experiments from the Dynamo paper that `ringlet paper` can reproduce.
  *
- * Each has an entry here and a file of its own, which is loaded when the experiment runs. `lib/cli/paper.ts` prints and
- * writes the results.
+ * Each experiment has an entry here and its own file, which is loaded only when the experiment
+ * runs. `lib/cli/paper.ts` prints and writes the results.
  */
 import type { Experiment } from './experiment.ts';
 

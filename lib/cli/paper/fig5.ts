@@ -1,10 +1,11 @@
 /**
- * Figure 5 of the Dynamo paper (§6.1): the slowest writes in each hour of a day, for stores that write to an object buffer
- * and for stores that bring each record to its place before they answer.
+ * Figure 5 of the Dynamo paper (§6.1): the p99.9 write latency over a day, for stores with a write
+ * buffer and for stores that update the database file before they respond.
  *
- * Runs on real threads and files. The paper's buffer is in memory only, and is lost if its node stops. The nearest to that
- * here is a buffer whose journal is synced later, so this one is compared with the paper's figure. Ringlet's default,
- * which syncs the journal before an answer leaves, is measured beside it.
+ * The experiment runs on real threads and files. The paper's buffer is only in memory, and is lost
+ * if its node crashes. The closest equivalent in Ringlet is a buffer whose write-ahead log is
+ * fsynced after the response, so that variant is compared with the paper. Ringlet's default, which
+ * fsyncs the log before it responds, is measured too.
  */
 import type { StoreSettings } from '../../../workers/internal.ts';
 import { openHost } from '../../../workers/internal.ts';
@@ -14,10 +15,13 @@ import { cellsOf, type Latency, round, summarize } from './measure/distribution.
 import { type DayPart, type DayScale, runDay } from './measure/load-day.ts';
 
 const NODE_COUNT = 5;
-/** Long, because other programs may keep the disk busy. Slow requests should be measured and not fail. */
+/**
+ * The timeout is long because other processes may keep the disk busy. Slow requests should be
+ * measured instead of failing.
+ */
 const REQUEST_TIMEOUT_MS = 60_000;
 
-/** The 99.9th percentile of writes should be this many times lower with the buffer. */
+/** The factor by which the buffer is expected to lower the p99.9 write latency. */
 const GOAL = 2;
 
 const stores = [
@@ -32,7 +36,7 @@ const stores = [
 
 interface Row {
   readonly store: string;
-  /** Medians over the busier half of the day. */
+  /** The median write and read latencies over the busier half of the day. */
   readonly write: Latency;
   readonly read: Latency;
 }
@@ -41,9 +45,12 @@ interface Fig5Report extends ExperimentReport {
   readonly result: {
     readonly nodes: number;
     readonly goal: number;
-    /** The 99.9th percentile of direct writes over that of buffered writes without a sync, as in the paper. */
+    /**
+     * The p99.9 latency of direct writes divided by that of buffered writes without fsync, as in
+     * the paper.
+     */
     readonly ratio: number;
-    /** The same for buffered writes with a sync. */
+    /** The p99.9 latency of direct writes divided by that of buffered writes with fsync. */
     readonly ratioSynced: number;
     readonly rows: readonly Row[];
   };
@@ -51,7 +58,10 @@ interface Fig5Report extends ExperimentReport {
 
 const fullScale: DayScale = { partCount: 12, partMs: 1000, recordCount: 5000 };
 
-/** Runs the experiment. It takes about a minute. @param scale Tests use a smaller one. */
+/**
+ * Runs the write buffer experiment, which takes about a minute.
+ * @param scale The length of the day and the number of records, which tests reduce.
+ */
 export async function fig5(options: ExperimentOptions, scale = fullScale): Promise<Fig5Report> {
   const cluster: ClusterOptions = {
     nodes: NODE_COUNT,
@@ -107,7 +117,10 @@ export async function fig5(options: ExperimentOptions, scale = fullScale): Promi
   };
 }
 
-/** Takes medians, so that a moment in which other programs kept the machine busy does not decide the result. */
+/**
+ * Summarizes the busier half of the day. It uses medians, so that a burst of load from other
+ * processes does not decide the result.
+ */
 function rowOf(store: string, day: readonly DayPart[]): Row {
   const busy = day
     .toSorted((a, b) => b.requestsPerSecond - a.requestsPerSecond)

@@ -1,32 +1,34 @@
 /**
- * Exchanges of partitions between nodes, which even out how busy the nodes of figure 6 are (Dynamo
- * §6). Clusters do not exchange partitions: the figure shows that choosing nodes by their load does
- * more, and copies nothing.
+ * The simulated load balancer of Figure 6 (Dynamo §6), which swaps partitions between nodes to even
+ * out their load. Real clusters have no such balancer, because the experiment shows that load-aware
+ * routing is more effective and copies no data.
  *
  * Invariants:
- * 1. After an exchange no node is busier than the busiest was before.
- * 2. An exchange brings no two partitions of an owner nearer to each other.
+ * 1. After a swap, no node is busier than the busiest node was before.
+ * 2. A swap does not bring two partitions of the same node closer together on the ring.
  */
 
 import type { ActorAddress, PartitionId } from '../../core/base/address.ts';
 import { countNear, type Ring } from '../../sim/internal.ts';
 
-/** The time from one plan to the next. */
+/** The interval between two runs of the balancer. */
 export const PLAN_MS = 30_000;
 
-/** The busiest node gets help only if its work is more than this many times the mean. */
+/** The balancer acts only if the busiest node has more than this many times the mean work. */
 const WORK_RATIO_MAX = 1.15;
-/** Its work must also be above the mean by this many standard deviations, so that chance alone moves nothing. */
+/**
+ * The busiest node must also exceed the mean by this many standard deviations, so that random noise
+ * causes no swaps.
+ */
 const DEVIATION_COUNT_MIN = 4;
-/** An exchange must take at least this part of the mean from the busiest node. */
+/** A swap must reduce the work of the busiest node by at least this fraction of the mean. */
 const RELIEF_MIN = 0.05;
 
 /**
- * The exchange that takes most from the busiest node for the records that it copies; `null` if all
- * nodes are about equally busy. All nodes have the same weight and no racks.
- *
- * @param work For each partition, what its owner did because it owns it: see {@link sumByOwner}.
- * @param sizes For each partition, the records that its owner has because it owns it.
+ * Returns the swap that removes the most work from the busiest node per copied record, or `null` if
+ * the load is balanced or no swap helps. All nodes must have the same weight and no rack.
+ * @param work For each partition, the work that it causes for its node (see `sumByOwner`).
+ * @param sizes For each partition, the number of records that its node stores because of it.
  */
 export function planExchange(
   { owners, members, replicationFactor, partitionCount }: Ring,
@@ -49,7 +51,8 @@ export function planExchange(
       const moved = work[a]! - work[b]!;
       if (moved <= 0) continue;
       const relief = load - Math.max(load - moved, loads[other]! + moved, mean);
-      // A change of the ring costs something even if there is nothing to copy.
+      // The added 1 is the fixed cost of a ring change, which applies even if there is nothing to
+      // copy.
       const gain = relief / (1 + sizes[a]! + sizes[b]!);
       if (relief < RELIEF_MIN * mean || gain <= bestGain) continue;
       if (isCrowding(owners, a, b, distance)) continue;
@@ -60,7 +63,10 @@ export function planExchange(
   return best;
 }
 
-/** True if the exchange would bring partitions of one owner nearer to each other. */
+/**
+ * True if swapping partitions `a` and `b` would bring partitions of the same node closer together
+ * on the ring.
+ */
 function isCrowding(owners: Uint16Array, a: number, b: number, distance: number): boolean {
   const countBoth = (all: Uint16Array) =>
     countNear(all, a, all[a]!, distance) + countNear(all, b, all[b]!, distance);
@@ -70,10 +76,10 @@ function isCrowding(owners: Uint16Array, a: number, b: number, distance: number)
 }
 
 /**
- * For each partition, what its owner does, or has, because it owns it. The owner has copies of that
- * partition and of the N - 1 before it, whose preference lists reach it there.
- *
- * @param amountOf What a node did for the keys of a partition, or has of them.
+ * For each partition, sums the work or the records that its node has because the partition is
+ * assigned to it. That node stores replicas of the partition itself and of the N - 1 preceding
+ * partitions.
+ * @param amountOf Returns a node's work or record count for the keys of a partition.
  */
 export function sumByOwner(
   { owners, partitionCount, replicationFactor }: Ring,

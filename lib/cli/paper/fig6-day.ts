@@ -1,8 +1,10 @@
 /**
- * The day of figure 6: the requests, and the load that they give each node under a policy for choosing nodes.
+ * The load model of Figure 6. It generates a day of requests, and computes the load that they put
+ * on each node under a given routing policy.
  *
- * The ring, the preference lists and the estimates of load are those of real clusters. The requests, the time until a reply
- * and the exchange of partitions by a steward are simulated. Real clusters do not exchange partitions.
+ * The ring, the preference lists and the load estimates use the code of real clusters. The
+ * requests, the response times and the steward's partition swaps are modeled. Real clusters do not
+ * swap partitions.
  *
  * Invariant: the requests do not depend on the policy.
  */
@@ -29,42 +31,50 @@ import { loadShareAt } from './measure/day.ts';
 export const NODE_COUNT = 30;
 const INTERVAL_COUNT = 48;
 export const HOURS_PER_INTERVAL = 24 / INTERVAL_COUNT;
-/** N and R. */
+/** The replication factor N and the read quorum R. */
 const REPLICATION_FACTOR = 3;
 const READ_QUORUM = 2;
 const PARTITION_COUNT = 256;
-/** The number of clients. Each chooses coordinators by its own estimates of their load. */
+/**
+ * The number of clients. Each client chooses coordinators by its own estimates of the nodes' load.
+ */
 const CLIENT_COUNT = 8;
 
-/** An interval, half an hour of the day, takes a simulated minute. */
+/** The simulated duration of an interval, which stands for half an hour of the day. */
 const INTERVAL_MS = 60_000;
 const REPLY_MS = 5;
 const READ_SHARE = 0.8;
-/** The number of keys in use, for each request of an interval. */
+/** The number of active keys divided by the number of requests in an interval. */
 const KEYS_PER_REQUEST = 0.4;
-/** The share of keys that are replaced by new ones from one interval to the next. */
+/** The fraction of the active keys that are replaced by new ones in each interval. */
 const REPLACED_SHARE = 0.25;
-/** How much more popular some keys are. The paper does not say. With this value its own policy gives about its figure. */
+/**
+ * The skew of key popularity. The paper does not give it, but with this value its policy roughly
+ * reproduces its figure.
+ */
 const ZIPFIAN_THETA = 0.7;
 
-/** All requests of a day. */
+/** The ring and all requests of a simulated day. */
 export interface DayLoad {
   readonly ring: Ring;
   readonly intervals: readonly Interval[];
 }
 
 interface Interval {
-  /** The load, as a share of the peak. */
+  /** The interval's load as a fraction of the peak load. */
   readonly share: number;
-  /** The partition of each request's key. For a read {@link READ} is added to it. */
+  /** The partition of each request's key, plus {@link READ} if the request is a read. */
   readonly requests: Uint32Array;
-  /** The number of keys in each partition, including those that are not in use any more. */
+  /** The number of keys in each partition, including keys that are no longer active. */
   readonly keyCounts: Float64Array;
 }
 
 const READ = 2 ** 16;
 
-/** @param peakCount The number of requests in the busiest interval. */
+/**
+ * Generates the requests of a day.
+ * @param peakCount The number of requests in the busiest interval.
+ */
 export function createDayLoad(seed: number, peakCount: number): DayLoad {
   const random = new Prng(seed);
   const nodes = Array.from({ length: NODE_COUNT }, (_, index) => ({
@@ -85,7 +95,7 @@ export function createDayLoad(seed: number, peakCount: number): DayLoad {
     keyCounts[partition]!++;
     return partition;
   };
-  /** The keys in use, by their partitions. The most popular ones come first. */
+  /** The partition of each active key, ordered from the most popular key to the least popular. */
   const keys: PartitionId[] = [];
   const intervals = Array.from({ length: INTERVAL_COUNT }, (_, index): Interval => {
     const share = loadShareAt(index * HOURS_PER_INTERVAL);
@@ -105,9 +115,9 @@ export function createDayLoad(seed: number, peakCount: number): DayLoad {
 
 export interface Policy {
   readonly coordinator: 'first' | 'random' | 'two choices';
-  /** The number of owners that a read asks. */
+  /** Whether a read goes to all N replicas or to only R of them. */
   readonly reads: 'N' | 'R';
-  /** The node that plans exchanges of partitions. `null`: there are none. */
+  /** The node that plans partition swaps, or `null` if there is no balancer. */
   readonly steward: ActorAddress | null;
 }
 
@@ -116,11 +126,14 @@ interface PendingReply {
   readonly asker: LoadEstimates;
   readonly node: ActorAddress;
   readonly load: number;
-  /** True for the reply to the client, which ends a request. */
+  /** True if this is the reply to the client, which completes the request. */
   readonly isLast: boolean;
 }
 
-/** Counts the work that one policy gives to each node. Nothing is stored or sent. */
+/**
+ * A model of a cluster that counts the work of each node under one policy. It stores no data and
+ * sends no messages.
+ */
 export class ClusterModel {
   private readonly policy: Policy;
   private readonly random: Prng;
@@ -128,7 +141,7 @@ export class ClusterModel {
   private readonly clients = Array.from({ length: CLIENT_COUNT }, () => new LoadEstimates());
   private readonly estimates = Array.from({ length: NODE_COUNT }, () => new LoadEstimates());
   private readonly loads = Array.from({ length: NODE_COUNT }, () => new OwnLoad());
-  /** The work of each node for each partition, since the last plan. */
+  /** The work that each node has done for each partition since the balancer last ran. */
   private readonly counts = Array.from(
     { length: NODE_COUNT },
     () => new Float64Array(PARTITION_COUNT),
@@ -148,7 +161,10 @@ export class ClusterModel {
     this.lists = new PreferenceLists(ring);
   }
 
-  /** The messages to the steward and for moved records, divided by those of the requests. */
+  /**
+   * The number of messages for balancing (load reports and moved records), relative to the number
+   * for requests.
+   */
   get extraTraffic(): number {
     return this.extraCount / this.messageCount;
   }
@@ -157,7 +173,7 @@ export class ClusterModel {
     return this.exchangeCount;
   }
 
-  /** Runs the requests of an interval. @returns the work of each node */
+  /** Runs the requests of an interval, and returns the work of each node. */
   runInterval({ requests, keyCounts }: Interval): Float64Array {
     this.work = new Float64Array(NODE_COUNT);
     const startMs = this.nowMs;
@@ -233,7 +249,10 @@ export class ClusterModel {
     this.replyIndex = 0;
   }
 
-  /** Lets the steward compare the work of all nodes, and exchange two partitions if one node has too much. */
+  /**
+   * Runs the balancer, which compares the work of all nodes and swaps two partitions if one node is
+   * overloaded.
+   */
   private plan(keyCounts: Float64Array): void {
     this.nextPlanMs += PLAN_MS;
     this.extraCount += NODE_COUNT - 1;

@@ -1,9 +1,10 @@
 /**
- * Figure 6 of the Dynamo paper (§6): the share of nodes whose load is more than 15 % off the mean, over a day.
+ * Figure 6 of the Dynamo paper (§6): the fraction of nodes whose load is more than 15% from the
+ * mean, over a day.
  *
- * In the paper nodes are out of balance mostly at low load, because then there are few popular keys. Here the same requests
- * go through several policies for choosing nodes, those of the paper and Ringlet's. Ringlet's should keep the nodes in
- * balance all day.
+ * In the paper, the imbalance is greatest at low load, when there are few popular keys. This
+ * experiment runs the same requests under several routing policies, including the paper's and
+ * Ringlet's. Ringlet's policy is expected to keep the nodes balanced all day.
  */
 import type { Steward } from '../../index.ts';
 import { stewardOf } from '../../sim/internal.ts';
@@ -18,13 +19,15 @@ import {
 } from './fig6-day.ts';
 import { round } from './measure/distribution.ts';
 
-/** A node is out of balance if its load differs from the mean by more than this share of the mean. */
+/**
+ * A node is imbalanced if its load differs from the mean by more than this fraction of the mean.
+ */
 const TOLERANCE = 0.15;
 
-/** The limits for Ringlet, at high and at low load. */
+/** The limits that Ringlet's policy must meet at both high and low load. */
 const goal = { outOfBalance: 0.01, maxOverMean: 1.1, extraTraffic: 0.01 } as const;
 
-/** The busiest quarter of the day counts as high load, the quietest as low load. */
+/** The busiest quarter of the day counts as high load, and the quietest quarter as low load. */
 const QUARTER = 1 / 4;
 
 const policies: readonly (Omit<Policy, 'steward'> & { readonly name: string })[] = [
@@ -33,7 +36,7 @@ const policies: readonly (Omit<Policy, 'steward'> & { readonly name: string })[]
   { name: 'two choices', coordinator: 'two choices', reads: 'N' },
   { name: 'two choices, R of N', coordinator: 'two choices', reads: 'R' },
 ];
-/** Names of the policies in the chart. */
+/** The names of the policies in the chart's legend. */
 const curveNames: Readonly<Record<string, string>> = {
   'first in list': 'First replica coordinates; reads go to all N replicas',
   random: 'Random replica coordinates (the paper)',
@@ -41,17 +44,20 @@ const curveNames: Readonly<Record<string, string>> = {
   'two choices, R of N': 'Less loaded of two coordinates; reads go to R replicas (Ringlet)',
 };
 
-/** The defaults of clusters. Only this result is judged. */
+/** The default settings of real clusters. Only their result is checked against the goal. */
 const defaults = { policy: 'two choices, R of N', steward: 'auto' } as const;
 
 const stewards: readonly Steward[] = ['off', 'auto', 'pinned'];
 
-/** The balance of one interval, or the means of several. */
+/** The load balance of one interval, or the mean over several intervals. */
 interface Balance {
-  /** The share of nodes that are out of balance. */
+  /** The fraction of the nodes that are imbalanced. */
   readonly outOfBalance: number;
   readonly maxOverMean: number;
-  /** The distance of nodes from the mean, as a share of it. Half of the nodes are below `median`, nine in ten below `p90`. */
+  /**
+   * The median, p90 and maximum of the nodes' deviations from the mean load, as fractions of the
+   * mean.
+   */
   readonly deviation: { readonly median: number; readonly p90: number; readonly max: number };
 }
 
@@ -69,8 +75,7 @@ interface PolicyResult extends Omit<DayResult, 'intervals'> {
 }
 
 /**
- * Runs the experiment. It takes some ten seconds.
- *
+ * Runs the load balance experiment, which takes about ten seconds.
  * @param peakCount The number of requests in the busiest half hour.
  */
 export async function fig6(
@@ -85,7 +90,8 @@ export async function fig6(
   const results: PolicyResult[] = [];
   const curves = new Map<string, readonly Balance[]>();
   for (const [index, { name, ...policy }] of policies.entries()) {
-    // A day depends only on which node is the steward. So a result is used again for a choice that gives the same node.
+    // For a given policy, the result depends only on which node is the steward, so results are
+    // cached by that node.
     const days = new Map<number | null, DayResult>();
     for (const choice of stewards) {
       const steward = stewardOf(workload.ring.members, choice, () => true);

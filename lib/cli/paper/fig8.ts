@@ -1,8 +1,9 @@
 /**
- * Figure 8 of the Dynamo paper (§6.2): the load balancing efficiency of the partitioning strategies, by the size of the
- * membership information that each node has to keep.
+ * Figure 8 of the Dynamo paper (§6.2): the load balancing efficiency of the partitioning
+ * strategies, as a function of the size of the membership metadata on each node.
  *
- * All keys are read equally often, so the load of a node is the share of the hash space that it keeps.
+ * All keys are assumed to be equally popular, so the load of a node is the fraction of the hash
+ * space that it stores.
  */
 import { Prng } from '../../core/base/prng.ts';
 import { placePartitions } from '../../sim/internal.ts';
@@ -17,20 +18,32 @@ import {
   partitionEvenly,
 } from './strategies.ts';
 
-/** S and N in the paper. */
+/** The number of nodes and the replication factor, which the paper calls S and N. */
 const NODE_COUNT = 30;
 const REPLICATION_FACTOR = 3;
 
-/** Q of strategy 2. The paper does not give it. With this value the curve bends where the paper's does. */
+/**
+ * The number of partitions (Q) of strategy 2. The paper does not give it, but with this value the
+ * curve bends where the paper's curve does.
+ */
 const PARTITION_COUNT = 1024;
 
-/** The numbers of tokens or partitions that each node must know: 2 to 1024 times the number of nodes. */
+/**
+ * The metadata sizes to measure, in tokens or partitions. They range from 2 to 1,024 times the
+ * number of nodes.
+ */
 const metadataSizes = Array.from({ length: 10 }, (_, index) => 2 * NODE_COUNT * 2 ** index);
 
-/** The least number of tokens in all rings of a point together. Small rings vary more, so more of them are averaged. */
+/**
+ * The minimum total number of tokens in the rings of one data point. Small rings vary more, so more
+ * of them are averaged.
+ */
 const TOKEN_COUNT_MIN = 60_000;
 
-/** The allowed difference from the paper for strategies 1 and 3. The paper's values are read off its printed figure. */
+/**
+ * The allowed difference from the paper for strategies 1 and 3. The paper's values were read from
+ * its printed figure.
+ */
 const TOLERANCE = 0.03;
 
 const weights = new Array<number>(NODE_COUNT).fill(1);
@@ -39,10 +52,13 @@ interface Strategy {
   /** The number of the strategy in the paper. */
   readonly strategy: 1 | 2 | 3 | 'ringlet';
   readonly name: string;
-  /** False if the ring does not depend on the seed. Then one ring per point is enough. */
+  /** True if the ring depends on the seed. Otherwise, one ring is enough for each data point. */
   readonly isRandom: boolean;
   readonly partition: (metadata: number, seed: number) => Partitioning;
-  /** The efficiencies in the paper's figure, for each of {@link metadataSizes}. `null`: it has none. */
+  /**
+   * The paper's efficiency for each of the {@link metadataSizes}, or `null` if the strategy is not
+   * in the paper.
+   */
   readonly paper: readonly number[] | null;
 }
 
@@ -97,9 +113,8 @@ interface Curve extends Pick<Strategy, 'strategy' | 'name'> {
 }
 
 /**
- * Runs the experiment. It takes about two seconds.
- *
- * @param ringCountMin Each point is the mean of at least this many rings.
+ * Runs the partitioning experiment, which takes about two seconds.
+ * @param ringCountMin The minimum number of random rings that are averaged for each data point.
  */
 export async function fig8(
   options: ExperimentOptions,
@@ -123,7 +138,7 @@ export async function fig8(
 async function measure(options: ExperimentOptions, ringCountMin: number): Promise<Curve[]> {
   const curves: Curve[] = [];
   for (const strategy of strategies) {
-    // All strategies get the same seeds, so the first two have the same tokens.
+    // All strategies get the same seeds, so strategies 1 and 2 have the same tokens.
     const random = new Prng(options.seed);
     const points: Efficiency[] = [];
     for (const [index, metadata] of metadataSizes.entries()) {
@@ -140,7 +155,7 @@ async function measure(options: ExperimentOptions, ringCountMin: number): Promis
   return curves;
 }
 
-/** The mean efficiency of `ringCount` rings, with three digits. */
+/** Returns the mean efficiency of `ringCount` rings, rounded to three decimal places. */
 function meanEfficiency(
   { partition }: Strategy,
   metadata: number,
@@ -182,7 +197,10 @@ function seriesOf({ name, points }: Curve): Series {
   };
 }
 
-/** Does not judge strategy 2, which depends on a number of partitions that the paper does not give. */
+/**
+ * Compares a curve with the paper's. Strategy 2 is not checked, because it depends on a partition
+ * count that the paper does not give.
+ */
 function deviationsOf({ strategy, points }: Curve): string[] {
   if (strategy === 2) return [];
   return points

@@ -1,8 +1,9 @@
 /**
- * Figure 4 of the Dynamo paper (§6): the mean and the 99.9th percentile of reads and writes over a day, and the limit that
- * the paper promises to its services (§2.2).
+ * Figure 4 of the Dynamo paper (§6): the mean and p99.9 latency of reads and writes over a day,
+ * compared with the paper's service level agreement (§2.2).
  *
- * Runs in the simulator, where disks need time to sync and links are sometimes slow. The 24 hours are short.
+ * The experiment runs in the simulator, where an fsync takes time and links are occasionally slow.
+ * Each hour of the day is compressed into a few seconds.
  */
 import { Prng } from '../../core/base/prng.ts';
 import { drawExponential } from '../../sim/internal.ts';
@@ -17,22 +18,25 @@ import {
 } from './measure/simulated-load.ts';
 
 const NODE_COUNT = 10;
-/** The mean duration of a sync. */
+/** The mean duration of an fsync. */
 const SYNC_MS = 4;
 const PEAK_PER_SECOND = 800;
 const HOUR_COUNT = 24;
 /** The number of busiest hours that count as high load, and of quietest hours that count as low load. */
 const END_COUNT = 6;
 
-/** "About ten times" means a factor that is nearer to 10 than to 1 or 100, on a logarithmic scale. */
+/**
+ * The accepted range for "about ten times": factors that are closer to 10 than to 1 or 100 on a
+ * logarithmic scale.
+ */
 const MAGNITUDE_MIN = Math.sqrt(10);
 const MAGNITUDE_MAX = 10 * Math.sqrt(10);
 
-/** The paper's limit for the 99.9th percentile, and the load up to which it must hold (§2.2). */
+/** The paper's limit for the p99.9 latency, and the request rate at which it must hold (§2.2). */
 const LIMIT_MS = 300;
 const LIMIT_PER_SECOND = 500;
 
-/** The times that coordinators took in one hour. */
+/** The request durations of one hour, as measured at the coordinators. */
 interface Hour {
   readonly hour: number;
   readonly requestsPerSecond: number;
@@ -46,13 +50,13 @@ interface Row extends LatencyByOperation {
 }
 
 interface LatencyScale {
-  /** The duration of an hour by the simulator's clock. */
+  /** The duration of one hour of the day in virtual time. */
   readonly hourMs?: number;
-  /** The mean duration of a sync. */
+  /** The mean duration of an fsync. */
   readonly syncMs?: number;
 }
 
-/** Runs the experiment. It takes some fifteen seconds. */
+/** Runs the latency experiment, which takes about 15 seconds. */
 export async function latency(
   options: ExperimentOptions,
   { hourMs = 3000, syncMs = SYNC_MS }: LatencyScale = {},
@@ -63,7 +67,7 @@ export async function latency(
       summarize(
         withLinkDelays(
           some.flatMap(({ durationsMs }) => durationsMs[operation]),
-          // The same delays for all hours, so that only the load differs.
+          // All hours get the same link delays, so that they differ only in their load.
           new Prng(options.seed).split('journeys'),
         ),
       );
@@ -80,7 +84,7 @@ export async function latency(
     requestsPerSecond,
     ...latenciesOf([{ hour, requestsPerSecond, durationsMs }]),
   }));
-  // These hours have the load for which the limit is meant, or more.
+  // The latency limit is checked for the hours whose load is at least the paper's request rate.
   const busyHours = hours.filter(({ requestsPerSecond }) => requestsPerSecond >= LIMIT_PER_SECOND);
   const limit = judgeLimit(latenciesOf(busyHours));
   const lines = [
@@ -145,19 +149,19 @@ async function runDay(options: ExperimentOptions, hourMs: number, syncMs: number
   return hours;
 }
 
-// --------------------------------------------------------------------------------------------- the limit
-
-/** Compares reads and writes with the paper's limit. Both must keep it. */
+/** Checks the p99.9 latency against the paper's limit, which both reads and writes must meet. */
 export function judgeLimit({ read, write }: LatencyByOperation) {
   const slowerOperation: LoadOperation = write.p999Ms >= read.p999Ms ? 'write' : 'read';
   const p999Ms = Math.max(read.p999Ms, write.p999Ms);
   return {
     limitMs: LIMIT_MS,
     requestsPerSecond: LIMIT_PER_SECOND,
-    /** The latency of the slower operation, which decides. */
+    /** The p99.9 latency of the slower operation, which decides the result. */
     p999Ms,
     slowerOperation,
-    /** How many times the measured latency fits into the limit. Less than 1: the limit is missed. */
+    /**
+     * The limit divided by the measured latency. A value below 1 means that the limit is exceeded.
+     */
     factor: round(LIMIT_MS / p999Ms),
     isKept: p999Ms <= LIMIT_MS,
   };
@@ -175,8 +179,6 @@ function describeLimit({
     ? `${measured}, ${factor.toFixed(1)}× lower than ${limit}.`
     : `${measured}, which exceeds ${limit}.`;
 }
-
-// -------------------------------------------------------------------------------------------- the report
 
 function columnsOf(operation: LoadOperation): string[] {
   return [`${operation}: mean ms`, `${operation}: p99.9 ms`];
@@ -197,8 +199,9 @@ function tableOf(rows: readonly Row[]): string[][] {
 }
 
 /**
- * Judges the shape of the curves, not their height, because the paper's disks and networks were different. The 99.9th percentile need
- * not follow the load: it depends mostly on slow links, which do not.
+ * Checks the shape of the curves but not their absolute values, because the paper's disks and
+ * networks were different. The p99.9 latency need not follow the load, because it is dominated by
+ * slow links, which are independent of the load.
  */
 function deviationsOf([high, low, all]: readonly Row[]): string[] {
   const deviations = loadOperations.flatMap((operation) => {

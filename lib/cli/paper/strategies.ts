@@ -1,14 +1,15 @@
 /**
- * The partitioning strategies that the paper compares (Dynamo §6.2). Clusters use the third one,
- * with the placement of `lib/core/ring/placement.ts`; the others are here for the experiments that
- * compare them.
+ * The three partitioning strategies for consistent hashing that the paper compares (Dynamo §6.2).
+ * Real clusters use the third, with the placement of `lib/core/ring/placement.ts`. This file exists
+ * only for the experiments.
  *
- * The hash space is that of a key hash's high half, from 0 to 2^32 - 1, and a circle.
+ * The hash space is the high half of a key's hash. It is a circle of the numbers from 0 to 2^32 -
+ * 1.
  *
  * Invariants:
  * 1. Every hash belongs to exactly one partition.
- * 2. Nodes have tokens, or partitions, in proportion to their weights, rounded down or up.
- * 3. The result is a function of the arguments.
+ * 2. Nodes get tokens or partitions in proportion to their weights, rounded down or up.
+ * 3. The result depends only on the arguments.
  */
 import { NODE_COUNT_MAX } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
@@ -17,31 +18,31 @@ import { PARTITION_COUNT_MAX, roundShares } from '../../sim/internal.ts';
 
 const HASH_COUNT = 2 ** 32;
 
-/** How a ring is cut into partitions, and in which order nodes follow on it. Plain data. */
+/** The division of a ring into partitions, and the order of the nodes on the ring. */
 export interface Partitioning {
   /**
-   * The last hash of each partition, in ascending order. It begins after the last hash of the one
-   * before.
+   * The last hash of each partition, in ascending order. A partition begins right after the last
+   * hash of the previous one.
    */
   readonly ends: Uint32Array;
-  /** The nodes that tokens, or partitions, belong to, clockwise: indexes of their weights. */
+  /** The node of each token or partition in clockwise order, as an index into the weights. */
   readonly nodes: Uint16Array;
-  /** For each partition the place in `nodes` at which its preference list begins. */
+  /** For each partition, the index in `nodes` at which its preference list begins. */
   readonly starts: Uint32Array;
 }
 
 interface TokenOptions {
-  /** One for each node, 0 or more, not all 0. */
+  /** The weight of each node. Weights are not negative, and at least one is positive. */
   readonly weights: readonly number[];
-  /** Tokens of all nodes together (S · T), at least 1. */
+  /** The total number of tokens of all nodes (S · T), which is at least 1. */
   readonly tokenCount: number;
-  /** Decides everything random. */
+  /** The seed of all random choices. */
   readonly seed: number;
 }
 
 /**
- * Strategy 1, "T random tokens per node and partition by token value": a partition ends at each
- * token.
+ * Implements strategy 1, "T random tokens per node and partition by token value". A partition ends
+ * at each token.
  */
 export function partitionByTokens({ weights, tokenCount, seed }: TokenOptions): Partitioning {
   const random = new Prng(seed);
@@ -51,10 +52,9 @@ export function partitionByTokens({ weights, tokenCount, seed }: TokenOptions): 
 }
 
 /**
- * Strategy 2, "T random tokens per node and equal sized partitions": a partition belongs to the
- * node of the first token clockwise from its end. With the same arguments the tokens are those of
- * {@link partitionByTokens}.
- *
+ * Implements strategy 2, "T random tokens per node and equal sized partitions". A partition belongs
+ * to the node of the first token clockwise from its end. For the same arguments, the tokens are the
+ * same as in {@link partitionByTokens}.
  * @param options `partitionCount` is Q, from 1 to {@link PARTITION_COUNT_MAX}.
  */
 export function partitionEvenly(
@@ -70,16 +70,18 @@ export function partitionEvenly(
   return { ends, nodes, starts };
 }
 
-/** Strategy 3, "Q/S tokens per node, equal-sized partitions", for any choice of owners. */
+/**
+ * Implements strategy 3, "Q/S tokens per node, equal-sized partitions", for a given assignment of
+ * partitions to nodes.
+ */
 export function partitionByOwners(owners: Uint16Array): Partitioning {
   return { ends: evenEnds(owners.length), nodes: owners, starts: indexes(owners.length) };
 }
 
 /**
- * Owners for strategy 3 as the paper has them: partitions are given out at random, without regard
- * to which are neighbours.
- *
- * @param weights One for each node, 0 or more, not all 0.
+ * Assigns partitions to nodes as in the paper's strategy 3: at random, without keeping adjacent
+ * partitions on different nodes.
+ * @param weights The weight of each node. At least one must be positive.
  * @param partitionCount Q, from 1 to {@link PARTITION_COUNT_MAX}.
  */
 export function drawOwners(
@@ -91,8 +93,8 @@ export function drawOwners(
 }
 
 /**
- * The first `count` distinct nodes clockwise from a partition, which keep its records. Fewer if
- * there are fewer.
+ * Returns the replica nodes of a partition, which are the first `count` distinct nodes clockwise
+ * from it. A smaller cluster gives a shorter list.
  */
 export function nodesOf(
   { nodes, starts }: Partitioning,
@@ -108,10 +110,8 @@ export function nodesOf(
 }
 
 /**
- * How much of the hash space each node keeps, as one of the first `replicationFactor` nodes of its
- * partitions' walks.
- *
- * @returns for each node a number from 0 to 1; together they are the number of copies
+ * Computes the fraction of the hash space for which each node stores a replica.
+ * @returns a number from 0 to 1 for each node. Their sum is the number of replicas per key.
  */
 export function keptShares(
   partitioning: Partitioning,
@@ -130,7 +130,10 @@ export function keptShares(
   return hashCounts.map((count) => count / HASH_COUNT);
 }
 
-/** Gives `count` tokens or partitions to nodes by weight, in random order. */
+/**
+ * Assigns `count` tokens or partitions to the nodes in proportion to their weights, in random
+ * order.
+ */
 function dealOut(weights: readonly number[], count: number, random: Prng): Uint16Array {
   const weightSum = weights.reduce((sum, weight) => sum + weight, 0);
   assert(weights.length <= NODE_COUNT_MAX && weightSum > 0, 'weights');
@@ -141,7 +144,9 @@ function dealOut(weights: readonly number[], count: number, random: Prng): Uint1
   return Uint16Array.from(random.shuffle(nodes));
 }
 
-/** The last hashes of partitions that are equal but for a hash. */
+/**
+ * Returns the last hash of each partition, for partitions whose sizes differ by at most one hash.
+ */
 function evenEnds(partitionCount: number): Uint32Array {
   assert(partitionCount >= 1 && partitionCount <= PARTITION_COUNT_MAX, 'number of partitions');
   return indexes(partitionCount).map(

@@ -1,10 +1,12 @@
 /**
- * Table 2 of the Dynamo paper (§6.4): latencies if clients choose the coordinator themselves, and if a load balancer sends
- * their requests to any node.
+ * Table 2 of the Dynamo paper (§6.4): the latency of client-driven coordination, in which the
+ * client chooses the coordinator, and of server-driven coordination, in which a load balancer picks
+ * any node.
  *
- * The time of the coordinators is measured in the simulator, with the real nodes and client library. The delays of the
- * links between application and coordinator are added afterwards. That is one link if the client chooses. Otherwise it is
- * one link to the load balancer, one to a random node, and one more if that node passes the request on.
+ * The coordinators' time is measured in the simulator, with the real nodes and client library. The
+ * link delays between application and coordinator are added afterwards. A client-driven request
+ * crosses one link. A server-driven request crosses one link to the load balancer, one to a random
+ * node, and a third if that node forwards it.
  */
 import { clientAddress, type RequestId } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
@@ -30,23 +32,29 @@ import {
 import { drawDelayMs } from './measure/slow-links.ts';
 
 const NODE_COUNT = 30;
-/** N. */
+/** The replication factor N. */
 const COPY_COUNT = 3;
-/** The time between two requests. Its value does not matter, because simulated nodes need no time for a request. */
+/**
+ * The time between two requests. Its value does not affect the result, because simulated nodes take
+ * no CPU time.
+ */
 const REQUEST_MS = 0.5;
-/** After this many requests the experiment yields, so that Ctrl-C works. */
+/** The experiment yields to the event loop after this many requests, so that Ctrl-C works. */
 const BATCH_COUNT = 500;
-/** The load balancer needs this time for a request, and again for its answer. */
+/** The time that the load balancer adds to a request, and again to its response. */
 const BALANCER_MS = 0.2;
 
-/** Latencies should be this many times lower with client-driven coordination. */
+/** The factors by which client-driven coordination is expected to lower the latency. */
 const goal = { mean: 2.1, p999: 2.2 } as const;
 
-/** The tasks of a coordinator. For `read` and `write` it is an owner of the key, for `read anywhere` a random node. */
+/**
+ * The kinds of request that are measured. A replica node of the key coordinates `read` and `write`,
+ * and a random node coordinates `read anywhere`.
+ */
 const tasks = ['read', 'write', 'read anywhere'] as const;
 type Task = (typeof tasks)[number];
 
-/** A row of the table. */
+/** A combination of routing method and operation, which gives one row of the table. */
 interface Way {
   readonly coordination: 'server-driven' | 'any node reads' | 'client-driven';
   readonly operation: LoadOperation;
@@ -95,7 +103,7 @@ const ways: readonly Way[] = [
 
 type Row = Pick<Way, 'coordination' | 'operation' | 'paper'> & Latency;
 
-/** How many times lower a latency is with client-driven coordination. */
+/** The server-driven latency divided by the client-driven latency. */
 interface Ratio {
   readonly operation: LoadOperation;
   readonly mean: number;
@@ -103,9 +111,8 @@ interface Ratio {
 }
 
 /**
- * Runs the experiment. It takes some twenty seconds.
- *
- * @param requestCount The number of requests in the simulator.
+ * Runs the coordination experiment, which takes about 20 seconds.
+ * @param requestCount The number of simulated requests.
  */
 export async function table2(
   options: ExperimentOptions,
@@ -138,7 +145,7 @@ export async function table2(
   };
 }
 
-/** Draws the time that a request travels between application and coordinator, there and back. */
+/** Samples the round-trip network delay between the application and the coordinator. */
 function drawTravelMs({ coordination }: Way, random: Prng): number {
   const isBalanced = coordination !== 'client-driven';
   const isHandedOn = coordination === 'server-driven' && !random.chance(COPY_COUNT / NODE_COUNT);
@@ -147,8 +154,6 @@ function drawTravelMs({ coordination }: Way, random: Prng): number {
   for (let link = 0; link < 2 * linkCount; link++) journeyMs += drawDelayMs(random);
   return journeyMs;
 }
-
-// ------------------------------------------------------------------------------------------ the simulator
 
 /** Measures how long coordinators take for each task. */
 async function measure(
@@ -166,7 +171,10 @@ async function measure(
   return cluster.finish();
 }
 
-/** A simulated cluster in which random nodes coordinate reads too. The client library would never ask them to. */
+/**
+ * A simulated cluster in which random nodes also coordinate reads. These reads are injected as
+ * messages, because the client library would choose a replica node.
+ */
 class MeasuredCluster {
   private readonly load: SimulatedLoad;
   private readonly durationsMs: Readonly<Record<Task, number[]>> = {
@@ -174,7 +182,7 @@ class MeasuredCluster {
     write: [],
     'read anywhere': [],
   };
-  /** The start times of the reads that random nodes coordinate. */
+  /** The start times of the in-flight reads that random nodes coordinate. */
   private readonly readsAnywhere = new Map<RequestId, number>();
   private nextRequestId = 1;
 
@@ -187,7 +195,7 @@ class MeasuredCluster {
     });
   }
 
-  /** Plans one more request. */
+  /** Schedules the next request. */
   request(task: Task, random: Prng): void {
     const { load } = this;
     if (task === 'read anywhere') {
@@ -199,12 +207,12 @@ class MeasuredCluster {
     load.request(task, random, REQUEST_MS, (durationMs) => this.durationsMs[task].push(durationMs));
   }
 
-  /** Runs until the next request is due. */
+  /** Runs the simulation until the next request is due. */
   run(): void {
     this.load.run();
   }
 
-  /** Waits for all answers. */
+  /** Runs the simulation until all requests have completed, and returns their durations. */
   finish(): Readonly<Record<Task, readonly number[]>> {
     this.load.finish();
     assert(this.readsAnywhere.size === 0, 'every read is answered');
@@ -241,8 +249,6 @@ class MeasuredCluster {
     this.durationsMs['read anywhere'].push(timeMs - startMs);
   };
 }
-
-// -------------------------------------------------------------------------------------------- the report
 
 function ratioOf(rows: readonly Row[], operation: LoadOperation): Ratio {
   const latencyOf = (coordination: Way['coordination']) =>

@@ -1,8 +1,9 @@
 /**
- * Section 6.3 of the Dynamo paper: how many versions of a shopping cart readers find, and why there is more than one.
+ * Section 6.3 of the Dynamo paper: how many versions (siblings) a read of a shopping cart returns.
  *
- * Runs in the simulator, over slow links. Nothing fails. A cart gets several versions when several programs change it at
- * the same time, without having seen each other's changes. The next change is based on all versions and leaves one.
+ * The experiment runs in the simulator, with slow links and no failures. A cart gets siblings when
+ * several writers update it concurrently. The next update is based on all siblings and replaces
+ * them with one version.
  */
 import { bucketPrefix, recordKey } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
@@ -15,22 +16,23 @@ import { drawDelayMs } from './measure/slow-links.ts';
 const NODE_COUNT = 10;
 const CART_COUNT = 10_000;
 const CART = new Uint8Array(100);
-/** The time between two changes, of any carts. */
+/** The time between two updates, over all carts. */
 const CHANGE_MS = 1;
-/** After this many changes the experiment yields, so that Ctrl-C works. */
+/** The experiment yields to the event loop after this many updates, so that Ctrl-C works. */
 const BATCH_COUNT = 500;
-/** The share of changes that several programs make at the same time to the same cart. */
+/** The fraction of updates in which several writers change the same cart concurrently. */
 const CONCURRENT_SHARE = 0.0005;
-/** There are two such programs, a third one with this probability, then a fourth one with the same, and so on. */
+/** A concurrent update has two writers, and gains each further writer with this probability. */
 const ONE_MORE_SHARE = 0.5;
 
 /**
- * The percentage of reads that find one version, two, three and four. The paper prints the last three a hundred times
- * smaller. Then all four are far from adding up to 100 %. Taken as shares of 1 the last three nearly fit.
+ * The paper's percentages of reads that return one, two, three and four versions. The paper prints
+ * the last three 100 times smaller, which leaves the total well short of 100%. Read as fractions of
+ * 1, they nearly add up.
  */
 const paper = [99.94, 0.057, 0.047, 0.009] as const;
 
-/** At least this percentage of reads should find one version. */
+/** The expected minimum percentage of reads that return one version. */
 const GOAL_PERCENT = 99.9;
 
 interface Row {
@@ -41,9 +43,8 @@ interface Row {
 }
 
 /**
- * Runs the experiment. It takes some ten seconds.
- *
- * @param changeCount The number of changes. Each begins with a read.
+ * Runs the sibling experiment, which takes about ten seconds.
+ * @param changeCount The number of updates, each of which begins with a read.
  */
 export async function versions(
   options: ExperimentOptions,
@@ -91,11 +92,11 @@ function drawProgramCount(random: Prng): number {
   return count;
 }
 
-/** The carts, and the programs that change them. */
+/** A simulated cluster with shopping carts, and the writers that update them. */
 class Shop {
   private readonly load: SimulatedLoad;
   private readonly random: Prng;
-  /** The number of reads, by how many versions they found. */
+  /** The number of reads, keyed by the number of versions that they returned. */
   private readonly counts = new Map<number, number>();
 
   constructor(seed: number) {
@@ -103,7 +104,10 @@ class Shop {
     this.random = new Prng(seed).split('links');
   }
 
-  /** Plans a change: the programs read the cart at the same time, and each writes its own changed version. */
+  /**
+   * Schedules an update in which the writers read the cart concurrently and each writes its own
+   * version.
+   */
   change(cart: number, programCount: number): void {
     const { world, nextMs } = this.load;
     const key = recordKey(bucketPrefix('carts'), `${cart}`);
@@ -113,12 +117,15 @@ class Shop {
     this.load.nextMs += CHANGE_MS;
   }
 
-  /** Runs until the next change is due. */
+  /** Runs the simulation until the next update is due. */
   run(): void {
     this.load.run();
   }
 
-  /** Waits for all answers. @returns the number of reads, by how many versions they found */
+  /**
+   * Runs the simulation until all requests have completed.
+   * @returns the number of reads, keyed by the number of versions that they returned
+   */
   finish(): ReadonlyMap<number, number> {
     this.load.finish();
     return this.counts;
@@ -138,7 +145,8 @@ class Shop {
         preferred: null,
         lastWriterWins: false,
       };
-      // The answer travels to the program, and the write travels back.
+      // The write arrives after two link delays, one for the read's response and one for the write
+      // itself.
       const writeMs = world.nowMs + drawDelayMs(random) + drawDelayMs(random);
       world.at(writeMs, () => client.startPut(partition, key, write, settings, () => {}, onFailed));
     };
@@ -153,8 +161,6 @@ class Shop {
   }
 }
 
-// -------------------------------------------------------------------------------------------- the report
-
 function rowsOf(counts: ReadonlyMap<number, number>): Row[] {
   const total = [...counts.values()].reduce((sum, count) => sum + count, 0);
   return [...counts]
@@ -167,7 +173,10 @@ function rowsOf(counts: ReadonlyMap<number, number>): Row[] {
     }));
 }
 
-/** Judges only the shape of the distribution, because the paper does not say how many programs there were. */
+/**
+ * Checks only the shape of the distribution, because the paper does not say how many concurrent
+ * writers it had.
+ */
 function deviationsOf(rows: readonly Row[]): string[] {
   const [one, ...more] = rows;
   return [

@@ -1,4 +1,7 @@
-/** The types that all commands of the prompt share: their target, their arguments and their answers. */
+/**
+ * The types that all REPL commands share: the cluster that they act on, their arguments and their
+ * output.
+ */
 import type { Key } from '../../core/base/key.ts';
 import type {
   ClusterRing,
@@ -11,7 +14,7 @@ import type {
 import type { QueueSource } from '../../jobs/find-queues.ts';
 import { InputError } from '../../terminal/exit.ts';
 
-/** A map or bucket with text for values. */
+/** A map or a bucket as the REPL accesses it, with strings as values. */
 export interface Entries {
   get(key: string): Promise<{ readonly siblings: readonly string[]; readonly context: string }>;
   set(key: string, value: string): Promise<{ readonly context: string | undefined }>;
@@ -22,34 +25,34 @@ export interface Entries {
   ): Promise<{ readonly context: string | undefined }>;
   delete(key: string): Promise<void>;
   keys(options: { readonly prefix: string; readonly limit: number }): AsyncIterable<Key>;
-  /** Lists keys by an index. A bucket has none. */
+  /** Lists keys by a secondary index. Only maps have this method. */
   find?(index: string, value: string | undefined, limit: number): AsyncIterable<Key>;
-  /** Tells of each change from now on. A bucket cannot. */
+  /** Yields each later change to the keys with a prefix. Only maps have this method. */
   watch?(prefix: string): AsyncGenerator<SeenChange, void, void>;
 }
 
-/** An item after a change. */
+/** The state of a watched item after a change. */
 export interface SeenChange {
   readonly key: string;
-  /** `null` if it is gone. */
+  /** The item's new value, or `null` if the item no longer exists. */
   readonly value: string | null;
 }
 
-/** Where a prompt reads and writes. */
+/** Identifies the map or bucket that the REPL reads and writes. */
 export interface EntryPlace {
   readonly kind: 'map' | 'bucket';
   readonly name: string;
 }
 
-/** A cluster as the prompt sees it. */
+/** The part of a cluster that the REPL commands use. */
 export interface ShellTarget {
   readonly nodeIds: readonly string[];
-  /** The map or bucket that is open when the prompt begins. */
+  /** The map or bucket that is selected when the REPL starts. */
   readonly entries: Entries;
   open(place: EntryPlace): Entries;
   buckets(): Promise<readonly string[]>;
   maps(): Promise<readonly string[]>;
-  /** The maps in which job queues are looked for. */
+  /** The source of the maps in which the job commands look for queues. */
   readonly queues: QueueSource;
   readonly network: {
     partition(groups: readonly (readonly string[])[]): Promise<void>;
@@ -76,15 +79,21 @@ export interface ShellTarget {
   backup(folder: string): Promise<{ readonly path: string; readonly bytes: number }>;
 }
 
-/** A part of the terminal that shows changes as they happen. */
+/** An area of the terminal for output that is updated live. */
 export interface Screen {
-  /** Replaces the shown lines, and waits a moment. @returns `false` if the person has ended the display */
+  /**
+   * Replaces the displayed lines, and waits for the refresh interval.
+   * @returns `false` if the user has stopped the live view
+   */
   show(lines: readonly string[]): Promise<boolean>;
-  /** Erases the shown lines. */
+  /** Erases the displayed lines. */
   clear(): void;
 }
 
-/** The answer of a command: `text` for people, `result` for `--json`. */
+/**
+ * The output of a REPL command. `text` is printed for the user, and `result` is included in
+ * `--json`.
+ */
 export interface Answer {
   readonly text: readonly string[];
   readonly result: unknown;
@@ -94,23 +103,27 @@ export interface Answer {
 
 export interface ShellCommand {
   /**
-   * The words after the name, as `help` shows them, with brackets around those that may be missing. The last word takes the
-   * rest of the line, and settings such as `loss=NUMBER` are one word. @default there are none
+   * The command's arguments as `help` shows them, with optional ones in brackets. The last argument
+   * takes the rest of the line, and settings such as `loss=NUMBER` together count as one argument.
+   * By default, a command has no arguments.
    */
   readonly usage?: string;
   readonly about: string;
   run(...words: string[]): Promise<Answer>;
 }
 
-/** Commands by their names, in the order in which `help` lists them. */
+/** REPL commands by name, in the order in which `help` lists them. */
 export type ShellCommands = Readonly<Record<string, ShellCommand>>;
 
-/** @param result The value for `--json`, if scripts rely on one that differs from the text. */
+/**
+ * Returns the output of a command that prints one line.
+ * @param result The value for `--json`, if scripts rely on one that differs from the text.
+ */
 export function done(text: string, result = text): Answer {
   return { text: [text], result };
 }
 
-/** The error for a command that has the wrong arguments. */
+/** Returns the error for a command that was given invalid arguments. */
 export function usageError(name: string, usage = ''): InputError {
   return new InputError(`Invalid arguments. Usage: ${name} ${usage}`.trimEnd());
 }

@@ -1,4 +1,7 @@
-/** Commands of the prompt that read and write. They remember the context of each key that was read, for the next `put`. */
+/**
+ * The REPL commands that read and write keys. They remember the context of each key that was read
+ * or written, and the next `put` of that key uses it.
+ */
 
 import type { Key } from '../../core/base/key.ts';
 import { InputError } from '../../terminal/exit.ts';
@@ -14,16 +17,19 @@ import {
   usageError,
 } from './command.ts';
 
-/** The prompt remembers the contexts of this many keys, the latest ones. */
+/** The number of most recently used keys whose contexts the REPL remembers. */
 const CONTEXT_COUNT_MAX = 1000;
 
-/** `keys` lists this many. */
+/** The maximum number of keys that `keys` and `find` list. */
 const KEY_COUNT_MAX = 1000;
 
-/** Changes that `watch` shows at once. */
+/** The number of most recent changes that `watch` displays. */
 const CHANGE_COUNT = 10;
 
-/** `set`, `get`, `put`, `delete`, `keys`, `find`, `watch`, `use`, `buckets` and `maps`. */
+/**
+ * Creates the commands `set`, `get`, `put`, `delete`, `keys`, `find`, `watch`, `use`, `buckets` and
+ * `maps`.
+ */
 export function entryCommands(target: ShellTarget, screen: Screen | null): ShellCommands {
   const { buckets, maps } = target;
   let { entries } = target;
@@ -126,7 +132,7 @@ export function entryCommands(target: ShellTarget, screen: Screen | null): Shell
   };
 }
 
-/** Shows the last changes until the person ends that. */
+/** Displays the most recent changes live, until the user stops the view. */
 async function showChanges(
   changes: AsyncGenerator<SeenChange, void, void>,
   screen: Screen,
@@ -153,7 +159,10 @@ async function showChanges(
   return { text: textOf(), result: seen };
 }
 
-/** @param more Said if there are more keys than are listed. */
+/**
+ * Returns the output for a list of keys.
+ * @param more The line that is appended if the list is truncated.
+ */
 async function list(found: AsyncIterable<Key>, more: string): Promise<Answer> {
   const keys: string[] = [];
   for await (const key of found) {
@@ -164,7 +173,10 @@ async function list(found: AsyncIterable<Key>, more: string): Promise<Answer> {
   return { text: keys.length === 0 ? ['(none)'] : text, result: shown };
 }
 
-/** Finds out what `use NAME` means: a map, unless only a bucket has that name. */
+/**
+ * Resolves the arguments of `use`. A name without a kind means a map, unless only a bucket has that
+ * name.
+ */
 async function findPlace(
   first: string,
   second: string | undefined,

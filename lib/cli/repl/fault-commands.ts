@@ -1,11 +1,12 @@
-/** Commands of the prompt that kill nodes and make links fail. */
+/**
+ * The REPL commands for fault injection, which kill nodes, partition the network and degrade links.
+ */
 import { InputError } from '../../terminal/exit.ts';
 import { done, type ShellCommand, type ShellCommands, type ShellTarget } from './command.ts';
 import { parseSettings } from './settings.ts';
 
 /**
- * `kill`, `restart`, `wipe`, `partition`, `heal` and `link`.
- *
+ * Creates the commands `kill`, `restart`, `wipe`, `partition`, `heal` and `link`.
  * @param injected Receives the network faults of this session for `status`, because the cluster
  * cannot list them. The key names the partition or the link, and the value has its settings.
  */

@@ -3,7 +3,9 @@ import { Help } from 'commander';
 import { HELP_COLUMNS } from '../../terminal/help-format.ts';
 import type { Answer, ShellCommands } from './command.ts';
 
-/** The column in which descriptions begin. A longer usage gets a line of its own. */
+/**
+ * The column in which descriptions begin. A usage that extends past it is printed on its own line.
+ */
 const ABOUT_COLUMN = 25;
 
 const NOTES = [
@@ -11,7 +13,10 @@ const NOTES = [
   '`set "green tea" 2`. Press Tab to complete a command or a node ID.',
 ];
 
-/** @param sections The commands, by the heading under which they are listed. */
+/**
+ * Formats the list of REPL commands.
+ * @param sections The commands, keyed by the heading under which they are listed.
+ */
 export function formatHelp(sections: Readonly<Record<string, ShellCommands>>): Answer {
   const text = Object.entries(sections).flatMap(([heading, commands]) => [
     `${heading}:`,

@@ -1,7 +1,8 @@
 /**
- * The answers of the prompt about job queues.
+ * The implementation of the REPL's job queue commands, which list, show and change jobs.
  *
- * Invariant: no text of a job reaches the terminal with control characters in it. Errors may quote anything.
+ * Invariant: control characters in a job's data are escaped before they reach the terminal, because
+ * tasks and error messages can contain arbitrary text.
  */
 
 import { environmentOf } from '../../api/map/internal.ts';
@@ -27,14 +28,17 @@ import { InputError } from '../../terminal/exit.ts';
 import { formatCount, formatTable, plural } from '../../terminal/output.ts';
 import type { Answer } from './command.ts';
 
-/** Jobs of each state that `jobs QUEUE` lists, and those that `jobs QUEUE STATE` does. */
+/**
+ * The number of jobs that `jobs QUEUE` lists for each state, and the number that `jobs QUEUE STATE`
+ * lists.
+ */
 const [FEW_COUNT, MANY_COUNT] = [5, 100];
-/** Characters of a task, an error or a result in a list. */
+/** The maximum number of characters of a task, an error or a result in a list of jobs. */
 const TEXT_LENGTH = 100;
-/** Queues that an error names. */
+/** The maximum number of queues that the error for an unknown queue lists. */
 const NAMED_COUNT_MAX = 10;
 
-/** Why a change may leave a job as it is. */
+/** For each operation, the possible reasons why it did not change a job. */
 const exceptions: Readonly<Record<JobChange, string>> = {
   retry: 'the job does not exist, is running, or is done',
   cancel: 'the job does not exist, or is already dead or done',
@@ -74,7 +78,10 @@ export async function showQueue(source: QueueSource, name: string): Promise<Answ
   };
 }
 
-/** Unlike a survey, this reads on until it has enough. So it finds the few failed jobs among a million. */
+/**
+ * Lists the jobs in one state. Unlike a survey, it scans until it has found enough, so it finds a
+ * few failed jobs among a million others.
+ */
 export async function showState(source: QueueSource, name: string, word: string): Promise<Answer> {
   const queue = await openQueue(source, name);
   const state = checkState(word);
@@ -99,7 +106,8 @@ export async function showJob(source: QueueSource, name: string, id: string): Pr
     );
   }
   const { wallMs } = environmentOf(queue.jobs).time;
-  // A job that repeats goes on after its last attempt, and leaves a dead one of the same id.
+  // A recurring job continues after its last attempt has failed, so the dead-letter queue may have
+  // an entry with the same ID.
   const letter = job.state === 'dead' ? undefined : await queue.dead.get(id);
   const dead = letter && listedJob(id, letter, wallMs);
   const earlier = dead === undefined ? [] : ['', ...formatWhole(dead, wallMs)];
@@ -146,19 +154,17 @@ export async function changeJobs(
   return { text, result: { count, unchanged } };
 }
 
-// ------------------------------------------------------------------------------------------- what was typed
-
 async function openQueue(source: QueueSource, name: string): Promise<JobQueue<unknown>> {
   await checkQueue(source, name);
   return new JobQueue(source, name);
 }
 
-/** @throws {InputError} with the names that there are */
+/** @throws {InputError} if the queue does not exist. The message suggests existing queues. */
 async function checkQueue(source: QueueSource, name: string): Promise<void> {
   try {
     if (await isQueue(source, name)) return;
   } catch (error) {
-    // No map can have this name.
+    // A name that is invalid for a map is reported like any other unknown queue.
     if (!isRingletError(error, 'RINGLET_OPTION_INVALID')) throw error;
   }
   const names = await findQueues(source);
@@ -172,7 +178,7 @@ async function checkQueue(source: QueueSource, name: string): Promise<void> {
   throw new InputError(`There is no queue ${quoted(shorten(name))}. ${hint}`);
 }
 
-/** @throws {InputError} */
+/** @throws {InputError} if the word is not a job state */
 function checkState(word: string): JobState {
   const state = jobStates.find((one) => one === word);
   if (state !== undefined) return state;
@@ -181,8 +187,6 @@ function checkState(word: string): JobState {
     `Unknown job state ${quoted(shorten(word))}. Use one of ${states}. To show a single job, use \`job QUEUE ID\`.`,
   );
 }
-
-// ------------------------------------------------------------------------------------------- what is shown
 
 function formatQueues(surveys: readonly (readonly [name: string, survey: Survey])[]): string[] {
   const rows = surveys.map(([name, { stats, cutStates }]) => {
@@ -207,7 +211,7 @@ function formatQueues(surveys: readonly (readonly [name: string, survey: Survey]
   ];
 }
 
-/** One line for the job, and one for each of its texts. */
+/** Formats a job as a summary line, plus one line each for its task, progress, error and result. */
 function formatJob(job: JobSummary, wallMs: number): string[] {
   const attempts = job.attempts === 0 ? [] : [plural(job.attempts, 'attempt')];
   const notes = [describeTime(job, wallMs), ...attempts, ...describeOptions(job)];
@@ -235,7 +239,7 @@ function formatWhole(whole: ListedJob<unknown>, wallMs: number): string[] {
   );
 }
 
-/** A name as it can be typed. */
+/** Formats a name so that it can be typed as a command argument, with quotes only if necessary. */
 function wordOf(name: string): string {
   const isPlain = /^(?!["']|state=)\S+$/.test(name) && printable(name) === name;
   return isPlain ? name : quoted(name);

@@ -1,9 +1,12 @@
-/** Commands of the prompt for job queues. The first one that runs loads the code of queues, so the prompt starts without it. */
+/**
+ * The REPL commands for job queues. The job queue's code is loaded on first use, so that it does
+ * not slow down the REPL's startup.
+ */
 import type { JobChange } from '../../jobs/job-text.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { type ShellCommand, type ShellCommands, type ShellTarget, usageError } from './command.ts';
 
-/** `jobs`, `job` and the commands that start with `job-`. */
+/** Creates the commands `jobs` and `job`, and those that start with `job-`. */
 export function jobCommands({ queues }: ShellTarget): ShellCommands {
   const load = () => import('./job-answers.ts');
   const changing = (change: JobChange, about: string): ShellCommand => ({
@@ -62,12 +65,19 @@ export function jobCommands({ queues }: ShellTarget): ShellCommands {
   };
 }
 
-/** Splits the words of a command anew, because each of them may stand in quotes. The quotes stay. */
+/**
+ * Splits a command's arguments again, because any of them may be a quoted string with spaces. The
+ * quotes are kept.
+ */
 function splitNames(words: readonly string[]): string[] {
   return words.join(' ').match(/(?:"(?:[^"\\]|\\.)*"|'[^']*')(?!\S)|\S+/gs) ?? [];
 }
 
-/** As for keys: double quotes have JSON, single ones plain text. @throws {InputError} */
+/**
+ * Removes the quotes from an argument. As for keys, double quotes enclose a JSON string and single
+ * quotes enclose literal text.
+ * @throws {InputError} if a double-quoted argument is not valid JSON
+ */
 function unquote(word: string): string {
   if (/^'.*'$/s.test(word)) return word.slice(1, -1);
   if (!word.startsWith('"')) return word;

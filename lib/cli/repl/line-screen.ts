@@ -1,22 +1,27 @@
-/** The part of the terminal below the prompt, where a command shows changes as they happen. */
+/**
+ * The live view of the REPL: the area below the command line in which a command updates its output.
+ */
 import { clearScreenDown, type Interface, moveCursor } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
 import type { Screen } from './command.ts';
 
-/** The pause between two updates. */
+/** The interval between two updates of the live view. */
 const REFRESH_MS = 250;
 
 /**
- * Shows lines below the last command, and replaces them by new ones. It ends when the person types the next line, which
- * is then run as a command, and on Ctrl-C or the end of the input.
+ * Displays lines below the last command and redraws them in place. The view stops on Ctrl-C, at the
+ * end of the input, or when the user enters a line, which then runs as the next command.
  */
 export class LineScreen implements Screen {
   private readonly lines: Interface;
   private readonly closed: AbortSignal;
   private height = 0;
-  /** Ends the display. `null`: nothing is shown. */
+  /** The controller that stops the live view, or `null` if no view is active. */
   private end: AbortController | null = null;
-  /** The typed line stands below the shown lines, and is erased together with them. */
+  /**
+   * Stops the view when the user enters a line. That line is below the view, so it is erased
+   * together with it.
+   */
   private readonly onLine = () => {
     this.height++;
     this.end?.abort();
@@ -40,7 +45,10 @@ export class LineScreen implements Screen {
     return !signal.aborted;
   }
 
-  /** Ends the display. @returns `false` if nothing was shown */
+  /**
+   * Stops the live view.
+   * @returns `false` if no view was active
+   */
   interrupt(): boolean {
     this.end?.abort();
     return this.end !== null;

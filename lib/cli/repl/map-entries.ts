@@ -1,4 +1,4 @@
-/** A map as the prompt reads and writes it: with the methods of a bucket. */
+/** Adapts a map to the bucket-like interface through which the REPL reads and writes. */
 import { formatItemKey, parseIndexValue, parseItemKey } from '../../core/base/json-form.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { isRingletError } from '../../core/errors.ts';
@@ -7,10 +7,13 @@ import { InputError } from '../../terminal/exit.ts';
 import type { Entries } from './command.ts';
 import { bytesOfTyped, isJsonValue, shownValue } from './map-values.ts';
 
-/** Items of a map that show how its program writes them. */
+/** The number of items that are sampled to detect whether the map stores JSON or plain text. */
 const SAMPLE_COUNT = 8;
 
-/** @param map It has the codec `bytes`. */
+/**
+ * Wraps a map for the REPL.
+ * @param map A map that was opened with the `bytes` codec.
+ */
 export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
   let isPlain: Promise<boolean> | null = null;
   const encode = async (text: string) => {
@@ -26,7 +29,10 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
       const key = itemOfName(name);
       return { context: await map.set(key, await encode(text)) };
     },
-    /** Refuses to replace what was not read here. A map cannot keep both. */
+    /**
+     * Writes with compare-and-set. A map has no siblings, so the write is rejected if it would
+     * replace a value that this session has not read.
+     */
     async put(name, text, { context }) {
       const key = itemOfName(name);
       const { value: present, version } = await map.entry(key);
@@ -56,7 +62,10 @@ export function mapEntries(map: ClusterMap<Uint8Array>): Entries {
   };
 }
 
-/** True if a program keeps text in the map that is no JSON. While some items cannot be read, JSON is assumed. */
+/**
+ * True if a sample of the map's values contains one that is not JSON. If the items cannot be read,
+ * JSON is assumed.
+ */
 async function hasPlainText(map: ClusterMap<Uint8Array>): Promise<boolean> {
   try {
     for await (const value of map.values({ limit: SAMPLE_COUNT })) {
@@ -69,8 +78,8 @@ async function hasPlainText(map: ClusterMap<Uint8Array>): Promise<boolean> {
 }
 
 /**
- * A key in one word: its text, or JSON as in an export, such as `["ann","order:7"]` for a key in a
- * group.
+ * Formats a key as one word: either its plain text, or JSON as in an export, such as
+ * `["ann","order:7"]` for a key in a group.
  */
 export function nameOfItem(key: ItemKey): string {
   if (typeof key === 'string' && !/^[[{"]|\s/.test(key)) return key;
@@ -78,7 +87,7 @@ export function nameOfItem(key: ItemKey): string {
   return formatItemKey(key).replace(/\s/g, escaped);
 }
 
-/** The inverse of {@link nameOfItem}. */
+/** Parses a key in the format of {@link nameOfItem}. */
 function itemOfName(name: string): ItemKey {
   if (!/^[[{"]/.test(name)) return name;
   try {

@@ -1,20 +1,26 @@
 /**
- * Values of a map as a person types and reads them.
+ * Converts map values between their stored bytes and the text that a user types or reads in the
+ * REPL.
  *
- * Invariant: programs that open the map without a codec can read whatever is typed, because text that is no JSON becomes a
- * JSON string. What is shown can be typed again and gives the same value.
+ * Invariant: an application that opens the map with the default codec can read every typed value,
+ * because text that is not JSON is stored as a JSON string. A displayed text value can be typed
+ * again and gives the same value.
  */
 
 import { textOf } from '../../core/base/json-form.ts';
 
 const encoder = new TextEncoder();
 
-/** @param isPlain The map's values are text that is no JSON: its program has another codec. */
+/**
+ * Encodes a typed value as the bytes to store.
+ * @param isPlain True if the map's application uses a codec other than JSON, so the text is stored
+ * verbatim.
+ */
 export function bytesOfTyped(text: string, isPlain: boolean): Uint8Array {
   return encoder.encode(isPlain || isJson(text) ? text : JSON.stringify(text));
 }
 
-/** Text, JSON in one line, or bytes in hex. */
+/** Formats a stored value as plain text, as JSON, or in hexadecimal if it is binary. */
 export function shownValue(bytes: Uint8Array): string {
   const text = textOf(bytes);
   if (text === null) return `${Buffer.from(bytes).toString('hex')} (hex)`;
@@ -24,7 +30,7 @@ export function shownValue(bytes: Uint8Array): string {
   return isJson(value) ? text : value;
 }
 
-/** True if a program that opens the map without a codec can read the value. */
+/** True if the value is JSON, so that an application can read it with the default codec. */
 export function isJsonValue(bytes: Uint8Array): boolean {
   const text = textOf(bytes);
   return text !== null && isJson(text);

@@ -1,4 +1,7 @@
-/** Commands of the prompt that change the ring: one change at a time, or several together as a plan. */
+/**
+ * The REPL commands for membership changes. A change starts immediately, unless it is being
+ * collected with others in a plan.
+ */
 import type { JoinOptions, RingPlan, RingPreview, RingTransition } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { formatTable, plural, round } from '../../terminal/output.ts';
@@ -11,21 +14,27 @@ import {
 } from './command.ts';
 import { parseSettings, parseValue } from './settings.ts';
 
-/** Adds a change to a plan. */
+/** A function that adds one change to a ring plan. */
 type PlanStep = (plan: RingPlan) => RingPlan;
 
 /**
- * `join`, `leave`, `replace`, `remove`, `weight` and `rack`; `plan`, `preview`, `commit` and `discard`.
- *
- * @param onCommit Called with each change that is started.
+ * Creates the commands `join`, `leave`, `replace`, `remove`, `weight`, `rack`, `plan`, `preview`,
+ * `commit` and `discard`.
+ * @param onCommit Receives each ring change when it starts.
  */
 export function planCommands(
   target: ShellTarget,
   onCommit: (change: RingTransition) => void,
 ): ShellCommands {
-  /** Changes that wait for `commit`. `null`: there is no plan, and each change starts at once. */
+  /**
+   * The changes that are waiting for `commit`, or `null` if no plan is open and changes start
+   * immediately.
+   */
   let steps: readonly PlanStep[] | null = null;
-  /** Creates a new plan each time, because a plan can be committed only once, even if that fails. */
+  /**
+   * Builds a new plan on each call, because a plan can be committed only once, even if the commit
+   * fails.
+   */
   const planOf = (some: readonly PlanStep[]): RingPlan =>
     some.reduce((plan, step) => step(plan), target.plan());
   const stepsBegun = (): readonly PlanStep[] => {
@@ -59,7 +68,7 @@ export function planCommands(
       const step: PlanStep = (plan) => collect(plan, ...given);
       if (steps === null) return commit([step]);
       const more = [...steps, step];
-      // Check the change now, before it becomes part of the plan.
+      // Building the plan validates the new change before it is added.
       planOf(more);
       steps = more;
       return done(
@@ -148,7 +157,9 @@ function parseJoinOptions(text: string): JoinOptions {
   );
 }
 
-/** The name of a rack is text, even if it looks like a number. */
+/**
+ * Parses a rack name, which stays a string even if it looks like a number. `none` means no rack.
+ */
 function parseRack(name: string): string | null {
   return name === 'none' ? null : name;
 }
@@ -168,7 +179,7 @@ function describePreview(preview: RingPreview): string[] {
   ];
 }
 
-/** Rounds down, so that only a perfect share is shown as 100%. */
+/** Formats a fraction as a percentage. It rounds down, so that only exactly 1 is shown as 100%. */
 function percent(share: number): string {
   return `${Math.floor(share * 1000) / 10}%`;
 }

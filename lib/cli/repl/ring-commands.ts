@@ -1,4 +1,7 @@
-/** Commands of the prompt that show the ring and control its last change. */
+/**
+ * The REPL commands that show the ring and control its latest change, and those that freeze and
+ * thaw a node.
+ */
 import type { ClusterRing, RingTransfer, RingTransition } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { formatTable, plural } from '../../terminal/output.ts';
@@ -21,20 +24,19 @@ const transferResults = { paused: 'paused', resumed: 'resumed', canceled: 'cance
 
 type Outcome = keyof typeof changeResults;
 
-/** `transfers` lists this many copies, and counts the others. */
+/** The maximum number of transfers that `transfers` lists. The rest are only counted. */
 const TRANSFER_COUNT_MAX = 16;
 
 /**
- * `pause`, `resume` and `cancel`; `ring`, `transfers` and `wait`.
- *
- * @param lastChange The change that they control. `null`: there is none.
+ * Creates the commands `pause`, `resume`, `cancel`, `ring`, `transfers` and `wait`.
+ * @param lastChange Returns the ring change that the commands control, or `null` if there is none.
  */
 export function changeCommands(
   target: ShellTarget,
   screen: Screen | null,
   lastChange: () => RingTransition | null,
 ): ShellCommands {
-  /** Acts on the copy of one partition to one node. */
+  /** Applies an action to the transfer of one partition to one node. */
   const control = async (
     id: string,
     partition: string,
@@ -59,7 +61,7 @@ export function changeCommands(
       `partition ${partition} of ${id} ${transferResults[outcome]}`,
     );
   };
-  /** Acts on the last change as a whole. */
+  /** Applies an action to the latest ring change as a whole. */
   const controlLast = async (
     outcome: Outcome,
     act: (change: RingTransition) => Promise<void>,
@@ -69,7 +71,10 @@ export function changeCommands(
     await act(change);
     return done(`ring change ${outcome}`, `the last change ${changeResults[outcome]}`);
   };
-  /** Fails if a script would wait for ever: what the change needs could only be done by the script's next line. */
+  /**
+   * Throws if `wait` would block a script forever, because the change is paused or needs a node
+   * that is down.
+   */
   const checkMoves = async (change: RingTransition): Promise<void> => {
     const { waitingFor, isPaused } = await change.progress();
     if (isPaused) throw new InputError('The ring change is paused. Run `resume` before `wait`.');
@@ -131,7 +136,7 @@ export function changeCommands(
       async run() {
         const change = lastChange();
         if (change === null) return done(NOTHING_CHANGED, NOTHING_CHANGED_RESULT);
-        // A person sees what the change waits for, and may stop waiting.
+        // An interactive user sees what the change is waiting for, and can stop waiting.
         const seen = await follow(screen, async () => {
           const answer = await describeTransfers(change);
           return { ...answer, text: [answer.text[0]!, 'press Enter to stop waiting'] };
@@ -146,11 +151,14 @@ export function changeCommands(
 }
 
 interface ProgressAnswer extends Answer {
-  /** True if it will not change any more. */
+  /** True if the output is final and needs no more updates. */
   readonly isDone: boolean;
 }
 
-/** Shows an answer as it changes, until it is done or the person ends it. Without a screen it is read once. */
+/**
+ * Refreshes an output in the live view until it is final or the user stops it. Without a screen,
+ * the output is read once.
+ */
 async function follow(
   screen: Screen | null,
   readAnswer: () => Promise<ProgressAnswer>,
@@ -182,7 +190,7 @@ async function describeTransfers(change: RingTransition): Promise<ProgressAnswer
   ]);
   const left = transfers.filter(({ state }) => state !== 'copied' && state !== 'done');
   const rows = left
-    // Show the transfers that have begun first.
+    // Transfers that have started are listed before those that are waiting.
     .toSorted((a, b) => Number(a.state === 'waiting') - Number(b.state === 'waiting'))
     .slice(0, TRANSFER_COUNT_MAX)
     .map(({ to, partition, source, recordCount, bytes, state }) => [
@@ -198,7 +206,10 @@ async function describeTransfers(change: RingTransition): Promise<ProgressAnswer
   return { text, result: { ...progress, transfers }, isDone: stage === 'done' };
 }
 
-/** `freeze` and `thaw`. For compatibility, `pause NODE` and `resume NODE` do the same. */
+/**
+ * Creates the commands `freeze` and `thaw`. For compatibility, `pause NODE` and `resume NODE` do
+ * the same.
+ */
 export function freezeCommands(target: ShellTarget): Record<'freeze' | 'thaw', ShellCommand> {
   return {
     freeze: {

@@ -1,7 +1,10 @@
-/** Settings as they are typed at the prompt: `latencyMs=40 loss=0.01`. */
+/** Parses the settings of REPL commands, such as `latencyMs=40 loss=0.01`. */
 import { InputError } from '../../terminal/exit.ts';
 
-/** Parses settings. The part of the cluster that gets them checks their names and ranges. */
+/**
+ * Parses `name=value` pairs. Their names and ranges are validated by the cluster method that
+ * receives them.
+ */
 export function parseSettings(
   text: string,
   parse: (value: string, name: string) => unknown = parseValue,
@@ -19,7 +22,7 @@ export function parseSettings(
   return Object.fromEntries(settings);
 }
 
-/** Parses `true`, `false` and numbers. Any other text stays as it is. */
+/** Parses `true`, `false` and numbers. Any other text is returned unchanged. */
 export function parseValue(value: string): unknown {
   if (value === 'true' || value === 'false') return value === 'true';
   const number = Number(value);

@@ -1,4 +1,7 @@
-/** The prompt without its terminal: finds the command of a line, checks its words and runs it. */
+/**
+ * The command interpreter of the REPL. It looks up the command of an input line, validates the
+ * arguments and runs it. Reading from the terminal is left to `lib/cli/start.ts`.
+ */
 import { suggestion } from '../../core/base/suggestion.ts';
 import { messageOf } from '../../core/errors.ts';
 import type { RingTransition } from '../../index.ts';
@@ -21,31 +24,38 @@ import { viewCommands } from './view-commands.ts';
 
 export interface Shell {
   /**
-   * Runs one line.
-   *
-   * @throws {InputError} if there is no such command, or its words are wrong
-   * @throws {RingletError} if the cluster refuses or fails
+   * Runs one input line.
+   * @throws {InputError} if the command is unknown or its arguments are invalid
+   * @throws {RingletError} if the cluster rejects or fails the operation
    */
   execute(line: string): Promise<Answer>;
-  /** Completes the last word of a line. Returns the candidates, each followed by a space, and the word, for readline. */
+  /**
+   * Completes the last word of a line for readline. Returns the candidates, each with a trailing
+   * space, and that word.
+   */
   complete(line: string): [candidates: string[], word: string];
 }
 
 /**
- * Creates a shell for a cluster. It remembers the context of each key that was read, for the next `put`.
- *
- * @param screen Where `transfers`, `wait` and `ring watch` show changes as they happen. Without it they answer once.
+ * Creates a REPL interpreter for a cluster. It remembers the context of each key that was read, for
+ * the next `put`.
+ * @param screen The live view for `transfers`, `wait` and `ring watch`. Without one, these commands
+ * print their output once.
  */
 export function createShell(target: ShellTarget, screen: Screen | null = null): Shell {
   let committed: RingTransition | null = null;
-  /** The last ring change of this prompt, or the one that was under way when the cluster opened. */
+  /**
+   * Returns the latest ring change that this session started, or else the one that the cluster
+   * reports as in progress.
+   */
   const lastChange = () => committed ?? target.transition();
   const trace: ShellCommand = {
     usage: 'COMMAND',
     about: 'run set, get, put or delete, and show the requests that it sends between nodes',
     async run(line) {
       const trace = await target.trace(() => shell.execute(line!));
-      // Without a request there is only the command's own answer, or its error.
+      // If the command sent no request, there is no trace to show, so its own output or error is
+      // passed on.
       if (trace.spans.length === 0) return trace.result;
       const [text, result] = [String(trace).split('\n'), trace.spans];
       try {
@@ -61,7 +71,8 @@ export function createShell(target: ShellTarget, screen: Screen | null = null): 
     about: 'show this list',
     run: async () => formatHelp(sections),
   };
-  // `quit` on a line of its own does not reach the shell. This entry is for `help`, completion and `trace quit`.
+  // A plain `quit` never reaches the interpreter. This entry exists for `help`, tab completion and
+  // `trace quit`.
   const quit: ShellCommand = {
     about: 'close the cluster and exit',
     run: () => Promise.reject(new InputError('`quit` must be on a line of its own.')),
@@ -115,7 +126,10 @@ export function createShell(target: ShellTarget, screen: Screen | null = null): 
   return shell;
 }
 
-/** How many words a usage has. Settings are the last one. */
+/**
+ * Counts the arguments in a usage string. All `name=value` settings together count as the last
+ * argument.
+ */
 function countWords(usage: string): number {
   const words = usage.split(' ').filter((word) => word !== '');
   const settings = words.findIndex((word) => word.includes('='));
@@ -123,11 +137,11 @@ function countWords(usage: string): number {
 }
 
 /**
- * Reads a key in quotes from the start of a text: JSON in double quotes, plain text in single ones. Without a
- * space between them the quotes stay, because a bucket may have such keys, and a map reads them as JSON.
- *
- * @returns `null` if the text begins otherwise
- * @throws {InputError} if a backslash is wrong
+ * Reads a quoted key that contains whitespace from the start of `text`. Double quotes enclose a
+ * JSON string, and single quotes enclose literal text. A key without whitespace keeps its quotes,
+ * because a bucket can have such keys and a map parses them as JSON.
+ * @returns `null` if the text does not begin with such a key
+ * @throws {InputError} if an escape sequence is invalid
  */
 function readQuoted(text: string): { readonly key: string; readonly rest: string } | null {
   const [, word = '', rest = ''] = /^("(?:[^"\\]|\\.)*"|'[^']*')(?:\s+(.*))?$/s.exec(text) ?? [];
@@ -142,7 +156,7 @@ function readQuoted(text: string): { readonly key: string; readonly rest: string
   }
 }
 
-/** Splits a text into at most `max` words. The last one takes the rest of the text. */
+/** Splits a text into at most `max` words. The last word takes the rest of the text. */
 function splitWords(text: string, max: number): string[] {
   const words = text.split(/\s+/).filter((word) => word !== '');
   if (words.length <= max || max === 0) return words;
@@ -151,7 +165,10 @@ function splitWords(text: string, max: number): string[] {
   return [...words.slice(0, max - 1), last];
 }
 
-/** The words that a command can have in a certain place, according to its usage. @param place Counts from 1. */
+/**
+ * Returns the completion candidates for an argument, according to the command's usage string.
+ * Argument positions start at 1.
+ */
 function wordsFor(usage: string, place: number, nodeIds: readonly string[]): readonly string[] {
   const word = usage.split(' ')[place - 1]?.replace(/[[\]]/g, '') ?? '';
   if (['NODE', 'FROM', 'TO', 'OLD'].includes(word)) return nodeIds;

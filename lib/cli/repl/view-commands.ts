@@ -1,10 +1,13 @@
-/** Commands of the prompt that show the state of the cluster, and that compare, repair and copy it. */
+/**
+ * The REPL commands for diagnostics and maintenance, which show the cluster's state and verify,
+ * repair or back up its data.
+ */
 import type { RepairResult } from '../../index.ts';
 import { formatTable, plural, round } from '../../terminal/output.ts';
 import type { ShellCommand, ShellCommands, ShellTarget } from './command.ts';
 import { nameOfItem } from './map-entries.ts';
 
-/** `repair` lists this many damaged keys, and counts the others. */
+/** The maximum number of corrupt keys that `repair` lists. The rest are only counted. */
 const NAMED_COUNT_MAX = 20;
 
 const VERIFY_NOTE = [
@@ -21,8 +24,7 @@ const REPAIR_NOTE = [
 ];
 
 /**
- * `verify`, `repair`, `backup`, `status` and `stats`.
- *
+ * Creates the commands `verify`, `repair`, `backup`, `status` and `stats`.
  * @param injected The network faults of this session, as `faultCommands` records them.
  */
 export function viewCommands(
@@ -119,7 +121,10 @@ async function nodeStatus(target: ShellTarget, id: string): Promise<{ id: string
   return { id, state };
 }
 
-/** A table with a row for each counter and a column for each node. Lists within the counters appear only in `--json`. */
+/**
+ * Formats a table with one row for each nonzero counter and one column for each node. Arrays appear
+ * only in `--json`.
+ */
 function formatStats(nodes: readonly object[]): string[] {
   const columns = nodes
     .map((node) => new Map(countersOf(node, '')))
@@ -130,7 +135,10 @@ function formatStats(nodes: readonly object[]): string[] {
   return formatTable(rows.filter(([, ...cells]) => !cells.every(isNothing)));
 }
 
-/** All values. Those of a nested object have its name in front, as in `store.putCount`. */
+/**
+ * Flattens an object into pairs of name and value. Nested values get dotted names, such as
+ * `store.putCount`.
+ */
 function countersOf(part: object, prefix: string): [name: string, value: string][] {
   return Object.entries(part).flatMap(([name, value]): [string, string][] => {
     if (Array.isArray(value)) return [];

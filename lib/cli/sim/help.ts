@@ -1,4 +1,7 @@
-/** The part of `ringlet sim --help` below the options: faults, fields of a plan, and what the numbers mean. */
+/**
+ * The reference section of `ringlet sim --help`, which lists fault types, plan fields, output
+ * fields and exit statuses.
+ */
 import { FULL_SWEEP_SEED_COUNT } from '../../sim/internal.ts';
 import { exitStatuses } from '../../terminal/help-format.ts';
 

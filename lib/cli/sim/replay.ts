@@ -1,7 +1,9 @@
 /**
- * `ringlet sim --seed`: runs one seed, prints as much detail as wanted, and searches for a smaller plan that still fails.
+ * `ringlet sim --seed`: runs one seed, and optionally prints its trace, stops at a step, or shrinks
+ * a failing plan.
  *
- * It runs on the main thread, so that a debugger or profiler of the process sees it.
+ * The simulation runs on the main thread, so that a debugger or profiler attached to the process
+ * sees it.
  */
 
 import { setImmediate } from 'node:timers/promises';
@@ -26,15 +28,15 @@ import { describeWorld, RecentKeys } from './world-dump.ts';
 
 interface ReplayOptions {
   readonly plan: Plan;
-  /** A filter for the trace that is printed. `null`: print no trace. */
+  /** The filter for the printed trace, or `null` to print no trace. */
   readonly trace: string | null;
-  /** Stop before this step. `null`: run to the end. */
+  /** The step before which the run stops, or `null` to run to the end. */
   readonly breakAtStep: number | null;
-  /** Search for a smaller plan that fails in the same way. */
+  /** True to search for a smaller plan that fails in the same way. */
   readonly shrink: boolean;
 }
 
-/** The search for a smaller plan gives up after this many runs. */
+/** The maximum number of runs in the search for a smaller plan. */
 const SHRINK_RUNS_MAX = 400;
 
 export async function replay(
@@ -45,7 +47,8 @@ export async function replay(
   const { plan, trace, breakAtStep, shrink } = options;
   const { output, signal } = terminal;
   signal.throwIfAborted();
-  // A search calls listeners between its runs, so Ctrl-C can end it in order. A single run cannot be interrupted so.
+  // Shrinking yields between runs, so it can handle Ctrl-C gracefully. A single run is synchronous,
+  // so Ctrl-C must kill the process.
   if (!shrink) endAtInterrupts();
   output.say(`seed ${plan.seed}`);
   for (const line of wrapWords(settingsOf(plan), '  ')) output.say(line);
@@ -69,20 +72,20 @@ export async function replay(
   return report.violation === null ? ExitStatus.Ok : ExitStatus.Failed;
 }
 
-/** The fields of a plan, in the form that `--set` takes. */
+/** Formats the fields of a plan in the syntax of `--set`. */
 function settingsOf(plan: Plan): string[] {
   return Object.entries(plan)
     .filter(([name]) => name !== 'seed')
     .map(([name, value]) => `${name}=${value}`);
 }
 
-/** Runs a plan, prints its trace, and stops where it is to stop. */
+/** Runs a plan with observers that print the trace and stop at the requested step. */
 function runObserved(
   { plan, trace, breakAtStep }: ReplayOptions,
   { runSeed }: SeedRunner,
   output: Output,
 ): RunResult {
-  // With --json stdout is for the result alone.
+  // With --json, the trace goes to stderr, because stdout is reserved for the result.
   const write = output.isJson ? output.remark : output.say;
   const lines = new MessageTrace({ write, filter: createTraceFilter(trace ?? '') });
   const keys = new RecentKeys();
@@ -137,9 +140,10 @@ function failureIn({ plan, violation, fingerprint }: SeedReport) {
   return violation === null ? null : failureOf(plan, violation, fingerprint);
 }
 
-// ------------------------------------------------------------------------------------- shrinking
-
-/** @returns `null` if there was nothing to shrink. */
+/**
+ * Searches for the smallest plan that still fails, and prints it.
+ * @returns `null` if the run passed, so that there is nothing to shrink
+ */
 async function shrinkPlan(
   { plan, violation }: SeedReport,
   { runSeed, runSeedTwice }: SeedRunner,
@@ -149,7 +153,8 @@ async function shrinkPlan(
     output.say('The simulation passed, so there is nothing to shrink.');
     return null;
   }
-  // I16 says that two runs of a plan are equal. Only if that failed does the search run each plan twice.
+  // Invariant I16 (determinism) compares two runs of a plan. The search runs each plan twice only
+  // if that invariant failed.
   const isCompared = violation.checker.startsWith('I16');
   const runPlan: RunPlan = (candidate) =>
     (isCompared ? runSeedTwice(candidate) : runSeed(candidate)).violation;

@@ -1,4 +1,7 @@
-/** The results of simulated runs: sums over many runs, the story of a failure, and tables for people. */
+/**
+ * Aggregates and prints the results of simulations: totals over many runs, and the timeline of a
+ * failure.
+ */
 import { storyLink } from '../../page/story-link.ts';
 import { reproduceCommand } from '../../sim/internal.ts';
 import type { FaultKind, Plan, SeedReport, Violation } from '../../simulator.ts';
@@ -6,27 +9,29 @@ import { faultKinds } from '../../simulator.ts';
 import { formatCount, type Output, round } from '../../terminal/output.ts';
 import type { RunResult } from './worker.ts';
 
-/** Only this many lines of a failure's story are printed, the newest ones. */
+/**
+ * The maximum number of timeline lines that are printed for a failure. The newest lines are kept.
+ */
 const STORY_LINES_MAX = 60;
 
-/** A row of {@link RunTotals.rows}. */
+/** The label of the row in {@link RunTotals.rows} for writes that were lost to last-writer-wins. */
 export const LOST_TO_LATER_WRITER = 'lost to last-writer-wins';
-/** The row for lost writes that a guarantee covers. */
+/** The label of the row for writes that were lost in violation of a guarantee. */
 export const LOST_IN_VIOLATION = 'lost despite the guarantees';
 
 export type SeedFailure = ReturnType<typeof failureOf>;
 
-/** A violation in the form in which `--json` shows it. */
+/** Converts an invariant violation to the format of `--json`. */
 export function failureOf(plan: Plan, violation: Violation, fingerprint: string) {
   const { checker, message, step, timeMs } = violation;
-  /** Repeats the run. */
+  /** The command line that reproduces the run. */
   const command = reproduceCommand(plan);
-  /** `ringlet page` shows it there. */
+  /** The link to the run's timeline in the web UI of `ringlet page`. */
   const page = storyLink(plan);
   return { seed: plan.seed, checker, message, step, timeMs, fingerprint, command, page };
 }
 
-/** Prints a violation for people, on stderr. */
+/** Prints a failure to stderr, with its timeline and the command that reproduces it. */
 export function remarkFailure(
   failure: SeedFailure,
   story: readonly string[],
@@ -45,12 +50,12 @@ export function remarkFailure(
   remark(`      ${pageLine(page)}`);
 }
 
-/** Names the page that shows a run. */
+/** Returns the output line that links to a run's timeline in the web UI. */
 export function pageLine(page: string): string {
   return `timeline: ${page} (run \`npx ringlet page\`, then open this link)`;
 }
 
-/** Sums over runs. */
+/** The counters of several simulation runs, added up. */
 export class RunTotals {
   seeds = 0;
   acknowledgedWrites = 0;
@@ -64,8 +69,8 @@ export class RunTotals {
   busySeconds = 0;
   simulatedMs = 0;
   /**
-   * Acknowledged writes that are lost: against a guarantee, because a later write won, or because there were more faults
-   * than the guarantees cover.
+   * The number of lost acknowledged writes, by cause: a violated guarantee (`promised`),
+   * last-writer-wins, or more faults than the guarantees cover (`beyondModel`).
    */
   readonly lost = { promised: 0, lastWriterWins: 0, beyondModel: 0 };
   readonly faults = new Map<FaultKind, number>();
@@ -102,7 +107,7 @@ export class RunTotals {
     lost.promised += lostWrites - lostToLaterWriter;
   }
 
-  /** The fingerprints of all runs, combined by exclusive or, so that the order of the runs makes no difference. */
+  /** The XOR of the fingerprints of all runs, which does not depend on the order of the runs. */
   get fingerprint(): string {
     const digits = [this.fingerprintHigh, this.fingerprintLow].map((word) =>
       (word >>> 0).toString(16).padStart(8, '0'),
@@ -110,12 +115,12 @@ export class RunTotals {
     return digits.join('');
   }
 
-  /** Messages per second of one core: divided by the seconds that all threads were busy. */
+  /** The simulated messages per second on one core, based on the total busy time of all threads. */
   get messagesPerSecond(): number {
     return this.busySeconds > 0 ? this.messages / this.busySeconds : 0;
   }
 
-  /** The sums in the form in which `--json` shows them. */
+  /** Returns the totals in the format of `--json`. */
   summary() {
     return {
       acknowledgedWrites: this.acknowledgedWrites,
@@ -138,7 +143,7 @@ export class RunTotals {
     };
   }
 
-  /** The sums as rows of a table. */
+  /** Returns the totals as table rows. */
   rows(): [name: string, value: string][] {
     return [
       ['acknowledged writes', formatCount(this.acknowledgedWrites)],
@@ -157,7 +162,7 @@ export class RunTotals {
     ];
   }
 
-  /** The faults that occurred, such as `loss 12`. */
+  /** Returns the injected fault types with their counts, such as `loss 12`. */
   faultCounts(): string[] {
     return [...this.faults]
       .filter(([, count]) => count > 0)
@@ -179,7 +184,7 @@ export function sayFaults(totals: RunTotals, output: Output): void {
   for (const line of wrapWords(counts, '  ')) output.say(line);
 }
 
-/** Puts as many words side by side as fit into a line. */
+/** Wraps words into indented lines of at most 100 columns. */
 export function wrapWords(words: readonly string[], indent: string): string[] {
   const columns = 100;
   const lines: string[] = [];

@@ -1,7 +1,8 @@
 /**
- * `ringlet sim --seeds`: runs many seeds on all cores, and reports the results.
+ * `ringlet sim --seeds`: runs many seeds on a pool of threads, and reports the results.
  *
- * Invariant: the result of a seed does not depend on the number of threads, nor on the thread that ran it.
+ * Invariant: the result of a seed depends neither on the number of threads nor on the thread that
+ * runs it.
  */
 import { Piscina } from 'piscina';
 import { inParallel } from '../../core/base/parallel.ts';
@@ -38,25 +39,34 @@ interface SeedSweepOptions {
   /** The number of threads. */
   readonly jobs: number;
   readonly changes: PlanChanges;
-  /** Run every seed twice: with a bucket that keeps siblings, and with one where the last writer wins. */
+  /** True to run every seed twice, once with siblings and once with last-writer-wins. */
   readonly lastWriterWins: boolean;
 }
 
-/** A run that takes longer than ten minutes is taken to hang, and counts as a failure. */
+/**
+ * The timeout of one run. A run that takes longer than ten minutes is assumed to hang, and counts
+ * as a failure.
+ */
 const RUN_MS_MAX = 600_000;
 
-/** How many failures are described for people, and how many `--json` lists. */
+/**
+ * The maximum number of failures that are printed in detail, and the maximum number that `--json`
+ * lists.
+ */
 const FAILURES_DESCRIBED = 5;
 const FAILURES_LISTED = 1000;
 
-/** One run of the sweep, and the sums to which its result is added. */
+/** One run of the sweep, and the totals to which its result is added. */
 interface SweepRun {
   readonly plan: Plan;
   readonly totals: RunTotals;
 }
 
 export interface Runner {
-  /** @throws if the thread of the run dies, and when the signal aborts, which ends the run at once */
+  /**
+   * Runs one plan.
+   * @throws if the run's thread dies, or if the signal aborts, which stops the run immediately
+   */
   run(plan: Plan, signal: AbortSignal): Promise<RunResult>;
   close(): Promise<void>;
 }
@@ -81,7 +91,7 @@ export async function sweep(
 /** The results of all runs so far. */
 class SweepOutcome {
   readonly main = new RunTotals();
-  /** The runs in which the last writer wins. `null` without `--last-writer-wins`. */
+  /** The totals of the last-writer-wins runs, or `null` without `--last-writer-wins`. */
   readonly lastWriterWins: RunTotals | null;
   failureCount = 0;
   readonly failures: { readonly failure: SeedFailure; readonly story: readonly string[] }[] = [];
@@ -103,7 +113,7 @@ class SweepOutcome {
     if (this.failures.length < FAILURES_LISTED) this.failures.push({ failure, story });
   }
 
-  /** How often each rare situation was reached, by its id. */
+  /** The number of times that each rare condition (a `sometimes` label) was reached. */
   get sometimes(): Map<string, number> {
     const counts = new Map(requiredSometimes.map((id) => [id, 0]));
     for (const totals of [this.main, this.lastWriterWins]) {
@@ -114,13 +124,16 @@ class SweepOutcome {
     return new Map([...counts].sort(([a], [b]) => (a < b ? -1 : 1)));
   }
 
-  /** The situations that a full sweep must reach and that no run has reached. */
+  /** The rare conditions that a full sweep must reach, but that no run has reached. */
   get neverSeen(): string[] {
     const { sometimes } = this;
     return requiredSometimes.filter((id) => sometimes.get(id) === 0);
   }
 
-  /** True if there were enough seeds to reach every situation, and no option kept them from it. */
+  /**
+   * True if the sweep must reach every rare condition, because it had enough seeds and no `--off`
+   * or `--set`.
+   */
   get isFull(): boolean {
     return this.isUnchanged && this.main.seeds >= FULL_SWEEP_SEED_COUNT;
   }
@@ -130,7 +143,7 @@ class SweepOutcome {
   }
 }
 
-/** Runs all seeds. Ends early, without an error, when the signal aborts. */
+/** Runs all seeds. If the signal aborts, it returns early without an error. */
 async function runAll(
   options: SeedSweepOptions,
   outcome: SweepOutcome,
@@ -145,7 +158,8 @@ async function runAll(
     () => doneCount,
     () => detailsOf(outcome),
   );
-  // Only as many runs at a time as there are threads. More would wait, and their waiting would count as busy time.
+  // Concurrency is limited to the number of threads. Further runs would only wait in the pool's
+  // queue, and that wait would count toward their time.
   await inParallel(runsOf(options, outcome, signal), options.jobs, async (run) => {
     await runOne(runner, run, outcome, signal);
     if (!signal.aborted) doneCount += 1;
@@ -168,7 +182,11 @@ function* runsOf(
   }
 }
 
-/** @throws {InputError} that names the seed, if the changes do not fit it: they may fit all others */
+/**
+ * Returns the plan of a seed with the user's changes applied.
+ * @throws {InputError} if the changes are invalid for this seed. The message names the seed,
+ * because they may be valid for others.
+ */
 function checkedPlan(seed: number, changes: PlanChanges): Plan {
   try {
     return planOf(seed, changes);
@@ -188,7 +206,8 @@ async function runOne(
     outcome.add(run, await runner.run(run.plan, AbortSignal.any([signal, limit])));
   } catch (error) {
     if (signal.aborted) return;
-    // A run reports the violations that it finds. It throws only if the simulator itself is broken.
+    // A run returns the violations that it finds, so an exception means a timeout or a bug in the
+    // simulator itself.
     const message = limit.aborted
       ? `The simulation did not finish within ${RUN_MS_MAX} ms`
       : messageOf(error);
@@ -197,7 +216,7 @@ async function runOne(
   }
 }
 
-/** Details for the progress bar. */
+/** Returns the counters that the progress bar displays. */
 function detailsOf({ main, failureCount }: SweepOutcome): string[] {
   return [
     plural(failureCount, 'failure'),
@@ -247,11 +266,13 @@ function rowsOf({ main, lastWriterWins, failureCount }: SweepOutcome, wallSecond
     ['elapsed time (s)', wallSeconds.toFixed(1)],
   ];
   if (lastWriterWins === null) return [...rows, ...main.rows()];
-  // Show the writes that lost to a later one beside those that were lost with siblings, of which there are none.
+  // Writes lost to last-writer-wins share a row with the writes lost in sibling mode, which should
+  // be zero.
   const others = new Map(lastWriterWins.rows());
   others.set(LOST_IN_VIOLATION, others.get(LOST_TO_LATER_WRITER)!);
   const compared = main.rows().filter(([name]) => name !== LOST_TO_LATER_WRITER);
-  // Writes that lose to a later one break no guarantee, so the shared row has a neutral label.
+  // Losing a write to last-writer-wins violates no guarantee, so the shared row has a neutral
+  // label.
   const labelOf = (name: string) => (name === LOST_IN_VIOLATION ? 'lost writes' : name);
   return [
     ['', 'siblings', 'last writer wins'],
@@ -272,7 +293,10 @@ function tellNeverSeen({ neverSeen, isFull }: SweepOutcome, output: Output): voi
   for (const id of neverSeen) output.remark(`  ${id}`);
 }
 
-/** In runs where the last writer wins, all writes that lost to a later one are reported as lost. */
+/**
+ * Returns the JSON summary of the last-writer-wins runs, whose `lostWrites` counts the writes that
+ * lost to a later one.
+ */
 function lastWriterWinsSummary(totals: RunTotals) {
   const { lostWritesNotPromised, ...summary } = totals.summary();
   return {

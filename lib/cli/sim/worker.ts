@@ -1,8 +1,10 @@
 /**
- * The file that piscina loads in each thread of a sweep. Each call runs one plan and returns the result.
+ * The worker file that Piscina loads in each thread of a sweep. Each call runs one plan and returns
+ * its result.
  *
- * Larger batches would gain nothing: a call takes microseconds, a run a good part of a second. Single runs keep the
- * progress smooth, and all threads busy to the end.
+ * Batching plans would gain nothing, because a call takes microseconds and a run takes a large
+ * fraction of a second. Single runs keep the progress bar smooth and all threads busy until the
+ * end.
  */
 import { runSeedTwice } from '../../sim/internal.ts';
 import type { Plan, SeedReport } from '../../simulator.ts';
@@ -10,9 +12,9 @@ import { runSeed } from '../../simulator.ts';
 
 export interface RunResult {
   readonly report: SeedReport;
-  /** The number of messages. If the plan ran twice, those of both runs. */
+  /** The number of simulated messages, including those of the second run if the plan ran twice. */
   readonly messages: number;
-  /** The time that the thread took for them. */
+  /** The time that the thread spent running the plan. */
   readonly busySeconds: number;
 }
 
@@ -21,10 +23,10 @@ export interface SeedRunner {
   readonly runSeedTwice: typeof runSeedTwice;
 }
 
-/** The simulator. Tests use others, in which the plans fail that the test chooses. */
+/** The real simulator. Tests substitute a runner in which chosen plans fail. */
 export const seedRunner: SeedRunner = { runSeed, runSeedTwice };
 
-/** Runs a plan once, or twice if it is to be compared with itself. */
+/** Runs a plan once, or twice if the plan asks for a determinism check. */
 export default function run(
   plan: Plan,
   { runSeed, runSeedTwice }: SeedRunner = seedRunner,
@@ -32,14 +34,18 @@ export default function run(
   const startMs = performance.now();
   const play = plan.checkReplay ? runSeedTwice : runSeed;
   const first = withoutStacks(() => play(plan));
-  // The story of a failed assertion ends with its stack, and the same plan fails in the same way again.
+  // The timeline of a failed assertion should end with its stack trace, so the plan is run again
+  // with stack traces enabled. It fails in the same way, because runs are deterministic.
   const again = first.violation?.checker === 'assertion' ? play(plan) : first;
   const report = again.violation === null ? first : again;
   const busySeconds = (performance.now() - startMs) / 1000;
   return { report, messages: report.messageCount * (plan.checkReplay ? 2 : 1), busySeconds };
 }
 
-/** Each failed request makes an error, and even a short stack takes longer than the request. */
+/**
+ * Runs `work` with stack traces disabled. Each failed request creates an error, and capturing even
+ * a short stack takes longer than simulating the request.
+ */
 function withoutStacks<T>(work: () => T): T {
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 0;

@@ -1,5 +1,6 @@
 /**
- * Prints the state of a simulated world: what each node is doing, and which records it holds for some keys.
+ * Formats the state of a simulated cluster for `--break-at-step`: the status of each node, and its
+ * replicas of the most recently used keys.
  */
 
 import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
@@ -22,9 +23,9 @@ interface KeyPlace {
 
 const KEY_COUNT_MAX = 8;
 
-/** Remembers the keys of the latest messages. */
+/** An observer that remembers the keys of the most recent messages. */
 export class RecentKeys {
-  /** The newest last. */
+  /** The remembered keys, from least to most recently used. */
   private readonly places = new Map<RecordKey, KeyPlace>();
   readonly observer: WorldObserver = { onMessage: (envelope) => this.note(envelope) };
 
@@ -37,13 +38,16 @@ export class RecentKeys {
     if (this.places.size > KEY_COUNT_MAX) this.places.delete(oldest!);
   }
 
-  /** The newest first. */
+  /** Returns the remembered keys, starting with the most recent. */
   list(): KeyPlace[] {
     return [...this.places.values()].reverse();
   }
 }
 
-/** Describes every node, then each key with the records of all nodes that are up and have it. */
+/**
+ * Returns a table of all nodes, followed by each key with its record on every running node that
+ * stores it.
+ */
 export function describeWorld(world: World, keys: readonly KeyPlace[]): string[] {
   const head = ['node', 'state', 'mailbox', 'requests', 'commits', 'durable commits', 'clock skew'];
   const nodes = world.nodes.map((node) => describeNode(world, node));

@@ -1,8 +1,9 @@
 /**
- * Finds the tables in what DynamoDB's export has written, or `ringlet export --dynamodb`: one file, a folder of files, or a
- * folder with the manifest of each export.
+ * Finds the tables and data files in a DynamoDB export, or in the output of `ringlet export
+ * --dynamodb`. The input can be one file, a directory of files, or a directory tree with a manifest
+ * for each export.
  *
- * Invariant: if a manifest names a file that is not there or not as it was exported, nothing is imported.
+ * Invariant: if a manifest lists a file that is missing or was modified, nothing is imported.
  */
 
 import { createHash } from 'node:crypto';
@@ -11,28 +12,34 @@ import path from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { asInput, InputError } from '../../terminal/exit.ts';
 
-/** A table that was exported, and its files. */
+/** An exported table and its data files. */
 export interface ExportedTable {
-  /** The name of the table; `null` if the files do not say it. */
+  /** The name of the table, or `null` if the export does not contain it. */
   readonly name: string | null;
-  /** The request that creates it, if it is there. The service's own exports have none. */
+  /**
+   * The CreateTable request of the table, or `null` if the export has none. DynamoDB's own exports
+   * never have one.
+   */
   readonly definition: TableCreation | null;
-  /** In the order in which they are imported. */
+  /** The data files, in the order in which they must be imported. */
   readonly files: readonly ExportedFile[];
-  /** Said before the import, such as which changes no export has. */
+  /** Warnings to print before the import, for example about gaps between incremental exports. */
   readonly remarks: readonly string[];
 }
 
 interface ExportedFile {
   readonly path: string;
   readonly size: number;
-  /** As the manifest says it. */
+  /** The number of items according to the manifest, or `null` if it is not listed. */
   readonly itemCount: number | null;
-  /** The manifest's MD5 sum in Base64. `null`: there is none, or the file was unpacked since. */
+  /**
+   * The manifest's MD5 checksum in Base64, or `null` if there is none or the file has since been
+   * decompressed.
+   */
   readonly md5: string | null;
 }
 
-/** The members of a CreateTable request that matter here. */
+/** The fields of a CreateTable request that the import needs. */
 interface TableCreation {
   readonly TableName: string;
   readonly KeySchema: readonly { readonly AttributeName: string }[];
@@ -43,13 +50,16 @@ interface Summary {
   readonly outputFormat?: string;
   readonly itemCount?: number;
   readonly tableId?: string;
-  /** Only full exports have this time, and only incremental ones the next two. */
+  /**
+   * The time of a full export. Incremental exports have `exportFromTime` and `exportToTime`
+   * instead.
+   */
   readonly exportTime?: string;
   readonly exportFromTime?: string;
   readonly exportToTime?: string;
 }
 
-/** A line of `manifest-files.json`. */
+/** One line of `manifest-files.json`, which describes a data file. */
 interface ManifestEntry {
   readonly dataFileS3Key?: string;
   readonly itemCount?: number;
@@ -57,10 +67,16 @@ interface ManifestEntry {
 }
 
 const SUMMARY = 'manifest-summary.json';
-/** Exports are in `PREFIX/AWSDynamoDB/ID/`, and a prefix may be a path. */
+/**
+ * The maximum directory depth of the search for exports. They are in `PREFIX/AWSDynamoDB/ID/`, and
+ * the prefix can have several levels.
+ */
 const DEPTH_MAX = 6;
 
-/** @throws {InputError} if there are no such files, or not all of them */
+/**
+ * Returns the exported tables in a file or directory.
+ * @throws {InputError} if there is no export, or if some of its files are missing
+ */
 export function findTables(place: string): ExportedTable[] {
   const stats = attempt(() => fs.statSync(place));
   if (!stats.isDirectory()) {
@@ -82,7 +98,7 @@ export function findTables(place: string): ExportedTable[] {
   );
 }
 
-/** Returns the folders that have a summary. */
+/** Searches recursively for the directories that contain a `manifest-summary.json`. */
 function findSummaries(folder: string, depth: number): string[] {
   const entries = fs.readdirSync(folder, { withFileTypes: true });
   if (entries.some(({ name }) => name === SUMMARY)) return [folder];
@@ -125,11 +141,14 @@ function readExport(folder: string): TimedExport {
   };
 }
 
-/** Folders may have been copied without what is above them, so only the end of a key is looked at. */
+/**
+ * Locates the data file of a manifest entry. Only the end of its S3 key is used, because the export
+ * may have been downloaded without its parent directories.
+ */
 function findData(folder: string, { dataFileS3Key: key = '', ...entry }: ManifestEntry) {
   const name = path.posix.basename(key);
   const own = path.join(folder, 'data', name);
-  // All incremental exports of a prefix have their files in one folder.
+  // All incremental exports with the same S3 prefix share one `data` directory.
   const shared = path.join(folder, '..', 'data', name);
   const packed = /AWSDynamoDB\/data\/[^/]+$/.test(key) && !fs.existsSync(own) ? shared : own;
   const unpacked = packed.replace(/\.gz$/, '');
@@ -147,7 +166,10 @@ function describe(
   return { path: file, size: attempt(() => fs.statSync(file)).size, ...said };
 }
 
-/** @throws {InputError} if a file is not as it was exported */
+/**
+ * Compares the data files with the MD5 checksums in their manifest.
+ * @throws {InputError} if a checksum does not match
+ */
 export async function checkSums({ files }: ExportedTable, signal: AbortSignal): Promise<void> {
   for (const { path: file, md5 } of files) {
     if (md5 === null) continue;
@@ -179,19 +201,25 @@ function attempt<T>(read: () => T): T {
   );
 }
 
-// Puts the exports of a table in the order of their times: the last full one, then the changes since. One in the wrong
-// order would bring old items back.
+// Ordering of exports: the latest full export of a table is imported first, followed by the later
+// incremental exports in time order. Any other order could restore outdated items.
 
 interface TimedExport extends ExportedTable {
-  /** Tables of the same name that followed each other have different ones. `null`: the export does not say it. */
+  /**
+   * The table's unique ID, which distinguishes successive tables of the same name, or `null` if the
+   * export has none.
+   */
   readonly tableId: string | null;
-  /** When the changes of an incremental export begin. `null`: it is a full one. */
+  /** The start of the period that an incremental export covers, or `null` for a full export. */
   readonly fromMs: number | null;
-  /** `null`: the export does not say it. */
+  /** The time up to which the export has the table's data, or `null` if it is unknown. */
   readonly toMs: number | null;
 }
 
-/** Exports that do not say their table or time stay as they are. */
+/**
+ * Combines the exports of each table into one ordered list of files. Exports without a table ID or
+ * a time stay separate.
+ */
 function joinExports(exports: readonly TimedExport[]): ExportedTable[] {
   const groups = new Map<string | TimedExport, TimedExport[]>();
   for (const one of exports) {

@@ -1,7 +1,8 @@
 /**
- * Reads the lines of DynamoDB's exports in the format DYNAMODB_JSON: `{"Item":{"id":{"S":"a"}}}`, and those of incremental
- * exports, which have the keys of each changed item and its new image. A line may also be the item alone, as
- * `jq -c '.Items[]'` makes it of what `aws dynamodb scan` prints.
+ * Parses the lines of DynamoDB exports in the DYNAMODB_JSON format. A line of a full export looks
+ * like `{"Item":{"id":{"S":"a"}}}`, and a line of an incremental export has the keys and the new
+ * image of a changed item. A line can also be a bare item, as produced by `aws dynamodb scan | jq
+ * -c '.Items[]'`.
  */
 import { findJsonLoss } from '../../core/base/json-loss.ts';
 import type { Item } from '../../move/items.ts';
@@ -11,20 +12,24 @@ import { openText, type TextForm, textOf, textProblemOf } from '../text/text-inp
 const FORM: TextForm = {
   what: 'the file',
   remedy: 'Pass a DynamoDB export in the DYNAMODB_JSON format.',
-  // An item has 400 KB. In JSON each of its bytes may take six.
+  // An item has at most 400 KB, and JSON escapes can expand each of its bytes to six.
   lineBytesMax: 4 * 2 ** 20,
 };
 
-/** A line of a file. */
+/** A parsed line of an export file. */
 export interface ExportedLine {
   readonly file: string;
-  /** Counted from 1. */
+  /** The line number, starting at 1. */
   readonly number: number;
-  /** The write that the line stands for, or the reason why it cannot be used. */
+  /** The put or delete request that the line represents, or the reason why the line is invalid. */
   readonly content: Write | string;
 }
 
-/** @param onRead Called with the packed bytes that were read since the last time. */
+/**
+ * Yields the non-blank lines of an export file, parsed.
+ * @param onRead Receives the number of bytes that were read from the file since the previous call,
+ * before decompression.
+ */
 export async function* readItems(
   file: string,
   onRead: (byteCount: number) => void = () => {},
@@ -47,7 +52,7 @@ export async function* readItems(
   }
 }
 
-/** True if files are of incremental exports, by the first line that there is. */
+/** True if the files belong to incremental exports, judging by their first non-blank line. */
 export async function haveChanges(files: readonly string[]): Promise<boolean> {
   for (const file of files) {
     const input = await openText(file, FORM);
@@ -65,7 +70,9 @@ export async function haveChanges(files: readonly string[]): Promise<boolean> {
 
 const CHANGE = /^\{\s*"Metadata"\s*:\s*\{\s*"WriteTimestampMicros"/;
 
-/** The write that a line stands for, or the reason why it cannot be used. */
+/**
+ * Returns the put or delete request that a line represents, or the reason why the line is invalid.
+ */
 export function contentOf(bytes: Buffer): Write | string {
   return textProblemOf(bytes) ?? writeIn(textOf(bytes));
 }
@@ -80,7 +87,8 @@ function writeIn(text: string): Write | string {
       : 'is not valid JSON. Put each item on a line of its own';
   }
   const { Item: item, Keys: keys, NewImage: image, ...rest } = Object(line) as Partial<Line>;
-  // Only a line without the members of an export may be an item alone.
+  // A line is treated as a bare item only if it has none of the fields `Item`, `NewImage` and
+  // `Keys`.
   const isAlone = (item ?? image ?? keys) === undefined && isItem(line);
   const written = isAlone ? line : (item ?? image ?? keys);
   if (!isObject(written))
@@ -92,7 +100,7 @@ function writeIn(text: string): Write | string {
       ? problemOfItem(written)
       : `the field ${JSON.stringify(other)} is not part of the export format`);
   if (problem !== null) return `cannot be imported without losing data: ${problem}`;
-  // Without a new image the item was deleted.
+  // A line that has keys but no new image records a deletion.
   return written === keys ? { DeleteRequest: { Key: keys } } : { PutRequest: { Item: written } };
 }
 
@@ -102,14 +110,18 @@ interface Line {
   readonly NewImage: Item;
 }
 
-/** True if all members of a line have a type, as attributes do. */
+/** True if the line is a non-empty object whose fields are all typed DynamoDB attribute values. */
 function isItem(line: unknown): line is Item {
   return isObject(line) && Object.keys(line).length > 0 && problemOfItem(line) === null;
 }
 
 const types: ReadonlySet<string> = new Set('S N B BOOL NULL L M SS NS BS'.split(' '));
 
-/** The service ignores what it does not know in a value, and an import would lose it. The rest is checked there. */
+/**
+ * Returns a problem if an attribute does not have exactly one known type, or else `null`. The
+ * server ignores unknown fields in a value, so the import would silently lose them. All other
+ * validation is left to the server.
+ */
 function problemOfItem(item: object): string | null {
   for (const [name, value] of Object.entries(item)) {
     const problem = problemOfValue(value);

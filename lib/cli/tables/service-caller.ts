@@ -1,4 +1,4 @@
-/** Asks for operations of DynamoDB's API on a cluster of this process, without a server. */
+/** Calls DynamoDB API operations directly on a cluster in this process, without an HTTP server. */
 
 import { untilAborted } from '../../core/base/until-aborted.ts';
 import { type ApiCaller, ApiError } from '../../move/api-client.ts';

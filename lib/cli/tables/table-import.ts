@@ -1,7 +1,9 @@
 /**
- * Writes the tables of an export into a data folder, where `ringlet serve` finds them.
+ * Imports the tables of a DynamoDB export into a data directory, from which `ringlet serve` can
+ * serve them.
  *
- * Invariant: the keys of a table are known before the folder is opened, so that a mistake creates nothing.
+ * Invariant: a new data directory is created only once the key schema of every table is known, so a
+ * mistake in the options leaves nothing behind.
  */
 import fs from 'node:fs';
 import { dirname } from 'node:path';
@@ -29,25 +31,25 @@ import { type ExportedLine, haveChanges, readItems } from './exported-items.ts';
 import { ServiceCaller } from './service-caller.ts';
 
 export interface TableImportOptions {
-  /** The table's name, where the files do not say it or it should have another. */
+  /** The name of the target table, which overrides the name in the export. */
   readonly table?: string;
-  /** The attributes of the key. */
+  /** The names of the partition key and the optional sort key. */
   readonly keys?: readonly string[];
   readonly skipBad?: boolean;
 }
 
-/** A table that can be created. */
+/** An exported table whose target name is known. */
 interface PlannedTable extends ExportedTable {
   readonly name: string;
-  /** The first item of the files. `null`: there is none. */
+  /** The first item in the table's files, or `null` if there is none. */
   readonly sample: Item | null;
 }
 
-/** Items that are written together. */
+/** The maximum number of items, and of bytes, that are written in one batch. */
 const CHUNK_COUNT = 400;
 const CHUNK_BYTES_MAX = 8 * 1024 * 1024;
 
-/** @param place A file or a folder of an export. */
+/** Imports all tables of an export, which is either one file or a directory. */
 export async function importTables(
   folder: string,
   place: string,
@@ -60,7 +62,8 @@ export async function importTables(
   const planned = await untilAborted(plan(tables, given, bad), signal);
   for (const remark of planned.flatMap(({ remarks }) => remarks)) output.remark(remark);
   const isThere = fs.existsSync(folder) && surveyDirectory(folder) !== null;
-  // A new folder has no tables, so nothing but the files and the user can say what the key is.
+  // A new data directory has no tables, so every key schema must come from the export or from the
+  // user.
   const requests = new Map<PlannedTable, object>();
   const define = async (table: PlannedTable) =>
     requests.set(table, await untilAborted(creationOf(table, given.keys), signal));
@@ -102,7 +105,11 @@ export async function importTables(
   return bad.count === 0 ? ExitStatus.Ok : ExitStatus.Failed;
 }
 
-/** Finds a name and an item for each table. @throws {InputError} */
+/**
+ * Determines the target name and a sample item for each table.
+ * @throws {InputError} if a name or the order of the files is unknown, or if the export is
+ * unexpectedly empty
+ */
 async function plan(
   tables: readonly ExportedTable[],
   { table: given, keys }: TableImportOptions,
@@ -135,7 +142,8 @@ async function plan(
         `${dirname(paths[0]!)} contains files of incremental exports, which cannot be ordered without their manifests. Pass the parent directory that also contains the manifests.`,
       );
     }
-    // A manifest says that a table was empty. Without one an empty file is what a failed export has left.
+    // Only a manifest can confirm that a table was empty. Without one, an empty file indicates a
+    // failed export.
     if (sample === null && !isListed) {
       throw new InputError(
         `There is nothing to import, because ${paths[0]} contains no items. Check that the export succeeded.`,
@@ -146,7 +154,10 @@ async function plan(
   return planned;
 }
 
-/** @throws {InputError} if the first line is none of an export */
+/**
+ * Returns the first item in a table's files, or `null` if there is none.
+ * @throws {InputError} if an invalid line precedes it and invalid lines are not skipped
+ */
 async function firstItem({ files }: ExportedTable, bad: BadLines): Promise<Item | null> {
   for (const { path } of files) {
     for await (const line of readItems(path)) {
@@ -154,14 +165,14 @@ async function firstItem({ files }: ExportedTable, bad: BadLines): Promise<Item 
       if (typeof content !== 'string') {
         return itemOf(content);
       }
-      // It is counted when it is met again.
+      // A skipped line is not counted here, because the import reads it again later.
       if (!bad.areLeftOut) throw problemOfLine(line, content);
     }
   }
   return null;
 }
 
-/** The item that a write has, or the key of that which it deletes. */
+/** Returns the item of a put request, or the key of a delete request. */
 function itemOf(write: Write): Item {
   return 'PutRequest' in write ? write.PutRequest.Item : write.DeleteRequest.Key;
 }
@@ -178,7 +189,10 @@ function checkKeys({ TableName, KeySchema }: TableDescription, keys?: readonly s
   );
 }
 
-/** Returns the request that creates a table. @throws {InputError} */
+/**
+ * Returns the CreateTable request for a table.
+ * @throws {InputError} if the key attributes are unknown or invalid
+ */
 async function creationOf(table: PlannedTable, given?: readonly string[]): Promise<object> {
   const { name, definition, sample } = table;
   if (definition !== null && given === undefined) return { ...definition, TableName: name };
@@ -201,7 +215,9 @@ async function creationOf(table: PlannedTable, given?: readonly string[]): Promi
   };
 }
 
-/** The service's exports do not say which attributes are the key. */
+/**
+ * Asks the user for the key attributes, because DynamoDB's exports do not include the key schema.
+ */
 async function askForKeys({ name, sample }: PlannedTable): Promise<readonly string[]> {
   const candidates = Object.entries(sample ?? {})
     .filter(([, value]) => Object.keys(value).some((type) => ['S', 'N', 'B'].includes(type)))
@@ -234,7 +250,7 @@ async function create(caller: ApiCaller, name: string, request: object): Promise
   return (await findTable(caller, name))!;
 }
 
-/** @returns the number of items */
+/** Writes the items of a table's files in batches, and returns the number of items written. */
 async function writeFiles(
   access: TableAccess,
   keyNames: readonly string[],
@@ -273,7 +289,8 @@ async function writeFiles(
         continue;
       }
       const key = keyText(item);
-      // The later line of two wins, as if they were written one after the other.
+      // The writes of a batch are unordered. A repeated key therefore starts a new batch, so that
+      // the later line wins.
       if (chunk.has(key)) await flush();
       chunk.set(key, { write, line });
       bytes += JSON.stringify(item).length;

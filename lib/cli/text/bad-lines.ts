@@ -1,13 +1,16 @@
-/** Lines that an import cannot use: the first one ends it, or all are left out and counted. */
+/**
+ * Handles the invalid lines of an import. The first one aborts the import, unless `--skip-bad` is
+ * set, in which case they are skipped and counted.
+ */
 import { problemOf } from '../../core/errors.ts';
 import type { Output } from '../../terminal/output.ts';
 
-/** Further lines are counted, but not printed. */
+/** The maximum number of invalid lines that are printed. The rest are only counted. */
 const NAMED_COUNT_MAX = 20;
 
 export class BadLines {
   count = 0;
-  /** False: the first such line ends the import. */
+  /** True if invalid lines are skipped. Otherwise, the first one aborts the import. */
   readonly areLeftOut: boolean;
   private readonly output: Output;
 
@@ -16,7 +19,10 @@ export class BadLines {
     this.areLeftOut = areLeftOut;
   }
 
-  /** @param error Names the line. */
+  /**
+   * Counts and prints an invalid line, or throws its error if invalid lines are not skipped.
+   * @param error An error whose message identifies the line.
+   */
   add(error: Error): void {
     if (!this.areLeftOut) throw error;
     if (++this.count <= NAMED_COUNT_MAX) this.output.remark(problemOf(error));

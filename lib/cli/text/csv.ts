@@ -1,19 +1,20 @@
 /**
- * Parses comma-separated values (RFC 4180) from a stream of lines: quoted fields, doubled quotes, and separators and
- * line ends within quotes.
+ * A streaming CSV parser (RFC 4180). It supports quoted fields, doubled quotes, and separators and
+ * line breaks within quotes.
  *
- * Invariant: a broken line costs only that line. A stray quote would turn all text up to the next quote into one field.
- * So the parser gives a record up at its first error, or after {@link RECORD_LINES_MAX} lines. It reports the first line
- * of the record and continues with the line after it.
+ * Invariant: a malformed line does not affect the lines after it. A stray quote would otherwise
+ * turn all text up to the next quote into one field. The parser therefore abandons a record at its
+ * first error or after {@link RECORD_LINES_MAX} lines, reports the record's first line, and resumes
+ * at the following line.
  */
 
 interface CsvRecord {
-  /** The number of its first line, from 1. */
+  /** The number of the record's first line, starting at 1. */
   readonly line: number;
   readonly fields: readonly string[];
 }
 
-/** A line that is not part of a record, and the reason. */
+/** A line that could not be parsed, and the reason. */
 export interface CsvProblem {
   readonly line: number;
   readonly problem: string;
@@ -21,26 +22,33 @@ export interface CsvProblem {
 
 export type CsvItem = CsvRecord | CsvProblem;
 
-/** The fields of a record, or why it has none: see {@link splitFields}. */
+/** The fields of a record, or the reason why it could not be split (see {@link splitFields}). */
 type Fields = string[] | 'open' | 'misquoted';
 
 const RECORD_LINES_MAX = 100;
 
-/** Takes lines, and returns records and problems in the order of their lines. Lines without a value are skipped. */
+/**
+ * Parses lines incrementally, and returns records and problems in line order. Lines without any
+ * value are skipped.
+ */
 export class CsvParser {
   private readonly columnCount: number;
   private readonly separator: string;
-  /** Lines that are not yet part of a record or a problem. */
+  /** The buffered lines that are not yet part of a record or a problem. */
   private lines: string[] = [];
-  /** The number of the first of these lines. */
+  /** The line number of the first buffered line. */
   private headLine: number;
-  /** The number of these lines, from the first one, that leave a quoted field open. They need not be split again. */
+  /**
+   * The number of buffered lines that are known to leave a quoted field open, and so need not be
+   * split again.
+   */
   private openCount = 0;
 
   /**
-   * @param columnCount Fields that every record must have. Empty fields after them are ignored.
+   * @param columnCount The number of fields that every record must have. Further empty fields are
+   * ignored.
    * @param separator The character between fields.
-   * @param firstLine The number of the first line.
+   * @param firstLine The line number of the first line that will be pushed.
    */
   constructor(columnCount: number, separator = ',', firstLine = 1) {
     this.columnCount = columnCount;
@@ -48,7 +56,7 @@ export class CsvParser {
     this.headLine = firstLine;
   }
 
-  /** Takes the next line, without its end, and returns the records that are complete. */
+  /** Adds the next line, without its line ending, and returns the records that are now complete. */
   push(line: string): CsvItem[] {
     this.lines.push(line);
     return this.takeItems(false);
@@ -73,7 +81,7 @@ export class CsvParser {
     const line = this.headLine;
     let lineCount = Math.max(1, this.openCount);
     let fields: Fields = this.openCount > 0 ? 'open' : splitFields(this.lines[0]!, this.separator);
-    // A line end within quotes belongs to the field.
+    // A line break within quotes is part of the field, so the record continues on the next line.
     while (fields === 'open' && lineCount < RECORD_LINES_MAX) {
       const next = this.lines[lineCount];
       if (next === undefined) {
@@ -106,9 +114,9 @@ export class CsvParser {
 }
 
 /**
- * Splits a record into its fields. Blanks around a quoted field are ignored.
- *
- * @returns `open` if a quoted field does not end, `misquoted` if a quote is neither at an edge of its field nor doubled
+ * Splits a record into its fields. Spaces and tabs around a quoted field are ignored.
+ * @returns `open` if a quoted field is not closed, or `misquoted` if a quote is neither at the edge
+ * of its field nor doubled
  */
 export function splitFields(text: string, separator: string): Fields {
   if (!text.includes('"')) return text.split(separator);
@@ -141,7 +149,10 @@ function skipBlanks(text: string, start: number, separator: string): number {
   return index;
 }
 
-/** Formats records as CSV, with a line end after each. {@link CsvParser} reads the same fields from it. */
+/**
+ * Formats records as CSV, with a newline after each. {@link CsvParser} parses the result into the
+ * same fields.
+ */
 export function formatCsv(records: readonly (readonly string[])[]): string {
   const format = (field: string) =>
     /[",\r\n]/.test(field) ? `"${field.replaceAll('"', '""')}"` : field;

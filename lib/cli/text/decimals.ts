@@ -1,44 +1,50 @@
 /**
- * Reads numbers as people and spreadsheets write them: `6`, `6.0`, `2,55`, `1.234,50`, `1 234`, `6E+0`.
+ * Parses decimal numbers in the formats of different locales and spreadsheets, such as `6`, `6.0`,
+ * `2,55`, `1.234,50`, `1 234` and `6E+0`.
  *
- * Invariant: a number is never guessed and never rounded. `1.234` may mean 1234 or 1.234. The other numbers of the file
- * decide which; if they do not, the number is refused.
+ * Invariant: a number is never guessed or rounded. For example, `1.234` can mean 1234 or 1.234. The
+ * other numbers in the file decide which, and if they do not, the number is rejected as ambiguous.
  */
 
-/** The character before a fraction. */
+/** The character that separates the integer part of a number from its fraction. */
 export type DecimalMark = '.' | ',';
 
-/** Why a text cannot be used as a number. */
+/** The reason why a text cannot be parsed as a number. */
 export type NoDecimal = 'no number' | 'ambiguous' | 'too precise' | 'too large';
 
-/** A number without its sign and exponent. */
+/** The digits of a number, without its sign and exponent. */
 interface Digits {
   readonly whole: string;
   readonly fraction: string;
-  /** The decimal mark that follows from its form. `null`: the form allows both. */
+  /** The decimal mark that the number's format implies, or `null` if the format allows both. */
   readonly mark: DecimalMark | null;
 }
 
-/** A JavaScript number holds this many digits exactly. */
+/** The number of decimal digits that a JavaScript number represents exactly. */
 const DIGITS_MAX = 15;
 
-/** A longer text is not taken for a number. */
+/** The maximum length of a text that is parsed as a number. */
 const LENGTH_MAX = 64;
 
-/** Nearly all numbers have this form. They take a short cut, because files have millions of them. */
+/**
+ * The format of nearly all numbers. It has a fast path, because files contain millions of numbers.
+ */
 const USUAL = /^-?\d{1,9}(?:(\.)\d\d?)?$/;
 
 const NUMBER = /^([+-]?)(\d[\d.,' \u00a0\u2009\u202f’]*|[.,]\d+)(?:[eE]([+-]?\d{1,3}))?$/;
 const AMBIGUOUS = /^([1-9]\d{0,2})([.,])(\d{3})$/;
-/** Groups of three digits with the same character between them, and perhaps a fraction after a different character. */
+/**
+ * Matches digits in groups of three with a consistent thousands separator, and an optional fraction
+ * after a different character.
+ */
 const GROUPED =
   /^([1-9]\d{0,2}([.,' \u00a0\u2009\u202f’])\d{3}(?:\2\d{3})*)(?:(?!\2)([.,])(\d*))?$/;
 const PLAIN = /^(\d*)(?:([.,])(\d*))?$/;
 
 /**
- * Reads a number and multiplies it by 10 to the power of `scale`: with a scale of 3, `2.55` gives 2550.
- *
- * @param mark The decimal mark of the file. `null`: unknown.
+ * Parses a number and multiplies it by 10 to the power of `scale`. With a scale of 3, `2.55` gives
+ * 2550.
+ * @param mark The file's decimal mark, or `null` if it is unknown.
  */
 export function readDecimal(
   text: string,
@@ -47,7 +53,7 @@ export function readDecimal(
 ): number | NoDecimal {
   const isUsual = text.length < 10 && USUAL.test(text);
   if (isUsual && (scale > 1 || !text.includes('.'))) {
-    // Adding 0 turns -0 into 0: some comparisons tell them apart.
+    // Adding 0 turns -0 into 0, because some comparisons distinguish the two.
     return Math.round(Number(text) * 10 ** scale) + 0;
   }
   const [, sign, digits, exponent = '0'] = matchNumber(text) ?? [];
@@ -55,7 +61,8 @@ export function readDecimal(
   const read = readDigits(digits, mark);
   if (typeof read === 'string') return read;
   const all = read.whole + read.fraction;
-  // The number of digits before the decimal mark, after exponent and scale have moved it to the right.
+  // `length` is the number of digits before the decimal mark after the exponent and the scale have
+  // shifted it.
   const length = read.whole.length + Number(exponent) + scale;
   if (/[1-9]/.test(all.slice(Math.max(0, length)))) return 'too precise';
   const whole = all.slice(0, Math.max(0, length)).padEnd(length, '0').replace(/^0+/, '');
@@ -64,9 +71,8 @@ export function readDecimal(
 }
 
 /**
- * The decimal mark that a number shows. `null`: it shows none.
- *
- * @param usual The mark to assume for a number that allows both. `null`: assume none.
+ * Returns the decimal mark that a number's format implies, or `null` if it implies none.
+ * @param usual The mark to assume for an ambiguous number, or `null` to assume none.
  */
 export function decimalMarkOf(text: string, usual: DecimalMark | null): DecimalMark | null {
   const usualForm = USUAL.exec(text);
@@ -80,7 +86,7 @@ export function decimalMarkOf(text: string, usual: DecimalMark | null): DecimalM
 
 function matchNumber(text: string): RegExpExecArray | null {
   if (text.length > LENGTH_MAX) return null;
-  // Word processors and spreadsheets write a minus sign that is not the hyphen.
+  // Word processors and spreadsheets can write the Unicode minus sign instead of a hyphen.
   return NUMBER.exec(text.trim().replace(/^\u2212/, '-'));
 }
 

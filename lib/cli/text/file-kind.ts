@@ -1,5 +1,6 @@
 /**
- * Finds out from the first bytes of a file whether it is text, and in which encoding, or which other kind of file.
+ * Detects a file's type from its first bytes: text in one of the supported encodings, gzip, or an
+ * unsupported format that an error message can name.
  */
 
 export type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be';
@@ -9,7 +10,10 @@ type FileKind =
   | { readonly type: 'gzip' }
   | { readonly type: 'other'; readonly what: string; readonly remedy: Remedy };
 
-/** The advice about a file of another kind: save it in the expected form, unpack it, or what `say` says. */
+/**
+ * The advice for an unsupported file: save it in the expected format, unpack it, or the custom
+ * sentence in `say`.
+ */
 export type Remedy = 'save' | 'unpack' | { readonly say: string };
 
 /** This many bytes suffice to recognize gzip and the encodings of text. */
@@ -17,7 +21,7 @@ export const KIND_BYTES_MIN = 4;
 
 const UTF_32 = { say: 'Save it as UTF-8.' };
 
-/** Kinds of files by their first bytes. Each character stands for one byte. */
+/** The magic numbers of unsupported file types. Each character of a pattern matches one byte. */
 const SIGNATURES: readonly (readonly [start: RegExp, what: string, remedy: Remedy])[] = [
   [/^%PDF-/, 'a PDF file', 'save'],
   [/^\{\\rtf/, 'a rich text file', 'save'],
@@ -49,7 +53,10 @@ const SIGNATURES: readonly (readonly [start: RegExp, what: string, remedy: Remed
   ],
 ];
 
-/** Kinds of files that are zip archives, by the file's name or by one of the first entries. */
+/**
+ * The document formats that are zip archives. They are recognized by the file name or by one of the
+ * first archive entries.
+ */
 const ZIPPED: readonly (readonly [name: RegExp, entry: string, what: string])[] = [
   [/\.xls[xmb]$/i, 'xl/', 'an Excel workbook'],
   [/\.ods$/i, 'opendocument.spreadsheet', 'an OpenDocument spreadsheet'],
@@ -57,20 +64,26 @@ const ZIPPED: readonly (readonly [name: RegExp, entry: string, what: string])[] 
   [/\.docx$/i, 'word/', 'a Word document'],
 ];
 
-/** The zero bytes among this many are counted. */
+/** The number of leading bytes in which NUL bytes are counted to detect UTF-16. */
 const NUL_BYTES = 4096;
 
-/** With a smaller share of zero bytes the file is UTF-8. With a greater one it is UTF-16, or not text. */
+/**
+ * A file with a smaller fraction of NUL bytes is treated as UTF-8. Otherwise, it is UTF-16 or
+ * binary.
+ */
 const NUL_SHARE_MIN = 1 / 4;
 
-/** In UTF-16 at least this share of the zero bytes is the same half of a character. A few characters have the other half 0. */
+/**
+ * In UTF-16, at least this fraction of the NUL bytes are the high bytes of code units. A few
+ * characters have a low byte of 0.
+ */
 const SIDE_SHARE_MIN = 0.95;
 
 /**
- * Finds out what a file is.
- *
- * @param head The first bytes: at least {@link KIND_BYTES_MIN}, unless the file is shorter.
- * @param name The name of the file. It decides between kinds that begin alike.
+ * Detects the type of a file.
+ * @param head The first bytes of the file: at least {@link KIND_BYTES_MIN}, unless the file is
+ * shorter.
+ * @param name The file name, which distinguishes types that begin with the same bytes.
  */
 export function kindOf(head: Buffer, name: string): FileKind {
   if (head[0] === 0x1f && head[1] === 0x8b) return { type: 'gzip' };
@@ -93,8 +106,8 @@ function zipKind(start: string, name: string): FileKind {
 }
 
 /**
- * Finds the encoding by the byte order mark, or by the zero bytes: in UTF-16 one half of each ASCII character is 0.
- * Returns `null` if the file is not text.
+ * Detects the encoding from the byte order mark, or else from the NUL bytes, because each ASCII
+ * character has one in UTF-16. Returns `null` if the file is not text.
  */
 function encodingOf(head: Buffer): Encoding | null {
   if (head[0] === 0xff && head[1] === 0xfe) return 'utf-16le';

@@ -1,15 +1,18 @@
-/** Reads commands for the prompt from a file or a pipe, one per line. Empty lines and lines that begin with # are skipped. */
+/**
+ * Reads a script of REPL commands from stdin, one command per line. Empty lines and lines that
+ * begin with `#` are skipped.
+ */
 import { InputError } from '../../terminal/exit.ts';
 import { openText, type TextForm, type TextInput, textOf, textProblemOf } from './text-input.ts';
 
 interface ScriptLine {
   readonly text: string;
-  /** Why the line cannot be read as text. `null`: it can. */
+  /** The reason why the line is not valid text, or `null` if it is valid. */
   readonly problem: string | null;
 }
 
 export interface Script {
-  /** Can be read only once. */
+  /** The commands of the script, which can be iterated only once. */
   readonly commands: AsyncIterable<ScriptLine>;
   close(): void;
 }
@@ -17,11 +20,14 @@ export interface Script {
 const FORM: TextForm = {
   what: 'the script',
   remedy: 'Save the script as plain text.',
-  // Enough for a `put` of the largest value.
+  // The limit allows a `put` of a value of the maximum size.
   lineBytesMax: 16 * 2 ** 20,
 };
 
-/** Opens stdin as a script. @throws {InputError} if it is not text */
+/**
+ * Opens stdin as a script.
+ * @throws {InputError} if the input is not text
+ */
 export async function openScript(): Promise<Script> {
   const input = await openText(undefined, FORM);
   return { commands: readCommands(input), close: () => input.close() };
@@ -40,7 +46,7 @@ async function* readCommands(input: TextInput): AsyncGenerator<ScriptLine> {
       yield { text, problem: problem === null ? null : `Line ${number} ${problem}.` };
     }
   }
-  // A file without commands is a mistake. A pipe may be empty.
+  // A file without commands is probably a mistake, whereas an empty pipe is allowed.
   if (commandCount === 0 && input.size !== null)
     throw new InputError('The script contains no commands. Write one REPL command per line.');
 }

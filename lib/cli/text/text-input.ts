@@ -1,11 +1,13 @@
 /**
- * Reads the text files and pipes that users give to commands: packed with gzip or not, in UTF-8 or UTF-16, with any line
- * ends.
+ * Reads the text files and pipes that users pass to commands, as a stream of lines. The input can
+ * be gzipped, can be UTF-8 or UTF-16, and can have any line endings.
  *
  * Invariants:
- * 1. The bytes of a file decide what it is, not its name. A file of another kind is refused before a command uses it.
- * 2. Lines are given out as UTF-8. Bytes that were not valid text stay invalid, so that commands can refuse them.
- * 3. Memory holds one chunk and one line, and no line is longer than its limit.
+ * 1. A file's type is detected from its content, not its name. A file that is not text is rejected
+ *    before a command uses it.
+ * 2. Lines are returned as UTF-8. Invalid input stays invalid after conversion, so that commands
+ *    can reject it.
+ * 3. Memory use is bounded by one chunk and one line, and the length of a line is limited.
  */
 import { isUtf8 } from 'node:buffer';
 import { fstatSync } from 'node:fs';
@@ -16,58 +18,63 @@ import { codeOf } from '../../core/errors.ts';
 import { InputError, inputErrorOf } from '../../terminal/exit.ts';
 import { type Encoding, KIND_BYTES_MIN, kindOf, type Remedy } from './file-kind.ts';
 
-/** The text that a command expects. */
+/** Describes the input that a command expects, for error messages and size limits. */
 export interface TextForm {
-  /** The name of the text in messages, such as `the file`. */
+  /** The name of the input in error messages, such as `the file`. */
   readonly what: string;
-  /** The advice about another kind of file, as a sentence such as `Save it as CSV.` */
+  /** The advice for a file of the wrong type, as a sentence such as `Save it as CSV.` */
   readonly remedy: string;
-  /** The longest line, in bytes, with its end. */
+  /** The maximum length of a line in bytes, including its line ending. */
   readonly lineBytesMax: number;
 }
 
 export interface TextInput {
-  /** The size of the file in bytes, packed if it is packed. `null`: it is a pipe. */
+  /** The size of the file in bytes before any decompression, or `null` for a pipe. */
   readonly size: number | null;
-  /** How many of these bytes were read. */
+  /** The number of bytes read so far, before any decompression. */
   readonly bytesRead: number;
   /**
-   * The lines with their ends, in batches. Can be read only once. {@link textOf} converts a line to text.
-   *
-   * @throws {InputError} if the file cannot be read, is cut off, or has a line that is too long
+   * The lines with their line endings, in batches. They can be iterated only once, and
+   * {@link textOf} converts a line to a string.
+   * @throws {InputError} if the file cannot be read, is truncated, or has a line that is too long
    */
   readonly lines: AsyncIterable<readonly Buffer[]>;
-  /** Closes the file or pipe. A program that still writes to the pipe gets an error. */
+  /** Closes the file or pipe. A process that is still writing to the pipe gets an error. */
   close(): void;
 }
 
 type Chunks = AsyncIterable<Buffer>;
 
-/** Files are read and unpacked in chunks of this size. */
+/** Files are read and decompressed in chunks of this size. */
 const CHUNK_BYTES = 256 * 1024;
 
 const LF = 0x0a;
 const CR = 0x0d;
 
-/** Replaces invalid characters of UTF-16. It is invalid in UTF-8 too, so the line stays invalid. */
+/**
+ * The byte that replaces invalid UTF-16 code units. It is invalid in UTF-8 too, so the line stays
+ * invalid.
+ */
 const NO_TEXT = Buffer.of(0xff);
 
 const BYTE_ORDER_MARK = '\ufeff';
 
-/** Some programs write several carriage returns before a line feed. More than this many are taken for empty lines. */
+/**
+ * The number of carriage returns up to which line ending detection waits for a line feed, because
+ * some programs write several before one. A longer run is treated as empty lines.
+ */
 const RETURNS_MAX = 8;
 
 /**
- * Opens a file or stdin, and finds out what it is.
- *
- * @param file `undefined`: stdin.
- * @throws {InputError} if it cannot be read or is not text
+ * Opens a file or stdin, and detects its compression and encoding.
+ * @param file The path of the file, or `undefined` for stdin.
+ * @throws {InputError} if the input cannot be read or is not text
  */
 export async function openText(file: string | undefined, form: TextForm): Promise<TextInput> {
   const handle = file === undefined ? null : await openFile(file, form.what);
   const source = handle?.createReadStream({ highWaterMark: CHUNK_BYTES }) ?? process.stdin;
   const name = file ?? 'stdin';
-  // Must come first: a short file is closed as soon as it has been read.
+  // The size is read first, because the stream closes a short file as soon as it has read it.
   const size = sizeOf(handle?.fd ?? process.stdin.fd);
   try {
     const chunks = await decode(readChunks(source, name), name, form);
@@ -86,9 +93,9 @@ export async function openText(file: string | undefined, form: TextForm): Promis
 }
 
 /**
- * Reads a small file as a whole. Lines end with a line feed, and U+FFFD stands for invalid bytes.
- *
- * @throws {InputError} if it cannot be read, is not text, or has more than `bytesMax` bytes
+ * Reads a small file into one string. Lines are joined by line feeds, and invalid bytes become
+ * U+FFFD.
+ * @throws {InputError} if the file cannot be read, is not text, or has more than `bytesMax` bytes
  */
 export async function readText(file: string, form: TextForm, bytesMax: number): Promise<string> {
   const input = await openText(file, form);
@@ -112,16 +119,20 @@ export async function readText(file: string, form: TextForm, bytesMax: number): 
   }
 }
 
-/** Converts a line to text, without its end. U+FFFD stands for invalid bytes. */
+/** Converts a line to a string without its line ending. Invalid bytes become U+FFFD. */
 export function textOf(line: Buffer): string {
   let end = line.length;
   while (end > 0 && (line[end - 1] === LF || line[end - 1] === CR)) end -= 1;
   const text = line.toString('utf8', 0, end).replaceAll('\0', '\ufffd');
-  // A file that was joined from several has byte order marks in its middle.
+  // A file that was concatenated from several files can have a byte order mark at the start of any
+  // line.
   return text.startsWith(BYTE_ORDER_MARK) ? text.slice(1) : text;
 }
 
-/** Explains why a line is not valid text, in words that follow `Line 7`. `null`: it is valid. */
+/**
+ * Returns the reason why a line is not valid text, worded to follow `Line 7`, or `null` if it is
+ * valid.
+ */
 export function textProblemOf(line: Buffer): string | null {
   if (!isUtf8(line)) return 'is not valid UTF-8. Save the file as UTF-8';
   return line.includes(0) ? 'contains a NUL byte. Check that the file is a text file' : null;
@@ -155,7 +166,7 @@ async function* readChunks(source: Chunks, name: string): AsyncGenerator<Buffer>
   }
 }
 
-/** Unpacks a file if it is packed, and converts it to UTF-8. */
+/** Decompresses the input if it is gzipped, and converts it to UTF-8. */
 async function decode(source: Chunks, name: string, form: TextForm): Promise<Chunks> {
   const { head, chunks } = await peek(source);
   const kind = kindOf(head, name);
@@ -179,8 +190,8 @@ function refusal(name: string, what: string, remedy: Remedy, form: TextForm): In
 }
 
 /**
- * Reads the first bytes, and returns them together with a stream of all bytes. It waits for no more than it needs: the
- * program at the other end of a pipe may be waiting for an answer.
+ * Reads the first bytes of a stream, and returns them together with the complete stream. It waits
+ * for as few bytes as possible, because the writer of a pipe may be waiting for a response.
  */
 async function peek(source: Chunks): Promise<{ head: Buffer; chunks: Chunks }> {
   const iterator = source[Symbol.asyncIterator]();
@@ -219,7 +230,7 @@ async function* toUtf8(chunks: Chunks, encoding: Encoding): AsyncGenerator<Buffe
   for await (const chunk of chunks) {
     const bytes = Buffer.concat([rest, chunk]);
     let length = bytes.length - (bytes.length % 2);
-    // Do not separate the two units of a surrogate pair.
+    // A high surrogate at the end of the chunk is held back, so that a surrogate pair is not split.
     const lastUnit = length - (encoding === 'utf-16le' ? 1 : 2);
     if (lastUnit >= 0 && (bytes[lastUnit]! & 0xfc) === 0xd8) length -= 2;
     rest = bytes.subarray(length);
@@ -228,7 +239,10 @@ async function* toUtf8(chunks: Chunks, encoding: Encoding): AsyncGenerator<Buffe
   if (rest.length > 0) yield NO_TEXT;
 }
 
-/** Converts UTF-16 to UTF-8. @param bytes An even number of bytes. They may be changed. */
+/**
+ * Converts UTF-16 to UTF-8.
+ * @param bytes An even number of bytes, which may be modified in place.
+ */
 function utf8Of(bytes: Buffer, encoding: Encoding): Buffer {
   const text = (encoding === 'utf-16be' ? bytes.swap16() : bytes).toString('utf16le');
   if (text.isWellFormed()) return Buffer.from(text);
@@ -252,7 +266,8 @@ async function* splitLines(
   for await (let chunk of chunks) {
     const lines: Buffer[] = [];
     if (lineEnd === null) {
-      // The text so far ended with a return. Join the pieces to see what follows it; no line was given out yet.
+      // The previous chunk ended with a carriage return, so it is joined with this one to see what
+      // follows. That is safe because no line has been yielded yet.
       if (pieces.at(-1)?.at(-1) === CR) {
         [chunk, pieces, length] = [Buffer.concat([...pieces, chunk]), [], 0];
       }
@@ -280,10 +295,10 @@ async function* splitLines(
 }
 
 /**
- * Finds the last byte of the line ends, from the beginning of a text. The first line end decides, because others may
- * stand within fields. Several returns before a line feed count as one end: two programs have converted it.
- *
- * @returns `null` if the text is too short to decide
+ * Detects whether lines end with LF or CR, from the beginning of a text. The first line ending
+ * decides, because later ones may be inside quoted fields. Several CRs before an LF count as one
+ * ending, which results from converting a file twice.
+ * @returns the last byte of a line ending, or `null` if the text is too short to decide
  */
 function findLineEnd(text: Buffer): number | null {
   const feed = text.indexOf(LF);

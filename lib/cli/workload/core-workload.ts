@@ -1,9 +1,10 @@
 /**
- * The operations of a YCSB core workload: for each, its kind, its record and its value.
+ * Generates the operations of a YCSB core workload, each with its type, record and value.
  *
  * Invariants:
- * 1. The load phase has exactly `insertCount` inserts, the run phase exactly `operationCount` operations.
- * 2. No operation uses a record before its insert is reported as finished.
+ * 1. The load phase has exactly `insertCount` inserts, and the run phase has exactly
+ *    `operationCount` operations.
+ * 2. No operation uses a record before its insert has been reported as finished.
  * 3. The operations depend only on the settings, the seed and the order of calls.
  */
 import { assert } from '../../core/base/assert.ts';
@@ -21,23 +22,29 @@ import {
 import { createValuePool, recordName } from './records.ts';
 import { type OperationKind, operationKinds, type WorkloadSettings } from './settings.ts';
 
-/** After this many draws of records that do not exist yet, the newest record is taken. */
+/**
+ * If this many random draws all give records that do not exist yet, the newest record is used
+ * instead.
+ */
 const DRAW_COUNT_MAX = 10_000;
 
 export interface Operation {
   readonly kind: OperationKind;
-  /** The number of the record. */
+  /** The index of the record, from which its key is derived. */
   readonly record: number;
   readonly key: string;
   /** The value to write. Reads ignore it. */
   readonly value: Uint8Array;
-  /** The greatest number of records that a scan reads, from `key` on. 0 for other operations. */
+  /**
+   * The maximum number of records that a scan reads, starting at `key`. It is 0 for other
+   * operations.
+   */
   readonly scanLength: number;
 }
 
-/** Keeps track of the records that exist while inserts may finish in any order. */
+/** Tracks which records exist, given that concurrent inserts can finish in any order. */
 class InsertedRecords {
-  /** The newest record of which all earlier ones exist too. */
+  /** The high-water mark: the highest record index up to which all records exist. */
   newest: number;
   private readonly finished = new Set<number>();
 
@@ -51,7 +58,7 @@ class InsertedRecords {
   }
 }
 
-/** The operations of one load phase and one run phase. */
+/** The generator of the operations for one load phase and one run phase. */
 export class CoreWorkload {
   readonly settings: WorkloadSettings;
   private readonly kindRandom: Prng;
@@ -77,7 +84,7 @@ export class CoreWorkload {
     this.scanLengths = createScanLengths(settings, random.split('scan'));
   }
 
-  /** The next insert of the load phase, or `null` at its end. */
+  /** Returns the next insert of the load phase, or `null` when the phase is complete. */
   nextLoad(): Operation | null {
     if (this.loadedCount === this.settings.insertCount) return null;
     const record = this.settings.insertStart + this.loadedCount;
@@ -85,7 +92,7 @@ export class CoreWorkload {
     return this.operation('INSERT', record);
   }
 
-  /** The next operation of the run phase, or `null` at its end. */
+  /** Returns the next operation of the run phase, or `null` when the phase is complete. */
   nextOperation(): Operation | null {
     if (this.operationCount === this.settings.operationCount) return null;
     this.operationCount += 1;
@@ -93,7 +100,10 @@ export class CoreWorkload {
     return this.operation(kind, kind === 'INSERT' ? this.nextInsert++ : this.chooseRecord());
   }
 
-  /** Reports that an insert of the run phase has ended. From now on other operations may use its record. */
+  /**
+   * Reports that an insert of the run phase has finished, so that other operations may use its
+   * record.
+   */
   finishInsert(operation: Operation): void {
     assert(operation.kind === 'INSERT' && operation.record < this.nextInsert, 'a record inserted');
     this.inserted.finish(operation.record);
@@ -111,11 +121,14 @@ export class CoreWorkload {
       draw -= this.settings.proportions[kind];
       if (draw < 0) return kind;
     }
-    // Only rounding errors lead here: the proportions add up to 1.
+    // The proportions add up to 1, so only rounding errors reach this line.
     return operationKinds.findLast((kind) => this.settings.proportions[kind] > 0)!;
   }
 
-  /** Draws a record that exists. Some generators also draw records that are not inserted yet: then draw again, as YCSB does. */
+  /**
+   * Picks an existing record. Some distributions also yield records that are not inserted yet, in
+   * which case it draws again, as YCSB does.
+   */
   private chooseRecord(): number {
     const { newest } = this.inserted;
     for (let draw = 0; draw < DRAW_COUNT_MAX; draw++) {
@@ -126,7 +139,10 @@ export class CoreWorkload {
   }
 }
 
-/** Draws the number of records that a scan reads beyond the least number. */
+/**
+ * Creates the generator of scan lengths, which yields the number of records above the minimum
+ * length.
+ */
 function createScanLengths(settings: WorkloadSettings, random: Prng): NumberGenerator {
   const count = settings.scanLengthMax - settings.scanLengthMin + 1;
   return settings.scanLengthDistribution === 'zipfian'
@@ -156,7 +172,8 @@ function createChooser(
     case 'latest':
       return latest(random, newest);
     case 'zipfian': {
-      // Includes the records that the run will add, and one more, because YCSB counts both ends of the range.
+      // As in YCSB, the range includes twice the expected number of inserts, plus one because both
+      // of its ends count.
       const added = Math.floor(settings.operationCount * settings.proportions.INSERT * 2);
       return scrambledZipfian(random, start, count + added + 1);
     }

@@ -1,40 +1,47 @@
 /**
- * The distributions by which YCSB's core workloads choose records. Each generator has a random stream of its own.
+ * The random distributions with which YCSB's core workloads choose records. Each generator has its
+ * own random stream.
  *
- * Zipfian numbers follow Gray et al., "Quickly Generating Billion-Record Synthetic Databases", SIGMOD 1994. A draw needs
- * no logarithm. When items are added, the normalizing sum (zeta) is extended and not computed anew.
+ * The Zipfian generator follows Gray et al., "Quickly Generating Billion-Record Synthetic
+ * Databases", SIGMOD 1994, and needs no logarithm for a draw. When items are added, the normalizing
+ * sum (zeta) is extended instead of recomputed.
  */
 import { assert } from '../../core/base/assert.ts';
 import type { Prng } from '../../core/base/prng.ts';
 
-/** Draws whole numbers. */
+/** A generator of integers from some distribution. */
 export interface NumberGenerator {
   next(): number;
 }
 
-/** The exponent of YCSB's zipfian distributions. With a greater one the popular items would be more popular. */
+/** The exponent of YCSB's Zipfian distributions. A larger exponent gives more skew. */
 export const ZIPFIAN_CONSTANT = 0.99;
 
 /** The scrambled generator draws from this many items, as in YCSB, and then hashes the draw into the real range. */
 const SCRAMBLED_ITEM_COUNT = 10_000_000_000;
 
-/** Zeta of {@link SCRAMBLED_ITEM_COUNT} items. To compute it would take minutes. */
+/**
+ * The precomputed zeta of {@link SCRAMBLED_ITEM_COUNT} items, which would take minutes to compute.
+ */
 const SCRAMBLED_ZETA = 26.469_028_201_783_02;
 
 const FNV_OFFSET_HIGH = 0xcbf29ce4;
 const FNV_OFFSET_LOW = 0x84222325;
-/** The prime is 2^40 + 435. */
+/** The low bits of the 64-bit FNV prime, which is 2^40 + 435. */
 const FNV_PRIME_LOW = 435;
 const TWO_32 = 2 ** 32;
 
-/** The sum of 1 / i^theta for i from `start` + 1 to `end`. */
+/** Returns the sum of 1 / i^theta for i from `start` + 1 to `end`. */
 export function zeta(theta: number, start: number, end: number): number {
   let sum = 0;
   for (let i = start + 1; i <= end; i++) sum += 1 / i ** theta;
   return sum;
 }
 
-/** Numbers from 0 up. The probability of number i is proportional to 1 / (i + 1)^theta. */
+/**
+ * Generates integers from 0 to `itemCount` - 1. The probability of i is proportional to 1 / (i +
+ * 1)^theta.
+ */
 export class ZipfianGenerator implements NumberGenerator {
   private readonly random: Prng;
   private readonly theta: number;
@@ -44,7 +51,10 @@ export class ZipfianGenerator implements NumberGenerator {
   private zetaOfAll: number;
   private eta = 0;
 
-  /** @param itemCount From 1. @param zetaOfAll The sum of 1 / i^theta over all items, if the caller knows it. */
+  /**
+   * @param itemCount The number of items, which is at least 1.
+   * @param zetaOfAll The sum of 1 / i^theta over all items, if it is precomputed.
+   */
   constructor(
     random: Prng,
     itemCount: number,
@@ -66,7 +76,7 @@ export class ZipfianGenerator implements NumberGenerator {
       (1 - (2 / this.itemCount) ** (1 - this.theta)) / (1 - this.zetaOfTwo / this.zetaOfAll);
   }
 
-  /** Extends the range to `itemCount` numbers. A smaller count changes nothing. */
+  /** Extends the range to `itemCount` items. A smaller count has no effect. */
   grow(itemCount: number): void {
     if (itemCount <= this.itemCount) return;
     this.zetaOfAll += zeta(this.theta, this.itemCount, itemCount);
@@ -85,7 +95,10 @@ export class ZipfianGenerator implements NumberGenerator {
   }
 }
 
-/** Numbers from `start` to `start + count - 1`. They are as popular as zipfian ones, but a hash spreads the popular ones. */
+/**
+ * Generates integers from `start` to `start + count - 1` with Zipfian popularity. A hash scatters
+ * the popular ones over the range.
+ */
 export function scrambledZipfian(random: Prng, start: number, count: number): NumberGenerator {
   assert(count >= 1, 'range of a generator');
   const zipfian = new ZipfianGenerator(
@@ -98,9 +111,8 @@ export function scrambledZipfian(random: Prng, start: number, count: number): Nu
 }
 
 /**
- * Zipfian popularity by age: the newest item is the most popular.
- *
- * @param newest Returns the number of the newest item, which never decreases.
+ * Generates item indexes with Zipfian popularity by age, so the newest item is the most popular.
+ * @param newest Returns the index of the newest item, which never decreases.
  */
 export function latest(random: Prng, newest: () => number): NumberGenerator {
   const zipfian = new ZipfianGenerator(random, Math.max(1, newest() + 1));
@@ -113,17 +125,17 @@ export function latest(random: Prng, newest: () => number): NumberGenerator {
   };
 }
 
-/** Numbers from `start` to `start + count - 1`, all equally likely. */
+/** Generates uniformly distributed integers from `start` to `start + count - 1`. */
 export function uniform(random: Prng, start: number, count: number): NumberGenerator {
   assert(count >= 1, 'range of a generator');
   return { next: () => start + Math.floor(random.float() * count) };
 }
 
 /**
- * A hot set at the start of the range gets a given share of the draws. Within each set all numbers are equally likely.
- *
- * @param hotFraction The share of the items that are hot.
- * @param hotShare The share of the draws that hot items get.
+ * Generates integers of which a given fraction falls into a hot set at the start of the range.
+ * Draws are uniform within the hot set and within the cold set.
+ * @param hotFraction The fraction of the items that are hot.
+ * @param hotShare The fraction of the draws that go to hot items.
  */
 export function hotspot(
   random: Prng,
@@ -139,9 +151,9 @@ export function hotspot(
 }
 
 /**
- * Distances from the newest item, distributed exponentially. There is no greatest one.
- *
- * @param percentile The percentage of draws below `range`: above 0 and below 100.
+ * Generates exponentially distributed distances from the newest item, without an upper bound.
+ * @param percentile The percentage of draws that are below `range`. It must be above 0 and below
+ * 100.
  */
 export function exponential(random: Prng, percentile: number, range: number): NumberGenerator {
   assert(percentile > 0 && percentile < 100 && range > 0, 'range of a generator');
@@ -149,24 +161,24 @@ export function exponential(random: Prng, percentile: number, range: number): Nu
   return { next: () => Math.floor(-Math.log(1 - random.float()) / gamma) };
 }
 
-/** Numbers from `start` to `start + count - 1` in order, again and again. */
+/** Generates the integers from `start` to `start + count - 1` in order, and then starts over. */
 export function sequential(start: number, count: number): NumberGenerator {
   assert(count >= 1, 'range of a generator');
   let drawnCount = 0;
   return { next: () => start + (drawnCount++ % count) };
 }
 
-/** A whole number from 0 to 2^63. */
+/** An integer from 0 to 2^63, split into two 32-bit halves. */
 interface Fnv64 {
   readonly high: number;
   readonly low: number;
 }
 
 /**
- * The hash by which YCSB spreads popular items and names keys: FNV-1a over the eight bytes of a whole number, 64 bits,
- * without its sign. It is computed in two halves of 32 bits, because `BigInt` would take ten times as long.
- *
- * @param value A whole number from 0 to 2^53 - 1.
+ * Computes the hash with which YCSB scatters popular items and derives keys. It is the absolute
+ * value of the 64-bit FNV-1a hash of an integer's eight bytes. The computation uses two 32-bit
+ * halves, because `BigInt` would be ten times slower.
+ * @param value An integer from 0 to 2^53 - 1.
  */
 export function fnv64(value: number): Fnv64 {
   let high = FNV_OFFSET_HIGH;
@@ -176,7 +188,8 @@ export function fnv64(value: number): Fnv64 {
     low = (low ^ (rest % 256)) >>> 0;
     rest = Math.floor(rest / 256);
     const product = low * FNV_PRIME_LOW;
-    // The 2^40 of the prime moves the low half up by 8 bits within the high half.
+    // Multiplying by the prime's 2^40 term shifts the low half into the high half, and then left by
+    // 8 bits.
     high = (high * FNV_PRIME_LOW + Math.floor(product / TWO_32) + ((low << 8) >>> 0)) >>> 0;
     low = product >>> 0;
   }
@@ -185,15 +198,18 @@ export function fnv64(value: number): Fnv64 {
   return { high: (~high + (negated === 0 ? 1 : 0)) >>> 0, low: negated };
 }
 
-/** `hash` modulo `divisor`, exactly. @param divisor A whole number from 1 to 2^36. */
+/**
+ * Returns `hash` modulo `divisor`, without rounding errors.
+ * @param divisor An integer from 1 to 2^36.
+ */
 export function fnvModulo(hash: Fnv64, divisor: number): number {
   const middle = ((hash.high % divisor) * 65_536 + (hash.low >>> 16)) % divisor;
   return (middle * 65_536 + (hash.low & 0xffff)) % divisor;
 }
 
-/** `hash` in decimal digits. */
+/** Formats `hash` as a decimal number. */
 export function fnvDecimal(hash: Fnv64): string {
-  // Long division by 10^9, 16 bits at a time, so that every step is exact.
+  // This is a long division by 10^9 that takes 16 bits at a time, so that every step is exact.
   const divisor = 1e9;
   const top = Math.floor(hash.high / divisor);
   const upper = (hash.high % divisor) * 65_536 + (hash.low >>> 16);

@@ -1,13 +1,15 @@
 /**
- * A ledger of the writes that must be in the store in the end, and the search for those that are lost.
+ * A ledger of the writes that a store must contain at the end of a run, which is used to detect
+ * lost writes.
  *
- * Each write has a number of its own, and a value tells the numbers of the writes that are in it. `ringlet tour`,
- * `ringlet replay carts` and `npm run bench -- ring` prove with it that no acknowledged write is lost.
+ * Each write has a unique number, and a stored value reveals the numbers of the writes that it
+ * contains. `ringlet tour`, `ringlet replay carts` and `npm run bench -- ring` use the ledger to
+ * verify that no acknowledged write is lost.
  */
 export class Ledger {
   /** The number of writes in the ledger. */
   writeCount = 0;
-  /** The numbers of these writes, by key, in the order in which they were added. */
+  /** The numbers of the recorded writes for each key, in the order in which they were added. */
   private readonly writes = new Map<string, number[]>();
   private readonly replaced = new Map<number, readonly number[]>();
 
@@ -15,12 +17,12 @@ export class Ledger {
     return this.writes.size;
   }
 
-  /** Each key that was written to. */
+  /** The keys that have at least one recorded write. */
   get keys(): Iterable<string> {
     return this.writes.keys();
   }
 
-  /** Notes a write that must be there from now on. */
+  /** Records a write that the key must contain from now on. */
   add(key: string, write: number): void {
     const writes = this.writes.get(key);
     if (writes === undefined) this.writes.set(key, [write]);
@@ -29,26 +31,27 @@ export class Ledger {
   }
 
   /**
-   * Notes which writes a new one takes the place of. Where the new one is found, they are not lost. Call this before the
-   * new write is sent: one that is never acknowledged may replace them too.
+   * Records that a new write replaces earlier ones, which do not count as lost if the new write is
+   * found. Call this before the new write is sent, because it can be applied without ever being
+   * acknowledged.
    */
   replace(earlier: readonly number[], write: number): void {
     this.replaced.set(write, earlier);
   }
 
-  /** The writes that a key must have. */
+  /** Returns the writes that a key must contain. */
   of(key: string): readonly number[] {
     return this.writes.get(key) ?? [];
   }
 
   /**
-   * The writes that a key has lost.
-   *
-   * @param found The writes that its values have.
+   * Returns the recorded writes of a key that were neither found nor replaced.
+   * @param found The writes that the key's stored values contain.
    */
   lostOf(key: string, found: Iterable<number>): number[] {
     const covered = new Set(found);
-    // The loop also visits what is added to the set meanwhile.
+    // The loop also visits the entries that it adds to the set, so it follows chains of
+    // replacements.
     for (const write of covered) {
       for (const earlier of this.replaced.get(write) ?? []) covered.add(earlier);
     }

@@ -1,23 +1,27 @@
 /**
- * Parses property files as Java does, because YCSB's workloads are such files: with comments, three kinds of separators,
- * continued lines and escapes. The six core workloads are built in.
+ * Parses Java property files, which is the format of YCSB's workloads. The parser supports
+ * comments, all three separators, continuation lines and escapes.
  *
- * Invariant: every property of a file is kept or leads to an error. None is skipped.
+ * Invariant: every property in a file is either returned or causes an error. None is silently
+ * skipped.
  */
 import { show } from '../../core/base/check.ts';
 import { RingletError } from '../../core/errors.ts';
 
-/** Names and values, in the order in which the names first appear. A later value replaces an earlier one. */
+/**
+ * Property names and values, in the order in which the names first appear. A later value replaces
+ * an earlier one.
+ */
 export type Properties = ReadonlyMap<string, string>;
 
 const ESCAPES: Readonly<Record<string, string>> = { t: '\t', n: '\n', r: '\r', f: '\f' };
 
 /**
  * Parses the text of a property file.
- *
- * @param text U+FFFD stands for invalid bytes of the file. It is allowed in comments only.
- * @param source The name of the file, for messages.
- * @throws {RingletError} RINGLET_OPTION_INVALID with the file and the line
+ * @param text The file's text, in which U+FFFD stands for invalid bytes. These are allowed only in
+ * comments.
+ * @param source The name of the file, for error messages.
+ * @throws {RingletError} RINGLET_OPTION_INVALID, with the file name and line number
  */
 export function parseProperties(text: string, source: string): Map<string, string> {
   const properties = new Map<string, string>();
@@ -58,7 +62,7 @@ export function parseOverride(text: string): [name: string, value: string] {
 }
 
 interface LogicalLine {
-  /** Number of its first line in the file, from 1. */
+  /** The number of the first physical line in the file, starting at 1. */
   readonly line: number;
   readonly content: string;
 }
@@ -84,14 +88,17 @@ function trimStart(line: string): string {
   return line.replace(/^[ \t\f]+/, '');
 }
 
-/** True if the line ends with an odd number of backslashes. In an even number each pair is an escaped backslash. */
+/**
+ * True if the line ends with an odd number of backslashes, which continues it. Each pair is just an
+ * escaped backslash.
+ */
 function isContinued(line: string): boolean {
   let start = line.length;
   while (line[start - 1] === '\\') start -= 1;
   return (line.length - start) % 2 === 1;
 }
 
-/** The key ends at the first separator that no backslash escapes. */
+/** Returns the end of the key, which is the index of the first unescaped separator. */
 function findKeyEnd(content: string): number {
   for (let index = 0; index < content.length; index++) {
     if (content[index] === '\\') index += 1;

@@ -1,9 +1,9 @@
 /**
- * The keys and values of a workload's records.
+ * Generates the keys and values of a YCSB workload's records.
  *
- * All fields of a record form one value, each with the lengths of its name and contents. Values come from a pool that is
- * created beforehand, so that no measured operation has to draw random bytes. Do not change a value: many operations
- * share it.
+ * All fields of a record are encoded as one value, with length-prefixed names and contents. Values
+ * come from a pool that is created in advance, so that no measured operation has to generate random
+ * bytes. Many operations share each value, so values must not be modified.
  */
 
 import { ByteWriter } from '../../core/base/bytes.ts';
@@ -17,17 +17,22 @@ import {
 } from './generators.ts';
 import type { WorkloadSettings } from './settings.ts';
 
-/** A pool has fewer than {@link POOL_COUNT_MAX} values if they would take more memory than this. */
+/**
+ * The memory limit of the value pool. For large values, the pool has fewer than
+ * {@link POOL_COUNT_MAX} entries.
+ */
 const POOL_BYTES_MAX = 4 * 1024 * 1024;
 const POOL_COUNT_MAX = 256;
 
-/** The key of a record: `user` and its number, or a hash of the number. */
+/**
+ * Returns the key of a record, which is `user` followed by the record's index or by a hash of it.
+ */
 export function recordName(settings: WorkloadSettings, index: number): string {
   const digits = settings.isKeyHashed ? fnvDecimal(fnv64(index)) : String(index);
   return `user${digits.padStart(settings.keyDigitsMin, '0')}`;
 }
 
-/** Creates the values from which operations choose at random. There is at least one. */
+/** Creates the pool of values from which operations choose at random. It has at least one value. */
 export function createValuePool(settings: WorkloadSettings, random: Prng): Uint8Array[] {
   const lengths = createLengthGenerator(settings, random);
   const sizeMax = settings.fieldCount * settings.fieldLengthMax;

@@ -1,9 +1,9 @@
 /**
- * Checks the properties of a YCSB workload and turns them into settings.
+ * Validates the properties of a YCSB workload and converts them to settings.
  *
- * Invariant: every property is used, or is listed here as one without a meaning for Ringlet. Any other property is an
- * error, unless {@link separateForeign} has removed it. So a workload with an unsupported feature is refused, and not
- * run as a different workload.
+ * Invariant: every property is either used or listed here as irrelevant to Ringlet. Any other
+ * property is an error, unless {@link separateForeign} has removed it. A workload with an
+ * unsupported feature is therefore rejected instead of silently running as a different workload.
  */
 import { checkOneOf, invalidOption, isInteger, isNumber, show } from '../../core/base/check.ts';
 import { findJsonLoss } from '../../core/base/json-loss.ts';
@@ -11,7 +11,7 @@ import { nearestName, suggestion } from '../../core/base/suggestion.ts';
 import { RingletError } from '../../core/errors.ts';
 import type { Properties } from './properties.ts';
 
-/** The kinds of operation, as reports name them. */
+/** The operation types, with the names that reports use. */
 export const operationKinds = ['READ', 'UPDATE', 'INSERT', 'SCAN', 'READ-MODIFY-WRITE'] as const;
 export type OperationKind = (typeof operationKinds)[number];
 
@@ -26,10 +26,10 @@ const requestDistributions = [
 const scanLengthDistributions = ['uniform', 'zipfian'] as const;
 const fieldLengthDistributions = ['constant', 'uniform', 'zipfian'] as const;
 
-/** A checked workload. Most names are those of YCSB's properties. */
+/** The validated settings of a workload. Most fields are named after YCSB's properties. */
 export type WorkloadSettings = ReturnType<typeof resolveWorkload>;
 
-/** Properties that {@link resolveWorkload} reads. */
+/** The properties that {@link resolveWorkload} reads. */
 const usedNames = [
   'table',
   'recordcount',
@@ -64,8 +64,8 @@ const usedNames = [
 type UsedName = (typeof usedNames)[number];
 
 /**
- * Properties of YCSB without a meaning for Ringlet. A record is one value, so it is always read and written as a whole.
- * Measuring and reporting have options of their own.
+ * The YCSB properties that Ringlet accepts but ignores. A record is one value, so it is always read
+ * and written as a whole. Measurement and reporting are controlled by command-line options.
  */
 const unusedNames = `
   workload db dotransactions exporter exportfile label readallfields readallfieldsbyname
@@ -84,10 +84,9 @@ const SCAN_LENGTH_MAX = 1_000_000;
 const COUNT_MAX = Number.MAX_SAFE_INTEGER;
 
 /**
- * Checks the properties of a workload and fills in YCSB's defaults.
- *
- * @throws {RingletError} RINGLET_OPTION_UNKNOWN for a property that YCSB's core workload does not have,
- * RINGLET_OPTION_INVALID for a value that is wrong or not supported
+ * Validates the properties of a workload and fills in YCSB's defaults.
+ * @throws {RingletError} RINGLET_OPTION_UNKNOWN for a property that YCSB's core workload does not
+ * have, or RINGLET_OPTION_INVALID for an invalid or unsupported value
  */
 export function resolveWorkload(properties: Properties) {
   rejectUnknownNames(properties);
@@ -115,23 +114,26 @@ export function resolveWorkload(properties: Properties) {
   const scanLengthMax = read.whole('maxscanlength', 1000, 1, SCAN_LENGTH_MAX);
   const fieldLengthMax = read.whole('fieldlength', 100, 1, 2 ** 20);
   return Object.freeze({
-    /** The name of the bucket. */
+    /** The name of the bucket that holds the records. */
     table: read.text('table', 'usertable'),
-    /** The number of records after loading. */
+    /** The number of records after the load phase. */
     recordCount,
     operationCount: read.whole('operationcount', 1000, 0, COUNT_MAX),
-    /** The first record that this run loads and uses, and how many these are. */
+    /**
+     * The index of the first record that this run loads and uses. `insertCount` is the number of
+     * these records.
+     */
     insertStart,
     insertCount,
-    /** The share of each kind of operation in the run phase. They add up to 1. */
+    /** The fraction of each operation type in the run phase. The fractions add up to 1. */
     proportions: resolveProportions(read),
     requestDistribution: read.oneOf('requestdistribution', requestDistributions, 'uniform'),
     hotspotDataFraction: read.fraction('hotspotdatafraction', 0.2),
     hotspotOperationFraction: read.fraction('hotspotopnfraction', 0.8),
-    /** The percentage of operations that use the newest records, as many as `exponentialFraction` says. */
+    /** The percentage of operations that access the newest `exponentialFraction` of the records. */
     exponentialPercentile: read.number('exponential.percentile', 95, 1e-6, 99.999999),
     exponentialFraction: read.number('exponential.frac', 0.8571428571, 1e-9, 1),
-    /** Each scan draws the number of records to read, from `scanLengthMin` to `scanLengthMax`. */
+    /** The length of each scan is drawn from the range `scanLengthMin` to `scanLengthMax`. */
     scanLengthMin: read.whole('minscanlength', 1, 1, scanLengthMax),
     scanLengthMax,
     scanLengthDistribution: read.oneOf(
@@ -148,19 +150,25 @@ export function resolveWorkload(properties: Properties) {
       'constant',
     ),
     fieldNamePrefix: read.text('fieldnameprefix', 'field'),
-    /** Keys have hashes of the record numbers, and not the numbers themselves. */
+    /** True if keys contain a hash of the record index instead of the index itself. */
     isKeyHashed: read.oneOf('insertorder', ['hashed', 'ordered'], 'hashed') === 'hashed',
-    /** The least number of digits in a key, after `user`. */
+    /** The minimum number of digits after `user` in a key. */
     keyDigitsMin: read.whole('zeropadding', 1, 0, 100),
-    /** Concurrent clients. This and the next two are `null` if the workload does not set them. */
+    /**
+     * The number of concurrent clients. Like the next two fields, it is `null` if the workload does
+     * not set it.
+     */
     clients: read.optionalWhole('threadcount', 1, 65_536),
-    // In YCSB's files 0 means no limit.
+    // The target rate in ops/s. In YCSB's files, 0 means no limit.
     targetPerSecond: read.optionalWhole('target', 0, 1e9) || null,
     secondsMax: read.optionalWhole('maxexecutiontime', 0, 1e9) || null,
   });
 }
 
-/** The only supported class of workloads. The name of its Java package differs between releases of YCSB. */
+/**
+ * The only supported workload class. Its Java package is ignored, because it differs between YCSB
+ * releases.
+ */
 const CORE_WORKLOAD = 'CoreWorkload';
 
 function checkClass(name: string): void {
@@ -176,14 +184,16 @@ function checkClass(name: string): void {
 
 const knownNames: readonly string[] = [...usedNames, ...unusedNames];
 
-/** A name that is longer or shorter than a known one by more letters is taken for a different name, not a misspelt one. */
+/**
+ * An unknown name counts as a misspelling only if its length is within this many characters of the
+ * nearest known name.
+ */
 const MISSPELLING_LENGTH_MAX = 2;
 
 /**
- * Separates the properties of a workload from others in its file, such as settings of the database that it was written
- * for. A misspelt name counts as a property of the workload, so that it leads to an error.
- *
- * @returns the properties of the workload, and the names of the others
+ * Separates the workload's properties from unrelated ones in the same file, such as the settings of
+ * a database binding. A misspelled name counts as a workload property, so that it causes an error.
+ * @returns the workload's properties, and the names of the unrelated ones
  */
 export function separateForeign(properties: Properties): {
   readonly own: Properties;
@@ -198,7 +208,7 @@ export function separateForeign(properties: Properties): {
   return { own: new Map([...properties].filter(([name]) => !foreign.includes(name))), foreign };
 }
 
-/** The properties that decide what a workload does. */
+/** Returns the properties that affect the workload's behavior. */
 export function usedProperties(properties: Properties): (readonly [name: string, value: string])[] {
   const names: readonly string[] = usedNames;
   return [...properties].filter(([name]) => names.includes(name));
@@ -242,12 +252,17 @@ function titleOf(name: UsedName): string {
   return `workload property ${name}`;
 }
 
-/** Parses a decimal number. Other text that JavaScript would accept, such as `0x10` or an empty text, gives NaN. */
+/**
+ * Parses a decimal number. Other text that JavaScript would accept, such as `0x10` or an empty
+ * string, gives NaN.
+ */
 function numberOf(text: string): number {
   return /^[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?$/.test(text) ? Number(text) : Number.NaN;
 }
 
-/** Reads properties as values of a certain type. Its methods throw RINGLET_OPTION_INVALID. */
+/**
+ * Parses property values by type. Its methods throw RINGLET_OPTION_INVALID for an invalid value.
+ */
 class PropertyReader {
   private readonly properties: Properties;
 

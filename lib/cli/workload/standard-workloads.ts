@@ -19,7 +19,7 @@ function coreWorkload(own: Readonly<Record<string, string>>): Properties {
   return new Map(Object.entries({ ...shared, ...own }));
 }
 
-/** The core workloads A to F, which run without a file. Names and values are those of YCSB's own property files. */
+/** The core workloads A to F, with the same properties as YCSB's own workload files. */
 export const standardWorkloads: ReadonlyMap<string, Properties> = new Map([
   ['workloada', coreWorkload({ readproportion: '0.5', updateproportion: '0.5' })],
   ['workloadb', coreWorkload({ readproportion: '0.95', updateproportion: '0.05' })],

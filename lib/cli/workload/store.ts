@@ -1,4 +1,7 @@
-/** The part of a bucket that workloads use, and the counts of their requests. Tests have a store in memory instead. */
+/**
+ * The part of the bucket API that workloads use, and a wrapper that counts their requests. Tests
+ * substitute an in-memory store.
+ */
 import { isRingletError } from '../../core/errors.ts';
 
 export interface WorkloadStore<Value> {
@@ -13,7 +16,7 @@ export interface WorkloadStore<Value> {
 /** The result of a read. */
 interface WorkloadEntry<Value> {
   readonly siblings: readonly Value[];
-  /** The siblings, merged. */
+  /** The result of merging the siblings, or `undefined` if the key has no value. */
   readonly value: Value | undefined;
   readonly context: string;
 }
@@ -22,9 +25,9 @@ export class CountedStore<Value> {
   readonly counts = {
     reads: 0,
     writes: 0,
-    /** Siblings beyond the first that reads found and merged. */
+    /** The number of extra siblings, beyond the first of each read, that were merged. */
     siblingsResolved: 0,
-    /** Writes that failed and may have been applied all the same. */
+    /** The number of writes that failed with an unknown outcome, and so may have been applied. */
     indefinite: 0,
   };
   private readonly store: WorkloadStore<Value>;

@@ -1,4 +1,7 @@
-/** Summarizes the latencies of an experiment: mean and 99.9th percentile, as in the paper, and the whole distribution. */
+/**
+ * Summarizes the latencies of an experiment as the mean and p99.9, which the paper reports, and as
+ * a full distribution.
+ */
 import type { Axis, Point } from '../../charts/line-chart.ts';
 
 export interface Latency {
@@ -6,13 +9,15 @@ export interface Latency {
   readonly p999Ms: number;
 }
 
-/** The x axis of a {@link distribution}: the 99.9th percentile is at 1000. */
+/**
+ * The x axis of a {@link distribution}. A value of N means "1 in N requests", so p99.9 is at 1000.
+ */
 export const rarityAxis: Axis = {
   label: 'Percentile, as 1 in N requests (100 = p99, 1000 = p99.9)',
   scale: 'logarithmic',
 };
 
-/** Returns zeros if there are no latencies. */
+/** Returns the mean and p99.9 of the latencies, or zeros if there are none. */
 export function summarize(latenciesMs: readonly number[]): Latency {
   const { length: count } = latenciesMs;
   if (count === 0) return { meanMs: 0, p999Ms: 0 };
@@ -20,12 +25,15 @@ export function summarize(latenciesMs: readonly number[]): Latency {
   return { meanMs: round(sum / count), p999Ms: round(slowest(inOrder(latenciesMs), 1000)) };
 }
 
-/** As tables have it. */
+/** Formats the mean and the p99.9 latency as table cells. */
 export function cellsOf({ meanMs, p999Ms }: Latency): string[] {
   return [meanMs.toFixed(2), p999Ms.toFixed(1)];
 }
 
-/** The latency that one request in 2, 5, 10 … exceeds. It ends where fewer than ten requests would be left. */
+/**
+ * Returns the latencies that 1 in 2, 1 in 5, 1 in 10 requests (and so on) exceed. It omits
+ * percentiles with fewer than ten samples above them.
+ */
 export function distribution(latenciesMs: readonly number[]): Point[] {
   const sorted = inOrder(latenciesMs);
   const rarities = [2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000];
@@ -38,12 +46,12 @@ function inOrder(latenciesMs: readonly number[]): Float64Array {
   return Float64Array.from(latenciesMs).sort();
 }
 
-/** The latency that one request in `rarity` exceeds. */
+/** Returns the latency that one in `rarity` requests exceeds. */
 function slowest(sorted: Float64Array, rarity: number): number {
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * (1 - 1 / rarity)))]!;
 }
 
-/** Rounds to `digits` digits after the point. */
+/** Rounds a value to `digits` decimal places. */
 export function round(value: number, digits = 2): number {
   return Math.round(value * 10 ** digits) / 10 ** digits;
 }

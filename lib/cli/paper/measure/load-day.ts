@@ -1,8 +1,10 @@
 /**
- * Runs the load of a compressed day on clusters with real threads and files, and measures reads and writes at each hour.
+ * Runs a compressed day of load on clusters with real threads and files, and measures the read and
+ * write latency in each part of the day.
  *
- * Each part of the day is run on one cluster after the other, so that other programs on the machine affect all alike.
- * Requests are sent at planned times, whether or not earlier ones are answered, and their latencies count from these times.
+ * Each part runs on all clusters in turn, so that other processes on the machine affect them alike.
+ * The load is open-loop: requests are sent on schedule without waiting for earlier responses, and
+ * latency is measured from the scheduled time.
  */
 
 import type { OpenedHost } from '../../../../workers/internal.ts';
@@ -15,9 +17,9 @@ import type { ExperimentOptions } from '../experiment.ts';
 import { loadShareAt } from './day.ts';
 
 export interface DayScale {
-  /** The number of parts of the day. */
+  /** The number of parts into which the day is divided. */
   readonly partCount: number;
-  /** The duration of a part, for each cluster. */
+  /** The time for which each cluster runs one part of the day. */
   readonly partMs: number;
   /** The number of records that are written before the day begins. */
   readonly recordCount: number;
@@ -32,14 +34,19 @@ export interface DayPart {
 }
 
 const VALUE = new Uint8Array(1000);
-/** The number of writes under way while the records are written. */
+/** The number of concurrent writes while the initial records are loaded. */
 const FILL_COUNT = 64;
-/** The load at the peak of the day, as a share of the rate at which the slowest cluster wrote the records. */
+/**
+ * The peak load, as a fraction of the rate at which the slowest cluster loaded the initial records.
+ */
 const PEAK_SHARE = 0.5;
-/** Requests are sent in batches at this interval. Timers are not more exact. */
+/** Requests are sent in batches at this interval, because timers are not more precise. */
 const TICK_MS = 2;
 
-/** Runs a day. @returns the parts of the day, for each cluster */
+/**
+ * Opens the clusters, loads them, and runs the day on each.
+ * @returns the latencies in each part of the day, for each cluster
+ */
 export async function runDay(
   openings: readonly (() => Promise<OpenedHost>)[],
   { partCount, partMs, recordCount }: DayScale,
@@ -82,7 +89,7 @@ class LoadedCluster {
     this.settings = { replication, timeoutMs: requestTimeoutMs, signal: null, required: [] };
   }
 
-  /** Writes all records. @returns the number of records per second */
+  /** Writes all initial records, and returns the throughput in records per second. */
   async fill(signal: AbortSignal): Promise<number> {
     const startMs = performance.now();
     await inParallel(new Array(this.recordCount).keys(), FILL_COUNT, (index) => {
@@ -92,7 +99,10 @@ class LoadedCluster {
     return (1000 * this.recordCount) / (performance.now() - startMs);
   }
 
-  /** Alternates writes and reads, beginning with a write, and waits until all are answered. */
+  /**
+   * Sends writes and reads alternately at a fixed rate, starting with a write, and waits for all
+   * responses.
+   */
   async runPart(
     requestsPerSecond: number,
     durationMs: number,

@@ -1,9 +1,11 @@
 /**
- * Sends requests to a simulated cluster, over links like the paper's, and measures how long they take.
+ * An open-loop load generator that measures request latency in a simulated cluster, whose links
+ * resemble the paper's.
  *
- * Nodes and client library are the real ones. A request reaches its coordinator at a planned time, whether or not earlier
- * requests are answered. The links between applications and coordinators are not simulated. Their delays are added
- * afterwards, several random ones for each request, because slow links are the main reason for slow requests.
+ * The nodes and the client library run their real code. Each request reaches its coordinator at a
+ * scheduled time, without waiting for earlier responses. The links between applications and
+ * coordinators are not simulated. Their delays are added afterwards, with several random samples
+ * per request, because slow links are the main cause of tail latency.
  */
 import {
   type ActorAddress,
@@ -22,24 +24,30 @@ import { drawDelayMs, slowLinks } from './slow-links.ts';
 const CLIENT_COUNT = 8;
 const KEY_COUNT = 10_000;
 const VALUE = new Uint8Array(100);
-/** How many random delays to and from the coordinator are drawn for each request. */
+/** The number of random round-trip delays to the coordinator that are sampled for each request. */
 const DELAYS_PER_REQUEST = 30;
-/** After this time the nodes know each other. */
+/** The time before the first request, in which the nodes make contact with each other. */
 const WARM_UP_MS = 1000;
 
 export const loadOperations = ['read', 'write'] as const;
 export type LoadOperation = (typeof loadOperations)[number];
 
-/** Chooses the coordinator of a write among the owners of its key. `null`: the client library chooses. */
+/**
+ * A function that chooses the coordinator of a write among the key's replica nodes, or `null` to
+ * let the client choose.
+ */
 export type ChooseWriter = ((owners: readonly ActorAddress[]) => ActorAddress) | null;
 
 export class SimulatedLoad {
   readonly world: World;
   readonly settings: RequestSettings;
-  /** When the next request reaches its coordinator. */
+  /** The virtual time at which the next request reaches its coordinator. */
   nextMs = WARM_UP_MS;
 
-  /** Each node has its own thread, like a machine of its own. */
+  /**
+   * Creates a simulated cluster in which each node has its own thread, as if it ran on its own
+   * machine.
+   */
   constructor(options: WorldOptions & { readonly nodes: number | readonly NodeOptions[] }) {
     const { nodes } = options;
     const threads = typeof nodes === 'number' ? nodes : nodes.length;
@@ -55,10 +63,9 @@ export class SimulatedLoad {
   }
 
   /**
-   * Plans the next request, for a random key.
-   *
-   * @param pauseMs The time until the request after this one.
-   * @param onDone Called with the time that the coordinator took.
+   * Schedules the next request, for a random key.
+   * @param pauseMs The time between this request and the following one.
+   * @param onDone Receives the time that the coordinator took.
    */
   request(
     operation: LoadOperation,
@@ -85,21 +92,21 @@ export class SimulatedLoad {
     });
   }
 
-  /** Runs until the next request is due. */
+  /** Runs the simulation until the next request is due. */
   run(): void {
     this.world.runUntil(this.nextMs);
   }
 
-  /** Runs until all requests are answered. */
+  /** Runs the simulation until all requests have completed. */
   finish(): void {
     this.world.runUntil(this.nextMs + 2 * this.settings.timeoutMs);
   }
 }
 
 /**
- * The latencies that applications see, from the times that coordinators took.
- *
- * @param drawMs Draws the delay between application and coordinator, there and back. @default one link
+ * Converts the durations measured at the coordinators into the latencies that applications see.
+ * @param drawMs Samples the round-trip delay between application and coordinator. The default is
+ * one link in each direction.
  */
 export function withLinkDelays(
   durationsMs: readonly number[],

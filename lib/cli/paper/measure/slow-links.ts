@@ -1,22 +1,25 @@
 /**
- * Links between machines that are usually fast and sometimes very slow. Those of the paper must have been like this: its
- * slowest request in a thousand takes twenty times as long as the mean.
+ * A heavy-tailed model of network delay: links are usually fast and occasionally very slow. The
+ * paper's network must have been similar, because its p99.9 latency is 20 times the mean.
  *
- * A message takes a minimum time and an extra time that follows a power law, in steps of 9 %. The constants are chosen so
- * that client-driven coordination comes to about the latencies of the paper's table 2.
+ * The delay of a message is a fixed minimum plus an extra delay that follows a power law, in steps
+ * of 9%. The constants are calibrated so that client-driven coordination roughly matches the
+ * latencies in the paper's Table 2.
  */
 import type { Prng } from '../../../core/base/prng.ts';
 import type { World } from '../../../simulator.ts';
 
-/** The least time that a message takes. */
+/** The minimum delay of a message. */
 const LINK_MS_MIN = 0.2;
-/** The range of the extra time. A message that is later would have been sent again. */
+/** The range of the extra delay. A real network would retransmit a message that took longer. */
 const EXTRA_MS_MIN = 0.06;
 const EXTRA_MS_MAX = 200;
-/** The exponent of the power law: messages that are k times as late are k^1.2 times as rare. */
+/** The exponent of the power law. A delay that is k times as long is k^1.2 times as rare. */
 const TAIL_INDEX = 1.2;
 
-/** The share of messages that get the delay of a step, among those that get no shorter delay. */
+/**
+ * The probability that a message gets the delay of a step, given that it did not get a shorter one.
+ */
 const STEP_SHARE = 0.1;
 
 const delays = createDelays();
@@ -27,13 +30,13 @@ function createDelays(): readonly number[] {
   return Array.from({ length: count }, (_, step) => LINK_MS_MIN + EXTRA_MS_MIN * growth ** step);
 }
 
-/** Draws the time that one message takes. */
+/** Samples the delay of one message. */
 export function drawDelayMs(random: Prng): number {
   const step = Math.floor(Math.log(1 - random.float()) / Math.log(1 - STEP_SHARE));
   return delays[Math.min(step, delays.length - 1)]!;
 }
 
-/** Gives such delays to all links between the nodes of a simulated world. */
+/** Applies the delay model to all links between the nodes of a simulated cluster. */
 export function slowLinks(world: World): void {
   for (const [step, delayMs] of delays.entries()) {
     const probability = step === delays.length - 1 ? 1 : STEP_SHARE;
