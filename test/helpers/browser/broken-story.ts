@@ -1,4 +1,7 @@
-/** The story page with a bug in the cluster that it simulates, so that seeds fail. */
+/**
+ * Builds the web UI's simulator page with a bug injected into the simulated cluster, so that seeds
+ * fail.
+ */
 import fs from 'node:fs/promises';
 import path from 'node:path';
 import { build } from 'esbuild';
@@ -9,14 +12,14 @@ import { applyChanges } from '../../mutants/loader.ts';
 const root = path.resolve(import.meta.dirname, '../../..');
 const brokenFile = 'actors/request/writes/put-core.ts';
 
-/** A write is acknowledged with one copy less than it should have. */
+/** The injected bug: a write is acknowledged by one replica fewer than its quorum requires. */
 const change = {
   file: brokenFile,
   replace: 'const outcome = quorumOutcome(core.tally);',
   by: "const outcome = core.tally.succeeded >= core.tally.needed - 1 ? 'met' : quorumOutcome(core.tally);",
 };
 
-/** With these fields most seeds fail soon. */
+/** Plan fields with which most seeds expose the bug quickly. */
 export const failingFields: Partial<Plan> = {
   nodes: 5,
   n: 3,

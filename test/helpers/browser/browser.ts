@@ -1,6 +1,6 @@
 /**
- * A real browser that a test leads: it opens pages, runs code in them, presses keys and takes pictures. The browser is the
- * command that RINGLET_BROWSER names, or a Chromium that is installed.
+ * Drives a real browser over the DevTools protocol to open pages, evaluate code, press keys and
+ * take screenshots. The browser is the command in RINGLET_BROWSER, or else an installed Chromium.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,7 +11,7 @@ import type { Readable, Writable } from 'node:stream';
 
 const names = ['chromium', 'chromium-browser', 'google-chrome'];
 
-/** The command of a browser, or `null`. */
+/** Returns the command that starts a browser, or `null` if none is installed. */
 export function findBrowser(): string | null {
   const { RINGLET_BROWSER: given, PATH = '' } = process.env;
   if (given !== undefined) return given;
@@ -21,24 +21,24 @@ export function findBrowser(): string | null {
   return candidates.find((candidate) => fs.existsSync(candidate)) ?? null;
 }
 
-/** Options without which a browser does not run in a container, or asks a person something. */
+/** Flags that let the browser run in a container and without prompts. */
 export const browserOptions: readonly string[] = [
   '--headless',
   '--disable-gpu',
   '--disable-dev-shm-usage',
   '--no-first-run',
-  // A browser that root starts refuses to run in its sandbox. It opens only pages of the tests.
+  // Chromium's sandbox does not start as root. The browser opens only the tests' own pages.
   ...(process.getuid?.() === 0 ? ['--no-sandbox'] : []),
 ];
 
-/** What a key sends besides its name. */
+/** The fields that a key event needs in addition to the key's name. */
 const keys = {
   Tab: { windowsVirtualKeyCode: 9 },
   Enter: { windowsVirtualKeyCode: 13, text: '\r' },
   ArrowRight: { windowsVirtualKeyCode: 39 },
 } as const;
 
-/** On a busy machine a page may be slow. One that never gets there should say so. */
+/** The timeout for a condition in the page. It is long because pages are slow on a busy machine. */
 const UNTIL_MS_MAX = 60_000;
 
 interface Reply {
@@ -58,7 +58,9 @@ export interface PictureSize {
   readonly isPhone?: boolean;
 }
 
-/** One window of a browser of its own. Commands go through a pipe, so no port is open. */
+/**
+ * A dedicated browser process with one window. Commands use a pipe, so no debugging port is open.
+ */
 export class TestBrowser {
   private readonly child: ChildProcess;
   private readonly profile: string;
@@ -72,7 +74,7 @@ export class TestBrowser {
     const target = { targetId, flatten: true };
     const { sessionId } = await browser.send('Target.attachToTarget', target);
     browser.session = sessionId as string;
-    // Otherwise elements are not told that they have the focus, since no person looks at the window.
+    // A headless window never has the focus, so its elements would otherwise get no focus events.
     await browser.send('Emulation.setFocusEmulationEnabled', { enabled: true });
     return browser;
   }
@@ -99,18 +101,18 @@ export class TestBrowser {
 
   async goTo(url: string): Promise<void> {
     await this.send('Page.navigate', { url });
-    // A page may add to its address at once.
+    // The page may append to its URL as soon as it loads, so only the prefix is compared.
     await this.until(
       `location.href.startsWith(${JSON.stringify(url)}) && document.readyState === 'complete'`,
     );
   }
 
-  /** Opens one more tab, which nothing here leads. */
+  /** Opens an additional tab, which this class does not control. */
   async openTab(url: string): Promise<void> {
     await this.send('Target.createTarget', { url });
   }
 
-  /** Runs an expression in the page. A promise is awaited. The result must be data. */
+  /** Evaluates an expression in the page and awaits its result, which must be serializable. */
   async evaluate<T = unknown>(expression: string): Promise<T> {
     const options = { expression, awaitPromise: true, returnByValue: true };
     const answer = (await this.send('Runtime.evaluate', options)) as unknown as Evaluation;
@@ -135,7 +137,7 @@ export class TestBrowser {
     if (isTrue !== true) throw new Error(`the page never came to ${expression}`);
   }
 
-  /** Presses a key in the element that has the focus. */
+  /** Presses a key in the focused element. */
   async press(key: keyof typeof keys): Promise<void> {
     const event = { key, code: key, ...keys[key] };
     await this.send('Input.dispatchKeyEvent', { type: 'keyDown', ...event });
@@ -147,7 +149,7 @@ export class TestBrowser {
     await this.send('Emulation.setDeviceMetricsOverride', metrics);
   }
 
-  /** A picture of what the window shows, as PNG. */
+  /** Takes a PNG screenshot of the window. */
   async takePicture(): Promise<Buffer> {
     const { data } = await this.send('Page.captureScreenshot', { format: 'png' });
     return Buffer.from(data as string, 'base64');
@@ -163,7 +165,7 @@ export class TestBrowser {
     fs.rmSync(this.profile, { recursive: true, force: true, maxRetries: 10 });
   }
 
-  /** The browser and the processes that it started are a group of their own. */
+  /** Kills the browser's process group, which includes its child processes. */
   private readonly stop = (): void => {
     process.kill(-this.child.pid!, 'SIGKILL');
   };

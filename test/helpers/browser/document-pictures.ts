@@ -1,4 +1,7 @@
-/** Takes the pictures of README and the guides: `npx node test/helpers/browser/document-pictures.ts`. */
+/**
+ * Takes the screenshots for the README and the guides: `npx node
+ * test/helpers/browser/document-pictures.ts`.
+ */
 import fs from 'node:fs';
 import { Cluster, string } from '../../../lib/index.ts';
 import { openPage } from '../../../lib/page/entry.ts';
@@ -8,7 +11,7 @@ const options = {
   threads: 1,
   durability: 'memory',
   seed: 1,
-  // Nodes notice soon whom they do not hear any more.
+  // Short intervals make the failure detector notice a killed node quickly.
   background: { probeMs: 50, idleProbeMs: 100, downMs: 300 },
 } as const;
 const REQUEST_COUNT = 60_000;
@@ -24,7 +27,7 @@ try {
   await browser.close();
 }
 
-/** A killed node, siblings, and the messages of a write that leaves a hint. */
+/** Captures a killed node, siblings, and the messages of a write that stores a hint. */
 async function takeRequests(): Promise<void> {
   const press = (client: number, button: string) =>
     browser.evaluate(`{
@@ -50,7 +53,7 @@ async function takeRequests(): Promise<void> {
   await cluster.node(owner!).restart();
 }
 
-/** The last minute of a cluster under load, in which a node was killed and came back. */
+/** Captures the last minute of a cluster under load, during which a node is killed. */
 async function takeNodes(): Promise<void> {
   await browser.goTo(`${page.url}#nodes`);
   const entries = cluster.bucket('entries', { codec: string });

@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- page`: do requests go on at their rate while a browser shows the cluster, and is the page smooth? Times with and
- * without the page take turns, so that other programs on the machine affect both alike. It needs a browser: see
- * `test/helpers/browser/browser.ts`.
+ * `npm run bench -- page`: measures the web UI's effect on throughput, and its longest frame time.
+ * Runs with and without the UI alternate, so that other load on the machine affects both equally.
+ * The benchmark needs a browser (see `test/helpers/browser/browser.ts`).
  */
 import { Command } from 'commander';
 import { readArguments } from '../../../bench/harness/command.ts';
@@ -11,11 +11,11 @@ import { openPage } from '../../../lib/page/entry.ts';
 import { whole } from '../../../lib/terminal/options.ts';
 import { findBrowser, TestBrowser } from './browser.ts';
 
-/** The goal: with the page open at least this share of the requests is done. */
+/** The goal for the throughput with the web UI open, as a fraction of the throughput without it. */
 const RATIO_MIN = 0.95;
 const ROUND_MS = 4000;
 const KEY_COUNT = 1000;
-/** Each fifth request is a write. */
+/** Every fifth request is a write. */
 const WRITE_EVERY = 5;
 
 interface PageOptions {
@@ -70,7 +70,10 @@ try {
   await browser.close();
 }
 
-/** Begins requests at the wanted rate, whether or not earlier ones have ended. @returns how many ended a second */
+/**
+ * Sends requests at the target rate without waiting for earlier ones (an open loop).
+ * @returns the completed requests per second
+ */
 async function measure(): Promise<number> {
   const startMs = performance.now();
   const requests: Promise<unknown>[] = [];

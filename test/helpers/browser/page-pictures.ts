@@ -1,6 +1,7 @@
 /**
- * Takes pictures of the page, to look at: `npx node test/helpers/browser/page-pictures.ts FOLDER`. A small and a large cluster
- * under load, one node dead and one paused, and the story of a seed that fails, in three sizes.
+ * Takes screenshots of the web UI for visual review: `npx node
+ * test/helpers/browser/page-pictures.ts DIRECTORY`. They show, at three screen sizes, a small and a
+ * large cluster under load with one node killed and one paused, and the timeline of a failing seed.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -56,7 +57,7 @@ async function showStory(): Promise<void> {
 async function takePictures(title: string): Promise<void> {
   for (const [name, size] of Object.entries(sizes)) {
     await browser.resize(size);
-    // On a phone all of the page is of interest, and not only its beginning.
+    // Phone screenshots show the full height of the page, not only the first screen.
     const height = await browser.evaluate<number>('document.documentElement.scrollHeight');
     if (size.isPhone) await browser.resize({ ...size, height });
     const file = path.join(folder, `${title}-${name}.png`);

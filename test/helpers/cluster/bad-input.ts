@@ -1,9 +1,9 @@
 /**
- * For tests of bad input: what a careless or hostile user may pass. The test files `bad-*.test.ts`
- * have a row of a table for each input.
+ * Helpers for tests of invalid input from a careless or hostile user. The `bad-*.test.ts` files
+ * have one table row for each input.
  *
- * Each input gets one typed, definite error. The error says what was wrong and what to do, and shows
- * no value. Nothing changes, and the cluster goes on working.
+ * Each input must produce one typed, definite error that says what was wrong and how to fix it,
+ * without revealing a value. No data may change, and the cluster must keep working.
  */
 import test, { type ExecutionContext } from 'ava';
 import { adviceOf } from '../../../lib/core/errors.ts';
@@ -21,10 +21,10 @@ import {
 export const SIBLING_COUNT_MAX = 4;
 const SESSION_KEY_COUNT_MAX = 2;
 
-/** Part of every bad key and value. No message may show it. */
+/** A marker in every invalid key and value. No error message may contain it. */
 export const SECRET = 'hunter2';
 
-/** What the rows act on: three views of one bucket, and a key that no other row uses. */
+/** The fixture of a row: one bucket opened with three codecs, and a key that no other row uses. */
 export interface World {
   readonly cluster: Cluster;
   readonly text: Bucket<string>;
@@ -36,17 +36,20 @@ export interface World {
 export interface Row {
   readonly title: string;
   readonly code: ErrorCode;
-  /** Matches the value, the limit or the place that the message names. */
+  /** Matches the value, limit or location that the error message reports. */
   readonly message: RegExp;
   readonly act: (world: World) => unknown;
 }
 
-/** Gives a value whatever type is expected, as JavaScript allows. */
+/** Casts a value to any type, to pass input that only untyped JavaScript would allow. */
 export function wrong<T>(value: unknown): T {
   return value as T;
 }
 
-/** Checks what holds for every bad input. @returns the error that `act` throws or rejects with */
+/**
+ * Asserts the properties that every error for invalid input must have.
+ * @returns the error that `act` throws or rejects with
+ */
 export async function refused(
   t: ExecutionContext,
   { code, message, act }: { code: ErrorCode; message: RegExp; act: () => unknown },
@@ -68,7 +71,7 @@ export function utf8(text: string): Uint8Array<ArrayBuffer> {
   return new TextEncoder().encode(text);
 }
 
-/** A cluster with small limits, for the rows of one test file. */
+/** Opens a cluster with small limits, which the rows of one test file share. */
 export function openSmallCluster(): Promise<Cluster> {
   return Cluster.open({
     nodes: 3,
@@ -88,7 +91,7 @@ export function createWorld(cluster: Cluster, key: string): World {
   };
 }
 
-/** Makes a test of each row. The cluster is open when the tests run. */
+/** Declares one test for each row. `cluster` is called only when a test runs. */
 export function checkRows(cluster: () => Cluster, rows: readonly Row[]): void {
   for (const { title, code, message, act } of rows) {
     test.serial(`${code}: ${title}`, async (t) => {

@@ -1,9 +1,9 @@
-/** Worker threads of an application, each with a client of the cluster. */
+/** Controls application worker threads that each have a client of the cluster. */
 import { once } from 'node:events';
 import { type MessagePort, Worker } from 'node:worker_threads';
 import type { ClientAnswer, ClientCommand } from './cluster-client-worker.ts';
 
-/** An application's worker thread with a client, as the thread that made it sees it. */
+/** The parent's handle to a worker thread that runs `cluster-client-worker.ts`. */
 export class ClientWorker {
   private readonly worker = new Worker(new URL('./cluster-client-worker.ts', import.meta.url));
   private readonly waiting = new Map<number, (answer: ClientAnswer) => void>();
@@ -34,13 +34,13 @@ export class ClientWorker {
     return (await this.send({ do: 'get', key })).siblings;
   }
 
-  /** Tells the thread to end, and waits until it has done so by itself. */
+  /** Tells the thread to close its parent port, and waits until it exits on its own. */
   async leave(): Promise<void> {
     this.worker.postMessage({ id: -1, command: { do: 'leave' } satisfies ClientCommand });
     await once(this.worker, 'exit');
   }
 
-  /** Ends the thread at once, whatever it does. */
+  /** Terminates the thread immediately. */
   async terminate(): Promise<void> {
     await this.worker.terminate();
   }

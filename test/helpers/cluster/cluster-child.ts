@@ -1,6 +1,6 @@
 /**
- * Scenarios that run in a process of their own. All but `left` and `killed` must end by themselves,
- * which they do only if nothing is left open.
+ * Scenarios that run in a child process. All except `left` and `killed` must exit on their own,
+ * which proves that no handle was left open.
  */
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { Cluster, type ClusterOptions, connect, string } from '../../../lib/index.ts';
@@ -35,7 +35,8 @@ const scenarios: Record<string, (...parameters: string[]) => Promise<void>> = {
   async forgotten() {
     const cluster = await Cluster.open({ nodes: 2, threads: 2 });
     await cluster.bucket('b', { codec: string }).put('k', 'v');
-    // Who waits for changes has not forgotten the cluster.
+    // A pending watch counts as use of the cluster, so it must delay the warning about a forgotten
+    // cluster.
     const changes = cluster.map('m').watch();
     let isWaiting = true;
     void changes.next().then(() => {
@@ -95,14 +96,14 @@ const scenarios: Record<string, (...parameters: string[]) => Promise<void>> = {
       throw new Error('mine');
     });
     const bucket = cluster.bucket('b', { codec: string });
-    // One after the other, because the copies of writes that arrive together share a message.
+    // The writes are sequential, because concurrent writes would share a replication message.
     for (const key of keysOf('k', 20)) await bucket.put(key, key, { w: 3 });
     await all.promise;
     console.log('calls', callCount);
     await cluster.close();
   },
 
-  /** Prints the error with which opening a cluster fails. */
+  /** Prints the error with which `Cluster.open` fails. */
   async open(options) {
     try {
       await Cluster.open(JSON.parse(options!) as ClusterOptions);

@@ -1,6 +1,6 @@
 /**
- * A worker thread of an application. It uses a cluster through a port, carries out one numbered
- * command at a time, and answers with the outcome.
+ * An application worker thread that connects to a cluster through a port. It executes numbered
+ * commands from its parent and replies with each outcome.
  */
 import { type MessagePort, parentPort } from 'node:worker_threads';
 import { type Bucket, connect, type RemoteClient, string } from '../../../lib/index.ts';

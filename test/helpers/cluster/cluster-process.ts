@@ -1,4 +1,4 @@
-/** Runs a scenario of `cluster-child.ts` in a process of its own, which must end by itself. */
+/** Runs a scenario of `cluster-child.ts` in a child process, which must exit on its own. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
@@ -13,8 +13,9 @@ interface ChildResult {
 }
 
 /**
- * @param nodeOptions Options of Node.js itself, which the child's threads inherit.
- * @param environment Variables besides those of this process.
+ * Runs a scenario and returns its exit code and output.
+ * @param nodeOptions Node.js flags, which the child's threads inherit.
+ * @param environment Environment variables to add to those of this process.
  */
 export async function runChild(
   scenario: string,

@@ -1,4 +1,4 @@
-/** Opens clusters on real threads, with access to the host and a record of all events. */
+/** Opens clusters on real threads, with access to the host and a log of all events. */
 
 import { Bucket } from '../../../lib/api/bucket/bucket.ts';
 import { RunningCluster } from '../../../lib/api/cluster/cluster.ts';
@@ -21,7 +21,7 @@ import type { HostExperiment, ThreadHost } from '../../../workers/host/thread-ho
 import type { NodeStats } from '../../../workers/transport/thread-messages.ts';
 import { askUntil, Seen } from '../runner/ask-until.ts';
 
-/** Much background work, and buffers so small that the files are written to all the time. */
+/** Options for frequent background work, with write buffers so small that they flush constantly. */
 export const eagerOptions: ClusterOptions = {
   nodes: 5,
   threads: 2,
@@ -35,20 +35,20 @@ interface Teardown {
   teardown(work: () => Promise<void>): void;
 }
 
-/** A cluster as `Cluster.open` makes it, with access to its host. */
+/** A cluster like the one from `Cluster.open`, with access to its host. */
 export interface ThreadCluster {
   readonly cluster: RunningCluster<NodeStats>;
   readonly host: ThreadHost;
   readonly events: EventRecord;
-  /** The ids of the nodes that keep a key, in the order of its preference list. */
+  /** Returns the IDs of a key's replica nodes, in preference list order. */
   replicasOf(bucket: string, key: string, n?: number): string[];
-  /** The ids of a thread's nodes. */
+  /** Returns the IDs of the nodes that run on a thread. */
   nodesOf(threadIndex: number): string[];
-  /** A bucket that sends all requests to one node as their coordinator. */
+  /** Opens a bucket that uses the given node as the coordinator of all requests. */
   bucketAt(id: string, name: string): Promise<Bucket<string>>;
 }
 
-/** Opens a cluster that is closed when the test is over. */
+/** Opens a cluster that is closed in the test's teardown. */
 export async function openThreads(
   t: Teardown,
   options: ClusterOptions = {},
@@ -85,19 +85,22 @@ function partitionOf(ring: Ring, bucket: string, key: string) {
   return partitionOfHash(ring, hashKey(full, ring.hashSeed).high);
 }
 
-/** The address of a node by its id. */
+/** Returns the address of the node with this ID. */
 export function addressOf(cluster: RunningCluster<NodeStats>, id: string): ActorAddress {
   return nodeAddress(cluster.nodeIds.indexOf(id));
 }
 
-/** All events of a cluster in order. */
+/** Records all events of a cluster in order. */
 class EventRecord extends Seen<ClusterEvent> {
   constructor(cluster: RunningCluster<NodeStats>) {
     super();
     cluster.events.on(this.add);
   }
 
-  /** Waits until all of these nodes have gone up or down, in any order. @returns the reasons */
+  /**
+   * Waits until all of these nodes have gone up or down, in any order.
+   * @returns the reasons from the events
+   */
   async members(status: 'up' | 'down', nodes: readonly string[]): Promise<string[]> {
     const missing = new Set(nodes);
     const reasons: string[] = [];
@@ -113,7 +116,7 @@ class EventRecord extends Seen<ClusterEvent> {
   }
 }
 
-/** All verdicts that an observer saw, in order. */
+/** Records, in order, the network's decisions about the messages that an observer saw. */
 export class Verdicts extends Seen<ObservedVerdict> {
   /** Resolves with the next verdict of a type. */
   nextOf(type: ObservedVerdict['verdict']['type']): Promise<ObservedVerdict> {
@@ -121,7 +124,7 @@ export class Verdicts extends Seen<ObservedVerdict> {
   }
 }
 
-/** How a request ended: `ok`, or the code of its error and whether the error is definite. */
+/** Returns a request's outcome: `ok`, or its error code followed by `definite` or `indefinite`. */
 export async function outcomeOf(request: Promise<unknown>): Promise<string> {
   try {
     await request;
@@ -133,8 +136,9 @@ export async function outcomeOf(request: Promise<unknown>): Promise<string> {
 }
 
 /**
- * The outcome of a request that is to reach its deadline. On a busy machine a node refuses it instead, because it
- * has waited for half of its time. It is made again then, with twice as much.
+ * Returns the outcome of a request that is expected to time out. On a busy machine, a node may
+ * instead reject the request for having spent half of its timeout in the mailbox. The request is
+ * then retried with twice the timeout.
  */
 export function outcomeAtDeadline(
   firstMs: number,
@@ -147,7 +151,7 @@ export function outcomeAtDeadline(
   );
 }
 
-/** `count` keys that differ in their first characters. */
+/** Returns `count` keys that consist of the prefix and a number. */
 export function keysOf(prefix: string, count: number): string[] {
   return Array.from({ length: count }, (_, index) => `${prefix}${index}`);
 }

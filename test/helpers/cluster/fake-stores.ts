@@ -1,4 +1,7 @@
-/** Four nodes whose stores hold what a test gives them, for `cluster.verify` and `cluster.repair`. */
+/**
+ * A fake host with four nodes whose records a test supplies, for tests of `cluster.verify` and
+ * `cluster.repair`.
+ */
 
 import type { VerifyScope } from '../../../lib/api/cluster/verification.ts';
 import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
@@ -11,7 +14,7 @@ import { bytesOf, keyOf } from '../store/store-fixture.ts';
 
 export const PARTITION_COUNT = 8;
 const NODES = [0, 1, 2, 3].map(nodeAddress);
-/** The owners of partition p are the nodes p, p + 1 and p + 2, modulo 4. */
+/** The replica nodes of partition p are p, p + 1 and p + 2, modulo 4. */
 const preferenceLists = new PreferenceLists({
   epoch: 1,
   partitionCount: PARTITION_COUNT,
@@ -22,8 +25,8 @@ const preferenceLists = new PreferenceLists({
 });
 
 /**
- * What a node holds: partition, key and content. `null` is a damaged record. N is 3, unless it stands
- * in front of the content with a colon.
+ * A stored record: its partition, key and content, which is `null` if the record is corrupt. The
+ * replication factor is 3 unless the content has a prefix such as `2:`.
  */
 export type Row = readonly [partition: number, key: string, record: string | null];
 
@@ -40,12 +43,12 @@ function copyOf([, text, record]: Row): StoredReplica {
 export interface FakeHost {
   readonly records: readonly (readonly Row[])[];
   readonly hints?: readonly (readonly Row[])[];
-  /** Nodes that are down; those that are asked say so. */
+  /** The nodes that are down. Listing their records throws `RINGLET_NODE_STOPPED`. */
   readonly down?: Set<ActorAddress>;
   readonly onList?: (node: ActorAddress, partition: number) => void;
 }
 
-/** Gives out two rows at a time. */
+/** Creates a scope whose host lists the given records in pages of two. */
 export function scopeOf({ records, hints = [], down = new Set(), onList }: FakeHost): VerifyScope {
   const host: VerifyScope['host'] = {
     isUp: (node) => !down.has(node),

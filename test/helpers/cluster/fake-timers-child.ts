@@ -1,7 +1,7 @@
 /**
- * A program that uses a cluster, also from another thread, while its timers and clocks are fakes
- * that stand still. It prints the outcome. Its arguments say which library makes the fakes, and whether that happens `before`
- * or `after` the package is loaded, and how many threads the nodes have.
+ * A program that uses a cluster from two threads while its timers and clocks are frozen fakes, and
+ * prints the outcome. Its arguments are the library that installs the fakes, whether it does so
+ * `before` or `after` the package is loaded, and the number of node threads.
  */
 import { once } from 'node:events';
 import { writeSync } from 'node:fs';
@@ -16,7 +16,7 @@ const [whose, when, threads] = process.argv.slice(2);
 function fakeTimers(): void {
   if (whose === 'node:test') mock.timers.enable();
   else (require('@sinonjs/fake-timers') as { install(): void }).install();
-  // A fake timer never fires by itself.
+  // A fake timer never fires on its own, so this line appears only if the fakes are not installed.
   setTimeout(() => writeSync(1, 'the timers are real\n'), 1);
 }
 
@@ -24,7 +24,7 @@ if (when === 'before') fakeTimers();
 const { Cluster, connect, isRingletError, string } = await import('../../../lib/index.ts');
 if (when === 'after') fakeTimers();
 
-/** Adds to the value of a key. */
+/** Appends text to the value of a key through a new client. */
 async function extend(port: MessagePort, text: string): Promise<void> {
   const client = await connect(port);
   await client.bucket('b', { codec: string }).update('k', (value) => `${value}, ${text}`);

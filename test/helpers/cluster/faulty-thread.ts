@@ -1,7 +1,6 @@
 /**
- * A thread of a cluster that fails on command, for tests of supervision and of full disks. It begins
- * with this file in the place of `workers/thread/thread-entry.ts` in clusters that are opened with
- * `faultyThreads`.
+ * A node thread with fault injection, for tests of supervision and full disks. It replaces
+ * `workers/thread/thread-entry.ts` in clusters that are opened with `faultyThreads`.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { unreachable } from '../../../lib/core/base/assert.ts';
@@ -12,9 +11,13 @@ import { NodeThread, type ThreadApi } from '../../../workers/thread/node-thread.
 import type { ThreadTask } from '../../../workers/transport/thread-messages.ts';
 
 /**
- * `disk-full`, `disk-error`: the next commit of a put fails, in each node that runs on the thread
- * when the fault is injected. `close-error`: the store of the first node cannot be closed.
- * `silent-stop`: the thread ends when it is told to stop, and does not answer. The others end or block the whole thread.
+ * A fault that can be injected into a thread.
+ *
+ * - `disk-full`, `disk-error`: the next commit of a put fails on each node that is running on the
+ *   thread when the fault is injected.
+ * - `close-error`: closing the first node's store fails.
+ * - `silent-stop`: the thread stops when it is told to, but never responds.
+ * - The other faults terminate or block the whole thread.
  */
 export type ThreadFault =
   | 'throw'
@@ -26,17 +29,18 @@ export type ThreadFault =
   | 'close-error'
   | 'silent-stop';
 
-/** The control methods of a thread that fails on command. */
+/** The control API of a thread, extended with fault injection. */
 export interface FaultyThreadApi extends ThreadApi {
   injectFault(fault: ThreadFault): void;
   /**
-   * Limits the pages of a node's file; `null` lifts the limit. It holds from the node's next start,
-   * or from its next attempt to write to a full disk, until the thread ends.
+   * Limits the page count of a node's database, or removes the limit if it is `null`. The limit
+   * applies from the node's next start, or its next retry after a full disk, until the thread
+   * exits.
    */
   limitDisk(address: ActorAddress, pageCount: number | null): void;
 }
 
-/** SQLite's own limit. */
+/** The highest page count that SQLite allows. */
 const DISK_PAGES_MAX = 0xffff_fffe;
 
 class FaultyThread extends NodeThread implements FaultyThreadApi {
@@ -57,14 +61,14 @@ class FaultyThread extends NodeThread implements FaultyThreadApi {
       this.isSilent = true;
       return;
     }
-    // Faults of stores must be in place when this call returns. The others end the thread, so its
-    // answer must leave first.
+    // Store faults must be installed before this call returns. The other faults end the thread, so
+    // they are deferred until the response has been sent.
     if (fault === 'disk-full' || fault === 'close-error') fail(fault, stores);
     else setImmediate(() => fail(fault, stores));
   }
 
   override stop(): void | Promise<void> {
-    // Faults of commits are meant for nodes that run: a store also commits when it is closed.
+    // A store also commits when it closes, and injected commit faults must not affect that commit.
     for (const { store } of this.runner.all()) Reflect.deleteProperty(store, 'commit');
     super.stop();
     if (this.isSilent) return new Promise(() => {});
@@ -83,7 +87,8 @@ function fail(fault: Exclude<ThreadFault, 'silent-stop'>, stores: readonly Parti
     case 'exit':
       return process.exit(7);
     case 'hang':
-      // Waits forever. An endless loop would take the processor from the other threads.
+      // `Atomics.wait` blocks forever without taking CPU time from other threads, as a busy loop
+      // would.
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
       return;
     case 'out-of-memory': {
@@ -106,7 +111,10 @@ function fail(fault: Exclude<ThreadFault, 'silent-stop'>, stores: readonly Parti
   }
 }
 
-/** Commits without a put go on succeeding: every turn commits. */
+/**
+ * Makes the next commit that contains a put fail. Other commits still succeed, because every turn
+ * commits.
+ */
 function failNextCommit(store: PartitionStore, code: ErrorCode): void {
   const { putCount } = store.stats();
   store.commit = () => {

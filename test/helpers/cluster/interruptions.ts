@@ -1,28 +1,34 @@
 /**
- * Interrupts work in a simulated cluster at each of its moments: by an outage, or by somebody else's work. A test tells its story
- * once, and the story is run for each moment.
+ * Interrupts an operation in a simulated cluster at every point in its execution, with an outage or
+ * a concurrent operation. A test defines its scenario once, and the scenario is rerun for each
+ * interruption point.
  */
 import { assert } from '../../../lib/core/base/assert.ts';
 import { SimulatedCluster, type SimulatedClusterOptions } from '../../../lib/simulator.ts';
 
 const TIMEOUT_MS = 500;
-/** Longer than a request waits, also one of the work in the background. */
+/**
+ * The duration of an outage, which exceeds the timeout of all requests, including background
+ * requests.
+ */
 const OUTAGE_MS = 6000;
-/** Time for the nodes to start, and for work in the background to try again. */
+/** The time after an outage for nodes to restart and for background work to retry. */
 const RETURN_MS = 3000;
-/** No story has so many moments. */
+/**
+ * An upper bound on the number of interruption points, to detect an operation that never finishes.
+ */
 const MOMENT_COUNT_MAX = 200;
 
-/** Three nodes, whose requests take some milliseconds. */
+/** Opens a simulated cluster of three nodes with a link latency of 1 ms. */
 export function openSmallCluster(options: SimulatedClusterOptions = {}): SimulatedCluster {
   const usual = { nodes: 3, partitions: 8, requestTimeoutMs: TIMEOUT_MS, links: { latencyMs: 1 } };
   return SimulatedCluster.open({ ...usual, ...options });
 }
 
 /**
- * Takes all nodes away until every request has failed, brings them back, and lets some seconds pass in which nobody asks for anything.
- *
- * @param meanwhile Called when they have gone.
+ * Kills all nodes until every request has failed, restarts them, and then lets the cluster idle for
+ * a few seconds.
+ * @param meanwhile Called right after the nodes are killed.
  */
 export async function outage(
   cluster: SimulatedCluster,
@@ -35,17 +41,17 @@ export async function outage(
   await cluster.run(RETURN_MS);
 }
 
-/** `ok`, or the code or the name of the error. */
+/** Returns `ok` if the work succeeds, and otherwise the error's code or name. */
 export function endOf(work: Promise<unknown>): Promise<string> {
   const nameOf = (error: { code?: string; name: string }) => error.code ?? error.name;
   return work.then(() => 'ok', nameOf);
 }
 
 /**
- * Lets work that has just begun go on until the story's moment, and then interrupts it.
- *
- * @param interruption It must let time pass itself. An {@link outage} without it.
- * @returns see {@link endOf}
+ * Runs an operation that has just started up to the current interruption point, and then interrupts
+ * it.
+ * @param interruption Must advance the virtual clock itself. The default is an {@link outage}.
+ * @returns the operation's outcome, as from {@link endOf}
  */
 export type Interrupt = (
   cluster: SimulatedCluster,
@@ -54,11 +60,13 @@ export type Interrupt = (
 ) => Promise<string>;
 
 /**
- * Runs a story again and again. The interruption comes later each time, until the work has ended before it.
- *
- * @param story Opens a cluster of its own, and calls `interrupt` once. `moment` is for the messages of assertions.
- * @param stepMs The time between two moments. A request in {@link openSmallCluster} takes 2 ms.
- * @returns the ways in which the work has ended
+ * Runs a scenario repeatedly, with a later interruption each time, until the operation finishes
+ * before it is interrupted.
+ * @param story The scenario, which opens its own cluster and calls `interrupt` once. `moment` is a
+ * label for assertion messages.
+ * @param stepMs The time between interruption points. A request in {@link openSmallCluster} takes 2
+ * ms.
+ * @returns the distinct outcomes of the operation
  */
 export async function atEachMoment(
   story: (interrupt: Interrupt, moment: string) => Promise<void>,
@@ -68,7 +76,7 @@ export async function atEachMoment(
   let isOver = false;
   for (let count = 0; !isOver; count++) {
     assert(count < MOMENT_COUNT_MAX, 'the work ends');
-    // After one millisecond the nodes have a request, and nobody has their answer.
+    // At 1.5 ms the nodes have received the first request, but their responses have not arrived.
     const momentMs = count === 0 ? 0 : 1.5 + (count - 1) * stepMs;
     await story(async (cluster, work, interruption = () => outage(cluster)) => {
       let hasEnded = false;

@@ -1,13 +1,17 @@
 /**
- * Random cases for pagination, which run on any store. A case has items with many ties, a compound
- * index, queries with random bounds and directions, and writes that happen between the pages.
+ * Generates and checks random pagination cases, which run on any map store. A case has items with
+ * many equal index values, a compound index, queries with random bounds and directions, and writes
+ * between the pages.
  */
 import type { ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import type { ClusterMap, ItemKey, MapPageOptions, MapStore, Page } from '../../../lib/index.ts';
 import { listOf } from '../runner/list-of.ts';
 
-/** Few values, so that ties are common. Some are prefixes of others, or contain the escape byte. */
+/**
+ * A small set of strings, so that ties are common. Some are prefixes of others or contain the
+ * escape byte.
+ */
 const text = fc.constantFrom('a', 'a\0', 'a\0\0', 'a\0\x01', 'ab', 'b', 'é');
 const key = fc.oneof(text, fc.tuple(fc.constantFrom('a', 'g'), text));
 const fieldValue = fc.constantFrom(0, 1, 2, '', 'a', 'a\0');
@@ -45,7 +49,7 @@ export const pageCase = fc.shuffledSubarray(['x', 'y', 'z'], { minLength: 1 }).c
       fc.record({
         options: fc.oneof(scan, queryOn(fields.length), queryOn(fields.length)),
         limit: fc.integer({ min: 1, max: 4 }),
-        // A write without a value is a delete. One write follows each page.
+        // One write follows each page. A write without a value is a delete.
         writes: fc.array(fc.tuple(key, fc.option(value)), { maxLength: 4 }),
       }),
       { minLength: 3, maxLength: 5 },
@@ -55,7 +59,10 @@ export const pageCase = fc.shuffledSubarray(['x', 'y', 'z'], { minLength: 1 }).c
 
 type PageCase = typeof pageCase extends fc.Arbitrary<infer Case> ? Case : never;
 
-/** Reads every page. @param between Runs after each page but the last. */
+/**
+ * Reads all pages.
+ * @param between Called after each page except the last.
+ */
 export async function allPages<Item>(
   read: (cursor: string | null) => Promise<Page<Item>>,
   between: (page: Page<Item>) => Promise<unknown> = async () => {},
@@ -71,7 +78,9 @@ export async function allPages<Item>(
   throw new Error('The pagination does not end');
 }
 
-/** Checks a case. The pages of one listing alternate between the two stores, which share their items. */
+/**
+ * Checks one case. Successive pages are read from alternating stores, which share the same items.
+ */
 export async function checkPages(
   t: ExecutionContext,
   stores: readonly Pick<MapStore, 'map'>[],
@@ -97,7 +106,7 @@ export async function checkPages(
     const changed = new Set<string>();
     const pending = [...writes];
     const busyPages = await allPages(read, async (page) => {
-      // Deleting the item that the cursor points to must not matter.
+      // Pagination must continue correctly after the item at the cursor is deleted.
       const last = page.items.at(-1)!.key;
       const [written, next] = pending.shift() ?? [];
       if (written === undefined) return;
@@ -143,7 +152,10 @@ async function countMatches(
   }).length;
 }
 
-/** Compares as many fields as the bound has. Numbers sort before strings. */
+/**
+ * Compares an entry with a bound, using only the fields that the bound has. Numbers sort before
+ * strings.
+ */
 function compare(entry: readonly Value[], bound: readonly Value[]): number {
   const at = bound.findIndex((one, index) => one !== entry[index]);
   if (at < 0) return 0;

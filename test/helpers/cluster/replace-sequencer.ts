@@ -6,13 +6,13 @@ import { openItems } from '../../../lib/api/map/open-items.ts';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
 import type { SimulatedCluster } from '../../../lib/simulator.ts';
 
-/** Milliseconds by which the writes of a record are late. */
+/** Returns the delay in milliseconds to inject into the writes of a record. */
 type Delay = (key: RecordKey) => number;
 
 /**
- * Replaces the sequencer, as a process restart does. Maps that are opened afterwards use the new one.
- *
- * @param limits Replace those of the cluster.
+ * Replaces the sequencer, as a process restart does. Maps that are opened afterwards use the new
+ * one.
+ * @param limits Overrides for the cluster's limits.
  */
 export function replaceSequencer(cluster: SimulatedCluster, limits: object = {}) {
   const before = Reflect.get(cluster, 'mapEnvironment') as MapEnvironment;

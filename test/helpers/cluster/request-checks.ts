@@ -1,9 +1,9 @@
-/** Checks and options that the tests of coordinators share. */
+/** Assertions and options shared by the coordinator tests. */
 import type { ExecutionContext } from 'ava';
 import type { ErrorCode } from '../../../lib/core/errors.ts';
 import type { VirtualFixture } from './virtual-fixture.ts';
 
-/** Checks that every node is soon idle, and that nothing is under way. */
+/** Asserts that all nodes become idle and that no request is in flight. */
 export async function checkIdle(t: ExecutionContext, fixture: VirtualFixture): Promise<void> {
   const { cluster, world, nodes } = fixture;
   await cluster.runUntilQuiet();
@@ -13,7 +13,7 @@ export async function checkIdle(t: ExecutionContext, fixture: VirtualFixture): P
   t.deepEqual(cluster.failures, []);
 }
 
-/** Options with which only requests repair anything. */
+/** Options that disable background maintenance, so that only requests repair replicas. */
 export const requestsAlone = {
   antiEntropyMs: 1e9,
   handoffMs: 1e9,

@@ -1,8 +1,11 @@
-/** The settings of a request, for tests that call a client directly. */
+/** Builds request settings for tests that call a client directly. */
 import type { RequestSettings } from '../../../lib/api/client/client.ts';
 import type { Replication } from '../../../lib/core/config/replication.ts';
 
-/** By default a request has one second, no signal and no session, and may use fallbacks. */
+/**
+ * Returns settings with a timeout of one second, no signal, no session and, by default, a sloppy
+ * quorum.
+ */
 export function settingsOf(
   replication: Pick<Replication, 'n' | 'r' | 'w'> & Partial<Replication>,
 ): RequestSettings {

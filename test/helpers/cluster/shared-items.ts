@@ -1,10 +1,14 @@
-/** Items that several threads change at the same time, so that a lost change shows. */
+/**
+ * A workload in which several threads update the same items concurrently, to expose lost updates.
+ */
 import type { RemoteClient } from '../../../lib/index.ts';
 
-/** A cluster, or a client in any thread. */
+/** A cluster, or a client on any thread. */
 export type MapSource = Pick<RemoteClient, 'map' | 'transaction'>;
 
-/** Counts that many visits, and moves as much money from Ann to Bob, all at the same time. */
+/**
+ * Concurrently runs `count` increments of the visit counter and `count` transfers from Ann to Bob.
+ */
 export async function changeItems(source: MapSource, count: number): Promise<void> {
   const counts = source.map<number>('counts');
   const accounts = source.map<number>('accounts');
@@ -23,7 +27,10 @@ export async function changeItems(source: MapSource, count: number): Promise<voi
   await Promise.all(changes.flat());
 }
 
-/** What {@link changeItems} has changed: visits, Ann's money, Bob's money. */
+/**
+ * Reads the items that {@link changeItems} updates: the visit count and the balances of Ann and
+ * Bob.
+ */
 export function readItems(source: MapSource) {
   const accounts = source.map<number>('accounts');
   return source.transaction([
@@ -34,8 +41,8 @@ export function readItems(source: MapSource) {
 }
 
 /**
- * Begins to change the items, and blocks this thread in the middle of the decision: it opens the
- * gate's first door, and waits for the second.
+ * Starts a transaction and blocks this thread inside its callback. The callback opens the gate's
+ * first door, and then waits until the second one opens.
  */
 export async function stall(
   source: MapSource,
@@ -56,7 +63,7 @@ export async function stall(
   );
 }
 
-/** Two doors that threads open for each other. */
+/** Creates two shared flags ("doors") with which threads signal each other. */
 export function createGate(): Int32Array {
   return new Int32Array(new SharedArrayBuffer(8));
 }

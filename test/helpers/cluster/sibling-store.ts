@@ -1,7 +1,8 @@
 /**
- * A simple model of a bucket with siblings, with which real results are compared. Each write has a
- * dot, a context is the set of dots that a reader has seen, and a write replaces exactly those.
- * Answers come in a later turn of the event loop, so that clients interleave.
+ * A reference model of a bucket with siblings, against which real results are compared. Each write
+ * has a dot, a context is the set of dots that a reader has seen, and a write replaces exactly the
+ * versions in its context. Responses arrive in a later event loop iteration, so that clients
+ * interleave.
  */
 
 interface Version<T> {
@@ -12,8 +13,9 @@ interface Version<T> {
 interface SiblingStoreOptions<T> {
   readonly resolve: (siblings: readonly T[]) => T;
   /**
-   * Called before each request with its number, from 0. If it returns an error, the request fails
-   * with it; `isApplied` says whether a write is carried out all the same.
+   * Injects faults. It is called before each request with the request's number, starting at 0. If
+   * it returns an error, the request fails, and `isApplied` says whether a write takes effect
+   * anyway.
    */
   readonly fail?: (request: number) => { error: Error; isApplied: boolean } | null;
 }
@@ -51,13 +53,13 @@ export class SiblingStore<T> {
     return { context };
   }
 
-  /** Entries from a key on, sorted by key. */
+  /** Lists up to `limit` entries in key order, starting at `gte`. */
   async *entries({ gte, limit }: { readonly gte: string; readonly limit: number }) {
     const keys = [...this.versions.keys()].filter((key) => key >= gte).sort();
     for (const key of keys.slice(0, limit)) yield [key, await this.get(key)] as const;
   }
 
-  /** Replaces all siblings. */
+  /** Replaces all siblings of a key with one value. */
   async set(key: string, value: T) {
     let context: string | undefined;
     await this.answer(() => {
@@ -68,7 +70,7 @@ export class SiblingStore<T> {
     return { context };
   }
 
-  /** The first keys with a prefix. */
+  /** Lists the first `limit` keys that have the prefix. */
   async *keys({ prefix, limit }: { readonly prefix: string; readonly limit: number }) {
     const keys = [...this.versions.keys()].filter((key) => key.startsWith(prefix)).sort();
     yield* keys.slice(0, limit);

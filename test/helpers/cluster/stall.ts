@@ -1,6 +1,9 @@
-/** What a test tells the threads of `stalling-thread.ts`. */
+/** The message with which a test stalls a thread that runs `stalling-thread.ts`. */
 
-/** Gates of a stall: it opens `begun` once it stands still, and goes on when `end` is open. */
+/**
+ * A request to stall. The thread opens the gate `begun` when it blocks, and resumes when `end` is
+ * opened.
+ */
 export interface Stall {
   readonly threadIndex: number;
   readonly begun: Int32Array;

@@ -1,4 +1,4 @@
-/** A thread of nodes that stands still on command, as behind a slow disk. */
+/** A node thread that blocks on request, as if it were waiting for a slow disk. */
 import { BroadcastChannel } from 'node:worker_threads';
 import { firstTask } from '../../../workers/thread/first-task.ts';
 import { openGate } from './shared-items.ts';
@@ -13,5 +13,5 @@ channel.onmessage = (event) => {
   openGate(stall.begun);
   Atomics.wait(stall.end, 0, 0);
 };
-// It keeps no thread running.
+// The channel must not keep the thread alive.
 channel.unref();

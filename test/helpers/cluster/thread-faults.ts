@@ -1,14 +1,11 @@
-/**
- * Makes threads of a cluster fail on command. The cluster must have been opened with
- * {@link faultyThreads}.
- */
+/** Injects faults into the threads of a cluster that was opened with {@link faultyThreads}. */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { isThreadGone } from '../../../workers/host/thread-fleet.ts';
 import type { HostExperiment, ThreadHost } from '../../../workers/host/thread-host.ts';
 import type { Control } from '../../../workers/transport/control.ts';
 import type { FaultyThreadApi, ThreadFault } from './faulty-thread.ts';
 
-/** Has a cluster start its threads from a file that adds the faults. */
+/** Makes a cluster start its threads from the entry file that supports fault injection. */
 export const faultyThreads: HostExperiment = {
   threadEntry: new URL('./faulty-thread.ts', import.meta.url).href,
 };
@@ -21,12 +18,12 @@ export async function injectFault(
   try {
     await controlOf(host, threadIndex).call('injectFault', fault);
   } catch (error) {
-    // The thread may end before its answer has left.
+    // The fault may end the thread before it responds.
     if (!isThreadGone(error)) throw error;
   }
 }
 
-/** Plays a full disk for a node of this thread: see {@link FaultyThreadApi}. */
+/** Simulates a full disk for a node on this thread. See {@link FaultyThreadApi}. */
 export function limitDisk(
   host: ThreadHost,
   threadIndex: number,

@@ -1,4 +1,4 @@
-/** A cluster with a virtual clock, with a record of its messages and access to its stores. */
+/** A simulated cluster on a virtual clock, with a log of its messages and access to its stores. */
 
 import type { Bucket } from '../../../lib/api/bucket/bucket.ts';
 import { type ActorAddress, bucketPrefix, recordKey } from '../../../lib/core/base/address.ts';
@@ -23,9 +23,9 @@ const decoder = new TextDecoder();
 
 export interface FixtureOptions extends ClusterOptions {
   readonly seed: number;
-  /** Option of the bucket. @default false */
+  /** The bucket's conflict resolution mode. @default false */
   readonly lastWriterWins?: boolean;
-  /** Options of the simulated world. @default false, and syncs that take no time */
+  /** Enables direct reads from the read cache. @default false */
   readonly readsDirectly?: boolean;
   readonly syncMs?: number;
 }
@@ -34,10 +34,13 @@ export class VirtualFixture {
   readonly cluster: SimulatedCluster;
   readonly world: World;
   readonly bucket: Bucket<string>;
-  /** Messages since the start or the last {@link forget}. */
+  /** The messages sent since the start or the last call to {@link forget}. */
   readonly sent: ObservedEnvelope[] = [];
 
-  /** Unless a test asks for it, no reads are sent to all replicas at random. */
+  /**
+   * Opens the cluster. By default, no reads are randomly sampled for read repair across all
+   * replicas.
+   */
   constructor({ lastWriterWins = false, ...options }: FixtureOptions) {
     this.cluster = SimulatedCluster.open({
       readRepairSample: 0,
@@ -57,7 +60,7 @@ export class VirtualFixture {
     return this.cluster.settle(request);
   }
 
-  /** The error that a request ends with. */
+  /** Runs a request that must fail, and returns its error. */
   async errorOf(request: Promise<unknown>): Promise<RingletError> {
     try {
       await this.settle(request);
@@ -78,12 +81,12 @@ export class VirtualFixture {
     this.sent.length = 0;
   }
 
-  /** Messages of one kind since the last {@link forget}. */
+  /** Returns the messages of one kind since the last call to {@link forget}. */
   sentOf(kind: SentKindName): ObservedEnvelope[] {
     return this.sent.filter(({ message }) => message.kind === MessageKind[kind]);
   }
 
-  /** The node to which the client sent its last request of a kind. */
+  /** Returns the node to which the client sent its latest request of this kind. */
   lastCoordinator(kind: 'ClientGet' | 'ClientPut'): ActorAddress {
     return this.sentOf(kind).at(-1)!.target;
   }
@@ -93,12 +96,12 @@ export class VirtualFixture {
     return { key: full, partition: partitionOf(this.world.ring, full) };
   }
 
-  /** The first N nodes of a key's preference list. */
+  /** Returns a key's replica nodes, which are the first N nodes of its preference list. */
   replicasOf(key: string, n = this.cluster.config.replication.n): readonly ActorAddress[] {
     return this.world.preferenceLists.of(this.locate(key).partition, n);
   }
 
-  /** The record in a node's store, as bytes. */
+  /** Returns the encoded record of a key in one node's store, or `null` if there is none. */
   recordAt(node: ActorAddress, key: string): Uint8Array | null {
     const located = this.locate(key);
     const record = this.world.cell(node).store.get(located.partition, located.key);
@@ -112,8 +115,8 @@ export class VirtualFixture {
   }
 
   /**
-   * The values of a key at one node, with `null` for tombstones; `undefined` if the node has no
-   * record.
+   * Returns a key's values on one node, with `null` for a tombstone, or `undefined` if the node has
+   * no record.
    */
   valuesAt(node: ActorAddress, key: string): (string | null)[] | undefined {
     const set = this.setAt(node, key);
@@ -122,12 +125,12 @@ export class VirtualFixture {
     return values.sort();
   }
 
-  /** {@link valuesAt} for the replicas of a key, in the order of the preference list. */
+  /** Returns {@link valuesAt} for each replica node of a key, in preference list order. */
   valuesEverywhere(key: string, n?: number): ((string | null)[] | undefined)[] {
     return this.replicasOf(key, n).map((node) => this.valuesAt(node, key));
   }
 
-  /** The number of commits of all stores, without empty ones. */
+  /** The total number of non-empty commits of all stores. */
   get commitCount(): number {
     return this.nodes.reduce(
       (sum, node) => sum + this.world.cell(node).store.stats().commitCount,

@@ -1,4 +1,7 @@
-/** A process that runs command lines one after the other for `runBriefly` in `test/helpers/command/command.ts`. */
+/**
+ * The child process that runs CLI commands sequentially for `runBriefly` in
+ * `test/helpers/command/command.ts`.
+ */
 import { Readable } from 'node:stream';
 import { runCommandLine } from '../../../lib/cli/program.ts';
 import { endAtInterrupts } from '../../../lib/terminal/exit.ts';
@@ -15,7 +18,7 @@ process.on('message', async ({ args, input }: SentCommand) => {
     };
   }
   await runCommandLine(args);
-  // Remove the listeners that each command adds for signals and for errors of its output.
+  // Each command adds listeners for signals and output errors, which would otherwise accumulate.
   endAtInterrupts();
   process.stdout.removeAllListeners('error');
   process.stderr.removeAllListeners('error');

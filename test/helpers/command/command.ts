@@ -1,4 +1,4 @@
-/** Runs the command line from the sources, as a user does. */
+/** Runs the `ringlet` CLI from the source files in a child process. */
 import { type ChildProcess, fork, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
@@ -14,20 +14,20 @@ export interface CommandResult {
 interface CommandOptions {
   /** The command's stdin. */
   readonly input?: string | Uint8Array;
-  /** Options of Node.js itself. */
+  /** Node.js flags for the child process. */
   readonly nodeOptions?: readonly string[];
-  /** Further environment variables. */
+  /** Additional environment variables. */
   readonly env?: Readonly<Record<string, string>>;
-  /** A signal to send once stdout holds the text. */
+  /** A signal to send as soon as stdout contains the text. */
   readonly signalAfter?: { readonly text: string; readonly signal: NodeJS.Signals };
 }
 
-/** `ringlet` with arguments, as words for a shell or for `spawn`. */
+/** Returns the argument vector that runs `ringlet` with these arguments, for a shell or `spawn`. */
 export function commandLine(args: readonly string[]): string[] {
   return [process.execPath, main, ...args];
 }
 
-/** Runs `ringlet` with arguments until it ends. */
+/** Runs `ringlet` with these arguments and waits for it to exit. */
 export function runCommand(
   args: readonly string[],
   { input = '', nodeOptions = [], env, signalAfter }: CommandOptions = {},
@@ -47,7 +47,7 @@ export function runCommand(
   child.stderr.on('data', (chunk) => {
     stderr += chunk;
   });
-  // A command that ends early need not read its input.
+  // A command that exits early may not read its input, so write errors are ignored.
   child.stdin.on('error', () => {});
   child.stdin.end(input);
   return new Promise((resolve, reject) => {
@@ -56,7 +56,7 @@ export function runCommand(
   });
 }
 
-/** A message to the process of {@link runBriefly}. */
+/** A message to the child process that {@link runBriefly} uses. */
 export interface SentCommand {
   readonly args: readonly string[];
   /** The command's stdin. */
@@ -64,12 +64,12 @@ export interface SentCommand {
 }
 
 let shared: ChildProcess | null = null;
-/** The end of the last command that it was sent. */
+/** Resolves when the last command queued for the shared process has finished. */
 let latest: Promise<unknown> = Promise.resolve();
 
 /**
- * Runs a short command, such as `--help`, a mistake or a small workload. All such commands run in one process, one after the
- * other, because starting a process takes longer than they do.
+ * Runs a short command, such as `--help`, a usage error or a small workload. These commands run
+ * sequentially in one shared process, because starting a process takes longer than they do.
  */
 export function runBriefly(
   args: readonly string[],
@@ -85,7 +85,7 @@ async function runShared(command: SentCommand): Promise<CommandResult> {
   shared.ref();
   shared.send(command);
   const [result] = await once(shared, 'message');
-  // The process must not outlive this one.
+  // The idle child must not keep this process alive.
   shared.unref();
   shared.channel!.unref();
   return result as CommandResult;

@@ -1,4 +1,4 @@
-/** A cluster for tests of faults: it does nothing, and writes down what it is told. */
+/** Creates a mock cluster that only appends each injected fault to `log`. */
 export function faultTarget(log: string[], nodeIds = ['a', 'b', 'c', 'd', 'e']) {
   const note = (text: string) => async () => {
     log.push(text);

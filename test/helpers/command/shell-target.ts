@@ -1,4 +1,7 @@
-/** A cluster for tests of the prompt, without nodes: it writes down what it is told, and has the same answers each time. */
+/**
+ * A mock cluster for tests of the REPL. It logs the calls that it receives and returns fixed
+ * responses.
+ */
 
 import type { RingTransition } from '../../../lib/api/cluster/ring/ring-transition.ts';
 import { Trace } from '../../../lib/api/cluster/trace.ts';
@@ -22,12 +25,12 @@ function statsOf(id: string) {
   };
 }
 
-/** What a test can choose. Node b is down. */
+/** The parts of the mock that a test can override. Node b is always down. */
 interface TargetOptions {
-  /** Gets the faults, in words. */
+  /** Receives a line for each injected fault. */
   readonly log?: string[];
   readonly entries?: ShellTarget['entries'];
-  /** A real cluster, for the commands about jobs. */
+  /** A real cluster, for the job queue commands. */
   readonly queues?: ShellTarget['queues'];
   readonly plan?: ShellTarget['plan'];
   readonly transition?: ShellTarget['transition'];
@@ -100,13 +103,16 @@ export function createTarget({
   };
 }
 
-/** A prompt on such a cluster. @returns a function that runs a command and gives the lines of its answer */
+/**
+ * Opens a REPL on a mock cluster.
+ * @returns a function that runs a command and returns its output
+ */
 export function openShell(options: TargetOptions & { readonly screen?: Screen } = {}) {
   const shell = createShell(createTarget(options), options.screen ?? null);
   return async (command: string) => (await shell.execute(command)).text;
 }
 
-/** Plans whose `commit` starts nothing and says so in the log. */
+/** Returns a factory of ring plans whose `commit` only appends to the log. */
 export function plansOn(log: string[], nodeCount = 4) {
   const note = (what: string) => async () => {
     log.push(what);

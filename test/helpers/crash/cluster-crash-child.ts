@@ -1,14 +1,14 @@
 /**
- * A process that writes to a cluster until it is killed. Arguments: its number, how many keys, what
- * it does, and the options of the cluster as JSON.
+ * A process that writes to a cluster until it is killed. Its arguments are the run number, the
+ * number of keys, the task, and the cluster options as JSON. The task is one of:
  *
- * - `once`: writes each key once, to all its owners.
- * - `on`: goes on writing.
- * - a node's id: kills that node, then goes on writing.
- * - `OLD>NEW`: replaces a node by a new one, and goes on writing meanwhile.
+ * - `once`: writes each key once, to all of its replicas.
+ * - `on`: writes continuously.
+ * - a node's ID: kills that node, and then writes continuously.
+ * - `OLD>NEW`: replaces a node while writing continuously.
  *
- * Prints `open` when the cluster is open, `try ID KEY SEEN...` before each write, `stored ID` or
- * `refused ID` after it, and `done` when each key was written once.
+ * The process prints `open` when the cluster is open, `try ID KEY SEEN...` before each write,
+ * `stored ID` or `refused ID` after it, and `done` when each key has been written once.
  */
 import { type Bucket, Cluster, type ClusterOptions, string } from '../../../lib/index.ts';
 import { loggedWrite, type WriteListener } from './logged-write.ts';
@@ -36,10 +36,10 @@ print('open');
 let writeCount = 0;
 const writers = Array.from({ length: WRITER_COUNT }, (_, index) => writeKeys(bucket, index));
 await Promise.all(writers);
-// The cluster stays open, because the process is to be killed.
+// The cluster stays open, because the parent will kill this process.
 print('done');
 
-/** Writes keys that no other process writes. */
+/** Writes the subset of the keys that belongs to one writer. */
 async function writeKeys(bucket: Bucket<string>, first: number): Promise<void> {
   for (;;) {
     for (let index = first; index < keyCount; index += WRITER_COUNT) {
@@ -49,7 +49,7 @@ async function writeKeys(bucket: Bucket<string>, first: number): Promise<void> {
   }
 }
 
-/** @returns `false` if the write failed, as some do when their node is killed */
+/** Writes one key. Returns `false` if the write failed, which can happen when a node is killed. */
 async function write(bucket: Bucket<string>, key: string): Promise<boolean> {
   const id = `${run}.${writeCount++}`;
   const size = 40 + (writeCount % 10) * 50;

@@ -1,6 +1,6 @@
 /**
- * A cluster in one folder whose processes are killed, one after the other. It keeps a log of what
- * they wrote, and can check that all of it is still there.
+ * Runs a series of writer processes on one data directory and kills each of them. A log of their
+ * writes is used to check that no acknowledged write was lost.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -24,19 +24,21 @@ export class CrashedCluster {
   private readonly options: ClusterOptions;
   private runCount = 0;
 
-  /** They must name a folder, in which each process continues with the files of the last one. */
+  /**
+   * @param options Must include a data directory, so that each process recovers its predecessor's
+   * files.
+   */
   constructor(options: ClusterOptions, keyCount: number) {
     this.options = options;
     this.keys = Array.from({ length: keyCount }, (_, index) => `key${index}`);
   }
 
   /**
-   * Runs a process that writes, and kills it.
-   *
-   * @param task As `cluster-crash-child.ts` takes it.
-   * @param writeCount How many writes are acknowledged before it is killed. With `once` it is
-   * killed at the latest when all keys are written.
-   * @param restMs How long it lives after that.
+   * Runs a writer process and kills it.
+   * @param task One of the tasks that `cluster-crash-child.ts` describes.
+   * @param writeCount The number of acknowledged writes after which the process is killed. With
+   * `once`, it is killed at the latest when all keys are written.
+   * @param restMs An additional delay before the kill.
    */
   async run(task: string, writeCount = Number.POSITIVE_INFINITY, restMs = 0): Promise<void> {
     const run = String(++this.runCount);
@@ -64,7 +66,7 @@ export class CrashedCluster {
     else if (word === 'stored' || word === 'refused') this.log.end(id!, word);
   }
 
-  /** Reads all keys. @returns the problems with what was read */
+  /** Reads all keys and returns the discrepancies with the write log. */
   async problemsOf(bucket: Bucket<string>, options: GetOptions = {}): Promise<string[]> {
     const problems = await Promise.all(
       this.keys.map(async (key) => {
@@ -76,19 +78,19 @@ export class CrashedCluster {
   }
 }
 
-/** The problems with the siblings that a read returned. */
+/** Checks the siblings that a read returned against the write log, and returns the problems. */
 export function problemsWith(log: WriteLog, key: string, siblings: readonly string[]): string[] {
   const garbled = siblings.filter((value) => writeOf(key, value) === null);
   if (garbled.length > 0) return [`${key}: ${JSON.stringify(garbled)} is no value`];
   return log.check(key, siblings.map((value) => writeOf(key, value)) as WriteId[]);
 }
 
-/** True if the report finds nothing missing, damaged or still on its way. */
+/** Returns true if the report shows no replica that is missing, corrupt or still in transit. */
 export function isConverged({ keyCount: _, ...counts }: VerifyReport): boolean {
   return Object.values(counts).every((count) => count === 0);
 }
 
-/** Waits until all copies are equal, or for a limited time. @returns the last report */
+/** Waits until all replicas have converged or the timeout expires, and returns the last report. */
 export async function untilConverged(
   cluster: RunningCluster<NodeStats>,
   timeoutMs = 30_000,

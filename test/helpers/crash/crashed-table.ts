@@ -1,4 +1,4 @@
-/** The table that `tables-child.ts` writes to. */
+/** The definition of the DynamoDB table that `tables-child.ts` writes to. */
 
 export const itemCount = 200;
 

@@ -1,7 +1,7 @@
 /**
- * A process with a job queue that three threads work off, until it is killed or no jobs are left.
- * Arguments: the data folder, and how many jobs the queue begins with. Prints `begun` and `done`,
- * each with the job's number.
+ * A process in which three threads consume a simple job queue built on maps, until the process is
+ * killed or no jobs remain. Its arguments are the data directory and the initial number of jobs. It
+ * prints `begun` and `done`, each with the job's number.
  */
 import { once } from 'node:events';
 import fs from 'node:fs';
@@ -10,11 +10,11 @@ import { isMainThread, type MessagePort, Worker, workerData } from 'node:worker_
 import { Cluster, connect, type RemoteClient } from '../../../lib/index.ts';
 
 async function main(dataDir: string, jobCount: number): Promise<void> {
-  // All jobs are added at once, and on a busy machine the last ones wait for seconds.
+  // All jobs are added at once, so on a busy machine the last requests wait for seconds.
   const requestTimeoutMs = 60_000;
   await using cluster = await Cluster.open({ dataDir, nodes: 4, threads: 1, requestTimeoutMs });
   const { jobs, claims, results } = mapsOf(cluster);
-  // A second process adds nothing: the job is there, or its result.
+  // Adding the jobs is idempotent: after a restart, either the job or its result already exists.
   const ids = Array.from({ length: jobCount }, (_, index) => ['queue', String(index)] as const);
   await Promise.all(
     ids.map(async (id) => {
@@ -25,7 +25,8 @@ async function main(dataDir: string, jobCount: number): Promise<void> {
         ],
         ([job, result]) => [result === undefined ? 'job' : job, result],
       );
-      // Only one process uses the folder, so all claims are those of threads that are gone.
+      // Only one process uses the directory at a time, so any existing claim belongs to a dead
+      // thread.
       await claims.delete(id);
     }),
   );
@@ -42,7 +43,7 @@ function mapsOf(source: Pick<RemoteClient, 'map'>) {
   return {
     jobs: source.map<string>('jobs'),
     claims: source.map<true>('claims', { ttlMs: 3_600_000 }),
-    /** How often each job was done. */
+    /** The number of times that each job was completed. */
     results: source.map<number>('results'),
   };
 }
@@ -65,7 +66,7 @@ async function work(port: MessagePort): Promise<void> {
   }
 }
 
-/** Synchronously: once it is in the pipe, it survives the death of this process. */
+/** Prints a line synchronously, so that it is in the pipe even if this process is killed next. */
 function say(line: string): void {
   fs.writeSync(1, `${line}\n`);
 }

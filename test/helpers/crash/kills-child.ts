@@ -1,7 +1,7 @@
 /**
- * A process that changes whatever can be changed in one step, until it is killed: items of maps, in
- * transactions too, a served table with two global indexes, and Redis's keys. Arguments: the folder,
- * and the number of the round. Prints `go` when it has begun.
+ * A process that performs every kind of atomic write until it is killed: map writes, transactions,
+ * writes to a DynamoDB table with two global indexes, and Redis commands. Its arguments are the
+ * data directory and the round number. It prints `go` when it has started writing.
  */
 import fs from 'node:fs';
 import { CreateTableCommand, DynamoDBClient } from '@aws-sdk/client-dynamodb';
@@ -13,7 +13,7 @@ import { serve } from '../../../lib/serve/serve.ts';
 import { settingsOf } from '../serve/client-settings.ts';
 import { INDEXED, KEY_COUNT, killedOptions, TABLE } from './kills.ts';
 
-/** Changes of each kind under way at the same time. */
+/** The number of concurrent writers for each kind of write. */
 const WRITER_COUNT = 24;
 
 const [dataDir = '', round = '0'] = process.argv.slice(2);
@@ -28,7 +28,10 @@ const pairs = cluster.map<string>('pairs');
 if (round === '0') await createTable();
 
 let count = 0;
-/** Some keys are new in each round, the others are written again and again. */
+/**
+ * Picks a key. Half of the keys are new in each round, and the others are overwritten in every
+ * round.
+ */
 const keyOf = () =>
   random.chance(0.5) ? `${round}.${count % KEY_COUNT}` : `k${random.int(KEY_COUNT)}`;
 

@@ -1,6 +1,6 @@
 /**
- * `npm run verify -- kills`: kills a process in the midst of its writes, again and again, and checks what it has
- * left. Ends with status 1 if an item has changed without a write, or an index differs from its table.
+ * `npm run verify -- kills`: repeatedly kills a process while it writes, and checks the recovered
+ * data. Exits with status 1 if an item changes without a write, or an index differs from its table.
  */
 import fs from 'node:fs';
 import os from 'node:os';

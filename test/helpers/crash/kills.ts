@@ -1,9 +1,10 @@
 /**
- * Rounds of SIGKILL: a process (`kills-child.ts`) is killed while it changes items in all ways there
- * are. Then all items are read, all copies are compared and repaired, and all items are read again.
+ * A crash recovery test. Each round sends SIGKILL to a process (`kills-child.ts`) while it performs
+ * all kinds of writes. The round then reads all items, repairs all replicas, and reads all items
+ * again.
  *
- * No answer may differ from the first one, since nobody has written. Both items of a transaction are
- * equal, and each global index has what its table has.
+ * Both reads must agree, because nothing was written between them. The two items of a transaction
+ * must be equal, and each global index must match its table.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -19,13 +20,13 @@ import { Cluster } from '../../../lib/index.ts';
 import { serve } from '../../../lib/serve/serve.ts';
 import { settingsOf } from '../serve/client-settings.ts';
 
-/** Keys that are written in all rounds, and new ones of each round. */
+/** The number of keys that all rounds share, and also the number of new keys in each round. */
 export const KEY_COUNT = 200;
 export const TABLE = 'orders';
-/** The attributes of the table that have a global index each. */
+/** The table attributes that each have a global index. */
 export const INDEXED = ['status', 'city'] as const;
 
-/** Options of the killed processes, and of those that check what is left. */
+/** The cluster options of both the killed process and the checker. */
 export const killedOptions = {
   nodes: 3,
   threads: 1,
@@ -33,17 +34,17 @@ export const killedOptions = {
   controlTimeoutMs: 300_000,
 } satisfies ClusterOptions;
 
-/** A process lives so long after its first write. */
+/** The maximum time between a process's first write and its kill. */
 const LIFE_MS_MAX = 400;
-/** Indexes follow their table within this time. */
+/** The time within which the indexes must catch up with their table. */
 const INDEX_MS_MAX = 60_000;
 
 const childFile = fileURLToPath(new URL('./kills-child.ts', import.meta.url));
 
-/** Values by the names of the items. */
+/** The values that were read, by item name. */
 type Answers = ReadonlyMap<string, string | null>;
 
-/** @returns what is wrong after this round */
+/** Runs one round and returns the problems that it found. */
 export async function killOnce(dataDir: string, round: number, random: Prng): Promise<string[]> {
   const child = spawn(process.execPath, ['--no-warnings', childFile, dataDir, String(round)], {
     stdio: ['ignore', 'pipe', 'inherit'],
@@ -80,7 +81,7 @@ async function readAll(cluster: Cluster, redis: Redis, keys: readonly string[]):
   const answers = new Map<string, string | null>();
   const map = cluster.map<string>('items');
   const pairs = cluster.map<string>('pairs');
-  // A listing must find the same as single reads.
+  // A scan must return the same values as single-key reads.
   const listed = new Map<string, string>();
   for await (const [key, value] of map.entries()) listed.set(String(key), value);
   const readKey = async (key: string) => {
@@ -111,17 +112,22 @@ function differences(before: Answers, after: Answers): string[] {
   });
 }
 
-/** The items of the table. @throws if an index does not get equal to it */
+/**
+ * Reads the items of the table.
+ * @throws if an index does not converge to the table
+ */
 async function readTables(client: DynamoDBClient): Promise<{ items: Answers }> {
   const documents = DynamoDBDocumentClient.from(client);
   const list = async (IndexName?: string): Promise<Answers> => {
     const items = new Map<string, string>();
-    // Any copy of the table may lack what the killed process was writing.
+    // The table needs a consistent read, because any one replica may have missed the killed
+    // process's last writes.
     const request = { TableName: TABLE, IndexName, ConsistentRead: IndexName === undefined };
     for await (const page of paginateScan({ client: documents }, request)) {
       for (const item of page.Items ?? []) {
         const name = `table ${item.id}`;
-        // An index that has an item twice differs from its table.
+        // A duplicate gets its own name, so that an index that lists an item twice differs from its
+        // table.
         const text = JSON.stringify(Object.entries(item).sort());
         items.set(items.has(name) ? `${name}, once more` : name, text);
       }

@@ -1,15 +1,17 @@
-/** Writes a marked value in the place of the present ones, and records the write in a log. */
+/**
+ * Overwrites a key's current siblings with a self-verifying value, and records the write in a log.
+ */
 import type { Bucket } from '../../../lib/api/bucket/bucket.ts';
 import type { PutOptions } from '../../../lib/api/bucket/options.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import { markedValue, type WriteId, writeOf } from './marked-values.ts';
 import type { WriteLog } from './write-log.ts';
 
-/** The part of the log that records writes. */
+/** The methods of `WriteLog` that record writes. */
 export type WriteListener = Pick<WriteLog, 'try' | 'end'>;
 
 /**
- * @returns `stored`, or the code of the error with which the write, or the read before it, failed
+ * Reads a key and overwrites it. Returns `stored`, or the error code of the failed read or write.
  */
 export async function loggedWrite(
   bucket: Bucket<string>,

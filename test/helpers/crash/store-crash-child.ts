@@ -1,7 +1,7 @@
 /**
- * A process that commits turns to stores until it is killed. Arguments: folder, seed, number of the
- * first turn, durability. Prints `open` before it opens the stores, and the number of each turn
- * after it was committed.
+ * A process that commits turns to several stores until it is killed. Its arguments are the
+ * directory, the seed, the first turn's number and the durability mode. It prints `open` before it
+ * opens the stores, and each turn's number after the commit.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -40,7 +40,7 @@ for (let number = Number(firstTurn); ; number++) {
   store.maintain(3);
 }
 
-/** Writes a line synchronously: once it is in the pipe, it survives the death of this process. */
+/** Prints a line synchronously, so that it is in the pipe even if this process is killed next. */
 function print(line: string): void {
   fs.writeSync(1, `${line}\n`);
 }

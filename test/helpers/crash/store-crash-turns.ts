@@ -1,6 +1,6 @@
 /**
- * The turns of the crash test, computed from a seed and their number. So the process that is killed
- * and the one that checks afterwards agree on what each turn wrote.
+ * Derives the turns of the store crash test from a seed and the turn number, so that the killed
+ * process and the checker agree on what each turn wrote.
  */
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
@@ -9,35 +9,32 @@ import { keyOf, partitionId } from '../store/store-fixture.ts';
 
 export const storeNames = ['a', 'b', 'c'] as const;
 
-/** One of the stores keeps its records as a large store does. */
+/** Returns true for the one store that writes sorted runs, as a large store does. */
 export function writesRuns(name: string): boolean {
   return name === 'c';
 }
 
 export const partitionCount = 3;
 
-/**
- * So small that buffers are written out, the journal is trimmed and checkpoints are made all the
- * time.
- */
+/** Limits so small that buffer flushes, WAL truncation and checkpoints happen constantly. */
 export const crashLimits = { bufferCountMax: 12, bufferBytesMax: 40_000 };
 
 export interface TurnPut {
   readonly space: SpaceName;
   readonly partition: PartitionId;
   readonly key: RecordKey;
-  /** `null` removes the record. */
+  /** The record to store, or `null` to remove the key. */
   readonly record: Uint8Array | null;
 }
 
 interface Turn {
   readonly store: number;
   readonly puts: readonly TurnPut[];
-  /** The last put of the turn. If the store has it, it has the whole turn. */
+  /** The last put of the turn. If the store contains it, the store must contain the whole turn. */
   readonly last: TurnPut & { readonly record: Uint8Array };
 }
 
-/** The records that turn `number` puts and removes, and the stores in which it does so. */
+/** Returns the store that turn `number` writes to, and the records that it puts and removes. */
 export function turnAt(seed: number, number: number): Turn {
   const random = new Prng(seed).split(`turn ${number}`);
   const drawPlace = () => ({

@@ -1,6 +1,6 @@
 /**
- * A process that writes to a table with two global indexes until it is killed. Arguments: the data folder.
- * Prints a line for each write that was acknowledged.
+ * A process that writes to a table with two global indexes until it is killed. Its argument is the
+ * data directory. It prints a line for each acknowledged write.
  */
 import fs from 'node:fs';
 import { Cluster } from '../../../lib/index.ts';

@@ -1,6 +1,6 @@
 /**
- * A process that moves money between accounts until it is killed. Arguments: the data folder, and how
- * many accounts there are. Prints the number of each transfer once it was acknowledged.
+ * A process that transfers money between accounts until it is killed. Its arguments are the data
+ * directory and the number of accounts. It prints the number of each acknowledged transfer.
  */
 import fs from 'node:fs';
 import { Cluster } from '../../../lib/index.ts';
@@ -25,7 +25,8 @@ async function transfer(): Promise<never> {
       ],
       ([paid = 100, got = 100]) => [paid - 1, got + 1, `${from} > ${to}`],
     );
-    // Synchronously: once it is in the pipe, it survives the death of this process.
+    // The write is synchronous, so that the line is in the pipe even if this process is killed
+    // next.
     fs.writeSync(1, `${process.pid} ${number}\n`);
   }
 }

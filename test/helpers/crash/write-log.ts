@@ -1,21 +1,22 @@
 /**
- * A log of writes: which were tried, which earlier writes each of them replaced, and how they
- * ended. From this it follows what a later read may return, and what it must return.
+ * A checker for bucket writes. It records each attempted write, the earlier writes that it
+ * replaced, and its outcome. From that history it derives what a later read may return and what it
+ * must return.
  */
 import type { WriteId } from './marked-values.ts';
 
 interface Attempt {
   readonly key: string;
-  /** The writes that the writer had read, and that this one replaces. */
+  /** The writes that the writer had read, which this write replaces. */
   readonly seen: readonly WriteId[];
-  /** `unknown`: the write may or may not have been carried out. */
+  /** The write's outcome. `unknown` means that it may or may not have been applied. */
   outcome: 'stored' | 'refused' | 'unknown';
 }
 
 export class WriteLog {
   private readonly attempts = new Map<WriteId, Attempt>();
   private readonly idsByKey = new Map<string, WriteId[]>();
-  /** Writes that were acknowledged. */
+  /** The number of acknowledged writes. */
   storedCount = 0;
 
   get keys(): string[] {
@@ -35,8 +36,8 @@ export class WriteLog {
   }
 
   /**
-   * The problems with the writes that a read of a key found: those that cannot be there, and
-   * acknowledged ones that are lost.
+   * Checks the writes that a read of a key returned. Reports writes that cannot have been applied,
+   * and acknowledged writes that were lost.
    */
   check(key: string, found: readonly WriteId[]): string[] {
     const invented = found.filter((id) => !this.isPossible(id, key));
@@ -50,13 +51,13 @@ export class WriteLog {
     ];
   }
 
-  /** True if the write was made to this key and may have been carried out. */
+  /** Returns true if the write was made to this key and may have been applied. */
   isPossible(id: WriteId, key: string): boolean {
     const attempt = this.attempts.get(id);
     return attempt !== undefined && attempt.key === key && attempt.outcome !== 'refused';
   }
 
-  /** These writes, those that they replaced, and so on. */
+  /** Returns these writes together with all writes that they replaced, transitively. */
   private withAllSeen(ids: readonly WriteId[]): Set<WriteId> {
     const covered = new Set<WriteId>();
     const waiting = [...ids];

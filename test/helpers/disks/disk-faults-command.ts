@@ -1,7 +1,8 @@
 /**
- * `npm run verify -- disk-faults`: one disk of a cluster after the other is unmounted, filled, made read-only, made to fail,
- * emptied, set back or frozen. Ends with status 1 if anything acknowledged is lost, a map reads an old value, no event
- * names the folder, or the cluster does not go on. Needs Linux and root, and is skipped without.
+ * `npm run verify -- disk-faults`: injects a fault into one disk of a cluster at a time. The disk
+ * is unmounted, filled, made read-only, failed, emptied, rolled back or frozen. Exits with status 1
+ * if an acknowledged write is lost, a map read is stale, no event reports the directory, or the
+ * cluster stops making progress. The test is skipped without Linux and root.
  */
 import { Command, Option } from 'commander';
 import { Prng } from '../../../lib/core/base/prng.ts';
@@ -10,7 +11,7 @@ import { DiskFaults, type Round, type RoundPlan, type Setup, type Stop } from '.
 import { allFaults, type Fault, type FaultKind, faultKinds } from './fault-kinds.ts';
 import { MountedDisk } from './mounted-disk.ts';
 
-/** Rounds of one cluster, before another one is made. */
+/** The number of rounds that run on one cluster before a new cluster is created. */
 const ROUND_COUNT = 5;
 const layouts = [
   ['ac', 'b'],
@@ -37,7 +38,7 @@ const options = new Command('npm run verify -- disk-faults')
     verbose?: boolean;
   }>();
 
-// The disks are removed when the process exits.
+// Signals must lead to a normal exit, because an exit handler removes the disks.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(1));
 
 function setupOf(index: number, random: Prng): Setup {
@@ -49,7 +50,10 @@ function setupOf(index: number, random: Prng): Setup {
   };
 }
 
-/** The kinds take turns. If the file system cannot have one, the next one comes in its place. */
+/**
+ * Plans a round. The fault kinds rotate, and a kind that the file system does not support is
+ * skipped.
+ */
 function planOf(round: number, { layout, system }: Setup, random: Prng): RoundPlan {
   const stopBefore = random.pick(stops);
   const isPossible = (fault: Fault) =>
@@ -62,7 +66,7 @@ function planOf(round: number, { layout, system }: Setup, random: Prng): RoundPl
     fault,
     diskIndex: round % layout.length,
     stopBefore,
-    // No process ends while it waits for a frozen disk.
+    // A process that is blocked on a frozen disk cannot exit.
     stopDuring: fault === 'frozen' ? null : stopDuring,
     stopAfter: random.pick([...stops, null, null]),
     usesRecover: random.chance(0.5),
@@ -83,7 +87,7 @@ function describe(
   ].join(', ');
 }
 
-/** Runs the rounds of one cluster. After an error the rest of them is left out. */
+/** Runs the rounds of one cluster. An error skips the remaining rounds. */
 async function runCluster(first: number, end: number): Promise<void> {
   const random = new Prng(options.seed + first);
   const setup = setupOf(first / ROUND_COUNT, random);

@@ -1,6 +1,7 @@
 /**
- * A cluster on file systems of their own, in a process that keeps writing (`disk-writer.ts`). In each round one disk
- * has a fault and is healed. The next round begins when all is on two disks again.
+ * Runs a cluster on dedicated file systems, in a process that writes continuously
+ * (`disk-writer.ts`). Each round injects a fault into one disk and heals it. The next round starts
+ * when all data is on two disks again.
  */
 import { execFile } from 'node:child_process';
 import path from 'node:path';
@@ -17,54 +18,70 @@ import { type WriterListener, WriterProcess } from './writer-process.ts';
 
 const commandFile = fileURLToPath(new URL('../../../lib/cli/main.ts', import.meta.url));
 
-/** The process writes for so long between two steps of a round. */
+/** The maximum random time for which the process writes between two steps of a round. */
 const LIFE_MS_MAX = 600;
-/** Requests for all keys must succeed so soon after a fault. It takes longest to notice a disk that hangs. */
+/**
+ * The time after a fault within which requests for all keys must succeed. A hung disk takes longest
+ * to detect.
+ */
 const AWAY_MS_MAX = 20_000;
-/** A thread that is silent for longer has waited for a disk. A frozen one stays so for longer than this. */
+/**
+ * A longer gap between heartbeats means that the main thread blocked on a disk. A disk stays frozen
+ * for longer than this.
+ */
 const SILENT_MS_MAX = 4000;
 const LOOK_MS = 100;
 
-/** Nodes that come back catch up sooner with these. Their comparisons would give way to the load on a busy machine. */
+/**
+ * Options that let restarted nodes catch up sooner. On a busy machine, admission control would
+ * otherwise throttle anti-entropy.
+ */
 const quickOptions = { partitions: 16, background: { latencyMsMax: 2000 } };
 
 export interface Setup {
-  /** For each disk the ids of its nodes, which are letters. */
+  /** For each disk, the single-letter IDs of its nodes. */
   readonly layout: readonly string[];
   readonly system: FileSystem;
   readonly hasThreadPerDisk: boolean;
-  /** The folders are the mount points themselves, not folders in them. */
+  /** True if the nodes' directories are the mount points themselves rather than subdirectories. */
   readonly isAtMountPoint: boolean;
 }
 
-/** How a process is ended before the next one opens the cluster; `null`: it goes on. */
+/**
+ * How the writer process stops before a new one opens the cluster, or `null` if it keeps running.
+ */
 export type Stop = 'kill' | 'close' | null;
 
 export interface RoundPlan {
   readonly fault: Fault;
   readonly diskIndex: number;
   readonly stopBefore: Stop;
-  /** While the disk is away. */
+  /** How the writer stops while the disk is down. */
   readonly stopDuring: Stop;
-  /** When it has just been healed, and its nodes may still lack something. */
+  /**
+   * How the writer stops right after the disk is healed, when its nodes may still be missing data.
+   */
   readonly stopAfter: Stop;
-  /** Lost nodes are made anew by `ringlet recover`, not by `wipe`. */
+  /** True if lost nodes are recreated with `ringlet recover` rather than `wipe`. */
   readonly usesRecover: boolean;
-  /** The least time for which the fault lasts. */
+  /** The minimum duration of the fault. */
   readonly lastingMs: number;
 }
 
 export interface Round {
   readonly problems: readonly string[];
-  /** The longest time in which a process tried to write, and nothing was acknowledged. */
+  /** The longest time during which a process was writing but no write was acknowledged. */
   readonly gapMs: number;
-  /** From the fault, or the opening after it, until requests for all keys had succeeded; `null` if none could. */
+  /**
+   * The time from the fault, or from the reopening after it, until requests for all keys had
+   * succeeded. It is `null` if a frozen disk blocked the only node thread.
+   */
   readonly probeMs: number | null;
 }
 
 export class DiskFaults implements WriterListener {
   readonly ledger = new DiskLedger();
-  /** The steps and events of the present round. */
+  /** The timeline of the current round's steps and events. */
   story: string[] = [];
   private readonly setup: Setup;
   private readonly random: Prng;
@@ -74,10 +91,10 @@ export class DiskFaults implements WriterListener {
   private writer: WriterProcess | null = null;
   private writerCount = 0;
   private startMs = performance.now();
-  /** `null` while no process writes. */
+  /** The time of the last acknowledged write, or `null` while no process is writing. */
   private storedMs: number | null = null;
   private gapMs = 0;
-  /** `null` unless a disk is frozen. */
+  /** The time of the writer's last heartbeat, or `null` unless a disk is frozen. */
   private beatMs: number | null = null;
 
   constructor(setup: Setup, random: Prng) {
@@ -112,7 +129,10 @@ export class DiskFaults implements WriterListener {
     this.ledger.problems.push(problem);
   }
 
-  /** @throws if the cluster cannot go on */
+  /**
+   * Injects one fault, heals it and checks the data.
+   * @throws if the cluster stops making progress
+   */
   async runRound(name: string, plan: RoundPlan): Promise<Round> {
     const kind: FaultKind = faultKinds[plan.fault];
     const disk = this.disks[plan.diskIndex]!;
@@ -142,7 +162,10 @@ export class DiskFaults implements WriterListener {
     return { problems: this.ledger.problems.splice(0), gapMs: this.gapMs, probeMs };
   }
 
-  /** Lets the cluster work while the disk is away. @returns see {@link Round.probeMs} */
+  /**
+   * Exercises the cluster while the disk is down.
+   * @returns the value for {@link Round.probeMs}
+   */
   private async goWithout(plan: RoundPlan, firstNews: number): Promise<number | null> {
     const isFrozen = plan.fault === 'frozen';
     const folder = this.folders[plan.diskIndex]!;
@@ -200,7 +223,10 @@ export class DiskFaults implements WriterListener {
     }
   }
 
-  /** An item has one writer at a time, so the load rests for commands that touch all items. */
+  /**
+   * Pauses the load for commands that touch all items, because an item may have only one writer at
+   * a time.
+   */
   private async askWithoutLoad(...commands: string[]): Promise<void> {
     await this.pause();
     for (const command of commands) await this.ask(command);
@@ -255,14 +281,14 @@ export class DiskFaults implements WriterListener {
     await this.writer!.ask(command);
   }
 
-  /** Checks all rounds once more, and closes the cluster. @returns what is wrong */
+  /** Checks the data of all rounds again, closes the cluster, and returns the problems found. */
   async close(): Promise<readonly string[]> {
     await this.check(this.rounds);
     await this.stop('close');
     return this.ledger.problems.splice(0);
   }
 
-  /** Ends the process in any state, and removes the disks. */
+  /** Kills the writer process, whatever its state, and removes the disks. */
   async end(): Promise<void> {
     for (const disk of this.disks) disk.thaw();
     await this.writer?.kill();
@@ -270,7 +296,9 @@ export class DiskFaults implements WriterListener {
   }
 }
 
-/** True for an event about the trouble of this folder, or about a store in it. */
+/**
+ * Returns true if the line is an event that reports a problem with this directory or a store in it.
+ */
 function namesFolder(line: string, folder: string): boolean {
   const isOfTrouble =
     /"type":"(folder|store)"/.test(line) && !/"status":"(ok|shared|recovered)"/.test(line);

@@ -1,4 +1,4 @@
-/** Reads the lines of `disk-writer.ts`, of one process after the other, and notes what is wrong. */
+/** Checks the output of successive `disk-writer.ts` processes and collects the problems. */
 import { WriteLog } from '../crash/write-log.ts';
 import { type Outcome, SharedLog } from '../shared/shared-log.ts';
 import { ItemLog } from './item-log.ts';
@@ -10,7 +10,9 @@ export class DiskLedger {
   private readonly puts = new WriteLog();
   private readonly items = new ItemLog();
 
-  /** @returns `false` if the line is not about data */
+  /**
+   * Processes one line of output. Returns `false` if the line does not describe a read or write.
+   */
   note(line: string): boolean {
     const [word, id, ...rest] = line.split(' ') as [string, string, ...string[]];
     const [first = '', ...others] = rest;

@@ -1,11 +1,14 @@
 /**
- * A process that has a cluster on several disks, and keeps changing maps and a bucket. Arguments: the options as
- * JSON, its name, and a seed.
+ * A process that runs a cluster on several disks and continuously writes to maps and a bucket. Its
+ * arguments are the cluster options as JSON, its name and a seed.
  *
- * It prints `loaded`, and then answers each command of its parent with `done COMMAND`. Besides the lines of
- * `ListWriter` it prints `set KEY VALUE`, `set-end KEY OUTCOME` and `item KEY VALUE` for an `ItemLog`; `put ID KEY
- * SEEN...`, `put-end ID OUTCOME` and `siblings KEY ID...` for a `WriteLog`; `lists ROUND JSON`, `event JSON`,
- * `problem TEXT`, and `beat` as long as its thread runs.
+ * It prints `loaded`, and then acknowledges each command from its parent with `done COMMAND`. In
+ * addition to the output of `ListWriter`, it prints:
+ *
+ * - `set KEY VALUE`, `set-end KEY OUTCOME` and `item KEY VALUE` for an `ItemLog`.
+ * - `put ID KEY SEEN...`, `put-end ID OUTCOME` and `siblings KEY ID...` for a `WriteLog`.
+ * - `lists ROUND JSON`, `event JSON` and `problem TEXT`.
+ * - `beat`, as a heartbeat of its main thread.
  */
 import { setTimeout } from 'node:timers/promises';
 import { Prng } from '../../../lib/core/base/prng.ts';
@@ -18,9 +21,12 @@ import type { Outcome } from '../shared/shared-log.ts';
 import { NO_VALUE } from './item-log.ts';
 
 const WRITER_COUNT = 8;
-/** Items of each writer, keys of the bucket in each round, and keys of a probe. */
+/** The number of items per writer, of bucket keys per round, and of keys per probe. */
 const KEY_COUNT = 32;
-/** Keeps the lists of a long round short, and leaves the nodes time to catch up. */
+/**
+ * The maximum pause between requests. It keeps the lists of a long round short and lets nodes catch
+ * up.
+ */
 const REST_MS_MAX = 40;
 const LOOK_MS = 100;
 
@@ -75,7 +81,7 @@ async function write(keys: readonly string[]): Promise<void> {
   }
 }
 
-/** Tries until a request succeeds, and prints the errors on the way. */
+/** Retries a request until it succeeds, and prints each error. */
 async function insist(work: () => Promise<unknown>): Promise<void> {
   for (;;) {
     try {
@@ -105,7 +111,7 @@ const commands: Record<string, (...parameters: string[]) => Promise<unknown>> = 
     round = null;
     await running;
   },
-  /** Ends when requests of all kinds have succeeded for keys all over the ring. */
+  /** Resolves when map and bucket requests have succeeded for keys across the whole ring. */
   async probe() {
     const map = cluster.map<number>('probes');
     const probes = cluster.bucket('probes', { codec: string });
@@ -118,7 +124,7 @@ const commands: Record<string, (...parameters: string[]) => Promise<unknown>> = 
   async items() {
     await Promise.all(itemKeys.flat().map((key) => insist(() => readItem(key))));
   },
-  /** Changes every item, so that any old copy is found when it is read. */
+  /** Changes every item, so that a read from any stale replica is detected. */
   async change() {
     const draw = () => (random.chance(1 / 3) ? NO_VALUE : `${name}.${writeCount++}`);
     await Promise.all(itemKeys.flat().map((key) => setItem(key, draw())));
@@ -128,7 +134,10 @@ const commands: Record<string, (...parameters: string[]) => Promise<unknown>> = 
       printLine(`lists ${asked} ${JSON.stringify(await lists.read(asked!))}`),
     );
   },
-  /** A bucket promises the latest value only to a read of all copies, while none is with a fallback. */
+  /**
+   * Reads a round's bucket keys from all replicas. Only such a read, while no hints are pending, is
+   * guaranteed to return the latest value.
+   */
   async bucket(asked) {
     const read = async (key: string) => {
       const { siblings } = await bucket().get(key, { r: cluster.config.replication.n });
@@ -144,7 +153,7 @@ const commands: Record<string, (...parameters: string[]) => Promise<unknown>> = 
   async up() {
     while (!cluster.nodeIds.every((id) => cluster.node(id).isUp)) await setTimeout(LOOK_MS / 10);
   },
-  /** Ends when all nodes are up, and all is on two disks. */
+  /** Resolves when all nodes are up and all data is on two disks. */
   async whole() {
     for (;;) {
       await commands.up!();

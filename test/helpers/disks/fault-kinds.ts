@@ -1,13 +1,16 @@
-/** The faults of a disk in `npm run verify -- disk-faults`: how each begins, and how it is healed. */
+/** The disk faults of `npm run verify -- disk-faults`, and how each is injected and healed. */
 import type { MountedDisk } from './mounted-disk.ts';
 
 export interface FaultKind {
-  /** @param isOpen A cluster has files on the disk open. */
+  /**
+   * Returns true if the fault requires ext4.
+   * @param isOpen True if a cluster has open files on the disk.
+   */
   needsExt4(isOpen: boolean): boolean;
   begin(disk: MountedDisk, isOpen: boolean): void;
   /**
-   * `null` if the files are gone, so that only the user can make new nodes.
-   * The function returns `false` while the cluster keeps the disk from being healed.
+   * Heals the fault, or returns `false` while the cluster's open files prevent that. It is `null`
+   * if the fault destroys the files, so that only the user can recreate the nodes.
    */
   readonly heal: ((disk: MountedDisk, wasOpen: boolean) => unknown) | null;
 }

@@ -1,28 +1,28 @@
 /**
- * The values that the items of a map may have, each of which has one writer at a time: that of the last change
- * that was acknowledged, or of a later one whose end is unknown.
+ * A checker for map items that have one writer at a time. An item must hold the value of its last
+ * acknowledged write, or of a later write whose outcome is unknown.
  */
 import type { Outcome } from '../shared/shared-log.ts';
 
-/** Stands for the value of an item that was deleted, or never set. */
+/** The placeholder value of an item that was deleted or never set. */
 export const NO_VALUE = 'none';
 
 export class ItemLog {
-  /** For each key the possible values, the oldest first. */
+  /** The possible values of each key, oldest first. */
   private readonly values = new Map<string, readonly string[]>();
 
   try(key: string, value: string): void {
     this.values.set(key, [...this.valuesOf(key), value]);
   }
 
-  /** Ends the last change of a key. */
+  /** Records the outcome of the latest write to a key. */
   end(key: string, outcome: Outcome): void {
     const values = this.valuesOf(key);
     if (outcome === 'stored') this.values.set(key, values.slice(-1));
     if (outcome === 'refused') this.values.set(key, values.slice(0, -1));
   }
 
-  /** Notes a read, after which no older value may be read. @returns what is wrong with it */
+  /** Checks a read and returns its problems. Later reads must not return an older value. */
   check(key: string, value: string): string[] {
     const values = this.valuesOf(key);
     const at = values.indexOf(value);

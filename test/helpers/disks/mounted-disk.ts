@@ -1,10 +1,11 @@
 /**
- * A small file system of its own, and the ways in which it can fail. Needs Linux and root.
+ * A small dedicated file system with fault injection. It needs Linux and root.
  *
- * It is mounted twice: at {@link MountedDisk.path} for the cluster, and at a second place that keeps the files of a
- * tmpfs while the first one is unmounted.
+ * The file system is mounted twice: at {@link MountedDisk.path} for the cluster, and at a second
+ * mount point that preserves the files of a tmpfs while the first one is unmounted.
  *
- * Invariant: every disk is thawed, unmounted and detached when this process exits, also after an error.
+ * Invariant: every disk is thawed, unmounted and detached when this process exits, even after an
+ * error.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
@@ -16,7 +17,10 @@ export type FileSystem = 'tmpfs' | 'ext4';
 
 const DISK_BYTES = 128 * 1024 * 1024;
 
-/** `EXT4_IOC_SHUTDOWN` with `NOLOGFLUSH`: all that was not synced is lost. Node.js has no `ioctl`. */
+/**
+ * Calls `EXT4_IOC_SHUTDOWN` with `NOLOGFLUSH`, which discards all data that was not fsynced. The
+ * script is in Perl because Node.js has no `ioctl`.
+ */
 const SHUTDOWN_SCRIPT =
   'open my $f, "<", $ARGV[0] or die $!; my $how = pack "L", 2; ioctl $f, 0x8004587d, $how or die $!';
 
@@ -32,7 +36,7 @@ export class MountedDisk {
   private readonly kept: string;
   private readonly image: string;
   private readonly snapshot: string;
-  /** The mount point, opened before it was covered. */
+  /** A descriptor of the directory beneath the mount point, opened before the disk was mounted. */
   private readonly below: number;
   private isFrozen = false;
 
@@ -42,7 +46,7 @@ export class MountedDisk {
     return disk !== null;
   }
 
-  /** @returns `null` if this process cannot mount such a disk */
+  /** Mounts a new disk, or returns `null` if this process cannot mount this kind of file system. */
   static mount(system: FileSystem): MountedDisk | null {
     if (process.platform !== 'linux' || process.getuid?.() !== 0) return null;
     const disk = new MountedDisk(system);
@@ -69,7 +73,7 @@ export class MountedDisk {
     mounted.add(this);
   }
 
-  /** The names of all that was put into the mount point while the disk was not mounted. */
+  /** The names of the files that were created in the mount point while the disk was unmounted. */
   get strays(): string[] {
     return fs.readdirSync(`/proc/self/fd/${this.below}`);
   }
@@ -82,14 +86,14 @@ export class MountedDisk {
   }
 
   private attach(): void {
-    // The system detaches this loop device by itself when the file system is no longer in use.
+    // The kernel detaches the loop device automatically when the file system is no longer in use.
     if (this.system === 'ext4') run('mount', '-t', 'ext4', '-o', 'loop', this.image, this.kept);
     else run('mount', '-t', 'tmpfs', '-o', `size=${DISK_BYTES / 2}`, 'tmpfs', this.kept);
     run('mount', '--make-private', this.kept);
     this.mountAgain();
   }
 
-  /** Leaves an empty mount point. Files that are open stay so. */
+  /** Unmounts the disk lazily, which leaves an empty mount point. Open files remain usable. */
   unmount(): void {
     run('umount', '-l', this.path);
   }
@@ -106,22 +110,22 @@ export class MountedDisk {
     fs.rmSync(path.join(this.kept, 'fill'), { force: true });
   }
 
-  /** No file may be open for writing when the disk becomes read-only. */
+  /** Remounts the disk. Making it read-only fails if a file is open for writing. */
   setReadOnly(isReadOnly: boolean): void {
     run('mount', '-o', `remount,bind,${isReadOnly ? 'ro' : 'rw'}`, this.path);
   }
 
-  /** Makes an ext4 read-only under open files, as the system does after an error. */
+  /** Makes an ext4 disk read-only despite open files, as the kernel does after an error. */
   abort(): void {
     run('mount', '-o', 'remount,abort', this.kept);
   }
 
-  /** An ext4 answers with `EIO` from now on. */
+  /** Makes all further I/O on an ext4 disk fail with `EIO`. */
   fail(): void {
     run('perl', '-e', SHUTDOWN_SCRIPT, this.kept);
   }
 
-  /** Ends {@link abort} and {@link fail}. @returns `false` while a process has a file open */
+  /** Undoes {@link abort} or {@link fail}. Returns `false` while a process has a file open. */
   repair(): boolean {
     if (spawnSync('umount', [this.path]).status !== 0) return false;
     run('umount', this.kept);
@@ -129,7 +133,10 @@ export class MountedDisk {
     return true;
   }
 
-  /** Writes to an ext4 wait until {@link thaw}, and no signal ends a process that waits so. */
+  /**
+   * Blocks writes to an ext4 disk until {@link thaw}. No signal can kill a process that is blocked
+   * this way.
+   */
   freeze(): void {
     this.isFrozen = true;
     run('fsfreeze', '--freeze', this.kept);
@@ -146,13 +153,15 @@ export class MountedDisk {
     }
   }
 
-  /** Nobody may write meanwhile. */
+  /** Copies the disk's files. No process may write to them during the copy. */
   takeSnapshot(): void {
     fs.rmSync(this.snapshot, { recursive: true, force: true });
     run('cp', '-a', this.kept, this.snapshot);
   }
 
-  /** The disk is unmounted while it gets the files of {@link takeSnapshot}. */
+  /**
+   * Rolls the disk back to the files from {@link takeSnapshot}. It is unmounted during the copy.
+   */
   setBack(): void {
     this.unmount();
     this.empty();

@@ -22,7 +22,9 @@ export function canPartition(system: PartitionSystem): boolean {
   );
 }
 
-/** @returns the two mount points and, for btrfs, a subvolume of the first one */
+/**
+ * Mounts both partitions. Returns their mount points and, for btrfs, a subvolume of the first one.
+ */
 export function mountPartitions(t: ExecutionContext, system: PartitionSystem): string[] {
   const root = fs.realpathSync(temporaryFolder(t));
   const image = path.join(root, 'image');

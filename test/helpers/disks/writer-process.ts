@@ -1,4 +1,4 @@
-/** Runs `disk-writer.ts`, gives it commands, and keeps what it tells. */
+/** Runs `disk-writer.ts` in a child process, sends it commands and records its output. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
@@ -8,16 +8,19 @@ import { Seen, within } from '../runner/ask-until.ts';
 import type { DiskLedger } from './disk-ledger.ts';
 
 const childFile = fileURLToPath(new URL('./disk-writer.ts', import.meta.url));
-/** The same as in `ava.config.js`. Without it most of a round is spent on loading. */
+/**
+ * The compile cache that `ava.config.js` also uses. Without it, module loading dominates each
+ * round.
+ */
 const compileCache = fileURLToPath(
   new URL('../../../node_modules/.cache/compile', import.meta.url),
 );
 
-/** Is told what a process does, apart from its data. */
+/** Receives the writer process's progress and events, but not its data. */
 export interface WriterListener {
   onStored(): void;
   onBeat(): void;
-  /** An event as JSON, or the error of a request. */
+  /** Receives an event as JSON, or the error of a request. */
   onNews(line: string): void;
 }
 
@@ -57,7 +60,10 @@ export class WriterProcess {
     await this.ask('open');
   }
 
-  /** @throws if the process ends, or has no answer after a minute */
+  /**
+   * Sends a command and waits for its acknowledgment.
+   * @throws if the process exits or does not respond within a minute
+   */
   async ask(command: string): Promise<void> {
     this.process.send(command, () => {});
     await this.awaitLine(`done ${command}`);
@@ -84,7 +90,10 @@ export class WriterProcess {
     await this.closed;
   }
 
-  /** @throws if the process does not end by itself */
+  /**
+   * Closes the cluster and waits for the process to exit.
+   * @throws if the process does not exit on its own
+   */
   async close(): Promise<void> {
     await this.ask('close');
     await within(this.closed, () => 'close: the process goes on');

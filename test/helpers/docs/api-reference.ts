@@ -13,10 +13,13 @@ const SIMULATOR = 'ringlet/simulator';
 /** The members of these interfaces are listed in the configuration reference. */
 const configurationTypes = ['ClusterOptions', 'Background', 'Limits'];
 
-/** Longer types are left to the editor, where they are formatted. */
+/** The reference omits longer types, which are easier to read in an editor. */
 const TYPE_LENGTH_MAX = 240;
 
-/** The reference pages. A name that several entry points export is described under the first one. */
+/**
+ * Returns the reference pages. A name that several entry points export is described under the first
+ * one.
+ */
 export function referencePages(
   entryPoints: readonly EntryPoint[],
   checker: ts.TypeChecker,
@@ -71,14 +74,20 @@ function describeExport(symbol: ts.Symbol, checker: ts.TypeChecker): string {
     .join('\n\n');
 }
 
-/** The declaration without its members, or an empty string if the heading says as much. */
+/**
+ * Returns the declaration without its members, or an empty string if it adds nothing to the
+ * heading.
+ */
 function headOf(node: ts.Declaration): string {
   if (ts.isClassDeclaration(node) || ts.isInterfaceDeclaration(node)) return '';
   const text = code(node);
   return ts.isFunctionDeclaration(node) || text.length <= TYPE_LENGTH_MAX ? text : '';
 }
 
-/** The public members of a class or an interface, including those inherited from our own types. */
+/**
+ * Returns the public members of a class or interface, including those inherited from Ringlet's own
+ * types.
+ */
 function membersOf(symbol: ts.Symbol, checker: ts.TypeChecker): ts.Declaration[] {
   const isClass = (symbol.flags & ts.SymbolFlags.Class) !== 0;
   if (!isClass && !(symbol.flags & ts.SymbolFlags.Interface)) return [];
@@ -114,7 +123,7 @@ function commentOf(node: ts.Declaration): string {
 
 const printer = ts.createPrinter({ removeComments: true });
 
-/** A declaration as one line of inline code. */
+/** Formats a declaration as one line of inline code. */
 function code(node: ts.Declaration): string {
   const text = printer
     .printNode(ts.EmitHint.Unspecified, node, node.getSourceFile())

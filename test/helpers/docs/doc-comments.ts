@@ -1,12 +1,15 @@
 /** Converts the doc comment of a declaration to single lines of Markdown. */
 import ts from 'typescript';
 
-/** The comment's text before its tags, or an empty string. */
+/** Returns the text of a doc comment before its tags, or an empty string. */
 export function descriptionOf(node: ts.Node): string {
   return markdownOf(ts.getJSDocCommentsAndTags(node).filter(ts.isJSDoc).at(-1)?.comment);
 }
 
-/** The text of each tag with this name. That of a `param` tag starts with the parameter's name. */
+/**
+ * Returns the text of each tag with this name. A `param` tag's text starts with the parameter's
+ * name.
+ */
 export function tagsOf(node: ts.Node, name: string): string[] {
   return ts
     .getJSDocTags(node)

@@ -1,6 +1,6 @@
 /** Compares the output that a document or an example shows with what was really printed. */
 
-/** The first of `lines` that `output` does not contain exactly and in order, or `null`. */
+/** Returns the first of `lines` that `output` does not contain exactly and in order, or `null`. */
 export function firstMissingLine(output: string, lines: readonly string[]): string | null {
   return firstMissing(output, lines, (line) => (printed) => printed === line);
 }

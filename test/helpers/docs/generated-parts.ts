@@ -40,7 +40,7 @@ export async function regenerate(document: string): Promise<string> {
   return result;
 }
 
-/** The help screen of every command and subcommand, after a table of contents. */
+/** Returns a table of contents and the help screen of every command and subcommand. */
 async function cliSections(): Promise<string> {
   const screens = await helpScreens([]);
   const contents = screens.slice(1).map(({ command }) => `[${command}](#${anchorOf(command)})`);
@@ -64,7 +64,7 @@ async function helpScreens(words: readonly string[]): Promise<{ command: string;
 async function replHelp(): Promise<string> {
   const args = ['start', '--nodes', '3', '--threads', '1', '--durability', 'memory'];
   const output = await outputOf(args, 'help');
-  // The first line describes the cluster.
+  // The first line is dropped, because it describes the cluster and is not part of the help.
   return textBlock(output.slice(output.indexOf('\n')));
 }
 
@@ -78,7 +78,7 @@ function textBlock(text: string): string {
   return `\`\`\`text\n${text.trim()}\n\`\`\``;
 }
 
-/** A section for each error code, which `error.help` points to. */
+/** Returns a section for each error code. `error.help` links to these sections. */
 function errorSections(): string {
   const file = 'lib/core/error-codes.ts';
   const { tree, text } = parseSource(file, readText(file));
@@ -96,7 +96,7 @@ function errorSections(): string {
   return sections.join('\n\n');
 }
 
-/** A table of the members of an interface in `lib/core/config/`. */
+/** Returns a Markdown table of the members of an interface in `lib/core/config/`. */
 function memberTable(head: string, interfaceName: string): string {
   const rows = configMembers(interfaceName).map(({ name, byDefault, meaning }) => [
     `\`${name}\``,
@@ -110,7 +110,7 @@ function memberTable(head: string, interfaceName: string): string {
 /** A member of an interface in `lib/core/config/`, as its doc comment describes it. */
 interface ConfigMember {
   readonly name: string;
-  /** Empty if the comment gives no default. */
+  /** The default value, or an empty string if the comment gives none. */
   readonly byDefault: string;
   readonly meaning: string;
 }
@@ -119,7 +119,7 @@ const configFiles = ['background', 'cluster-options', 'limits', 'replication'].m
   (name) => `lib/core/config/${name}.ts`,
 );
 
-/** The members of an interface of `lib/core/config/`, in order. */
+/** Returns the members of an interface in `lib/core/config/`, in declaration order. */
 export function configMembers(interfaceName: string): ConfigMember[] {
   const types = configFiles
     .flatMap((file) => [...parseSource(file, readText(file)).tree.statements])

@@ -17,7 +17,7 @@ export interface CodeBlock {
   readonly text: string;
 }
 
-/** The code blocks of a document in order, including those that are indented in a list. */
+/** Returns the code blocks of a document in order, including those that are indented in a list. */
 export function codeBlocks(document: string): CodeBlock[] {
   const blocks = document.matchAll(/^( *)```(.*)\n([\s\S]*?)^\1```$/gm);
   return [...blocks].map(([, indent, fence, text]) => ({
@@ -45,12 +45,12 @@ export function programOf(document: string): string {
   return [...imports, first, ...others.map((body) => `{\n${body}}\n`)].join('');
 }
 
-/** The output that a program's comments predict, as in `console.log(1 + 1); // 2`. */
+/** Returns the output that a program's comments predict, as in `console.log(1 + 1); // 2`. */
 export function predictedLines(program: string): string[] {
   return [...program.matchAll(/^ *console\.log\(.*\); \/\/ (.*)$/gm)].map(([, line]) => line!);
 }
 
-/** The anchors that GitHub generates for a document's headings. */
+/** Returns the anchors that GitHub generates for a document's headings. */
 export function anchorsOf(document: string): string[] {
   const prose = document.replace(/^( *)```[\s\S]*?^\1```$/gm, '');
   return [...prose.matchAll(/^#+ (.+)$/gm)].map(([, heading]) => anchorOf(heading!));

@@ -17,7 +17,10 @@ import type { ReaderProject } from './reader-project.ts';
 /** The ports that pages use. Each run replaces them with free ones. */
 const DOCUMENTED_PORTS = [3000, 6379, 8000, 8001];
 
-/** @throws {Error} at the first block that fails or prints something other than the page shows */
+/**
+ * Runs all code blocks of a page.
+ * @throws {Error} at the first block that fails or prints something other than the page shows
+ */
 export async function followPage(document: string, project: ReaderProject): Promise<void> {
   const env = { ...project.env };
   let text = document;
@@ -134,7 +137,7 @@ class Shell {
       this.output += chunk;
       this.onChange();
     });
-    // A script need not read its input.
+    // A script may exit without reading its input, so write errors are ignored.
     child.stdin.on('error', () => {});
     if (input !== null) child.stdin.end(input);
     this.exited = once(child, 'close').then(([status]) => {
@@ -155,7 +158,7 @@ class Shell {
     return within(done, () => this.output);
   }
 
-  /** Presses Ctrl-C and waits for the exit. */
+  /** Sends SIGINT to the process group, as Ctrl-C does, and waits for the script to exit. */
   async interrupt(): Promise<void> {
     if (this.isRunning) process.kill(-this.pid, 'SIGINT');
     await within(this.exited, () => this.output);

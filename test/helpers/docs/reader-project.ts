@@ -14,7 +14,10 @@ export interface ReaderProject {
   readonly env: NodeJS.ProcessEnv;
 }
 
-/** Runs an installed command. The default ports are replaced by the ones that the page was given. */
+/**
+ * A replacement for `npx` that runs an installed command. It replaces the default ports with the
+ * page's free ports.
+ */
 const npx = `#!/bin/sh
 program=$1; shift
 if [ "$program $1" = 'ringlet serve' ]; then
@@ -25,7 +28,10 @@ fi
 exec "node_modules/.bin/$program" "$@"
 `;
 
-/** `npm install` only checks its arguments, because `npm run verify -- package` tests real installs. */
+/**
+ * A replacement for `npm` whose `install` only checks its arguments. `npm run verify -- package`
+ * tests real installs.
+ */
 const npmScript = (tarball: string): string => `#!/bin/sh
 if [ "$1" != install ]; then PATH=\${PATH#*:} exec npm "$@"; fi
 shift

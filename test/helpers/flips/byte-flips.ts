@@ -1,6 +1,6 @@
 /**
- * Tests with damaged files: single bytes that are changed at random places, and files that are cut
- * off or removed. Most damage is done to single stores, some to a running cluster.
+ * Corruption tests that flip single bytes at random offsets, and truncate or delete files. Most
+ * runs corrupt a single store, and some corrupt a running cluster.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -10,21 +10,27 @@ import { type FlipCounts, noFlips, StoreFlips } from './store-flips.ts';
 
 interface FlipOptions {
   readonly seed: number;
-  /** Bytes that are changed, in single stores and in a cluster. */
+  /** The number of byte flips in single stores. `clusterCount` is the number in a cluster. */
   readonly storeCount: number;
   readonly clusterCount: number;
-  /** Files that are cut off or removed, in single stores and in a cluster. */
+  /**
+   * The number of truncated or deleted files in single stores. `clusterLossCount` is the number in
+   * a cluster.
+   */
   readonly storeLossCount: number;
   readonly clusterLossCount: number;
 }
 
-/** The outcomes of changed bytes, and of files that were cut off or removed. */
+/** The outcome counts for byte flips, and for truncated or deleted files. */
 interface FlipReport {
   readonly flips: FlipCounts;
   readonly losses: FlipCounts;
 }
 
-/** Runs all these tests. @param folder An empty folder. */
+/**
+ * Runs all corruption tests.
+ * @param folder An empty directory.
+ */
 export async function runFlips(folder: string, options: FlipOptions): Promise<FlipReport> {
   const { seed, storeCount, clusterCount, storeLossCount, clusterLossCount } = options;
   const [flips, losses] = [noFlips(), noFlips()];
