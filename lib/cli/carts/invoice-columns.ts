@@ -20,7 +20,7 @@ const COLUMN_NAMES = {
 
 export type Column = keyof typeof COLUMN_NAMES;
 
-export const columns = Object.keys(COLUMN_NAMES) as Column[];
+const columns = Object.keys(COLUMN_NAMES) as Column[];
 
 /**
  * The number of characters of a line that are searched for column names. The lines before the

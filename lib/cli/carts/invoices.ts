@@ -11,7 +11,6 @@ import { openText, type TextForm, textOf } from '../text/text-input.ts';
 import type { CartLine } from './cart.ts';
 import {
   type Column,
-  columns,
   findColumns,
   type InvoiceColumns,
   missingColumns,
