@@ -357,7 +357,7 @@ export class KeyQueue {
       Math.max(nextMs, nowMs + (this.timed.size - late.length) / DEADLINE_CHECKS_PER_MS),
     );
     for (const waiter of late) {
-      const problem = `${callName(waiting.caller.operation)}: timed out waiting for earlier requests on the same key to finish`;
+      const problem = `${callName(waiter.caller.operation)}: timed out waiting for earlier requests on the same key to finish`;
       const advice =
         'Retry with a larger `timeoutMs`, or make fewer concurrent changes to one key.';
       this.reject(waiter, new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice }));
