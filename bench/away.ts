@@ -1,10 +1,11 @@
 /**
- * `npm run bench -- away`: how long does it take until all copies are equal after a node returns, and how much slower are
- * requests meanwhile?
+ * The benchmark `npm run bench -- away`, which measures how long replicas take to converge after a
+ * node outage, and how much the repair (hinted handoff and anti-entropy) increases request latency.
  *
- * There are 5 nodes, N=3, R=2, W=2, durability full. One node is away while the second half of the keys is written. It
- * returns once with its files and once without them. Requests come at a fixed rate, half reads and half writes, and their
- * latency counts from the intended start.
+ * The cluster has 5 nodes with N=3, R=2, W=2 and durability `full`. One node is down while the
+ * second half of the keys is written. It restarts with its files in one run and without them in the
+ * other. Requests arrive at a fixed rate, half reads and half writes, and latency is measured from
+ * each request's scheduled start.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -37,15 +38,15 @@ const NODE = 'c';
 
 interface AwayOptions {
   readonly keyCount: number;
-  /** Requests per second. */
+  /** The request rate, per second. */
   readonly rate: number;
-  /** The duration of the phases before and after. */
+  /** The duration of the measured phases before the outage and after the repair. */
   readonly seconds: number;
-  /** The node comes back without its files. */
+  /** True if the node's files are deleted before it restarts. */
   readonly isWiped: boolean;
 }
 
-/** Percentiles are in milliseconds. */
+/** The request counts and latency percentiles of one phase. Percentiles are in milliseconds. */
 interface Latency {
   readonly count: number;
   readonly failedCount: number;
@@ -56,17 +57,17 @@ interface Latency {
 
 interface AwayResult {
   readonly node: 'away' | 'wiped';
-  /** The number of copies that the node lacked when it returned. */
+  /** The number of replicas that the node was missing when it restarted. */
   readonly lackedCount: number;
-  /** The number of hints that other nodes held for it. */
+  /** The number of hints that other nodes had stored for the node while it was down. */
   readonly hintCount: number;
-  /** The time from its return until no hint was left and no partition had to be compared. */
+  /** The time from the node's restart until hinted handoff and anti-entropy had finished. */
   readonly seconds: number;
   readonly keysPerSecond: number;
   readonly before: Latency;
   readonly during: Latency;
   readonly after: Latency;
-  /** The comparison of all copies at the end. */
+  /** The result of comparing all replicas at the end of the run. */
   readonly verified: VerifyReport;
 }
 
@@ -76,7 +77,7 @@ class AwayBench {
   private readonly bucket: Bucket<Uint8Array>;
   private readonly dataset: Dataset;
   private readonly options: AwayOptions;
-  /** The newest known context of each key. */
+  /** The latest known causal context of each key, by key index. */
   private readonly contexts: (string | undefined)[];
   private operation = 0;
 
@@ -134,7 +135,10 @@ class AwayBench {
     });
   }
 
-  /** Sends requests for the first `keyCount` keys at the fixed rate, for as long as `work` takes. */
+  /**
+   * Measures request latency while `work` runs. Requests go to the first `keyCount` keys at the
+   * fixed rate.
+   */
   private async measure(keyCount: number, work: () => Promise<unknown>): Promise<Latency> {
     const latencies = new Latencies();
     let hasEnded = false;
@@ -176,7 +180,7 @@ class AwayBench {
     fs.rmSync(markPathIn(dataDir, NODE), { force: true });
   }
 
-  /** The number of keys from `from` to `to - 1` that the node owns. */
+  /** Counts the keys from `from` to `to - 1` for which the restarted node is a replica node. */
   private ownedCount(from: number, to: number): number {
     const { ring, replication } = this.opened.environment;
     const lists = new PreferenceLists(ring);

@@ -1,9 +1,9 @@
 /**
- * `npm run bench -- compare OLD NEW`: compares two files of results, figure by figure.
+ * The tool `npm run bench -- compare OLD NEW`, which compares two result files metric by metric.
  *
- * A difference is beyond the noise if the medians are farther apart than the ranges of both sets of trials together. With
- * three trials on each side this reports one equal figure in seventy as different, and misses a third of the differences
- * of four standard deviations.
+ * A difference is significant if the medians differ by more than the sum of the two ranges (maximum
+ * minus minimum of the trials). With three trials on each side, this test has one false positive in
+ * 70, and it misses a third of the differences of four standard deviations.
  */
 import { Command } from 'commander';
 import { exitStatuses } from '../lib/terminal/help-format.ts';
@@ -20,19 +20,19 @@ import {
 } from './harness/measurement.ts';
 import { type Environment, type Result, readResults } from './harness/results.ts';
 
-/** The comparison of one figure. */
+/** The comparison of one metric of one benchmark between the old and the new results. */
 interface Difference {
   readonly what: string;
   readonly metric: MetricName;
   readonly before: number;
   readonly after: number;
-  /** `after` divided by `before`. `null` if that was 0. */
+  /** `after` divided by `before`, or `null` if `before` is 0. */
   readonly ratio: number | null;
-  /** `unknown`: one of the files has only one trial. */
+  /** The outcome of the comparison. It is `unknown` if either file has only one trial. */
   readonly verdict: 'better' | 'worse' | 'within the noise' | 'unknown';
 }
 
-/** Compares the figures that both files have. */
+/** Compares every metric that was measured in both sets of results. */
 export function compareResults(before: readonly Result[], after: readonly Result[]): Difference[] {
   const earlier = new Map(gatherRows(before).map((row) => [rowKey(row), row]));
   const rows = gatherRows(after).filter((row) => earlier.has(rowKey(row)));
@@ -73,7 +73,10 @@ function rangeOf(values: readonly number[]): number {
   return Math.max(...values) - Math.min(...values);
 }
 
-/** Differences of the environment, which may be the reason instead of the code. */
+/**
+ * Returns a warning for each difference in Node.js version or hardware, which could explain a
+ * change in the results.
+ */
 function remarksOn(before: readonly Result[], after: readonly Result[]): string[] {
   const list = (results: readonly Result[], name: keyof Environment) =>
     [...new Set(results.map((result) => result[name]))].join(', ');

@@ -19,10 +19,10 @@ const PAGE = 'docs/benchmark-results.md';
 /** A goal as it appears in JSON, where `null` means that it was not measured. */
 type ReportedGoal = Omit<GoalCheck, 'value'> & { readonly value: number | null };
 
-/** The part of the commands' JSON output that is used here. */
+/** The fields of a benchmark's `--json` output that this tool reads. */
 interface Report extends Environment {
   readonly goals: readonly ReportedGoal[];
-  /** Only `bench -- peers` has them. */
+  /** The number of rounds. Only the output of `bench -- peers` has this field. */
   readonly rounds?: number;
   readonly trials?: number;
 }
@@ -33,9 +33,9 @@ type Figure = ReportedGoal & { readonly trials: number | undefined };
 /** A row of a table in the document. */
 interface TableRow {
   readonly label: string;
-  /** The text that follows each number. */
+  /** The unit that is appended to each number. */
   readonly unit: string;
-  /** The goals to show. Puts have two: in a process's first seconds, and warmed up. */
+  /** The names of the goals to show. Put throughput has two: before and after JIT warm-up. */
   readonly names: readonly string[];
 }
 
@@ -68,8 +68,8 @@ const wanted: readonly TableRow[] = [
 const placeOf = ({ rounds }: Report) => (rounds === undefined ? 'bench' : 'peers');
 
 /**
- * Replaces the table of each command, which is between `<!-- measured: NAME -->` and `<!-- end -->`.
- *
+ * Returns the document with updated tables. Each command's table is between `<!-- measured: NAME
+ * -->` and `<!-- end -->`.
  * @throws {InputError} if the document has no such block
  */
 export function withFigures(

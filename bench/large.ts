@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- large`: how much slower are 1,000 small puts in a store that holds large values than in an empty one? Each
- * round measures both clusters, so that other programs on the machine affect them alike.
+ * The benchmark `npm run bench -- large`, which compares the time for 1,000 small puts in a cluster
+ * that stores large values and in an empty cluster. Each round measures both clusters, so that load
+ * from other processes affects them equally.
  */
 import { Command } from 'commander';
 import { Cluster } from '../lib/index.ts';
@@ -13,7 +14,7 @@ const PUT_COUNT = 1000;
 const IN_FLIGHT = 16;
 const SMALL_BYTES = 100;
 
-/** The goal: beside large values small puts take at most this many times as long. */
+/** The goal for the maximum slowdown of small puts in a cluster that stores large values. */
 const RATIO_MAX = 1.5;
 
 interface LargeOptions {
@@ -26,14 +27,14 @@ interface LargeOptions {
 interface LargeResult {
   readonly largeCount: number;
   readonly largeBytes: number;
-  /** The time for 1,000 small puts: the median of all rounds. */
+  /** The median time for 1,000 small puts in the empty cluster. */
   readonly emptySeconds: number;
   readonly largeSeconds: number;
   readonly ratio: number;
   readonly ratioMax: number;
 }
 
-/** Writes 1,000 small values under new keys. @returns the seconds that it took */
+/** Writes 1,000 small values under new keys and returns the elapsed time in seconds. */
 async function putSmall(cluster: Cluster, round: number): Promise<number> {
   const bucket = cluster.bucket('bench');
   const firstKey = round * PUT_COUNT;

@@ -1,8 +1,8 @@
 /**
- * `npm run bench`: runs the standard suite, or the macro suite with chosen settings. Trials run one after the other, each
- * in a process of its own.
+ * The main benchmark command, `npm run bench`. It runs the standard suite, or the macro suite with
+ * the user's settings. Trials run sequentially, each in its own process.
  *
- * With `--json` there is one JSON object on stdout and nothing on stderr.
+ * With `--json`, the command prints one JSON object to stdout and nothing to stderr.
  */
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { NODE_COUNT_MAX } from '../lib/core/base/address.ts';
@@ -49,7 +49,7 @@ interface BenchArguments extends Picked {
   readonly load?: readonly number[];
 }
 
-/** The macro suite measures latency at these percentages of the peak rate. */
+/** By default, the macro suite measures latency at these percentages of peak throughput. */
 const LOADS_DEFAULT = [50, 80];
 
 const help = `
@@ -95,7 +95,7 @@ Examples:
 
 ${exitStatuses({ 0: 'all trials ran, even if a goal was missed', 1: 'a trial failed' })}`;
 
-/** Creates a parser for lists that are separated by commas. */
+/** Creates an option parser for comma-separated lists. */
 function listOf<T>(parse: (text: string) => T): (text: string) => readonly T[] {
   return (text) => text.split(',').map((item) => parse(item.trim()));
 }
@@ -107,7 +107,7 @@ function oneOf(names: readonly string[]): (text: string) => string {
   };
 }
 
-/** The settings of the macro suite. */
+/** The command-line options that apply only to the macro suite. */
 const macroOptions = [
   new Option('--workload <names>', 'workloads to run (see below)').argParser(
     listOf(oneOf([...usualValues.workload, 'mixed'])),
@@ -174,7 +174,8 @@ async function bench(given: BenchArguments, signal: AbortSignal): Promise<void> 
   const output = createOutput(given.json ?? false);
   const run = async (parts: readonly Part[]) => {
     const done = await runSuite(parts, {
-      // The other name keeps the report from comparing scaled runs with the goals.
+      // A scaled run gets a different suite name, so that the HTML report does not check it against
+      // the goals.
       suite: (given.scale ?? 1) < 1 ? `${suite}, scaled` : suite,
       rounds: given.trials,
       file: given.out ?? null,
@@ -189,7 +190,10 @@ async function bench(given: BenchArguments, signal: AbortSignal): Promise<void> 
   await (suite === 'macro' ? benchMacro(given, run, output) : benchStandard(given, run, output));
 }
 
-/** @throws {InputError} if an option of the other suite was given, which would have no effect */
+/**
+ * Rejects options that belong to the other suite, because they would have no effect.
+ * @throws {InputError} if any of `options` was given
+ */
 function refuse(options: readonly Option[], given: BenchArguments): void {
   const stray = options.find((option) => option.attributeName() in given);
   if (stray === undefined) return;
@@ -207,9 +211,9 @@ async function benchStandard(given: BenchArguments, run: Run, output: Output): P
   const { results, failures, partSeconds, environment } = await run(standardParts(options));
   const rows = gatherRows(results);
   const summary = summarize(rows);
-  // The goals are for the full amount of data.
+  // The goals apply only to full-size data sets, so a scaled run skips them.
   const goals = scale < 1 ? [] : checkGoals(summary);
-  // With --only most figures are missing because nobody asked for them.
+  // With `--only`, the table omits the goals of the parts that were not selected.
   const shown = only === undefined ? goals : goals.filter(({ value }) => !Number.isNaN(value));
   const remarks = [...remarksOnOptions(options), ...remarksOnRows(rows)];
   sayRows(rows, output);
@@ -254,7 +258,7 @@ async function benchMacro(given: BenchArguments, run: Run, output: Output): Prom
   });
 }
 
-/** A row for `--json`: each figure with the range of its trials. */
+/** Converts a row for `--json` output, with the median, minimum and maximum of each metric. */
 function summarizeRow({ name, settings, figures }: Row) {
   const summaries = Object.entries(figures).map(([metric, values]) => [
     metric,
@@ -268,7 +272,7 @@ function sayRows(rows: readonly Row[], output: Output): void {
   output.say(`Settings, unless a row says otherwise: ${formatSettings(commonSettings(rows))}`);
 }
 
-/** A table of medians, without empty columns. */
+/** Returns a table of each row's medians, omitting metrics that no row has. */
 function rowTable(rows: readonly Row[]): string[][] {
   const names = (Object.keys(metrics) as MetricName[]).filter((metric) =>
     rows.some(({ figures }) => figures[metric] !== undefined),

@@ -1,10 +1,14 @@
 /**
- * `npm run bench -- move`: moves a table from Ringlet to dynalite and back into another Ringlet, while a program goes on writing
- * and the command is killed again and again. In the end all three servers must have the same items.
+ * The benchmark `npm run bench -- move`, which tests `ringlet move` under crashes. It migrates a
+ * table from Ringlet to dynalite and then to a second Ringlet server. The command is killed
+ * repeatedly, and a client keeps writing to the source. At the end, all three servers must have the
+ * same items.
  *
- * With `--maps` it moves ten maps from a folder in use to a table, and back into another folder.
+ * With `--maps`, it migrates ten maps from a data directory that is in use to a table, and then to
+ * another data directory.
  *
- * What the command itself compares does not count here: this file reads all items and compares them in its own way.
+ * The benchmark does not rely on the command's own verification. It reads all items and compares
+ * them independently.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -119,7 +123,10 @@ async function load(table: TableAccess): Promise<void> {
   });
 }
 
-/** Changes, adds and deletes items until the signal aborts. @returns the number of writes */
+/**
+ * Updates, inserts and deletes random items until the signal is aborted, and returns the number of
+ * writes.
+ */
 async function keepWriting(table: TableAccess, signal: AbortSignal): Promise<number> {
   let count = 0;
   while (!signal.aborted) {
@@ -132,13 +139,16 @@ async function keepWriting(table: TableAccess, signal: AbortSignal): Promise<num
   return count;
 }
 
-/** The share of the way that a move has behind it: segments that were copied, or compared on one side. */
+/**
+ * Returns the migration's progress from 0 to 1, counting the segments that were copied and those
+ * that were verified on each side.
+ */
 function shareDone(file: string): number {
   let progress: TableProgress;
   try {
     progress = JSON.parse(fs.readFileSync(file, 'utf8')).tables[TABLE];
   } catch {
-    // There is no file before the first step.
+    // The progress file does not exist until the migration has started.
     return -1;
   }
   const { segments, sums } = progress;

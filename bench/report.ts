@@ -1,8 +1,10 @@
 /**
- * `npm run bench -- report FILE...`: draws files of results as one HTML page with tables and charts, without external files.
+ * The tool `npm run bench -- report FILE...`, which renders result files as one self-contained HTML
+ * page with tables and charts.
  *
- * There is a chart for each figure and each setting that was varied while the others stayed the same. If there are
- * several runs, another chart for each figure compares them.
+ * The page has a chart for each metric and each setting that was varied while the others stayed
+ * constant. If the files contain several runs, an additional chart for each metric compares the
+ * runs.
  */
 import fs from 'node:fs';
 import { Command } from 'commander';
@@ -27,10 +29,13 @@ import {
 import { type Result, readResults } from './harness/results.ts';
 import { checkGoals, summarize } from './harness/standard.ts';
 
-/** As many as a chart has colours. */
+/** The maximum number of lines in a chart, which is the number of available colors. */
 const SERIES_COUNT_MAX = 6;
 
-/** The figures that are drawn. Latency is drawn for open loops only, all others for closed loops: see {@link isDrawn}. */
+/**
+ * The metrics that get charts. Latency is charted only for open loops, and the other metrics only
+ * for closed loops (see {@link isDrawn}).
+ */
 const drawnMetrics: readonly MetricName[] = [
   'opsPerSecond',
   'cpuMicros',
@@ -89,7 +94,10 @@ interface NamedPoint {
   readonly point: Point;
 }
 
-/** Draws a chart for each setting with more than one value. The other settings that differ name the lines. */
+/**
+ * Draws a chart for each metric and each numeric setting that has several values. Lines are labeled
+ * with the other settings in which they differ.
+ */
 function chartsOverSettings({ title, rows }: Run): string[] {
   const settings = new Set(rows.flatMap(({ settings }) => Object.keys(settings)));
   return drawnMetrics.flatMap((metric) => {
@@ -133,7 +141,10 @@ function medianOf({ figures }: Row, metric: MetricName): number {
   return median(figures[metric]!);
 }
 
-/** Draws the lines that have two points or more, a few in each chart. */
+/**
+ * Draws every series that has at least two points, with up to {@link SERIES_COUNT_MAX} series per
+ * chart.
+ */
 function drawCharts(
   title: string,
   setting: string,
@@ -173,14 +184,20 @@ function drawCharts(
   return charts;
 }
 
-/** Chooses a unit for an axis, because long numbers do not fit beside it. */
+/**
+ * Chooses thousands or millions as the unit of an axis with large values, because long tick labels
+ * do not fit.
+ */
 function unitOf(values: readonly number[]): { readonly size: number; readonly name: string } {
   const max = Math.max(...values);
   if (max >= 10_000_000) return { size: 1_000_000, name: ', in millions' };
   return max >= 10_000 ? { size: 1000, name: ', in thousands' } : { size: 1, name: '' };
 }
 
-/** Makes the axis logarithmic if the greatest value is ten times the least or more. */
+/**
+ * Returns an axis for the values. It is logarithmic if the maximum is at least ten times the
+ * minimum.
+ */
 function axisOf(label: string, values: readonly number[]): Axis {
   const [min, max] = [Math.min(...values), Math.max(...values)];
   return { label, scale: min > 0 && max >= 10 * min ? 'logarithmic' : 'linear' };

@@ -1,13 +1,15 @@
 /**
- * `npm run bench -- ring`: changes a ring step by step under load, on real threads and files. Clients run YCSB's core workload
- * A all the time, while three nodes become six, one is replaced, two leave, and weights change.
+ * The benchmark `npm run bench -- ring`, which applies a series of membership changes under load,
+ * on real threads and files. Clients run YCSB workload A continuously while the cluster grows from
+ * three nodes to six, one node is replaced, two leave, and weights change.
  *
- * Every value holds its key and the number of its write. A ledger notes which writes a new one replaces: those that its
- * context has seen. At the end each acknowledged write must still be there, or a write that has replaced it, directly or
- * through others. An update replaces the values that were last seen of its key, without reading them again.
+ * The benchmark also checks for lost writes. Every value contains its key and a write number. An
+ * update uses the last context that the client saw for the key, without a new read, and a ledger
+ * records which writes that context supersedes. At the end, every acknowledged write must either
+ * exist or be superseded, directly or transitively, by a write that exists.
  *
- * The exit status is 1 if an error reached a caller, a write was lost, copies differ at the end, or the number of a node's
- * partitions differs from its share by one or more.
+ * The exit status is 1 if a request failed, a write was lost, replicas diverge at the end, or a
+ * node's partition count differs from its weighted target by one or more.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -36,9 +38,9 @@ import { positive, readArguments } from './harness/command.ts';
 import { timerClock } from './harness/phase.ts';
 import { untilAtRest } from './harness/rest.ts';
 
-/** The pause between two looks at the progress of a change. */
+/** The interval at which the progress of a membership change is polled. */
 const POLL_MS = 100;
-/** A change of the ring that takes longer is taken to hang. */
+/** The timeout for one membership change. */
 const STEP_MS_MAX = 900_000;
 const OPERATION_COUNT = 1e12;
 const COPIES = 3;
@@ -54,28 +56,34 @@ const steps: Readonly<Record<string, (plan: RingPlan, ids: readonly string[]) =>
 };
 
 interface RingBenchOptions {
-  /** The time that is measured before the first step and after the last. Before it the load runs as long to warm up. */
+  /**
+   * The duration of the measured phases before the first change and after the last. The warm-up has
+   * the same duration.
+   */
   readonly seconds: number;
   readonly recordCount: number;
   readonly partitionCount: number;
   readonly clients: number;
-  /** Operations per second. `null`: each client starts its next operation after the answer. */
+  /** The target rate in operations per second, or `null` for a closed loop without a rate limit. */
   readonly targetPerSecond: number | null;
 }
 
 interface Balance {
   readonly id: string;
   readonly partitionCount: number;
-  /** The number of partitions that the node should own by its weight. The copies of a key must be on different nodes. */
+  /**
+   * The node's target partition count according to its weight, capped so that the replicas of a key
+   * stay on distinct nodes.
+   */
   readonly share: number;
 }
 
 interface PhaseResult {
   readonly name: string;
   readonly seconds: number;
-  /** The seconds that the change spent in each of its stages, see `RingProgress`. */
+  /** The seconds that the membership change spent in each stage of `RingProgress`. */
   readonly stages: Readonly<Record<string, number>>;
-  /** The records that were sent to new owners. */
+  /** The number of records that were transferred to new replica nodes. */
   readonly movedCount: number;
   readonly movedBytes: number;
   readonly reads: OperationSummary;
@@ -85,14 +93,17 @@ interface PhaseResult {
   readonly isBalanced: boolean;
 }
 
-/** The version of a key that was last seen. */
+/** The state of a key as the client last read or wrote it. */
 interface View {
   readonly context: string | undefined;
-  /** The writes that its values came from. */
+  /** The numbers of the writes that produced the key's siblings. */
   readonly writes: readonly number[];
 }
 
-/** Reads and writes records, and finds out in the end which acknowledged writes are lost. */
+/**
+ * A client that records its writes in a ledger, so that it can detect lost acknowledged writes at
+ * the end of the run.
+ */
 class RecordClient {
   private readonly bucket: Bucket<string>;
   private readonly ledger = new Ledger();
@@ -126,12 +137,16 @@ class RecordClient {
     const value = `${key} ${write} ${content}`;
     const result = await this.bucket.put(key, value, context === undefined ? {} : { context });
     this.ledger.add(key, write);
-    // Without a context there are siblings that were not seen here.
+    // A put returns no context if the key has siblings that this client has not seen, so the old
+    // view is kept.
     if (result.context === undefined) return;
     this.views.set(key, { context: result.context, writes: [write] });
   }
 
-  /** The number of the write that made a value. @throws if nobody wrote it to this key */
+  /**
+   * Returns the number of the write that produced a value.
+   * @throws if the value was never written to this key
+   */
   private writeOf(key: string, value: string): number {
     const [ofKey, write] = value.split(' ', 2);
     if (ofKey === key && Number(write) < this.writeCount) return Number(write);
@@ -140,7 +155,9 @@ class RecordClient {
     );
   }
 
-  /** Reads every key. @returns the acknowledged writes that are lost, as `key number` */
+  /**
+   * Reads every key and returns the acknowledged writes that were lost, each as `KEY WRITE_NUMBER`.
+   */
   async findLost(clients: number): Promise<string[]> {
     const lost: string[] = [];
     await inParallel(this.ledger.keys, clients, async (key) => {
@@ -156,10 +173,10 @@ class RingBench {
   private readonly options: RingBenchOptions;
   private readonly client: RecordClient;
   private readonly workload: CoreWorkload;
-  /** The latencies of the present phase. */
+  /** The latencies of the current phase. */
   private latencies = new Latencies();
   private hasEnded = false;
-  /** Number of errors of each code, over all phases and the loading before them. */
+  /** The number of errors by error code, across the initial load and all phases. */
   readonly errorsByCode: Record<string, number> = {};
 
   constructor(cluster: RunningCluster<NodeStats>, options: RingBenchOptions) {
@@ -276,7 +293,10 @@ class RingBench {
   }
 }
 
-/** Waits for the end of a change. @returns the seconds of each stage @throws if it takes too long */
+/**
+ * Waits for a membership change to finish and returns the seconds that it spent in each stage.
+ * @throws if the change times out
+ */
 async function stagesOf(change: RingTransition): Promise<PhaseResult['stages']> {
   const stages: Record<string, number> = {};
   const startMs = performance.now();

@@ -1,9 +1,10 @@
 /**
- * `npm run bench -- transfer`: how fast do records move to a node that becomes the owner of nearly the whole ring? There are
- * two nodes on two threads, one copy of each record, values of 100 bytes, durability full, and no requests meanwhile.
+ * The benchmark `npm run bench -- transfer`, which measures partition transfer throughput when one
+ * node takes over nearly the whole ring. It uses two nodes on two threads, a replication factor of
+ * 1, 100-byte values, durability `full` and no concurrent requests.
  *
- * The time counts until the last partition of the new owner is filled. The comparison after that counts only towards the
- * duration of the whole change of the ring.
+ * The transfer time ends when the receiving node has filled its last partition. The anti-entropy
+ * that follows counts only toward the duration of the whole membership change.
  */
 import { setTimeout } from 'node:timers/promises';
 import { Command } from 'commander';
@@ -17,20 +18,23 @@ import { createDataset, valueAt } from './harness/dataset.ts';
 import { median } from './harness/measurement.ts';
 import { numbers, performAll } from './harness/phase.ts';
 
-/** The pause between two looks at the counters. */
+/** The interval at which the receiving node's counters are polled. */
 const POLL_MS = 10;
-/** Requests older than this do not hold back background work. */
+/**
+ * The latency window of admission control. Requests older than this no longer throttle background
+ * work.
+ */
 const WINDOW_MS = 1000;
 const NEW_OWNER = nodeAddress(1);
 
 interface TransferResult {
   readonly recordCount: number;
-  /** The size of keys and records together. */
+  /** The total size of the transferred keys and records. */
   readonly bytes: number;
   readonly seconds: number;
-  /** The processor time of all threads. */
+  /** The CPU time of all threads during the transfer. */
   readonly cpuSeconds: number;
-  /** The duration of the whole change of the ring. */
+  /** The duration of the whole membership change, including the final anti-entropy. */
   readonly changeSeconds: number;
 }
 

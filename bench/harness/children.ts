@@ -1,8 +1,14 @@
-/** Further processes of a trial. Each sends a message when it is ready, and answers each order with one. */
+/**
+ * Helpers for the child processes of a trial. A child sends one IPC message when it is ready, and
+ * then one response to each command.
+ */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 
-/** @param setup Becomes its argument, as JSON. */
+/**
+ * Forks a child process and waits until it is ready.
+ * @param setup Passed to the child as a JSON command-line argument.
+ */
 export async function startChild(file: URL, setup: object): Promise<ChildProcess> {
   const child = fork(file, [JSON.stringify(setup)]);
   child.once('exit', (code, signal) => {
@@ -18,7 +24,10 @@ export async function ask<Answer>(child: ChildProcess, order: object): Promise<A
   return answer as Answer;
 }
 
-/** Gives each the order `close`. The first one may run the nodes. It ends last, so that no other takes them over. */
+/**
+ * Sends `close` to each child and waits for it to exit. The first child may be the host process, so
+ * it closes last to avoid a failover.
+ */
 export async function closeChildren(children: readonly ChildProcess[]): Promise<void> {
   for (const child of children.toReversed()) {
     await ask(child, { kind: 'close' });

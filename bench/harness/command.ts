@@ -1,13 +1,12 @@
-/** Runs the commands of the benchmarks: arguments, errors and exit statuses. */
+/** Command-line handling for the benchmarks: argument parsing, error output and exit statuses. */
 import { type Command, CommanderError, InvalidArgumentError } from 'commander';
 import { messageOf } from '../../lib/core/errors.ts';
 import { ExitStatus, exitStatusOf, listenForInterrupts } from '../../lib/terminal/exit.ts';
 
 /**
- * Runs a command with the arguments of this process, and sets the exit status: 0 done, 1 failed, 2 bad input, 130
- * interrupted.
- *
- * @param create Creates the command. The signal aborts on Ctrl-C.
+ * Runs a command with this process's arguments and sets the exit status: 0 for success, 1 for
+ * failure, 2 for invalid input and 130 for an interrupt.
+ * @param create Creates the command. Its signal is aborted on Ctrl-C.
  */
 export async function runCommand(create: (signal: AbortSignal) => Command): Promise<void> {
   try {
@@ -17,7 +16,10 @@ export async function runCommand(create: (signal: AbortSignal) => Command): Prom
   }
 }
 
-/** Parses the arguments of this process. Ends the process after `--help` and after wrong arguments. */
+/**
+ * Parses this process's arguments. Exits the process after `--help` or if the arguments are
+ * invalid.
+ */
 export function readArguments<Given extends object>(command: Command): Given {
   try {
     return prepare(command).parse().opts<Given>();
@@ -37,7 +39,10 @@ function prepare(command: Command): Command {
     .exitOverride();
 }
 
-/** Prints the error that ended a command, unless commander has done so. */
+/**
+ * Returns the exit status for a command's error, and prints the error unless Commander has already
+ * printed it.
+ */
 function statusAfter(error: unknown): ExitStatus {
   if (error instanceof CommanderError) {
     return error.exitCode === 0 ? ExitStatus.Ok : ExitStatus.BadInput;
@@ -46,7 +51,7 @@ function statusAfter(error: unknown): ExitStatus {
   return exitStatusOf(error);
 }
 
-/** Creates a parser for numbers above 0. */
+/** Creates an option parser for numbers greater than 0 and at most `max`. */
 export function positive(max: number): (text: string) => number {
   return (text) => {
     const value = Number(text);

@@ -1,14 +1,17 @@
 /**
- * The keys and values of all measurements that are compared with each other: random keys of 16 bytes, a pool of random
- * values of 100 bytes, and a random order of keys.
+ * The data set that all comparable benchmarks share: random 16-byte keys, a pool of random 100-byte
+ * values, and a random access order. A fixed seed makes it identical in every run.
  */
 import { Prng } from '../../lib/core/base/prng.ts';
 
 export interface Dataset {
   readonly keys: readonly Uint8Array[];
-  /** Their number is a power of two, so that the number of an operation selects one quickly. */
+  /**
+   * The pool of values. Its size is a power of two, so that a bit mask maps an operation number to
+   * a value.
+   */
   readonly values: readonly Uint8Array[];
-  /** Random indexes of keys, all equally likely. Their number is a power of two. */
+  /** The access order, as uniformly random indexes into `keys`. Its length is a power of two. */
   readonly order: Uint32Array;
 }
 
@@ -28,7 +31,7 @@ export function createDataset(keyCount: number): Dataset {
   };
 }
 
-/** The key of the operation with this number. */
+/** Returns the key that the operation with the given number accesses. */
 export function keyAt(dataset: Dataset, operation: number): Uint8Array {
   return dataset.keys[indexAt(dataset, operation)]!;
 }
@@ -37,7 +40,10 @@ export function indexAt({ order }: Dataset, operation: number): number {
   return order[operation & (order.length - 1)]!;
 }
 
-/** The value of the operation with this number. Successive writes of a key have different values. */
+/**
+ * Returns the value that the operation with the given number writes. Successive writes of a key
+ * have different values.
+ */
 export function valueAt<Value extends Uint8Array>(
   { values }: { readonly values: readonly Value[] },
   operation: number,

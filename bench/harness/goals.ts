@@ -1,19 +1,24 @@
-/** Goals: what figures should be, and whether they are. */
+/**
+ * Performance goals. A goal is a lower or upper bound for a benchmark result, and this module
+ * checks results against their goals.
+ */
 import { formatFigure } from './measurement.ts';
 
 interface Subject {
   readonly name: string;
   readonly what: string;
-  /** For figures that are measured in both states of a process. */
+  /**
+   * The process's JIT warm-up state, for results that are measured both before and after warm-up.
+   */
   readonly state?: 'first seconds' | 'warmed up';
 }
 
-/** A goal for the figure of this name: a least or a greatest value. */
+/** A lower or upper bound for the benchmark result with the same name. */
 export type Goal = Subject & ({ readonly atLeast: number } | { readonly atMost: number });
 
-/** A figure beside its goal. */
+/** A measured value, its goal, and whether the value meets the goal. */
 export interface GoalCheck extends Subject {
-  /** NaN, which is `null` in JSON: not measured. */
+  /** The measured value, or NaN (`null` in JSON) if it was not measured. */
   readonly value: number;
   readonly goal: number;
   readonly isAtLeast: boolean;
@@ -30,7 +35,7 @@ export function checkGoal(goal: Goal, value: number): GoalCheck {
   return { name, what, ...(state && { state }), value, goal: limit, isAtLeast, isMet, verdict };
 }
 
-/** The goals as a table with a head. */
+/** Formats checked goals as table rows, starting with a header row. */
 export function goalTable(goals: readonly GoalCheck[]): string[][] {
   return [
     ['figure', 'measured', 'goal', 'result'],

@@ -1,17 +1,18 @@
 /**
- * The settings of the macro suite, and the combinations of them that are measured.
+ * The parameter matrix of the macro suite, which determines the combinations of settings to
+ * measure.
  *
- * All combinations of the given values are measured. Without any, each setting is varied by itself while the others stay
- * at {@link base}.
+ * If the user gives values for any settings, the suite measures every combination of them.
+ * Otherwise it varies one setting at a time and keeps the others at {@link base}.
  */
 import { InputError } from '../../lib/terminal/exit.ts';
 import type { Trial } from './trial.ts';
 
-/** The settings of one measurement. */
+/** One point of the parameter matrix, with a value for every setting. */
 export type Point = {
   /**
-   * `a` to `f`: YCSB's core workloads. `put`, `get` and `mixed`: all keys are equally likely. `memory`: measures memory
-   * instead of speed.
+   * The workload. `a` to `f` are the YCSB core workloads, and `put`, `get` and `mixed` choose keys
+   * uniformly. `memory` measures memory usage instead of speed.
    */
   readonly workload: string;
   readonly valueBytes: number;
@@ -20,7 +21,7 @@ export type Point = {
   readonly nodes: number;
   readonly threads: number;
   readonly durability: string;
-  /** The extra delay of each message between nodes. */
+  /** The latency that is added to each message between nodes. */
   readonly linkMs: number;
 };
 
@@ -35,7 +36,7 @@ export const base: Point = {
   linkMs: 0,
 };
 
-/** The values of each setting, if none are given. */
+/** The values that are measured for each setting if the user gives no settings. */
 export const usualValues = {
   workload: ['a', 'b', 'c', 'd', 'e', 'f', 'put', 'get', 'memory'],
   valueBytes: [100, 1024],
@@ -47,12 +48,15 @@ export const usualValues = {
   linkMs: [0, 1],
 } as const satisfies { readonly [Name in keyof Point]: readonly Point[Name][] };
 
-/** The given values of some settings. */
+/** The values that the user gave on the command line, by setting. */
 export type Picked = { readonly [Name in keyof Point]?: readonly Point[Name][] };
 
 const settingNames = Object.keys(base) as (keyof Point)[];
 
-/** The points to measure, each once. @throws {InputError} if there can be no such cluster */
+/**
+ * Returns the distinct points to measure.
+ * @throws {InputError} if a point has more threads than nodes
+ */
 export function matrixPoints(picked: Picked): Point[] {
   const isPicked = settingNames.some((name) => picked[name] !== undefined);
   const points = isPicked ? combine(picked) : settingNames.flatMap(varyAlone);
@@ -79,13 +83,20 @@ function varyAlone(name: keyof Point): Point[] {
   return usualValues[name].map((value) => ({ ...base, [name]: value }));
 }
 
-/** Memory does not depend on the rate of requests and on links. Points that differ only in them are made equal. */
+/**
+ * Resets the concurrency and link latency of a `memory` point, so that duplicates can be removed.
+ * Neither setting affects memory usage.
+ */
 function simplify(point: Point): Point {
   if (point.workload !== 'memory') return point;
   return { ...point, inFlight: base.inFlight, linkMs: base.linkMs };
 }
 
-/** The trial for a point. @param seconds The duration of each phase. @param loads Percentages of the peak rate. */
+/**
+ * Returns the trial that measures a point of the matrix.
+ * @param seconds The duration of each phase.
+ * @param loads The percentages of peak throughput at which to measure latency.
+ */
 export function trialOf(point: Point, seconds: number, loads: readonly number[]): Trial {
   if (point.workload === 'memory') return { file: '../macro/memory.ts', options: { point } };
   const name = `workload ${point.workload}`;

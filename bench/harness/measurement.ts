@@ -1,13 +1,14 @@
 /**
- * The result of a trial: a name, settings and figures. {@link metrics} lists all figures and says whether more or less is
- * better, so that results can be compared and drawn without knowing the benchmark.
+ * The data model of benchmark results. A measurement has a name, settings and figures, which are
+ * the values of metrics. {@link metrics} lists every metric and whether higher or lower is better,
+ * so that tools can compare and chart the results of any benchmark.
  */
 import { formatCount } from '../../lib/terminal/output.ts';
 
 interface Metric {
-  /** With the unit, for tables and charts. */
+  /** The metric's label in tables and charts, including its unit. */
   readonly label: string;
-  /** `null`: it describes the run, and is neither good nor bad. */
+  /** Whether higher or lower values are better, or `null` for a purely informational metric. */
   readonly better: 'more' | 'less' | null;
 }
 
@@ -37,7 +38,7 @@ export const metrics = {
 } as const satisfies Readonly<Record<string, Metric>>;
 export type MetricName = keyof typeof metrics;
 
-/** The settings that a figure depends on, besides the code and the machine. */
+/** The parameters of a measurement, such as the number of nodes or the durability mode. */
 export type Settings = Readonly<Record<string, string | number>>;
 
 export interface Measurement {
@@ -46,14 +47,16 @@ export interface Measurement {
   readonly figures: Readonly<Partial<Record<MetricName, number>>>;
 }
 
-/** The median of numbers. Of an even count it is the mean of the middle two. */
+/** Returns the median. For an even count, that is the mean of the two middle numbers. */
 export function median(numbers: readonly number[]): number {
   const sorted = numbers.toSorted((a, b) => a - b);
   const middle = sorted.length >> 1;
   return sorted.length % 2 === 1 ? sorted[middle]! : (sorted[middle - 1]! + sorted[middle]!) / 2;
 }
 
-/** All trials of one name and the same settings. Each figure has a value for each trial. */
+/**
+ * The combined trials of one benchmark with the same settings. Each metric has one value per trial.
+ */
 export interface Row {
   readonly name: string;
   readonly settings: Settings;
@@ -77,14 +80,17 @@ export function gatherRows(measurements: readonly Measurement[]): Row[] {
   });
 }
 
-/** A key that is equal for measurements of the same name and settings, in whatever order the settings are. */
+/**
+ * Returns a grouping key for a measurement's name and settings. The order of the settings does not
+ * affect it.
+ */
 export function rowKey({ name, settings }: Pick<Measurement, 'name' | 'settings'>): string {
   return JSON.stringify([name, Object.entries(settings).sort(([a], [b]) => (a < b ? -1 : 1))]);
 }
 
 type Named = Pick<Row, 'name' | 'settings'>;
 
-/** The settings that more than half of the rows share. */
+/** Returns the settings that have the same value in more than half of the rows. */
 export function commonSettings(rows: readonly Named[]): Settings {
   const values = Map.groupBy(
     rows.flatMap(({ settings }) => Object.entries(settings)),
@@ -126,7 +132,10 @@ export function rowTitle(name: string): string {
   return rowTitles.get(name) ?? name;
 }
 
-/** Names rows by their settings, without the {@link commonSettings}. */
+/**
+ * Returns a label for each row: its title and the settings that differ from the
+ * {@link commonSettings}.
+ */
 export function labelRows(rows: readonly Named[]): string[] {
   const common = commonSettings(rows);
   return rows.map(({ name, settings }) => {
@@ -137,14 +146,14 @@ export function labelRows(rows: readonly Named[]): string[] {
   });
 }
 
-/** `nodes=6 threads=2` */
+/** Formats settings as in `nodes=6 threads=2`. */
 export function formatSettings(settings: Settings): string {
   return Object.entries(settings)
     .map(([setting, value]) => `${setting}=${value}`)
     .join(' ');
 }
 
-/** Formats a figure with three digits, or as a whole number if it is large. */
+/** Formats a number with three significant digits, or as an integer if it is 1,000 or more. */
 export function formatFigure(value: number): string {
   return Math.abs(value) >= 1000 ? formatCount(value) : String(Number(value.toPrecision(3)));
 }

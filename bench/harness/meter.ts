@@ -1,21 +1,30 @@
-/** Measures the processor time of a trial with all its threads and servers, and that of other programs meanwhile. */
+/**
+ * A CPU meter. It measures the CPU time of a trial, including all of its threads and server
+ * processes, and the CPU load of unrelated processes during the trial.
+ */
 import fs from 'node:fs';
 import os from 'node:os';
 import { round } from '../../lib/terminal/output.ts';
 
-/** Linux reports the processor time of a process in hundredths of a second. */
+/** Linux reports the CPU time of a process in ticks of 1/100 second. */
 const TICKS_PER_SECOND = 100;
 
-/** Time and processor time since a meter was started. */
+/** The wall-clock time and CPU time since a meter was started. */
 interface MeterReading {
   readonly seconds: number;
-  /** Over all threads and processes. NaN if there are other processes and the system does not report their time. */
+  /**
+   * The CPU time of all threads of the metered processes. It is NaN if other processes are metered
+   * on a system other than Linux.
+   */
   readonly cpuSeconds: number;
-  /** The share of the machine's processor time that other programs took. */
+  /** The fraction of the machine's CPU capacity that unrelated processes used. */
   readonly othersShare: number;
 }
 
-/** Starts a meter for this process and the given ones. @returns a function that reads it */
+/**
+ * Starts metering this process and the processes in `pids`.
+ * @returns a function that reads the meter
+ */
 export function startMeter(pids: readonly number[] = []): () => MeterReading {
   const startMs = performance.now();
   const cpu = cpuSecondsOf(pids);
@@ -29,7 +38,10 @@ export function startMeter(pids: readonly number[] = []): () => MeterReading {
   };
 }
 
-/** The processor time of this process and the given ones, since they started. */
+/**
+ * Returns the total CPU time that this process and the processes in `pids` have used since they
+ * started.
+ */
 function cpuSecondsOf(pids: readonly number[]): number {
   if (pids.length > 0 && process.platform !== 'linux') return Number.NaN;
   const { user, system } = process.cpuUsage();
@@ -38,12 +50,13 @@ function cpuSecondsOf(pids: readonly number[]): number {
 
 export function cpuSecondsOfOne(pid: number): number {
   const stat = fs.readFileSync(`/proc/${pid}/stat`, 'utf8');
-  // The name of the program ends at the last bracket and may contain anything. User and system time are fields 14 and 15.
+  // The command name in `/proc/PID/stat` can contain any character, so parsing starts after the
+  // last parenthesis. User and system time are fields 14 and 15.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
 }
 
-/** The time that all cores have worked since the machine started, for any program. */
+/** Returns the total non-idle time of all CPU cores since the machine booted. */
 function busySeconds(): number {
   const times = os.cpus().map(({ times }) => times.user + times.nice + times.sys + times.irq);
   return times.reduce((sum, milliseconds) => sum + milliseconds, 0) / 1000;

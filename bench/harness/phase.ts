@@ -1,6 +1,7 @@
 /**
- * Runs operations in a closed or an open loop for some seconds and measures them, after a time to warm up. In an open loop
- * latency counts from the intended start.
+ * The load generator for one measured phase of a benchmark. After a warm-up, it runs operations for
+ * a fixed time in a closed loop (fixed concurrency) or an open loop (fixed rate). An open loop
+ * measures latency from each operation's scheduled start, which avoids coordinated omission.
  */
 import { setTimeout } from 'node:timers/promises';
 import { runOperations } from '../../lib/core/base/runner.ts';
@@ -13,8 +14,9 @@ import { startMeter } from './meter.ts';
 import { countWakes } from './wakes.ts';
 
 /**
- * A clock that uses timers only. An open loop is late by up to a millisecond, which counts as latency. The clock of
- * `ringlet bench` is more exact, but it keeps a core busy that the nodes could use.
+ * A clock that waits with timers only. An open loop can therefore start an operation up to 1 ms
+ * late, which counts as latency. The clock of `ringlet bench` is more precise, but it busy-waits on
+ * a core that the nodes could use.
  */
 export const timerClock: Timing = {
   get nowMs() {
@@ -25,42 +27,54 @@ export const timerClock: Timing = {
   },
 };
 
-/** The default number of operations under way in a closed loop. */
+/** The default number of operations in flight in a closed loop. */
 export const IN_FLIGHT = 256;
 
 /**
- * A process costs up to twice as much in its first seconds, while Node.js compiles it. So closed loops of writes are
- * measured at once and again after this many times their duration.
+ * The warm-up before a steady-state measurement, as a multiple of the phase's duration. Operations
+ * cost up to twice as much until the JIT has compiled them, so closed-loop writes are measured both
+ * immediately and after this warm-up.
  */
 export const STEADY_AFTER = 3;
 
-/** The setting of measurements in a process that has warmed up. */
+/** The setting that marks a measurement as taken after JIT warm-up. */
 export const STEADY = { state: 'steady' } as const;
 
-/** The greatest number of operations under way in an open loop. Further ones wait, which counts as latency. */
+/**
+ * The maximum number of operations in flight in an open loop. Further operations are queued, and
+ * their wait counts as latency.
+ */
 export const OPEN_LOOP_COUNT_MAX = 4096;
 
 interface PhaseOptions<Operation> {
   readonly seconds: number;
-  /** The time before that to warm up. Reads need the full time again, to fill caches. @default a fifth of `seconds` */
+  /**
+   * The warm-up time before the measurement. Reads need a warm-up as long as the phase, to fill the
+   * caches.
+   * @default a fifth of `seconds`
+   */
   readonly warmUpSeconds?: number;
-  /** The number of operations under way in a closed loop. */
+  /** The number of operations in flight in a closed loop. */
   readonly inFlight?: number;
   /** The rate of an open loop, in operations per second. */
   readonly perSecond?: number;
   next(): Operation;
   perform(operation: Operation): Promise<void>;
-  /** True for errors that are counted. Others end the trial. @default Ringlet's own errors are counted */
+  /**
+   * Returns true if an error should be counted as a failed operation. Any other error aborts the
+   * trial.
+   * @default Ringlet's own errors are counted
+   */
   readonly isCounted?: (error: unknown) => boolean;
-  /** Other processes whose processor time counts too, such as servers. */
+  /** The IDs of other processes, such as servers, whose CPU time is included in the result. */
   readonly pids?: readonly number[];
-  /** Also count how often the threads of this process wake. */
+  /** True to also count the thread wakeups of this process. */
   readonly hasWakes?: boolean;
 }
 
 /**
- * Warms up and measures. Failed operations count as errors, and not towards the rate.
- *
+ * Runs the warm-up and then measures one phase. Failed operations count as errors and are excluded
+ * from the throughput.
  * @throws if every operation fails
  */
 export async function measurePhase<Operation>(
@@ -115,13 +129,18 @@ async function runFor<Operation>(
   return { latencies, errorCount, lastError };
 }
 
-/** The numbers from `from` up to `to - 1` as operations, for {@link performAll}. */
+/**
+ * Returns a source of operations for {@link performAll} that yields the numbers `from` to `to - 1`.
+ */
 export function numbers(from: number, to: number): () => number | null {
   let next = from;
   return () => (next < to ? next++ : null);
 }
 
-/** Carries out all operations, several at a time. @throws what one of them fails with */
+/**
+ * Performs operations with bounded concurrency until `next` returns `null`.
+ * @throws the error of a failed operation
+ */
 export async function performAll<Operation>(
   next: () => Operation | null,
   perform: (operation: Operation) => Promise<void>,

@@ -1,17 +1,20 @@
-/** Waiting until the nodes of a cluster have nothing left to do for each other. */
+/**
+ * Helpers that wait until a cluster is idle, which means that hinted handoff and anti-entropy have
+ * no work left.
+ */
 import { setTimeout } from 'node:timers/promises';
 import type { RunningCluster } from '../../lib/api/cluster/cluster.ts';
 import type { NodeStats } from '../../workers/transport/thread-messages.ts';
 
-/** Pause before the counters are read again. */
+/** The interval at which the nodes' counters are polled. */
 const PAUSE_MS = 100;
 const REST_MS_MAX = 1_800_000;
 
-/** The outstanding work of all nodes together. */
+/** The pending repair work, summed over all nodes. */
 interface Backlog {
-  /** Writes that a node holds for another one. */
+  /** The number of hints that have not been handed off yet. */
   readonly hintCount: number;
-  /** Partitions that a node must compare with their other owners. */
+  /** The number of partitions that still need anti-entropy with their other replica nodes. */
   readonly owedCount: number;
 }
 
@@ -22,7 +25,10 @@ export async function backlogOf(cluster: RunningCluster<NodeStats>): Promise<Bac
   return { hintCount: sum('hintCount'), owedCount: sum('owedCount') };
 }
 
-/** Waits until the backlog is empty. @throws after half an hour */
+/**
+ * Waits until no hints or anti-entropy work are pending.
+ * @throws if work is still pending after 30 minutes
+ */
 export async function untilAtRest(cluster: RunningCluster<NodeStats>): Promise<void> {
   const endMs = performance.now() + REST_MS_MAX;
   for (;;) {

@@ -1,6 +1,6 @@
 /**
- * Reads and writes files of results. Each measurement is a line of JSON that also has the commit, the machine and the run,
- * so that one file can hold the lines of several runs.
+ * Reads and writes benchmark result files in JSON Lines format. Each line is one measurement with
+ * its commit, machine and run, so one file can hold several runs.
  */
 import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
@@ -11,21 +11,21 @@ import type { Measurement } from './measurement.ts';
 
 const RESULTS_ADVICE = 'Pass a file that `npm run bench -- --out FILE` wrote.';
 
-/** The code and the machine of a measurement. */
+/** The commit, Node.js version and hardware on which a measurement was taken. */
 export interface Environment {
-  /** Ends with `+` if the sources had uncommitted changes. */
+  /** The abbreviated commit hash, followed by `+` if the working tree had uncommitted changes. */
   readonly commit: string;
   readonly node: string;
   readonly cpu: string;
   readonly cores: number;
 }
 
-/** One line of a file. */
+/** One line of a result file. */
 export interface Result extends Measurement, Environment {
-  /** The start of the run, in ISO 8601. It is the same in all lines of a run. */
+  /** The run's start time in ISO 8601 format, which identifies the run in all of its lines. */
   readonly run: string;
   readonly suite: string;
-  /** From 1. */
+  /** The number of the trial, starting at 1. */
   readonly trial: number;
 }
 
@@ -50,7 +50,10 @@ function commitOf(cwd: string): string {
   }
 }
 
-/** Checks before the measurement that the file can be written. @throws {InputError} */
+/**
+ * Checks that the result file is writable, so that a bad path fails before the benchmarks run.
+ * @throws {InputError} if the file cannot be written
+ */
 export function checkWritable(file: string): void {
   try {
     fs.appendFileSync(file, '');
@@ -65,7 +68,11 @@ export function appendResults(file: string, results: readonly Result[]): void {
   fs.appendFileSync(file, results.map((result) => `${JSON.stringify(result)}\n`).join(''));
 }
 
-/** Reads a file. @throws {InputError} with the number of the first line that is not a result */
+/**
+ * Reads and validates a result file.
+ * @throws {InputError} if the file is unreadable or empty, or with the number of the first invalid
+ * line
+ */
 export function readResults(file: string): Result[] {
   let text: string;
   try {
@@ -86,7 +93,7 @@ function parseResult(line: string, where: string): Result {
     const value = JSON.parse(line) as Result | null;
     if (isResult(value)) return value;
   } catch {
-    // The line is not JSON.
+    // Invalid JSON gets the same error as any other invalid line, below.
   }
   throw new InputError(`${where} is not a benchmark result. ${RESULTS_ADVICE}`);
 }

@@ -1,6 +1,7 @@
 /**
- * The standard suite: a few figures that show how fast the cluster is, and the goals for them. Most figures are relative to
- * something else that is measured in the same run, so that they depend less on the machine.
+ * The standard benchmark suite: its parts, the summary of their results, and the performance goals.
+ * Most results are ratios to a baseline from the same run, such as plain SQLite, so that they
+ * depend less on the machine.
  */
 import { formatCount, plural, round } from '../../lib/terminal/output.ts';
 import {
@@ -20,21 +21,24 @@ import { type MetricName, median, type Row, type Settings } from './measurement.
 import { STEADY, STEADY_AFTER } from './phase.ts';
 import type { Part } from './suite.ts';
 
-/** The number of keys in the cluster that is compared with SQLite alone. */
+/** The number of keys in the benchmarks that compare a cluster with plain SQLite. */
 const KEY_COUNT = 100_000;
 const MEMORY_KEY_COUNT = 200_000;
 const MAP_KEY_COUNT = 20_000;
-/** `ratio.keys1M` and `ratio.keys5M` are named after these numbers of keys. */
+/** The key counts that the results `ratio.keys1M` and `ratio.keys5M` are named after. */
 const MILLION = 1_000_000;
 export const LARGE_KEY_COUNT = 5 * MILLION;
 
 const MANY_NODES = 100;
 const MANY_NODES_MIN = 10;
 
-/** The number of seeds for `ringlet sim`. With fewer, compiling its code would decide. */
+/**
+ * The number of seeds that `ringlet sim` runs. With fewer seeds, JIT compilation would dominate the
+ * result.
+ */
 const SEED_COUNT = 200;
 
-/** The names for `--only`, and the parts of the suite that each stands for. */
+/** The names that `--only` accepts. Each name selects one or more parts of the suite. */
 export const partNames = [
   'web',
   'sqlite',
@@ -63,15 +67,21 @@ interface StandardPart extends Part {
 interface StandardOptions {
   /** The duration of each measured phase. */
   readonly seconds: number;
-  /** The number of keys for `ratio.keys5M`. */
+  /** The number of keys in the largest data set, which is reported as `ratio.keys5M`. */
   readonly largeKeys: number;
-  /** The share of keys and nodes to use. Less than 1 only shows that the suite works. */
+  /**
+   * The factor by which the numbers of keys and nodes are scaled. A value below 1 is only useful as
+   * a smoke test.
+   */
   readonly scale: number;
-  /** The parts to run. `undefined`: all. */
+  /** The names of the parts to run, or `undefined` to run all parts. */
   readonly only?: readonly string[] | undefined;
 }
 
-/** The settings for comparison with many keys and with many nodes: half reads and half writes, all keys equally likely. */
+/**
+ * The baseline for the benchmarks with many keys and many nodes: half reads and half writes, with
+ * uniformly chosen keys.
+ */
 const small = { ...base, workload: 'mixed' };
 
 export function standardParts({ seconds, largeKeys, scale, only }: StandardOptions): Part[] {
@@ -127,7 +137,7 @@ export function standardParts({ seconds, largeKeys, scale, only }: StandardOptio
     {
       names: ['maps'],
       label: 'maps',
-      // It has many phases, so each is short.
+      // The map benchmark has many phases, so each phase is shortened.
       trial: {
         file: '../macro/map.ts',
         options: { keys: scaled(MAP_KEY_COUNT), seconds: seconds / 3 },
@@ -164,7 +174,10 @@ export function standardParts({ seconds, largeKeys, scale, only }: StandardOptio
 }
 
 interface Summary {
-  /** Ratios, of throughput unless stated otherwise. {@link checkGoals} says what is compared. */
+  /**
+   * Performance relative to a baseline, as throughput ratios unless stated otherwise. The list of
+   * goals describes each baseline.
+   */
   readonly ratio: {
     readonly put: number;
     readonly putNormal: number;
@@ -172,64 +185,73 @@ interface Summary {
     readonly keys1M: number;
     readonly keys5M: number;
     readonly nodes100: number;
-    /** The 99.9th percentile of direct writes over that of writes to an object buffer without a sync (Dynamo §6.1, figure 5). */
+    /**
+     * The p99.9 latency of direct writes, relative to writes to an object buffer without fsync
+     * (Dynamo §6.1, figure 5).
+     */
     readonly bufferP999: number;
   };
-  /** The time to load the keys behind `ratio.keys5M`. */
+  /** The time to load the largest data set, which `ratio.keys5M` is measured on. */
   readonly loadSeconds: number;
-  /** The greatest number of keys behind `ratio.keys5M`. */
+  /** The number of keys in the largest data set, which `ratio.keys5M` is measured on. */
   readonly keyCountMax: number;
-  /** The processor time per operation, over all threads. */
+  /** The CPU time per operation, summed over all threads. */
   readonly cpuMicros: { readonly put: number; readonly putNormal: number; readonly get: number };
-  /** The same for puts in a process that has warmed up. All others are from its first seconds. */
+  /**
+   * The throughput ratios and CPU time of puts after JIT warm-up. The other put results are from
+   * the first seconds of a process.
+   */
   readonly steady: {
     readonly ratio: { readonly put: number; readonly putNormal: number };
     readonly cpuMicros: { readonly put: number; readonly putNormal: number };
   };
-  /** In an open loop at half of the peak rate, counted from the intended start. */
+  /**
+   * The p99.9 latency in an open loop at half of peak throughput, measured from each request's
+   * scheduled start.
+   */
   readonly p999Ms: { readonly put: number; readonly get: number };
-  /** The same over that of a loop which sends requests to nobody at the same rate. */
+  /** The p99.9 latency at half of peak throughput, relative to a no-op loop at the same rate. */
   readonly p999Ratio: { readonly put: number; readonly get: number };
-  /** The median latency with one request under way, durability normal. */
+  /** The median latency with one request in flight and durability `normal`. */
   readonly oneInFlightMs: { readonly put: number; readonly get: number };
-  /** Of maps, with durability normal. */
+  /** The results of the map benchmarks, with durability `normal`. */
   readonly map: {
-    /** The rate of changes over that of plain puts. */
+    /** The throughput of map updates relative to plain bucket puts. */
     readonly changeRatio: number;
-    /** Changes of one key. */
+    /** The throughput of map updates that all go to one hot key. */
     readonly hotChangesPerSecond: number;
-    /** The median time to list the items of a group. */
+    /** The median time to scan a group of 100 items. */
     readonly listMs: number;
-    /** The median time of a transaction over that of a single change. */
+    /** The median latency of a four-key transaction relative to a single update. */
     readonly transactionRatio: number;
-    /** The rate of changes of a map with an index over that of the same ones without. */
+    /** The update throughput of a map with an index relative to a map without one. */
     readonly indexRatio: number;
-    /** Changes that one reader takes. */
+    /** The number of change events per second that one watcher can consume. */
     readonly readChangesPerSecond: number;
-    /** The processor time of an item of `setMany` over that in a batch of lmdb. */
+    /** The CPU time per item of `setMany` relative to an LMDB batch. */
     readonly bulkRatio: number;
   };
   /**
-   * The time that `Cluster.open` takes in a new process and a new folder, and the time until a first item is set, with 5
-   * nodes.
+   * The duration of `Cluster.open` in a new process with an empty data directory. `firstSet` also
+   * includes the first `set`, with 5 nodes.
    */
   readonly openMs: {
     readonly nodes5: number;
     readonly nodes100: number;
     readonly firstSet: number;
   };
-  /** The cost for the program that embeds a cluster. */
+  /** The CPU and memory overhead for an application that embeds a cluster. */
   readonly host: HostSummary;
-  /** The cost of the job queue, with durability full. */
+  /** The CPU cost of the job queue, with durability `full`. */
   readonly jobs: JobSummary;
   readonly web: WebSummary;
   readonly memoryBytesPerKey: number;
   readonly simulatorMessagesPerSecond: number;
-  /** Acknowledged writes that `ringlet sim` judges a second. */
+  /** The number of acknowledged writes per second that `ringlet sim` simulates and checks. */
   readonly simulatorWritesPerSecond: number;
 }
 
-/** Computes medians over the trials, and their ratios. Figures that were not measured are NaN. */
+/** Builds the summary from the medians of the trials. Results that were not measured are NaN. */
 export function summarize(rows: readonly Row[]): Summary {
   const value = (name: string, metric: MetricName, settings: Settings = {}): number => {
     const row = rows.find((candidate) => candidate.name === name && hasAll(candidate, settings));
@@ -325,7 +347,10 @@ const cpu = 'CPU time per put';
 const half = 'p99.9 latency at 50% load, ms';
 const loop = 'p99.9 latency at 50% load relative to a no-op loop';
 
-/** Each has the name of its figure in {@link Summary}. */
+/**
+ * The performance goals of the standard suite. A goal's name is the path of its result in
+ * {@link Summary}.
+ */
 const goals: readonly Goal[] = [
   ...webGoals,
   { name: 'ratio.put', atLeast: 1.5, what: `${puts}, durability full`, state: 'first seconds' },
@@ -440,7 +465,10 @@ const goals: readonly Goal[] = [
   ...jobGoals,
 ];
 
-/** The goals for many keys. With fewer keys they count as not measured. */
+/**
+ * The minimum data set size for each goal that needs many keys. With fewer keys, the goal is
+ * reported as not measured.
+ */
 const keyGoals = new Map([
   ['ratio.keys1M', MILLION],
   ['ratio.keys5M', LARGE_KEY_COUNT],
@@ -454,7 +482,7 @@ export function checkGoals(summary: Summary): GoalCheck[] {
   });
 }
 
-/** The figure with a name such as `ratio.put`. */
+/** Looks up a result in the summary by a dotted path such as `ratio.put`. */
 function figureOf(summary: object, name: string): number {
   const figure = name
     .split('.')
@@ -463,7 +491,7 @@ function figureOf(summary: object, name: string): number {
   return figure;
 }
 
-/** Remarks for a standard suite that was not run in full. */
+/** Returns warnings about skipped stores and about options that reduce the suite's data size. */
 export function remarksOnOptions({ largeKeys, scale, only }: StandardOptions): string[] {
   const keys = Math.ceil(largeKeys * scale);
   const isMeasured = only === undefined || only.includes('keys');
@@ -481,7 +509,10 @@ export function remarksOnOptions({ largeKeys, scale, only }: StandardOptions): s
   ];
 }
 
-/** Remarks about failed requests and about other programs, which make the figures of a suite doubtful. */
+/**
+ * Returns warnings about conditions that make results unreliable: missed request rates, failed
+ * requests and CPU load from other processes.
+ */
 export function remarksOnRows(rows: readonly Row[]): string[] {
   const shares = rows.flatMap(({ figures }) => figures.othersShare ?? []);
   const others = shares.length === 0 ? 0 : Math.round(median(shares) * 100);

@@ -1,4 +1,4 @@
-/** Lets one npm script run one of several programs, which its first argument selects. */
+/** Subcommand dispatch for npm scripts. The script's first argument selects the program to run. */
 import { spawnSync } from 'node:child_process';
 
 export interface Subcommand {

@@ -1,34 +1,37 @@
 /**
- * Runs the trials of a suite in rounds: each part once, then all parts again. So if the machine is slower for a while,
- * that affects all parts alike.
+ * The runner for a benchmark suite. It interleaves trials in rounds, each of which runs every part
+ * once, so that a temporary slowdown of the machine affects all parts equally.
  */
 import type { Measurement } from './measurement.ts';
 import { appendResults, describeEnvironment, type Environment, type Result } from './results.ts';
 import { runTrial, type Trial, TrialError } from './trial.ts';
 
-/** A trial, and its name in the progress report. */
+/** One part of a suite: a trial and its label in the progress output. */
 export interface Part {
   readonly label: string;
   readonly trial: Trial;
-  /** One round is enough, because the result does not vary, or is already a median. */
+  /**
+   * True if the part runs only in the first round, because its result is stable or already a
+   * median.
+   */
   readonly isOnce?: boolean;
 }
 
 interface SuiteOptions {
   readonly suite: string;
   readonly rounds: number;
-  /** Gets each result at once. `null`: write no file. */
+  /** The file to which results are appended after each trial, or `null` to write no file. */
   readonly file: string | null;
-  /** Called with the progress for people. A text may be a part of a line. */
+  /** Prints human-readable progress. The text can be a partial line. */
   readonly say: (text: string) => void;
   readonly signal: AbortSignal;
 }
 
 export interface SuiteRun {
   readonly results: readonly Result[];
-  /** Failed trials, with their errors. */
+  /** The label, round and error message of each failed trial. */
   readonly failures: readonly string[];
-  /** The duration of each part, over all rounds. */
+  /** The total duration of each part across all rounds, by label. */
   readonly partSeconds: Readonly<Record<string, number>>;
   readonly environment: Environment;
 }
@@ -57,7 +60,9 @@ export async function runSuite(parts: readonly Part[], options: SuiteOptions): P
   return { results, failures, partSeconds, environment };
 }
 
-/** Runs a trial and returns its error, so that the other trials go on. */
+/**
+ * Runs a trial and returns its failure instead of throwing, so that the remaining trials still run.
+ */
 async function attempt(
   trial: Trial,
   signal: AbortSignal,

@@ -1,6 +1,7 @@
 /**
- * Runs a trial: one measurement in a process of its own, which prints its results as JSON in its last line. The parent
- * process takes medians over several trials, so that neither a warm heap nor another program decides the result.
+ * Runs trials. A trial is one run of a benchmark in a fresh child process, which prints its
+ * measurements as JSON on its last line of output. The parent takes the median of several trials,
+ * so that neither a warm heap nor load from another process skews the result.
  */
 import { execFile } from 'node:child_process';
 import fs from 'node:fs';
@@ -10,13 +11,19 @@ import { promisify } from 'node:util';
 import { isRingletError, messageOf } from '../../lib/core/errors.ts';
 import type { Measurement } from './measurement.ts';
 
-/** A file that calls {@link runAsTrial} or prints its results by itself, as a URL or relative to this folder, and its options. */
+/**
+ * A benchmark script and its options. The script calls {@link runAsTrial} or prints its own
+ * results. Its path is a URL or is relative to this directory.
+ */
 export interface Trial {
   readonly file: string;
   readonly options: object;
 }
 
-/** The main function of a trial's process. @param run Called with the options of the trial. */
+/**
+ * Runs a benchmark inside the trial's child process and prints its measurements as JSON.
+ * @param run The benchmark, which is called with the trial's options.
+ */
 export async function runAsTrial<Options>(
   run: (options: Options) => Promise<Measurement[]>,
 ): Promise<void> {
@@ -28,22 +35,23 @@ export async function runAsTrial<Options>(
   try {
     console.log(JSON.stringify(await run(JSON.parse(text) as Options)));
   } catch (error) {
-    // An error of the cluster is reported as one line. Any other error is a bug and needs its stack.
+    // A Ringlet error is reported in one line. Any other error is a bug, so it is rethrown with its
+    // stack trace.
     if (!isRingletError(error)) throw error;
     process.stderr.write(`${error.message} [${error.code}]`);
     process.exit(1);
   }
 }
 
-/** A trial failed. The message is what its process printed on stderr. */
+/** The error for a failed trial. Its message is the stderr output of the trial's process. */
 export class TrialError extends Error {
   override readonly name = 'TrialError';
 }
 
 /**
- * Runs a trial in its own process and temporary folder. The folder is deleted however the trial ends.
- *
- * @throws {TrialError}
+ * Runs a trial in a child process with its own temporary directory, which is always deleted
+ * afterward.
+ * @throws {TrialError} if the trial fails
  */
 export async function runTrial(
   { file, options }: Trial,
@@ -63,7 +71,7 @@ export async function runTrial(
     const { stderr = '' } = error as { stderr?: string };
     throw new TrialError(stderr.trim() || messageOf(error), { cause: error });
   } finally {
-    // Retries help while a killed process is still at its last write.
+    // The removal is retried because a killed process may still be finishing its last write.
     fs.rmSync(folder, { recursive: true, force: true, maxRetries: 10 });
   }
 }

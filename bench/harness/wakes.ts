@@ -1,6 +1,6 @@
 /**
- * Counts how often the threads of this process wake: their voluntary context switches. Only Linux reports them. A thread
- * that has started or ended meanwhile does not count.
+ * Counts the thread wakeups of this process, measured as voluntary context switches. Only Linux
+ * reports them. Threads that start or exit during the measurement are ignored.
  */
 import fs from 'node:fs';
 import { round } from '../../lib/terminal/output.ts';
@@ -8,7 +8,7 @@ import type { Measurement, MetricName } from './measurement.ts';
 
 const TASKS = '/proc/self/task';
 
-/** The figure for each kind of thread, by the name that Node.js gives to such threads. */
+/** Maps the name that Node.js gives each kind of thread to the metric for its wakeups. */
 const kinds: Readonly<Record<string, MetricName>> = {
   MainThread: 'mainWakes',
   WorkerThread: 'workerWakes',
@@ -21,7 +21,11 @@ interface Thread {
   readonly wakeCount: number;
 }
 
-/** Starts to count. @returns a function that gives the wakes a second since then, or nothing on other systems than Linux */
+/**
+ * Starts counting thread wakeups.
+ * @returns a function that returns the wakeups per second since the start, or no metrics on systems
+ * other than Linux
+ */
 export function countWakes(): () => Measurement['figures'] {
   const before = readThreads();
   const startMs = performance.now();
@@ -54,7 +58,10 @@ function readThreads(): Map<string, Thread> {
   return threads;
 }
 
-/** `null`: the thread has ended since its folder was listed. */
+/**
+ * Reads a thread's status file in `/proc`. Returns `null` if the thread has exited since it was
+ * listed.
+ */
 function readStatus(id: string): string | null {
   try {
     return fs.readFileSync(`${TASKS}/${id}/status`, 'utf8');

@@ -1,4 +1,7 @@
-/** Runs `ringlet move` until it succeeds, and kills it on the way. */
+/**
+ * Runs `ringlet move` to completion, killing it with SIGKILL at random points and restarting it
+ * each time.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
@@ -10,9 +13,12 @@ const POLL_MS = 5;
 
 type Items = ReadonlyMap<string, object>;
 
-/** A move away and back. */
+/**
+ * The result of a round-trip migration, from the source to an intermediate store and then to the
+ * target.
+ */
 export interface Trip {
-  /** All items of the source, the middle and the target. */
+  /** All items of the source, the intermediate store and the target, in that order. */
   readonly sides: readonly [Items, Items, Items];
   readonly writeCount: number;
   readonly awaySeconds: number;
@@ -25,7 +31,7 @@ export class KilledMoves {
   private readonly killsPerMove: number;
   private readonly random: Prng;
 
-  /** @param file The file of progress. */
+  /** @param file The path of the migration's progress file. */
   constructor(file: string, killsPerMove: number, random: Prng) {
     this.file = file;
     this.killsPerMove = killsPerMove;
@@ -33,8 +39,8 @@ export class KilledMoves {
   }
 
   /**
-   * @param shareDone The share of the way that the move has behind it, by its file of progress.
-   * @returns seconds
+   * Runs one migration to completion and returns its duration in seconds, including the restarts.
+   * @param shareDone Reads the progress file and returns the migration's progress from 0 to 1.
    */
   async run(
     words: readonly string[],
@@ -44,7 +50,8 @@ export class KilledMoves {
     const { file, killsPerMove, random } = this;
     const startMs = performance.now();
     const args = ['move', ...words, '--progress', file, '--quiet', '1'];
-    // Spread over the whole way.
+    // The kills are spread over the migration, with one at a random point in each equal interval of
+    // progress.
     const killShares = Array.from(
       { length: killsPerMove },
       (_, index) => (index + random.float()) / killsPerMove,
@@ -71,7 +78,7 @@ export class KilledMoves {
   }
 }
 
-/** @returns whether it was killed */
+/** Kills the child as soon as `isDue` returns true. Returns false if the child exited first. */
 async function killWhen(child: ChildProcess, isDue: () => boolean): Promise<boolean> {
   while (child.exitCode === null && child.signalCode === null) {
     if (isDue()) return child.kill('SIGKILL');

@@ -1,4 +1,8 @@
-/** Moves ten maps from a folder, which this process has and writes to, into a table, and from there into another folder. */
+/**
+ * The `--maps` variant of the migration benchmark. It migrates ten maps from a data directory to a
+ * DynamoDB table, and then to another data directory. This process keeps the source open and writes
+ * to it during the first migration.
+ */
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout } from 'node:timers/promises';
@@ -17,11 +21,11 @@ const TABLE = 'maps';
 const DAY_MS = 86_400_000;
 
 interface MapsTrip {
-  /** A server of DynamoDB's API. */
+  /** The URL of a DynamoDB-compatible server. */
   readonly url: string;
   readonly folder: string;
   readonly itemCount: number;
-  /** Writes per second during the way out. */
+  /** The writes per second to the source during the first migration. */
   readonly rate: number;
   readonly random: Prng;
   readonly moves: KilledMoves;
@@ -52,7 +56,10 @@ export async function moveMapsAndBack(trip: MapsTrip): Promise<Trip> {
   return { sides, writeCount, awaySeconds, backSeconds };
 }
 
-/** Every map has keys of text, of bytes and in groups. */
+/**
+ * Returns the map and key of the item with this index. Every map gets string keys, binary keys and
+ * grouped keys.
+ */
 function placeOf(store: MapStore, index: number) {
   const text = `item ${index}`;
   const keys: ItemKey[] = [text, Buffer.from(`\0\xff${text}`, 'latin1'), [`${index % 97}`, text]];
@@ -65,7 +72,10 @@ async function write(store: MapStore, index: number, version: number): Promise<v
   await map.set(key, value, index % 11 === 0 ? { ttlMs: DAY_MS } : {});
 }
 
-/** Changes, adds and deletes items until the signal aborts. @returns the number of writes */
+/**
+ * Updates, inserts and deletes random items until the signal is aborted, and returns the number of
+ * writes.
+ */
 async function keepWriting(
   store: MapStore,
   { itemCount, rate, random }: MapsTrip,
@@ -81,7 +91,10 @@ async function keepWriting(
   return count;
 }
 
-/** All items with their ends, and how many the index finds. */
+/**
+ * Reads all items of all maps, with their expiry times and the number of items in their map's
+ * index.
+ */
 async function readAll(store: MapStore): Promise<Map<string, object>> {
   const found = new Map<string, object>();
   for (const name of await store.maps()) {
