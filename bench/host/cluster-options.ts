@@ -1,2 +1,4 @@
-/** The cluster that programs embed in these measurements: that of `Cluster.open()`. */
+/**
+ * The cluster options for the embedding benchmarks, which match the defaults of `Cluster.open()`.
+ */
 export const CLUSTER = { nodes: 5 } as const;

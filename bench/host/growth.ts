@@ -1,6 +1,7 @@
 /**
- * Measures what a put costs and writes when there are few keys and when there are many. Nodes gather records and write many
- * at a time, so a phase has as many puts as it takes all nodes to do that twice.
+ * Measures write amplification: the CPU time and bytes written per put, with a small and a large
+ * data set. Nodes buffer records and flush them in bulk, so each phase has enough puts for every
+ * node to flush twice.
  */
 import fs from 'node:fs';
 import { Prng } from '../../lib/core/base/prng.ts';
@@ -14,13 +15,13 @@ import { CLUSTER } from './cluster-options.ts';
 
 const VALUE_BYTES = 100;
 const SEED = 1;
-/** Other systems do not tell what a process writes. */
+/** Only Linux reports how many bytes a process writes to disk. */
 const isLinux = process.platform === 'linux';
 
 interface GrowthOptions {
-  /** The numbers of keys to measure with, in ascending order. */
+  /** The data set sizes to measure, as numbers of keys in ascending order. */
   readonly keyCounts: readonly number[];
-  /** The number of puts of each phase. Their keys are random. */
+  /** The number of puts to random keys in each phase. */
   readonly puts: number;
 }
 
@@ -53,7 +54,10 @@ await runAsTrial(async ({ keyCounts, puts }: GrowthOptions) => {
   return measurements;
 });
 
-/** The bytes that this process has written to a disk. */
+/**
+ * Returns the number of bytes that this process has written to disk, or 0 on systems other than
+ * Linux.
+ */
 function writtenBytes(): number {
   if (!isLinux) return 0;
   const [, bytes] = /^write_bytes: (\d+)$/m.exec(fs.readFileSync('/proc/self/io', 'utf8')) ?? [];

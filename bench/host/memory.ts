@@ -1,8 +1,9 @@
 /**
- * Measures the memory of a process: Node.js alone, then with an empty cluster, then with items. It is what the operating
- * system counts, with garbage that is not collected yet and with the pages that SQLite caches.
+ * Measures the resident set size (RSS) of a process with Node.js alone, then with an empty cluster,
+ * and then with items. RSS includes uncollected garbage and SQLite's page cache.
  *
- * This trial reads its options and prints its results by itself: to load the harness takes 15 MB.
+ * This trial parses its options and prints its results without the harness, because loading the
+ * harness would add 15 MB.
  */
 import { setTimeout } from 'node:timers/promises';
 import type { Measurement, Settings } from '../harness/measurement.ts';
@@ -11,13 +12,13 @@ import { CLUSTER } from './cluster-options.ts';
 
 const VALUE_BYTES = 100;
 const MEGABYTE = 1e6;
-/** The number of items that are set at the same time. */
+/** The number of items that are written concurrently. */
 const BATCH = 256;
 
 interface MemoryOptions {
-  /** The numbers of items to measure with, in ascending order. */
+  /** The item counts at which memory is measured, in ascending order. */
   readonly itemCounts: readonly number[];
-  /** The pause before each look at the memory. */
+  /** The time to wait before each memory reading. */
   readonly settleSeconds: number;
   /** True to measure the built package, false for the sources. */
   readonly isBuilt: boolean;

@@ -1,6 +1,7 @@
 /**
- * What a cluster costs the program that embeds it, as parts of the standard suite: at rest, and at a few hundred and a few
- * thousand requests a second beside SQLite and lmdb; memory; and the goals.
+ * The parts and goals of the standard suite that measure the overhead for an application that
+ * embeds a cluster. They cover idle CPU usage, CPU time at 500 and 2,000 requests/s compared with
+ * SQLite and LMDB, memory, and write amplification.
  */
 
 import { formatCount, round } from '../../lib/terminal/output.ts';
@@ -18,17 +19,23 @@ import type { StoreName } from './stores.ts';
 
 const KEY_COUNT = 20_000;
 const ITEM_COUNTS = [100_000, 200_000];
-/** The numbers of keys behind `host.growth`. Five nodes gather the records of the first, but not of the second. */
+/**
+ * The two data set sizes that `host.growth` compares. The smaller one fits in the write buffers of
+ * five nodes, and the larger one does not.
+ */
 const FEW_KEYS = 250_000;
 const MORE_KEYS = 1_250_000;
-/** Five nodes with three copies of each record gather 262,144 records each and write them out, twice. */
+/**
+ * Enough puts for each of five nodes to flush its write buffer of 262,144 records twice, with three
+ * replicas per record.
+ */
 const GROWTH_PUT_COUNT = 875_000;
 
-/** The goals are for this rate. */
+/** The request rate to which the goals for CPU time per put apply. */
 const PER_SECOND = 2000;
 
 interface HostPart extends Part {
-  /** The names for `--only`. */
+  /** The `--only` names that select this part. */
   readonly names: readonly ('host' | 'rest' | 'rates' | 'memory' | 'growth' | 'disks')[];
 }
 
@@ -48,7 +55,7 @@ export function hostParts({ seconds, scaled, isBuilt }: HostOptions): HostPart[]
   ): HostPart => ({
     names: ['host', 'rates'],
     label: `fixed request rate, ${store === 'nothing' ? 'no store' : store}, durability ${durability}`,
-    // There are many phases, so each is short.
+    // This trial has many phases, so each phase is shortened.
     trial: {
       file: '../host/rates.ts',
       options: { store, durability, operations, keys, seconds: seconds / 2 },
@@ -56,7 +63,8 @@ export function hostParts({ seconds, scaled, isBuilt }: HostOptions): HostPart[]
   });
   const once = (part: HostPart): HostPart => ({ ...part, isOnce: true });
   return [
-    // One long phase instead of several: a cluster needs some seconds to settle, and then does little and seldom.
+    // The idle cluster is measured in one long phase, because it takes seconds to settle and its
+    // background work is infrequent.
     once({
       names: ['host', 'rest'],
       label: 'idle cluster',
@@ -95,7 +103,7 @@ function hasLmdb(): boolean {
   return hasClients('lmdb');
 }
 
-/** Remarks about stores that cannot be measured on this machine. */
+/** Returns a warning if LMDB is skipped because it is not installed. */
 export function remarksOnStores(): string[] {
   if (hasLmdb()) return [];
   return [
@@ -103,10 +111,16 @@ export function remarksOnStores(): string[] {
   ];
 }
 
-/** Requests that come later than they should share more wakes and syncs, so each seems to cost less. */
+/**
+ * The fraction of the target rate that a valid measurement must reach. Delayed requests share
+ * wakeups and fsyncs, which understates the cost of each.
+ */
 const RATE_SHARE_MIN = 0.95;
 
-/** Remarks about rates that were not kept, because the machine was busy or the store too slow. */
+/**
+ * Returns a warning for each measurement that missed its target rate because the machine was busy
+ * or the store was too slow.
+ */
 export function remarksOnRates(rows: readonly Row[]): string[] {
   return rows.flatMap(({ name, settings, figures }) => {
     const { perSecond, store, durability } = settings;
@@ -120,20 +134,26 @@ export function remarksOnRates(rows: readonly Row[]): string[] {
 }
 
 export interface HostSummary {
-  /** The processor time of a cluster without requests, as a percentage of one core. */
+  /** The CPU usage of an idle cluster, as a percentage of one core. */
   readonly restPercent: number;
-  /** The processor time of a put at 2,000 a second, over all threads. NaN if that rate was not kept. */
+  /**
+   * The CPU time of all threads per put at 2,000 puts/s with durability `full`, or NaN if that rate
+   * was not reached.
+   */
   readonly putMicros: number;
   readonly putNormalMicros: number;
-  /** That of a put with durability full on two disks, over that on one. */
+  /** The CPU time per put on two disks relative to one disk, with durability `full`. */
   readonly twoDisks: number;
-  /** The memory of a process with an empty cluster. */
+  /** The resident set size of a process with an empty cluster. */
   readonly processMegabytes: number;
-  /** The bytes written for a put with 1,250,000 keys, over those with 250,000. */
+  /** The bytes written per put with 1,250,000 keys relative to 250,000 keys. */
   readonly growth: number;
 }
 
-/** @param value Looks up the median of a figure. */
+/**
+ * Summarizes the results of the embedding benchmarks.
+ * @param value Looks up the median of a metric.
+ */
 export function summarizeHost(
   value: (name: string, metric: MetricName, settings?: Settings) => number,
 ): HostSummary {

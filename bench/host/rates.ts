@@ -1,10 +1,10 @@
 /**
- * Measures what a store costs the program that embeds it at a few hundred and a few thousand requests a second, when
- * processor time goes into waking threads and syncing rather than into computing.
+ * Measures the CPU cost of an embedded store at 500 and 2,000 requests/s. At these rates, thread
+ * wakeups and fsyncs use more CPU time than computation does.
  *
- * The open loop that sends the requests is part of each figure. It wakes up to a thousand times a second, and on a busy
- * machine takes 25 µs for each of 2,000 requests a second and 75 µs for each of 500. The store `nothing` shows what it
- * takes in this run. Nothing is subtracted.
+ * Every result includes the open-loop load generator, which wakes up to 1,000 times per second. On
+ * a busy machine, the generator costs 25 µs per request at 2,000 requests/s and 75 µs at 500. The
+ * no-op store `nothing` shows this overhead for the current run, but it is not subtracted.
  */
 import type { Measurement } from '../harness/measurement.ts';
 import { measurePhase, performAll } from '../harness/phase.ts';
@@ -16,7 +16,7 @@ const RATES = [500, 2000];
 interface RatesOptions {
   readonly store: StoreName;
   readonly durability: 'full' | 'normal';
-  /** The operations to measure, one after the other. */
+  /** The names of the operations to measure, in order. */
   readonly operations: readonly string[];
   readonly keys: number;
   /** The duration of each measured phase. */
@@ -43,7 +43,7 @@ await runAsTrial(async ({ store, durability, operations, keys, seconds }: RatesO
   return measurements;
 });
 
-/** Performs as many operations as possible, so that Node.js has compiled them when they are measured. */
+/** Warms up the JIT by performing operations as fast as possible for the given time. */
 async function performFor(
   seconds: number,
   next: () => number,

@@ -1,4 +1,4 @@
-/** Measures a cluster that holds items and gets no requests. */
+/** Measures the CPU usage and thread wakeups of an idle cluster that contains data. */
 import { setTimeout } from 'node:timers/promises';
 import { round } from '../../lib/terminal/output.ts';
 import type { Measurement } from '../harness/measurement.ts';
@@ -11,7 +11,10 @@ interface RestOptions {
   readonly keys: number;
   /** The duration of the measured phase. */
   readonly seconds: number;
-  /** The time before that in which the cluster settles: nodes compare their copies, and Node.js collects garbage. */
+  /**
+   * The time to wait before measuring, so that anti-entropy and Node.js garbage collection can
+   * finish.
+   */
   readonly settleSeconds: number;
 }
 

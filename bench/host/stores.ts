@@ -1,4 +1,7 @@
-/** The stores that a program may embed, with the same keys and values, and `nothing`, which answers at once. */
+/**
+ * The embedded stores that the fixed-rate benchmarks compare, all with the same keys and values.
+ * The store `nothing` is a no-op baseline that responds immediately.
+ */
 import os from 'node:os';
 import path from 'node:path';
 import { bytes, type ClusterOptions, type Durability } from '../../lib/index.ts';
@@ -14,12 +17,15 @@ import { CLUSTER } from './cluster-options.ts';
 type StoreDurability = Extract<Durability, 'full' | 'normal'>;
 
 interface OpenedStore {
-  /** Each performs the request with a number. */
+  /**
+   * The store's operations by name. Each takes an operation number, which selects the key and
+   * value.
+   */
   readonly operations: Readonly<Record<string, (operation: number) => Promise<unknown>>>;
   close(): Promise<void>;
 }
 
-/** Opens a store in the folder of the trial and writes all keys. */
+/** Opens a store in the trial's temporary directory and loads all keys. */
 type Open = (dataset: Dataset, durability: StoreDurability) => Promise<OpenedStore>;
 
 const stores = {
@@ -27,7 +33,10 @@ const stores = {
 
   cluster: (dataset, durability) => openClusterStore(CLUSTER.nodes, dataset, durability),
 
-  /** Both folders are on one device, so this shows what the cluster does, and not what a second disk gives. */
+  /**
+   * Both directories are on the same device, so this store measures the cluster's multi-disk
+   * overhead and not the benefit of a second disk.
+   */
   'two disks': (dataset, durability) => {
     const nodes = Array.from({ length: CLUSTER.nodes }, (_, index) => ({
       id: `n${index}`,
@@ -36,7 +45,7 @@ const stores = {
     return openClusterStore(nodes, dataset, durability);
   },
 
-  /** Each write is a transaction of its own, which is synced if durability is full. */
+  /** Each SQLite write is a separate transaction, which is fsynced if durability is `full`. */
   async SQLite(dataset, durability) {
     const { db, upsert, select } = openSqliteTable(durability === 'full' ? 'FULL' : 'NORMAL');
     const client = clientOf(dataset, dataset.keys, {

@@ -1,14 +1,20 @@
-/** Ringlet's job queues with their default options, in the cluster that programs embed, with durability full. */
+/**
+ * The Ringlet side of the job benchmark: job queues with default options, on a default cluster with
+ * durability `full`.
+ */
 import os from 'node:os';
 import path from 'node:path';
 import { CLUSTER } from '../host/cluster-options.ts';
 import { importJobs, importPackage } from '../macro/package.ts';
 import type { Queues, Task } from './queue.ts';
 
-/** The number of jobs that fill a queue at the same time. */
+/** The number of jobs that are added concurrently when a queue is prefilled. */
 const FILL_COUNT = 1000;
 
-/** The timeouts are long, so that slow requests are measured and do not fail. */
+/**
+ * Opens a cluster for job queues. Its timeouts are long, so that slow requests are measured instead
+ * of failing.
+ */
 export async function openClusterQueues(options: {
   readonly isBuilt: boolean;
   readonly isShared: boolean;

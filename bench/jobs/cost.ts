@@ -1,4 +1,7 @@
-/** Measures the processor time of a job, over all threads of all worker processes on one folder. */
+/**
+ * Measures the CPU time per job, summed over all threads of all worker processes that share one
+ * data directory.
+ */
 import type { ChildProcess } from 'node:child_process';
 import { round } from '../../lib/terminal/output.ts';
 import { ask, closeChildren, startChild } from '../harness/children.ts';
@@ -15,9 +18,9 @@ interface Phase {
 
 export interface CostOptions extends Omit<WorkerSetup, 'isShared'> {
   readonly processes: number;
-  /** The number of jobs that wait, besides those that are running. */
+  /** The size of the backlog: the number of waiting jobs, excluding those that are running. */
   readonly waiting: number;
-  /** Each has a queue of its own. */
+  /** The phases to measure. Each phase uses a separate queue. */
   readonly phases: readonly Phase[];
   /** The duration of each measured phase. */
   readonly seconds: number;
@@ -48,7 +51,7 @@ async function measure(
   const queue = `${concurrency} at a time`;
   const count = options.waiting + workers.length * concurrency;
   await ask(workers[0]!, { kind: 'fill', queue, count } satisfies Order);
-  // A very short phase may end before its first job.
+  // A very short phase may end before any job completes, so it is repeated with twice the duration.
   for (let { seconds } = options; ; seconds *= 2) {
     const meter = startMeter(workers.map(({ pid }) => pid!));
     const order = { kind: 'work', queue, concurrency, warmUpSeconds, seconds } satisfies Order;

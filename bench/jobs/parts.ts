@@ -1,4 +1,7 @@
-/** What a job costs beside a queue that is written by hand on SQLite, as parts of the standard suite; and the goals. */
+/**
+ * The parts and goals of the standard suite that compare the CPU time per job with a minimal job
+ * queue on SQLite.
+ */
 import { formatCount, plural, round } from '../../lib/terminal/output.ts';
 import type { Goal } from '../harness/goals.ts';
 import type { MetricName, Settings } from '../harness/measurement.ts';
@@ -8,12 +11,15 @@ import type { CostOptions } from './cost.ts';
 
 const PROCESS_COUNT = 4;
 const IN_FLIGHT = 50;
-/** The numbers of waiting jobs behind `jobs.backlogRatio`. All other figures are measured with the first. */
+/**
+ * The two backlog sizes that `jobs.backlogRatio` compares. All other job results use the smaller
+ * one.
+ */
 const FEW_JOBS = 100;
 const MANY_JOBS = 100_000;
 
 interface JobPart extends Part {
-  /** The names for `--only`. */
+  /** The `--only` names that select this part. */
   readonly names: readonly 'jobs'[];
 }
 
@@ -38,10 +44,10 @@ export function jobParts({ seconds, scaled, isBuilt }: JobOptions): JobPart[] {
       options: { store, isBuilt, processes, waiting, phases, seconds } satisfies CostOptions,
     },
   });
-  // Many jobs at a time come first, because they warm a process up sooner.
+  // The high-concurrency phase runs first, because it warms up the JIT faster.
   const together = { inFlight: IN_FLIGHT, warmUpSeconds: seconds * STEADY_AFTER };
   const alone = { inFlight: 1, warmUpSeconds: seconds };
-  // SQLite's queue has little JavaScript to compile.
+  // The SQLite queue needs only a short warm-up, because it has little JavaScript to compile.
   const brief = [together, alone].map((phase) => ({ ...phase, warmUpSeconds: seconds / 3 }));
   return [
     part('SQLite', 1, FEW_JOBS, brief),
@@ -52,7 +58,7 @@ export function jobParts({ seconds, scaled, isBuilt }: JobOptions): JobPart[] {
   ];
 }
 
-/** The processor time of a job over that in SQLite's queue, by the concurrency of each worker. */
+/** The CPU time per job relative to the SQLite queue, for each worker concurrency. */
 interface JobRatios {
   readonly inFlight1: number;
   readonly inFlight50: number;
@@ -61,11 +67,17 @@ interface JobRatios {
 export interface JobSummary {
   readonly processes1: JobRatios;
   readonly processes4: JobRatios;
-  /** The processor time of a job with 100,000 waiting over that with 100, for one worker with 50 at a time. */
+  /**
+   * The CPU time per job with a backlog of 100,000 relative to a backlog of 100, for one worker
+   * with concurrency 50.
+   */
   readonly backlogRatio: number;
 }
 
-/** @param value Looks up the median of a figure. */
+/**
+ * Summarizes the results of the job benchmarks.
+ * @param value Looks up the median of a metric.
+ */
 export function summarizeJobs(
   value: (name: string, metric: MetricName, settings?: Settings) => number,
 ): JobSummary {
@@ -96,7 +108,7 @@ export const jobGoals: readonly Goal[] = [
     atMost: 1,
     what: `${job}, 4 processes with concurrency 50`,
   },
-  // The aim is 1. The rest allows for noise.
+  // The backlog should not affect the cost of a job. The margin of 20% allows for noise.
   {
     name: 'jobs.backlogRatio',
     atMost: 1.2,

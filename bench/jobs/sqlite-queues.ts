@@ -1,6 +1,7 @@
 /**
- * The queue with which Ringlet's is compared, as one writes it by hand on better-sqlite3: one copy, a write-ahead log,
- * and a synced commit each to add, take and delete a job. A job that is taken becomes due again after a lease.
+ * The baseline of the job benchmark: a minimal, unreplicated job queue on better-sqlite3 in WAL
+ * mode. Adding, claiming and deleting a job each take one fsynced commit. A claimed job becomes due
+ * again when its lease expires.
  */
 import os from 'node:os';
 import path from 'node:path';
@@ -9,9 +10,15 @@ import Database from 'better-sqlite3';
 import type { Queue, Queues, Task } from './queue.ts';
 
 const LEASE_MS = 60_000;
-/** SQLite does not share its lock fairly, so a process may wait for a whole phase. */
+/**
+ * The busy timeout is long because SQLite's locking is not fair, so a process can be starved for a
+ * whole phase.
+ */
 const BUSY_MS = 600_000;
-/** A worker lets timers fire this often. Doing so after each job would add to SQLite's cost. */
+/**
+ * The interval at which a worker yields to the event loop so that timers can fire. Yielding after
+ * every job would inflate SQLite's cost.
+ */
 const YIELD_MS = 10;
 
 interface TakenRow {

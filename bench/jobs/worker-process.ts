@@ -1,9 +1,10 @@
 /**
- * A process with one worker, which carries out the orders of its trial and answers each. Argument: {@link WorkerSetup}
- * as JSON.
+ * A child process of the job benchmark. It runs one worker and responds to each command from the
+ * trial. Its argument is a {@link WorkerSetup} as JSON.
  *
- * The handler of each job adds a new one. So a job costs one add, one take and one end, as many adds as jobs may be under
- * way, and the number of jobs stays the same. No worker is ever idle, and SQLite's never polls in vain.
+ * Each job's handler adds a new job, so the backlog stays constant and every job costs one add, one
+ * claim and one completion. Adds have the same concurrency as jobs. No worker is ever idle, and the
+ * SQLite worker never polls an empty queue.
  */
 import { setTimeout } from 'node:timers/promises';
 import { startMeter } from '../harness/meter.ts';
@@ -31,11 +32,11 @@ export type Order =
   | { readonly kind: 'fill'; readonly queue: string; readonly count: number }
   | { readonly kind: 'close' };
 
-/** The answer to a {@link WorkOrder}, without the time to warm up. */
+/** The response to a {@link WorkOrder}. Its numbers exclude the warm-up. */
 export interface Work {
   readonly jobCount: number;
   readonly seconds: number;
-  /** Over all threads of this process. */
+  /** The CPU time of all threads of this process. */
   readonly cpuSeconds: number;
 }
 
@@ -55,7 +56,8 @@ async function work(queue: Queue, order: WorkOrder): Promise<Work> {
     return { jobCount, seconds, cpuSeconds };
   };
   const handle = async (task: Task) => {
-    // The queue would try the job again, and the figures would hide the error.
+    // A failed add exits the process, because the queue would otherwise retry the job and hide the
+    // error.
     await queue.add(task).catch(fail);
     jobCount++;
   };

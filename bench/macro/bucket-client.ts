@@ -1,6 +1,6 @@
 /**
- * Puts and gets as an application makes them: a write has the context of the last write or read of its key, so that it
- * replaces the old value. Without a context each write would add a sibling.
+ * A benchmark client that uses a bucket as an application would. Each put passes the context from
+ * the key's previous write or read, so that it replaces the old value instead of adding a sibling.
  */
 import type { Bucket } from '../../lib/index.ts';
 import { type Dataset, indexAt, keyAt, valueAt } from '../harness/dataset.ts';

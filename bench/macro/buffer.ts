@@ -1,4 +1,7 @@
-/** Measures the slowest writes with and without the object buffer, by the experiment of `ringlet paper fig5`. */
+/**
+ * Measures p99.9 write latency with and without the Dynamo paper's object buffer, using the
+ * experiment of `ringlet paper fig5`.
+ */
 import { fig5 } from '../../lib/cli/paper/fig5.ts';
 import type { DayScale } from '../../lib/cli/paper/measure/load-day.ts';
 import { runAsTrial } from '../harness/trial.ts';

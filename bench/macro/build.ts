@@ -1,4 +1,7 @@
-/** Builds the package, for the trials that measure how fast it starts. The sources start slower: Node.js strips their types. */
+/**
+ * Builds the package for the trials that measure it. The TypeScript sources start more slowly,
+ * because Node.js must strip their types.
+ */
 import { execFileSync } from 'node:child_process';
 import { runAsTrial } from '../harness/trial.ts';
 

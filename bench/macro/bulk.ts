@@ -1,4 +1,4 @@
-/** Measures the processor time of an item when many new ones are written with one call: `map.setMany`, or a batch of lmdb. */
+/** Measures the CPU time per item of a bulk insert, with either `map.setMany` or an LMDB batch. */
 import os from 'node:os';
 import path from 'node:path';
 import { bytes } from '../../lib/index.ts';
@@ -21,7 +21,10 @@ interface LmdbModule {
   };
 }
 
-/** Calls with new keys each time. Their median leaves out the first one, in which Node.js still compiles. */
+/**
+ * The number of bulk inserts, each with new keys. Taking their median discounts the first one,
+ * which includes JIT compilation.
+ */
 const ROUND_COUNT = 5;
 
 await runAsTrial(async ({ store, items }: BulkTrialOptions) => {

@@ -1,6 +1,6 @@
 /**
- * Measures puts and gets of a cluster with the same keys and values as SQLite alone (`bench/macro/yardstick.ts`): 6 nodes
- * on 2 threads, with requests from the main thread.
+ * Measures puts and gets on a cluster of 6 nodes on 2 threads, with requests from the main thread.
+ * It uses the same keys and values as the plain SQLite baseline (`bench/macro/yardstick.ts`).
  */
 import type { Durability } from '../../lib/index.ts';
 import { createDataset } from '../harness/dataset.ts';
@@ -25,7 +25,10 @@ interface ClusterTrialOptions {
   readonly keys: number;
   /** The duration of each measured phase. */
   readonly seconds: number;
-  /** Measure latency too: with one request at a time, or at half of the peak rate. */
+  /**
+   * Selects an additional latency measurement: with one request in flight, or at half of peak
+   * throughput.
+   */
   readonly latency?: 'one-in-flight' | 'half-rate';
 }
 

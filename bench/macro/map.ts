@@ -1,6 +1,6 @@
 /**
- * Measures maps: changes beside plain puts of the same keys and values, changes of one hot key, listing a group, and
- * transactions beside single changes.
+ * The map benchmarks. They measure updates relative to plain puts, updates with an index, updates
+ * of one hot key, watches, group scans, and transactions relative to single updates.
  */
 import { bytes, type ClusterMap, type ItemKey } from '../../lib/index.ts';
 import { createDataset, keyAt, valueAt } from '../harness/dataset.ts';
@@ -17,7 +17,10 @@ const DURABILITY = 'normal';
 const GROUP_SIZE = 100;
 const TRANSACTION_SIZE = 4;
 
-/** Puts and changes are measured in short rounds, so that a machine that is slower for a while affects both. */
+/**
+ * Compared operations alternate in this many short rounds, so that a temporary slowdown of the
+ * machine affects both equally.
+ */
 const ROUND_COUNT = 4;
 
 interface Job {
@@ -27,7 +30,10 @@ interface Job {
 
 const JOB_COUNT = 10_000;
 const JOB_TEXT = 'x'.repeat(80);
-/** Changes that wait for a reader. They fit into its memory. */
+/**
+ * The number of change events that are queued for the watch benchmark. They all fit in the
+ * watcher's buffer.
+ */
 const CHANGE_COUNT = 50_000;
 
 interface MapTrialOptions {
@@ -37,7 +43,7 @@ interface MapTrialOptions {
 }
 
 await runAsTrial(async ({ keys, seconds }: MapTrialOptions) => {
-  // One key after the other, so that changes under way at the same time have different keys.
+  // Keys are accessed sequentially, so that concurrent updates never contend for the same key.
   const order = Uint32Array.from({ length: 2 ** 20 }, (_, index) => index % keys);
   const dataset = { ...createDataset(keys), order };
   const { cluster } = await openCluster({ nodes: NODES, threads: THREADS, durability: DURABILITY });
@@ -87,7 +93,7 @@ await runAsTrial(async ({ keys, seconds }: MapTrialOptions) => {
   }
   const indexed = cluster.map<Job>('indexed', { indexes: { state: 'state' } });
   const plain = cluster.map<Job>('plain');
-  // Every second change of an item moves it to another place of the index.
+  // Every second update of an item changes its indexed field, which moves its index entry.
   const changeJob = (jobs: ClusterMap<Job>) => async (operation: number) => {
     const state = `state ${Math.floor(operation / (2 * JOB_COUNT)) % 7}`;
     await jobs.update(`job ${operation % JOB_COUNT}`, () => ({ state, text: JOB_TEXT }));
@@ -106,7 +112,7 @@ await runAsTrial(async ({ keys, seconds }: MapTrialOptions) => {
   return measurements;
 });
 
-/** How fast one reader takes changes that wait for it. */
+/** Measures how fast one watcher consumes change events that are already queued. */
 async function readChanges(map: ClusterMap<Job>, settings: Settings): Promise<Measurement> {
   const changes = map.watch();
   const jobs = Array.from({ length: CHANGE_COUNT }, (_, index) => {

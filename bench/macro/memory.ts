@@ -1,10 +1,10 @@
 /**
- * Measures the memory of a cluster per node and per key. Per node: the growth of the process when the cluster opens,
- * including threads. Per key that a node holds: the growth of the heaps of all node threads from a tenth of the keys to
- * all keys.
+ * Measures a cluster's memory usage per node and per key. Memory per node is based on the growth in
+ * RSS when the cluster opens, including its threads. Memory per stored replica of a key is based on
+ * the growth of the node threads' heaps between loading 10% and 100% of the keys.
  *
- * The caches of the stores do not count. The object buffers are so small that they are full from the start, and the pages
- * that SQLite caches are not in a heap.
+ * The stores' caches are excluded. The write buffers are so small that they are already full at the
+ * first reading, and SQLite's page cache is outside the heaps.
  */
 import { Session } from 'node:inspector/promises';
 import type { Cluster, Durability } from '../../lib/index.ts';
@@ -16,13 +16,16 @@ import { openCluster } from './open-cluster.ts';
 
 const BUFFER_COUNT = 512;
 
-/** The part of the inspector's answers that is used here. */
+/** The fields of an inspector protocol response that this benchmark reads. */
 interface InspectorAnswer {
   readonly id?: number;
   readonly result?: { readonly usedSize?: number; readonly backingStorageSize?: number };
 }
 
-/** Collects the garbage of all worker threads. @returns the bytes left in their heaps, including the contents of buffers */
+/**
+ * Runs garbage collection in all worker threads, and returns the total size of their live heaps,
+ * including the contents of buffers.
+ */
 async function liveBytes(): Promise<number> {
   const session = new Session();
   session.connect();
@@ -52,7 +55,7 @@ async function liveBytes(): Promise<number> {
   return total;
 }
 
-/** The number of copies of all keys. */
+/** Returns the total number of replicas that the nodes store. */
 async function heldCount(cluster: Cluster): Promise<number> {
   const nodes = (await cluster.stats()).flatMap((thread) => thread.nodes);
   return nodes.reduce((sum, { counters }) => sum + counters.recordCount, 0);

@@ -1,9 +1,12 @@
-/** Opens the cluster that trials measure: N=3 R=2 W=2, in a new folder. */
+/** Opens the cluster that trials measure, with N=3, R=2 and W=2, in a new data directory. */
 import { Cluster, type ClusterOptions } from '../../lib/index.ts';
 
 type OpenOptions = Pick<ClusterOptions, 'nodes' | 'threads' | 'durability' | 'limits'>;
 
-/** The timeouts are long, so that slow requests and the start of many nodes are measured and do not fail. */
+/**
+ * Opens a cluster and times its startup. The timeouts are long, so that slow requests and the
+ * startup of many nodes are measured instead of failing.
+ */
 export async function openCluster(
   options: OpenOptions,
 ): Promise<{ readonly cluster: Cluster; readonly openMs: number }> {

@@ -1,4 +1,7 @@
-/** Measures how long a new process waits in a new folder: for `Cluster.open`, and until a first item is set. */
+/**
+ * Measures cold startup in a new process with an empty data directory: the time until
+ * `Cluster.open` resolves, and until the first `set` completes.
+ */
 import { runAsTrial } from '../harness/trial.ts';
 import { importPackage } from './package.ts';
 
@@ -11,7 +14,7 @@ interface OpenTrialOptions {
 await runAsTrial(async ({ nodes, isBuilt }: OpenTrialOptions) => {
   const { Cluster } = await importPackage(isBuilt);
   const startMs = performance.now();
-  // The timeouts are long, so that a slow start is measured and does not fail.
+  // The timeouts are long, so that a slow startup is measured instead of failing.
   const cluster = await Cluster.open({
     nodes,
     requestTimeoutMs: 60_000,

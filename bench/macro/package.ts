@@ -1,13 +1,17 @@
-/** The package as programs import it. */
+/** Imports Ringlet's public entry points from either the built package or the sources. */
 import type * as Jobs from '../../lib/adapters/jobs.ts';
 import type * as Ringlet from '../../lib/index.ts';
 
-/** @param isBuilt True for the built package, false for the sources, which Node.js must strip of types first. */
+/**
+ * Imports the entry point `ringlet`.
+ * @param isBuilt True for the built package, or false for the sources, whose types Node.js must
+ * strip first.
+ */
 export function importPackage(isBuilt: boolean): Promise<typeof Ringlet> {
   return importEntry('lib/index', isBuilt);
 }
 
-/** The entry `ringlet/jobs`, for a cluster of {@link importPackage}. */
+/** Imports the entry point `ringlet/jobs`, for use with a cluster from {@link importPackage}. */
 export function importJobs(isBuilt: boolean): Promise<typeof Jobs> {
   return importEntry('lib/adapters/jobs', isBuilt);
 }

@@ -1,17 +1,23 @@
-/** The table with which the cluster is compared: better-sqlite3 on one thread, one copy, a write-ahead log. */
+/**
+ * The SQLite baseline for the cluster benchmarks: an unreplicated key-value table on
+ * better-sqlite3, in WAL mode on one thread.
+ */
 import os from 'node:os';
 import path from 'node:path';
 import Database from 'better-sqlite3';
 
 export interface SqliteTable {
   readonly db: Database.Database;
-  /** Takes a key and a value. */
+  /** The statement that inserts or replaces a row. Its parameters are the key and the value. */
   readonly upsert: Database.Statement;
-  /** Takes a key and returns its value. */
+  /** The statement that returns the value of a key. */
   readonly select: Database.Statement;
 }
 
-/** Opens the table in the folder of the trial. @param synchronous `FULL`: each commit is synced */
+/**
+ * Opens the table in the trial's temporary directory.
+ * @param synchronous SQLite's `synchronous` pragma. With `FULL`, every commit is fsynced.
+ */
 export function openSqliteTable(synchronous: 'FULL' | 'NORMAL'): SqliteTable {
   const db = new Database(path.join(os.tmpdir(), 'kv.db'));
   db.pragma('journal_mode = WAL');

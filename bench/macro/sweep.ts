@@ -1,4 +1,7 @@
-/** Measures how many acknowledged writes `ringlet sim` judges a second, on all cores. */
+/**
+ * Measures how many acknowledged writes per second `ringlet sim` simulates and checks, using all
+ * cores.
+ */
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { runAsTrial } from '../harness/trial.ts';

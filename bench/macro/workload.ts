@@ -1,6 +1,7 @@
 /**
- * Measures one point of the macro suite: a workload on a new cluster, at its peak rate and then at percentages of it. The
- * last writer wins, so a put needs no context, and the client remembers nothing about keys, however many there are.
+ * Measures one point of the macro suite. It runs a workload on a new cluster, first at peak
+ * throughput and then at percentages of that rate. The bucket uses last-writer-wins, so puts need
+ * no context and the client keeps no state per key.
  */
 
 import { CoreWorkload, type Operation } from '../../lib/cli/workload/core-workload.ts';
@@ -15,30 +16,42 @@ import { measurePhase, performAll } from '../harness/phase.ts';
 import { runAsTrial } from '../harness/trial.ts';
 import { openCluster } from './open-cluster.ts';
 
-/** The size of a value beyond the contents of its only field: the name of the field, and two lengths. */
+/**
+ * The bytes that a YCSB value needs in addition to the contents of its single field: the field's
+ * name and two lengths.
+ */
 const VALUE_OVERHEAD_BYTES = 8;
 
-/** Workloads that YCSB does not have. All keys are equally likely. */
+/** Additional workloads that are not part of YCSB. They choose keys uniformly. */
 const uniformWorkloads: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   put: { readproportion: '0', updateproportion: '1' },
   get: { readproportion: '1', updateproportion: '0' },
   mixed: { readproportion: '0.5', updateproportion: '0.5' },
 };
 
-/** Loading is not measured. With more writes under way than usual each costs a fifth less. */
+/**
+ * The concurrency of the load phase. It is higher than that of the measured phases, because this
+ * makes each write about 20% cheaper.
+ */
 const LOAD_IN_FLIGHT = 1024;
 
 interface WorkloadTrialOptions {
-  /** The name of the measurements. */
+  /** The name under which the measurements are reported. */
   readonly name: string;
   readonly point: Point;
-  /** The duration of each measured phase. 0: only open the cluster. */
+  /** The duration of each measured phase, or 0 to measure only the cluster's startup. */
   readonly seconds: number;
-  /** The time before that to warm up. @default a fifth of `seconds`; for reads alone all of them */
+  /**
+   * The warm-up time before peak throughput is measured.
+   * @default a fifth of `seconds`, or all of `seconds` for the `get` workload
+   */
   readonly warmUpSeconds?: number;
-  /** The percentages of the peak rate at which to measure latency in an open loop. */
+  /** The percentages of peak throughput at which to measure latency in an open loop. */
   readonly loads: readonly number[];
-  /** Measures with this many keys first, and then adds those that the point has beyond them. */
+  /**
+   * If set, the trial first measures with this many keys, then loads the point's remaining keys and
+   * measures again.
+   */
   readonly fewerKeys?: number;
 }
 
@@ -49,7 +62,7 @@ function propertiesOf({ workload, keys, valueBytes }: Point): Properties {
       ? standardWorkloads.get(`workload${workload}`)!
       : Object.entries(uniform)),
     ['recordcount', String(keys)],
-    // The time limits the run, not the number of operations.
+    // The operation count is effectively unlimited, because each phase runs for a fixed time.
     ['operationcount', String(Number.MAX_SAFE_INTEGER)],
     ['fieldcount', '1'],
     ['fieldlength', String(Math.max(1, valueBytes - VALUE_OVERHEAD_BYTES))],
@@ -105,7 +118,7 @@ await runAsTrial(async (options: WorkloadTrialOptions) => {
   return measurements;
 });
 
-/** Writes the keys of a point that were not written before. */
+/** Loads the point's keys, skipping the first `loadedCount`, which are already stored. */
 async function load(point: Point, loadedCount: number, bucket: Bucket<Uint8Array>): Promise<void> {
   const properties = new Map([...propertiesOf(point), ['insertstart', `${loadedCount}`]]);
   const source = new CoreWorkload(resolveWorkload(properties), 1);

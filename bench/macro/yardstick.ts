@@ -1,6 +1,7 @@
 /**
- * Measures SQLite alone, with which the cluster is compared: better-sqlite3 on one thread, one copy, a write-ahead log,
- * and an fsync for each transaction of 256 upserts; then point gets, one at a time.
+ * Measures the plain SQLite baseline for the cluster benchmarks: better-sqlite3 in WAL mode on one
+ * thread, without replication. It measures upserts in fsynced transactions of 256, and then
+ * sequential point reads.
  */
 import { Latencies } from '../../lib/terminal/latencies.ts';
 import { round } from '../../lib/terminal/output.ts';
@@ -60,7 +61,8 @@ function measure(
   const get = repeat(seconds, (operation) => {
     const startMs = performance.now();
     read(operation);
-    // Measure only one read in 256: reading the clock takes half as long as a read.
+    // Only one read in 256 is timed, because reading the clock costs half as much as the read
+    // itself.
     const waitedMs = performance.now() - startMs;
     for (let index = operation + 1; index < operation + BATCH; index++) read(index);
     return waitedMs;
@@ -73,8 +75,9 @@ function measure(
 }
 
 /**
- * Calls `step` until the time is up, after a fifth of the time to warm up. Each call gets the number of its first operation,
- * performs {@link BATCH} operations, and returns a latency in milliseconds.
+ * Calls `step` repeatedly for `seconds` and returns the metrics, after a warm-up of a fifth of that
+ * time. Each call receives the number of its first operation, performs {@link BATCH} operations,
+ * and returns a latency in milliseconds.
  */
 function repeat(seconds: number, step: (operation: number) => number): Measurement['figures'] {
   let operation = 0;

@@ -1,4 +1,7 @@
-/** From which length on does a call into native code beat a loop over the characters? */
+/**
+ * A microbenchmark that finds the string length at which a native `Buffer` call becomes faster than
+ * a JavaScript loop over the characters.
+ */
 import { readBinaryString, writeBinaryString } from '../../lib/core/base/bytes.ts';
 import { measure, repeat } from './harness.ts';
 

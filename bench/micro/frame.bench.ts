@@ -1,4 +1,4 @@
-/** What does it cost to pack a message into a frame and to read it again? */
+/** A microbenchmark of encoding messages into a frame and decoding them again. */
 import type { PartitionId, RecordKey, RequestId } from '../../lib/core/base/address.ts';
 import { nodeAddress } from '../../lib/core/base/address.ts';
 import { FrameBuilder, FrameReader } from '../../lib/core/protocol/frame.ts';

@@ -1,18 +1,19 @@
 /**
- * The harness of the micro benchmarks. Each file answers one question by timing some named steps. `npm run bench -- micro`
- * runs all files. With `--smoke` each step runs only a few times, which shows that it still works.
+ * The microbenchmark harness. Each `*.bench.ts` file times a few named steps, and `npm run bench --
+ * micro` runs all of the files. With `--smoke`, each step runs only a few times to check that it
+ * still works.
  */
 import { Bench } from 'tinybench';
 
-/** Keeps the results of steps, so that the compiler cannot optimize a step away. */
+/** Stores each step's result, so that the JIT cannot eliminate the step as dead code. */
 export const sink: { value: unknown } = { value: null };
 
 const isSmoke = process.argv.includes('--smoke');
 
 /**
- * Times each step and prints nanoseconds per call. @param callsPerStep How many calls one step makes.
- *
- * @returns the medians, in the order of the steps
+ * Times each step and prints its latency in nanoseconds per call.
+ * @param callsPerStep The number of calls that one step makes.
+ * @returns the median of each step, in order
  */
 export async function measure(
   question: string,
@@ -42,7 +43,7 @@ export async function measure(
   return rows.map((row) => row['median ns']);
 }
 
-/** Repeats a step, so that the cost of the timer counts less. @returns the last result */
+/** Repeats a step to amortize the timer's overhead, and returns the last result. */
 export function repeat(count: number, step: () => unknown): unknown {
   let last: unknown;
   for (let done = 0; done < count; done++) last = step();

@@ -1,4 +1,7 @@
-/** What do hash trees cost: a digest, a put that changes them, a scan that builds them, an answer to a question? */
+/**
+ * A microbenchmark of the Merkle trees for anti-entropy: hashing a record, updating a tree on a
+ * put, building trees from a scan, and comparing trees.
+ */
 import { RangeTrees } from '../../actors/replica/range-trees.ts';
 import { nodeAddress, type PartitionId, type RecordKey } from '../../lib/core/base/address.ts';
 import { createHashSeed, hashEntry } from '../../lib/core/base/hash.ts';

@@ -1,4 +1,7 @@
-/** What does hashing a key cost, what does the second half of the hash add, and what would Node.js's own functions take? */
+/**
+ * A microbenchmark of key hashing. It compares the high half of the hash, the full hash, and the
+ * CRC-32 and MD5 functions of Node.js.
+ */
 import crypto from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { createHashSeed, hashKey, hashKeyHigh, hashString } from '../../lib/core/base/hash.ts';

@@ -1,4 +1,4 @@
-/** Runs every micro benchmark of this folder, one after the other. */
+/** Runs all microbenchmarks in this directory sequentially. */
 import fs from 'node:fs';
 import { Command } from 'commander';
 import { readArguments } from '../harness/command.ts';

@@ -1,6 +1,7 @@
 /**
- * What does the oracle cost per operation? A history of gets (60 %) and puts: sessions read a key and mostly write it back;
- * one put in ten has no context and leaves siblings until the next.
+ * A microbenchmark of the simulator's consistency oracle, per checked operation. The history has
+ * 60% gets and 40% puts: a session reads a key and usually writes it back. One put in ten has no
+ * context, so it leaves siblings until the next put.
  */
 
 import { Prng } from '../../lib/core/base/prng.ts';
@@ -19,12 +20,18 @@ const KEY_COUNT = 20;
 const SESSION_COUNT = 10;
 const VALUE_SIZE = 100;
 
-/** An operation, with what the store answers. A put is based on what its session read just before, or on nothing. */
+/**
+ * A get or put in the history, with the version set that the store returns. A put uses the context
+ * of its session's last read, or none if it is blind.
+ */
 interface Operation {
   readonly session: number;
   readonly key: string;
   readonly set: VersionSet;
-  /** `place` is that of the new sibling. */
+  /**
+   * The details of a put, or `null` for a get. The numeric field is the new sibling's index in
+   * `set.siblings`.
+   */
   readonly put: {
     readonly value: Uint8Array;
     readonly isBlind: boolean;
@@ -34,7 +41,7 @@ interface Operation {
 
 interface Session {
   key: string;
-  /** The version that the session has read and not written back yet. */
+  /** The version set that the session has read but not yet written back. */
   read: VersionSet | null;
 }
 
@@ -73,7 +80,7 @@ class Workload {
       sibling,
     );
     const place = updated.siblings.findIndex((other) => other.value === value);
-    // A replica's bytes are its own.
+    // The values are copied because a real replica does not share buffers with the writer.
     const siblings = updated.siblings.map((other) => ({ ...other, value: other.value!.slice() }));
     const set = { ...updated, siblings };
     sets.set(key, set);
@@ -81,7 +88,10 @@ class Workload {
   }
 }
 
-/** Tells the oracle all that the engine does: both ends of each operation, and each record that was committed. */
+/**
+ * Reports operations to the oracle as the simulator does: the start and end of each operation, and
+ * every committed record.
+ */
 class Judge {
   readonly oracle = new Oracle({
     lastWriterWins: false,

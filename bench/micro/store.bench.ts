@@ -1,6 +1,6 @@
 /**
- * What do the store's parts cost: journal and commit by the size of a turn, a get from the buffer and from the table, and the
- * high-water mark?
+ * A microbenchmark of a node's store. It measures puts with their write-ahead log commit at several
+ * batch sizes, and gets from the write buffer and from the SQLite table.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -37,7 +37,7 @@ function open(name: string, durability: Durability): NodeStore {
   });
 }
 
-/** Puts `count` records as one turn would, and commits. */
+/** Puts `count` records and commits them together, as one turn of a node does. */
 function turn(store: NodeStore, count: number): void {
   for (let done = 0; done < count; done++) {
     const index = cursor++ % KEY_COUNT;

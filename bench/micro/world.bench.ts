@@ -1,6 +1,7 @@
 /**
- * What do a message and an idle second of a simulated world cost? The world alone, without oracle and invariants: sessions
- * in a closed loop, half reads and half writes.
+ * A microbenchmark of the simulator without its oracle and invariant checks. It measures the cost
+ * of one message under a closed loop of half reads and half writes, and the cost of one idle
+ * simulated second.
  */
 import { bucketPrefix, recordKey } from '../../lib/core/base/address.ts';
 import { partitionOf } from '../../lib/core/ring/ring.ts';
@@ -15,7 +16,10 @@ const prefix = bucketPrefix('b');
 const keys = Array.from({ length: KEY_COUNT }, (_, index) => recordKey(prefix, `k${index}`));
 const value = new Uint8Array(100);
 
-/** Five nodes on two threads, links of 1 ms and 5 ms of exponential jitter, half reads and half writes. */
+/**
+ * Creates a simulated cluster under load, with five nodes on two threads. Its links have 1 ms of
+ * latency and 5 ms of exponential jitter.
+ */
 function openBusyWorld(): World {
   const world = new World({ seed: 1, nodes: 5, threads: 2 });
   const jitterDistribution = 'exponential';
@@ -25,7 +29,10 @@ function openBusyWorld(): World {
   return world;
 }
 
-/** Reads, writes, and goes on with the next key. */
+/**
+ * Runs one session's closed loop, which alternates between gets and puts and moves to another key
+ * after each request.
+ */
 function work(world: World, index: number): void {
   const [client] = world.clients;
   const key = keys[index % KEY_COUNT]!;
@@ -49,7 +56,9 @@ function carry(count: number): void {
   busy.runUntil(Number.MAX_SAFE_INTEGER, () => busy.messageCount >= end);
 }
 
-/** The time for one message. `npm run bench` shows it as a rate. */
+/**
+ * The median time to simulate one message, which `npm run bench` reports as messages per second.
+ */
 export const [messageNanos] = await measure(
   'Delivering and handling one message between simulated nodes',
   { message: () => carry(MESSAGES_PER_STEP) },

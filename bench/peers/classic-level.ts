@@ -1,4 +1,7 @@
-/** classic-level: LevelDB in this process. It answers a write when the operating system has it, before a sync. */
+/**
+ * Benchmarks classic-level, an in-process LevelDB. It acknowledges a write once the operating
+ * system has it, without an fsync.
+ */
 import os from 'node:os';
 import path from 'node:path';
 import { createDataset } from '../harness/dataset.ts';

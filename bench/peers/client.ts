@@ -1,6 +1,7 @@
 /**
- * Measures any store in the same way: writes all keys, then measures puts, then gets, with the same keys and values in a
- * closed loop. The file of each store connects its client to this one.
+ * The common benchmark driver for other stores. It loads all keys, and then measures puts and gets
+ * in a closed loop with the same data set for every store. Each store's file adapts its client
+ * library to the {@link Client} interface.
  */
 import { type Dataset, indexAt, valueAt } from '../harness/dataset.ts';
 import type { Measurement, Settings } from '../harness/measurement.ts';
@@ -14,7 +15,7 @@ import {
 } from '../harness/phase.ts';
 import { untilItWorks } from './servers.ts';
 
-/** The greatest batch that DynamoDB accepts. */
+/** The batch size for loading, which is the maximum that DynamoDB accepts. */
 const BATCH = 25;
 
 /** The options that the trials of all stores share. */
@@ -24,23 +25,29 @@ export interface PeerOptions {
   readonly seconds: number;
 }
 
-/** A store with a data set. Operations are known by their numbers. */
+/**
+ * A benchmark client for one store and data set. An operation's number determines its key and
+ * value.
+ */
 export interface Client {
   /** Writes every key once. */
   load(): Promise<unknown>;
-  /** Performs the write with this number. Settles when the store has answered. */
+  /** Performs the write with the given operation number, and settles when the store responds. */
   put(operation: number): Promise<unknown>;
-  /** Performs the read with this number. Fails if the key is missing. */
+  /** Performs the read with the given operation number, and rejects if the key is missing. */
   get(operation: number): Promise<unknown>;
 }
 
 type Value = Uint8Array | null | undefined;
 
-/** A store with one value for each key. */
+/** The minimal key-value interface that each store's adapter implements. */
 interface KeyValueStore<Key> {
   put(key: Key, value: Buffer): unknown;
   get(key: Key): Value | Promise<Value>;
-  /** Speeds up loading, for stores that would take minutes. */
+  /**
+   * Writes a batch of entries. Stores that would take minutes to load key by key implement this
+   * method.
+   */
   putMany?(entries: readonly Entry<Key>[]): Promise<unknown>;
 }
 
@@ -49,7 +56,10 @@ export interface Entry<Key> {
   readonly value: Buffer;
 }
 
-/** Creates a client. @param keys The keys of the data set, in the type that the store takes. */
+/**
+ * Creates a benchmark client for a store.
+ * @param keys The keys of the data set, converted to the store's key type.
+ */
 export function clientOf<Key>(
   dataset: Dataset,
   keys: readonly Key[],
@@ -78,24 +88,27 @@ export function clientOf<Key>(
   };
 }
 
-/** Performs the writes 0 to `count - 1` of a load, and repeats those that fail. */
+/**
+ * Calls `write` for the indexes 0 to `count - 1` with bounded concurrency, and retries failed
+ * writes.
+ */
 async function loadEach(count: number, write: (index: number) => Promise<unknown>): Promise<void> {
   await performAll(numbers(0, count), async (index) => {
     await untilItWorks(() => write(index));
   });
 }
 
-/** The keys as buffers. */
+/** Returns the data set's keys as buffers. */
 export function bufferKeysOf({ keys }: Dataset): Buffer[] {
   return keys.map(bufferOf);
 }
 
-/** A buffer with the same memory. Nothing is copied. */
+/** Wraps a byte array in a `Buffer` without copying it. */
 function bufferOf({ buffer, byteOffset, length }: Uint8Array): Buffer {
   return Buffer.from(buffer, byteOffset, length);
 }
 
-/** The keys as text. */
+/** Returns the data set's keys as base64url strings. */
 export function textKeysOf({ keys }: Dataset): string[] {
   return keys.map((key) => bufferOf(key).toString('base64url'));
 }
@@ -110,15 +123,14 @@ interface MeasureOptions {
   /** The duration of each workload. */
   readonly seconds: number;
   readonly workloads?: readonly ('put' | 'get')[];
-  /** The servers of the store. Their processor time counts too. */
+  /** The process IDs of the store's servers, whose CPU time is included in the result. */
   readonly pids?: readonly number[];
 }
 
 /**
- * Loads the store and measures the workloads, one after the other: writes at once and again when the process has warmed
- * up, as for Ringlet.
- *
- * @throws if every operation of one fails
+ * Loads the store and measures each workload in turn. As for Ringlet, writes are measured both
+ * before and after JIT warm-up.
+ * @throws if every operation of a workload fails
  */
 export async function measure({
   client,

@@ -1,4 +1,7 @@
-/** dynalite, an emulator of DynamoDB: one process with a LevelDB file, the client of the AWS SDK, consistent reads. */
+/**
+ * Benchmarks dynalite, a single-process DynamoDB emulator on LevelDB, through the AWS SDK with
+ * strongly consistent reads.
+ */
 import http from 'node:http';
 import os from 'node:os';
 import path from 'node:path';

@@ -1,6 +1,7 @@
 /**
- * DynamoDB's API over HTTP: `ringlet serve`, dynalite, or a server without a database. Requests are bytes that were made before, on
- * 64 connections, so that the server does nearly all of the work.
+ * Benchmarks the DynamoDB HTTP API of `ringlet serve`, dynalite or a baseline server without a
+ * database. Requests are serialized in advance and sent on 64 connections, so that the server does
+ * nearly all of the work.
  */
 import { createDataset, indexAt, valueAt } from '../harness/dataset.ts';
 import type { Measurement } from '../harness/measurement.ts';
@@ -51,7 +52,7 @@ await runAsTrial(async ({ keys, seconds, server }: HttpOptions) => {
   const gets = names.map((name) =>
     requestOf('GetItem', { TableName: TABLE, Key: { key: { S: name } } }),
   );
-  // The table may still be in creation.
+  // The first put is retried because the table may not be active yet.
   await untilItWorks(() => send(puts[0]!, '{}'));
   await performAll(numbers(0, keys), (index) => send(puts[index]!, '{}'), CONNECTION_COUNT);
   const measurements: Measurement[] = [];

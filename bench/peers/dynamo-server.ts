@@ -1,4 +1,7 @@
-/** Servers of DynamoDB's API, and connections to them. Requests are bytes, so that the server does nearly all of the work. */
+/**
+ * Starts DynamoDB-compatible servers and provides a minimal HTTP client for them. The client sends
+ * requests that were serialized in advance, so that the server does nearly all of the work.
+ */
 import { once } from 'node:events';
 import net from 'node:net';
 import os from 'node:os';
@@ -25,7 +28,7 @@ const programs: Record<DynamoServerName, (port: number) => readonly string[]> = 
   plain: (port) => [fileURLToPath(import.meta.resolve('./plain-http.ts')), String(port)],
 };
 
-/** Starts a server, which listens when this resolves. */
+/** Starts the named server, and resolves once it is listening. */
 export async function startDynamo(
   name: DynamoServerName,
 ): Promise<{ readonly pid: number; readonly port: number }> {
@@ -37,7 +40,10 @@ export async function startDynamo(
   return { pid, port };
 }
 
-/** A table whose items have a text as their key. @param indexes Attributes that have a global index each. */
+/**
+ * Builds a CreateTable request for a table with a string partition key.
+ * @param indexes The attributes that each get a global secondary index.
+ */
 export function createTableRequest(name: string, indexes: readonly string[] = []): Buffer {
   const keyOf = (key: string) => [{ AttributeName: key, KeyType: 'HASH' }];
   const indexOf = (key: string) => ({
@@ -74,7 +80,7 @@ export function requestOf(operation: string, body: object): Buffer {
   );
 }
 
-/** A connection that sends one request after the other. */
+/** A minimal HTTP/1.1 keep-alive connection with at most one request in flight. */
 export class Connection {
   private readonly socket: net.Socket;
   private received = '';
@@ -92,7 +98,10 @@ export class Connection {
     return once(this.socket, 'connect');
   }
 
-  /** @throws if the status is not 200 */
+  /**
+   * Sends a serialized request and returns the response body.
+   * @throws if the status is not 200
+   */
   send(request: Buffer): Promise<string> {
     return new Promise((resolve, reject) => {
       this.answer = resolve;

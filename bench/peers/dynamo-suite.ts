@@ -1,6 +1,7 @@
 /**
- * What test suites ask of a server of DynamoDB's API, one request after the other: tables that are made, filled and deleted, and items
- * in a table with two global indexes. Only the processor time of the server counts, with what it does in the background.
+ * Benchmarks a DynamoDB-compatible server with the sequential requests of a typical test suite. One
+ * workload creates, fills and deletes tables, and the other puts items into a table with two global
+ * secondary indexes. Only the server's CPU time is measured, including its background work.
  */
 import { once } from 'node:events';
 import net from 'node:net';
@@ -27,8 +28,9 @@ const ITEM_COUNT = 20;
 const PUT_COUNT = 1000;
 
 /**
- * For work in the background that follows. Ringlet removes the items of deleted tables after a minute, or when there are many: test
- * suites have ended by then, so that is not in the figures.
+ * The time to wait after a workload, so that the server's background work is included. Ringlet
+ * purges the items of deleted tables only after a minute or when there are many. A test suite has
+ * exited by then, so the purge is not measured.
  */
 const BACKGROUND_MS = 2000;
 
@@ -50,7 +52,10 @@ async function createTable(send: Send, name: string, indexes: readonly string[] 
   while (!(await send(request)).includes('"TableStatus":"ACTIVE"')) await setTimeout(1);
 }
 
-/** @param perform Called with the numbers 0 to `count - 1`, one after the other. */
+/**
+ * Measures the latency and the server's CPU time for `count` sequential operations.
+ * @param perform Called with the numbers 0 to `count - 1`, in order.
+ */
 async function measure(
   pid: number,
   { name, count }: { readonly name: string; readonly count: number },
@@ -81,7 +86,7 @@ async function measure(
   };
 }
 
-/** Reads what the process of `ringlet/testing` tells. */
+/** Reads the server port and startup time that the `ringlet/testing` process reports on `port`. */
 async function readStart(port: number): Promise<TestingStart> {
   const socket = net.connect(port, '127.0.0.1');
   await once(socket, 'connect');
@@ -91,7 +96,8 @@ async function readStart(port: number): Promise<TestingStart> {
 await runAsTrial(async ({ server }: SuiteOptions) => {
   const { pid, port } = await startDynamo(server);
   const start = server === 'testing' ? await readStart(port) : null;
-  // Servers end connections that are idle for as long as a measurement waits in the end.
+  // Each workload opens a new connection, because servers close idle connections during the wait
+  // that follows a workload.
   let connection = new Connection(start?.serverPort ?? port);
   const send: Send = (request) => connection.send(request);
   const tables = await measure(pid, { name: 'table', count: TABLE_COUNT }, async (number) => {

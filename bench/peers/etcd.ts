@@ -1,4 +1,7 @@
-/** etcd: three members, linearizable reads, one client that talks to the leader. */
+/**
+ * Benchmarks a three-member etcd cluster with linearizable reads, through one client that is
+ * connected to the leader.
+ */
 import os from 'node:os';
 import path from 'node:path';
 import { createDataset } from '../harness/dataset.ts';
@@ -29,9 +32,9 @@ interface EtcdModule {
 interface Member {
   readonly name: string;
   readonly port: number;
-  /** The address for clients. */
+  /** The URL on which the member serves clients. */
   readonly url: string;
-  /** The address for the other members. */
+  /** The URL on which the member communicates with the other members. */
   readonly peerUrl: string;
 }
 
@@ -45,7 +48,10 @@ async function createMembers(): Promise<Member[]> {
   }));
 }
 
-/** Starts all members at once, because a member does not listen before it has found others. */
+/**
+ * Starts all members concurrently, because a member does not listen for clients until it has found
+ * its peers.
+ */
 function startMembers(members: readonly Member[]): Promise<number[]> {
   const folder = os.tmpdir();
   const cluster = members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',');
@@ -62,7 +68,7 @@ function startMembers(members: readonly Member[]): Promise<number[]> {
   return Promise.all(members.map(start));
 }
 
-/** Connects to the leader. Other members would only pass requests on to it. */
+/** Connects to the leader, because a follower would only forward requests to it. */
 async function connectToLeader({ Etcd3 }: EtcdModule, members: readonly Member[]): Promise<Etcd> {
   for (const { url } of members) {
     const etcd = new Etcd3({ hosts: url });

@@ -1,4 +1,7 @@
-/** lmdb in this process. It answers a write when its transaction has committed, and syncs it soon after. */
+/**
+ * The benchmark client for in-process LMDB, which acknowledges a write when its transaction commits
+ * and fsyncs shortly afterward.
+ */
 import os from 'node:os';
 import path from 'node:path';
 import type { Dataset } from '../harness/dataset.ts';
@@ -14,7 +17,7 @@ interface LmdbModule {
   open(options: object): Database;
 }
 
-/** Opens a new database in the folder of the trial. */
+/** Opens a new LMDB database in the trial's temporary directory. */
 export async function openLmdb(
   dataset: Dataset,
 ): Promise<{ readonly client: Client; close(): Promise<void> }> {

@@ -1,4 +1,4 @@
-/** Measures lmdb. */
+/** Benchmarks puts and gets on LMDB. */
 import { createDataset } from '../harness/dataset.ts';
 import { runAsTrial } from '../harness/trial.ts';
 import { measure, type PeerOptions } from './client.ts';

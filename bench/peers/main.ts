@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- peers`: compares Ringlet with other stores. They take turns on the same machine, with the same keys,
- * values and number of operations under way. The figures are medians over the rounds.
+ * The benchmark `npm run bench -- peers`, which compares Ringlet with other stores. The stores run
+ * one at a time on the same machine, with the same keys, values and number of operations in flight.
+ * Results are medians across the rounds.
  */
 import os from 'node:os';
 import { Command, InvalidArgumentError, Option } from 'commander';
@@ -18,7 +19,10 @@ import { peers, ringlets, type Store } from './peers.ts';
 import { findAbsent } from './presence.ts';
 import { checkRatios, checkServe, checkTesting, ratiosOf, rowsOf, rowTable } from './report.ts';
 
-/** Fewer keys than in the standard suite: some stores would take minutes to load those, in every round. */
+/**
+ * The default key count is lower than in the standard suite, because some stores would otherwise
+ * take minutes to load in every round.
+ */
 const KEY_COUNT = 50_000;
 
 interface PeersArguments {
@@ -71,7 +75,7 @@ function parseArguments(): PeersArguments {
   return readArguments(command);
 }
 
-/** The error of a trial as one line. The output of its process may contain a stack. */
+/** Returns a one-line summary of a trial's error, whose message may contain a stack trace. */
 function reasonOf(error: unknown): string {
   const message = messageOf(error);
   return /^\w*Error\b.*$/m.exec(message)?.[0] ?? message;

@@ -1,4 +1,7 @@
-/** NATS JetStream KV: three servers, a bucket with three replicas in files, reads from any of them. */
+/**
+ * Benchmarks NATS JetStream KV on three servers. The bucket has three file-backed replicas, and any
+ * replica can serve reads.
+ */
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';

@@ -1,17 +1,18 @@
 /**
- * The stores that are compared with Ringlet: their copies and durability, what they need to run, and the configuration of
- * Ringlet that each is compared with, with the goals.
+ * The catalog of stores that are compared with Ringlet. It lists each store's replication,
+ * durability and prerequisites, the Ringlet configuration to compare it with, and the performance
+ * goals.
  */
 
 /** A store in one configuration. */
 export interface Store {
   readonly name: string;
-  /** The URL of the trial. */
+  /** The URL of the trial's script. */
   readonly file: string;
-  /** Options of the trial besides the number of keys and the seconds. */
+  /** Store-specific trial options, in addition to the key count and duration. */
   readonly options?: object;
   readonly copies: number;
-  /** What has happened to a write when the store answers it. */
+  /** A description of how durable a write is when the store acknowledges it. */
   readonly durability: string;
 }
 
@@ -158,17 +159,19 @@ const redisBenchmark: Store = {
   durability: 'in memory',
 };
 
-/** Always measured. */
+/** The Ringlet configurations that are measured regardless of `--peers`. */
 export const ringlets: readonly Store[] = [ringletFull, ringletNormal];
 
-/** A name for `--peers`: one store, or several configurations of it. */
+/** An entry that `--peers` can select: one store in one or more configurations. */
 export interface Peer {
   readonly stores: readonly Store[];
-  /** The server that it needs, and the Debian package with this server. */
+  /** The server executable that the peer needs, and the Debian package that provides it. */
   readonly server?: { readonly program: string; readonly debianPackage: string };
-  /** Ringlet is measured as a command, which must be built first. */
+  /**
+   * True if the comparison runs Ringlet from the built package, so the package must be built first.
+   */
   readonly isCommand?: true;
-  /** The npm packages that it needs, from `bench/peers`. */
+  /** The npm packages that the peer needs, which are installed in `bench/peers`. */
   readonly packages: readonly string[];
 }
 
@@ -205,12 +208,14 @@ export const peers: Readonly<Record<string, Peer>> = {
   },
 };
 
-/** A ratio: Ringlet's operations per second divided by those of another store. */
+/** A comparison of Ringlet's throughput with another store's throughput for one workload. */
 export interface Comparison {
   readonly workload: 'put' | 'get';
   readonly ringlet: RingletStore;
   readonly store: Store;
-  /** `null`: there is no goal. */
+  /**
+   * The minimum ratio of Ringlet's throughput to the other store's, or `null` if there is no goal.
+   */
   readonly goal: number | null;
 }
 
@@ -226,31 +231,36 @@ function compareBoth(
   };
 }
 
-/** Greatest values for `ringlet serve` itself, not compared with another store. */
+/**
+ * The goals for `ringlet serve`, as upper limits on its overhead compared with a plain HTTP server.
+ */
 export const serveLimits = {
   store: dynamoHttp,
-  /** Serves requests too, but has no database. */
+  /** The baseline server, which handles the same HTTP requests without a database. */
   plain: plainHttp,
-  /** Processor time of a GetItem beyond that of the plain server. */
+  /** The maximum CPU time per GetItem in excess of the plain server's. */
   getMicros: 40,
-  /** From the start of the process until the first table is there, beyond that of the plain server. */
+  /**
+   * The maximum time from process start until the first table exists, in excess of the plain
+   * server's.
+   */
   openMs: 200,
 } as const;
 
-/** The same for `ringlet/testing`. */
+/** The goals for `ringlet/testing`, as upper limits on its CPU time and startup time. */
 export const testingLimits = {
   store: testingSuite,
   other: dynaliteSuite,
-  /** Processor time of a workload, over that of the other store. */
+  /** The maximum CPU time of each workload relative to the other store. */
   cpuRatios: {
     table: { what: 'create, fill and delete a table of 20 items', atMost: 1.5 },
     'indexed-put': { what: 'put an item with two global indexes', atMost: 1.5 },
   },
-  /** From the import until the first table is there. */
+  /** The maximum time from importing the module until the first table exists. */
   openMs: 200,
 } as const;
 
-/** The comparisons, by the names of their ratios in JSON. */
+/** All throughput comparisons, keyed by the names of their ratios in the JSON output. */
 export const comparisons: Readonly<Record<string, Readonly<Record<string, Comparison>>>> = {
   etcd: compareBoth(etcd, 10, 10),
   redisWait: {

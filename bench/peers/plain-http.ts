@@ -1,6 +1,7 @@
 /**
- * What a server of DynamoDB's API costs without a database: `node:http`, JSON, a checksum, and a map of items. It knows only
- * the requests of `dynamo-http.ts`. Its argument is the port.
+ * A baseline server that shows the cost of the DynamoDB HTTP API without a database: `node:http`,
+ * JSON, a checksum and an in-memory map. It supports only the requests that `dynamo-http.ts` sends.
+ * Its argument is the port.
  */
 import { createServer } from 'node:http';
 import { crc32 } from 'node:zlib';

@@ -1,6 +1,7 @@
 /**
- * Finds out which peers can be measured on this machine. Their servers must be installed already. Missing clients are
- * installed: they are npm packages of `bench/peers`, and not of the project.
+ * Detects which of the other stores can be benchmarked on this machine. Their servers must already
+ * be installed. Missing client libraries are installed automatically in `bench/peers`, separately
+ * from the project's dependencies.
  */
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
@@ -10,7 +11,11 @@ import { findProgram, variableOf } from './servers.ts';
 
 const folder = fileURLToPath(new URL('.', import.meta.url));
 
-/** Why each of the given peers that cannot run here is absent. @param remark Called with what is done about it. */
+/**
+ * Installs missing client libraries, and returns the named peers that still cannot run, each with
+ * the reason.
+ * @param remark Called with a message for each installation and each skipped peer.
+ */
 export function findAbsent(
   names: readonly string[],
   remark: (line: string) => void,
@@ -45,14 +50,17 @@ function serverProblem({ server }: Peer): string | null {
   return `Cannot find ${program}. Run \`apt-get install ${debianPackage}\`, or set ${variable} to its path.`;
 }
 
-/** Whether the npm packages of a peer are installed. */
+/** Returns true if all npm packages of the named peer are installed. */
 export function hasClients(name: string): boolean {
   return peers[name]!.packages.every((client) =>
     fs.existsSync(`${folder}node_modules/${client}/package.json`),
   );
 }
 
-/** The output of npm goes to stderr. No package has to be built, so install scripts are disabled. */
+/**
+ * Installs the client libraries with `npm ci`, sending its output to stderr. Install scripts are
+ * disabled because no package needs a build.
+ */
 function installClients(): void {
   const parameters = ['ci', '--ignore-scripts', '--no-audit', '--no-fund'];
   spawnSync('npm', parameters, { cwd: folder, stdio: ['ignore', 2, 2] });

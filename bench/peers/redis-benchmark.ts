@@ -1,6 +1,6 @@
 /**
- * Redis's protocol, measured by redis-benchmark with 50 clients that send 16 commands at once: `ringlet serve`, or a Redis
- * with two replicas.
+ * Runs `redis-benchmark` against either `ringlet serve` or a Redis primary with two replicas. It
+ * uses 50 clients, each with a pipeline of 16 commands.
  */
 import { execFile } from 'node:child_process';
 import os from 'node:os';
@@ -14,10 +14,16 @@ interface BenchmarkOptions extends PeerOptions {
   readonly server: 'ringlet' | 'redis';
 }
 
-/** Commands of a first run, which says how many fit into the time. */
+/**
+ * The number of commands in a calibration run, which determines how many commands fit in the
+ * measured time.
+ */
 const TRY_COUNT = 50_000;
 
-/** Runs one command in a loop. @returns its line of figures */
+/**
+ * Runs `redis-benchmark` for one command, and returns the throughput and latencies from its CSV
+ * output.
+ */
 async function runBenchmark(port: number, command: string, count: number, keys: number) {
   const parameters = ['-p', String(port), '-c', '50', '-P', '16', '-d', '100', '--csv'];
   const { stdout } = await promisify(execFile)(findProgram('redis-benchmark')!, [

@@ -1,6 +1,7 @@
 /**
- * Redis. The variant `single` is one server. The others have a primary and two replicas, and a write waits for one replica.
- * Their names say how the append-only file is synced: `no` file, or `everysec`.
+ * Benchmarks Redis. The variant `single` is one server. The other variants have a primary and two
+ * replicas, and each write waits for one replica. The variant `no` has no append-only file, and
+ * `everysec` fsyncs that file every second.
  */
 import { createDataset } from '../harness/dataset.ts';
 import { runAsTrial } from '../harness/trial.ts';
@@ -20,7 +21,7 @@ interface Redis {
 interface Pipeline {
   set(key: string, value: Buffer): Pipeline;
   wait(replicaCount: number, timeoutMs: number): Pipeline;
-  /** The error and the reply of each command. */
+  /** Executes the pipeline, and returns the error and the reply of each command. */
   exec(): Promise<[Error | null, unknown][]>;
 }
 
@@ -40,8 +41,8 @@ interface Write {
 }
 
 /**
- * Answers a write when a replica has it. WAIT blocks the connection, so further writes are collected meanwhile and sent
- * together, with one WAIT for all of them.
+ * A writer that acknowledges a write once a Redis replica has it. WAIT blocks the connection, so
+ * writes that arrive during a WAIT are batched and share the next one.
  */
 class ReplicatedWriter {
   private readonly redis: Redis;
@@ -57,7 +58,7 @@ class ReplicatedWriter {
       this.waiting.push({ key, value, resolve, reject });
       if (this.isSending) return;
       this.isSending = true;
-      // Other writes of the same turn of the event loop are sent with this one.
+      // Sending is deferred so that other writes from the same event loop iteration join the batch.
       setImmediate(() => this.send());
     });
   }

@@ -1,4 +1,7 @@
-/** The report of `npm run bench -- peers`: rows with medians, ratios with goals, and tables of both. */
+/**
+ * Builds the report of `npm run bench -- peers`: the median results of each store, throughput
+ * ratios, goal checks and tables.
+ */
 import { formatCount, formatMs, formatTable, round } from '../../lib/terminal/output.ts';
 import { checkGoal, type GoalCheck } from '../harness/goals.ts';
 import { gatherRows, type Measurement, median } from '../harness/measurement.ts';
@@ -11,32 +14,40 @@ interface Latency {
   readonly p999Ms: number;
 }
 
-/** One workload of a store. */
+/** The results of one workload on one store. */
 interface Row extends Latency {
   readonly name: string;
   readonly workload: string;
-  /** True if the process had warmed up, false in its first seconds. */
+  /**
+   * True if the row was measured after JIT warm-up, or false if in the first seconds of the
+   * process.
+   */
   readonly isSteady: boolean;
-  /** The median of the rounds. */
+  /** The median throughput across the rounds. */
   readonly opsPerSecond: number;
   readonly min: number;
   readonly max: number;
-  /** The processor time of the client and all servers. `null`: the system does not report it. */
+  /** The CPU time per operation of the client and all servers, or `null` if it is unavailable. */
   readonly cpuMicrosPerOp: number | null;
-  /** From the start of a server until it has a table. `null`: it was not measured. */
+  /**
+   * The time from a server's start until its first table exists, or `null` if it was not measured.
+   */
   readonly openMs: number | null;
   readonly copies: number;
   readonly durability: string;
   /** The number of failed operations in all rounds. */
   readonly failedCount: number;
-  /** The number of rounds without a failed trial. */
+  /** The number of rounds in which the trial succeeded. */
   readonly rounds: number;
 }
 
-/** Ratios by peer and workload. `null`: not measured. */
+/** Ringlet's throughput ratios by peer and workload. A ratio is `null` if it was not measured. */
 type Ratios = Readonly<Record<string, Readonly<Record<string, number | null>> | null>>;
 
-/** The rows of a store. @param measurements The measurements of all rounds. */
+/**
+ * Aggregates a store's measurements into report rows.
+ * @param measurements The measurements of all rounds.
+ */
 export function rowsOf(
   { name, copies, durability }: Store,
   measurements: readonly Measurement[],
@@ -52,7 +63,8 @@ export function rowsOf(
     const latency = (percentile: keyof Latency) => round(median(latencies[percentile]!), 3);
     return {
       name,
-      // The trials of Ringlet and SQLite say `cluster put`, others just `put`.
+      // The workload is the last word of the name, because Ringlet's and SQLite's trials add a
+      // prefix, as in `cluster put`.
       workload: row.name.split(' ').at(-1)!,
       isSteady: row.settings.state === STEADY.state,
       opsPerSecond: Math.round(median(rates)),
@@ -71,7 +83,10 @@ export function rowsOf(
   });
 }
 
-/** @param isSteady Take the rates of processes that had warmed up, which only writes have. */
+/**
+ * Computes the throughput ratios of all comparisons.
+ * @param isSteady True to use the results after JIT warm-up, which exist only for writes.
+ */
 export function ratiosOf(rows: readonly Row[], isSteady: boolean): Ratios {
   const some = rows.filter((row) => row.isSteady === isSteady);
   const ratios = Object.entries(comparisons).map(([peer, parts]) => {
@@ -90,7 +105,10 @@ function ratioOf({ workload, ringlet, store }: Comparison, rows: readonly Row[])
   return own === undefined || other === undefined ? null : round(own / other, 3);
 }
 
-/** Compares ratios with their goals: writes in the first seconds and warmed up. What is absent was not measured. */
+/**
+ * Checks the throughput ratios against their goals. Writes are checked both before and after JIT
+ * warm-up, and a missing ratio is reported as not measured.
+ */
 export function checkRatios(ratio: Ratios, steady: Ratios): GoalCheck[] {
   return Object.entries(comparisons).flatMap(([peer, parts]) =>
     Object.entries(parts).flatMap(([part, { workload, ringlet, store, goal }]) => {
@@ -111,7 +129,7 @@ export function checkRatios(ratio: Ratios, steady: Ratios): GoalCheck[] {
   );
 }
 
-/** Compares what `ringlet serve` takes with its limits. */
+/** Checks the CPU time and startup time of `ringlet serve` against their goals. */
 export function checkServe(rows: readonly Row[]): GoalCheck[] {
   const { store, plain, getMicros, openMs } = serveLimits;
   const rowOf = ({ name }: Store) =>
@@ -136,7 +154,7 @@ function openMsOf(row: Row | undefined): number {
   return row?.openMs ?? Number.NaN;
 }
 
-/** Compares what `ringlet/testing` takes with its limits. */
+/** Checks the CPU time and startup time of `ringlet/testing` against their goals. */
 export function checkTesting(rows: readonly Row[]): GoalCheck[] {
   const { store, other, cpuRatios, openMs } = testingLimits;
   const rowOf = ({ name }: Store, workload: string) =>
@@ -157,7 +175,7 @@ export function checkTesting(rows: readonly Row[]): GoalCheck[] {
   ];
 }
 
-/** The rows as a table. */
+/** Formats the rows as the lines of a text table. */
 export function rowTable(rows: readonly Row[]): string[] {
   const head = [
     'store',
@@ -177,12 +195,15 @@ export function rowTable(rows: readonly Row[]): string[] {
     row.cpuMicrosPerOp?.toFixed(1) ?? '?',
     String(row.copies),
   ]);
-  // `formatTable` would align the last column to the right, but it is text.
+  // The durability column is appended separately, because `formatTable` would right-align its text.
   const durabilities = ['an acknowledged write is', ...rows.map(({ durability }) => durability)];
   return formatTable([head, ...lines]).map((line, index) => `${line}  ${durabilities[index]}`);
 }
 
-/** Reads of a store in the caller's thread take microseconds, which would round to 0.00. */
+/**
+ * Formats a latency in milliseconds. In-process reads take microseconds, so they are shown as
+ * `<0.01` instead of 0.00.
+ */
 function formatLatency(ms: number): string {
   return ms < 0.01 ? '<0.01' : formatMs(ms);
 }

@@ -1,7 +1,8 @@
 /**
- * Runs servers of other projects for the time of one trial, on free ports of the loopback interface.
+ * Runs server processes for the duration of one trial, on free ports of the loopback interface.
  *
- * Invariant: the servers end when this process ends, unless it is killed with SIGKILL.
+ * Invariant: the servers are killed when this process exits, unless this process is killed with
+ * SIGKILL.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,17 +14,26 @@ import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 
-/** The command `ringlet` of the built package, as users have it. The sources start slower. */
+/**
+ * The path of the `ringlet` command in the built package. Benchmarks use the build because the
+ * sources start more slowly.
+ */
 export const ringletCommand = fileURLToPath(new URL('../../dist/lib/cli/main.js', import.meta.url));
 
 const HOST = '127.0.0.1';
 const START_MS_MAX = 60_000;
-/** Short, because it is part of how long a server takes to start. */
+/** The retry delay is short, because it adds to a server's measured startup time. */
 const RETRY_MS = 5;
-/** Without a listener for these signals the process would end without an `exit` event, and its servers would go on. */
+/**
+ * These signals need a listener. Without one, the process would terminate without an `exit` event
+ * and leave its servers running.
+ */
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
-/** Starts a program and waits until it listens on the port. If the program ends early, this process fails. */
+/**
+ * Starts a server, waits until it listens on the port, and returns its process ID. If the server
+ * exits early, this process fails.
+ */
 export async function startServer(
   program: string,
   parameters: readonly string[],
@@ -51,7 +61,10 @@ export async function startServer(
   return server.pid!;
 }
 
-/** Starts a Redis on the first port and a replica of it on each further one. @returns the process ids */
+/**
+ * Starts a Redis primary on the first port and a replica on each other port, and returns their
+ * process IDs.
+ */
 export async function startRedis(ports: readonly number[], appendFsync: string): Promise<number[]> {
   const pids: number[] = [];
   for (const port of ports) {
@@ -72,7 +85,7 @@ async function connect(port: number): Promise<void> {
   socket.destroy();
 }
 
-/** Finds unused ports. */
+/** Returns `count` unused TCP ports on the loopback interface. */
 export async function freePorts(count: number): Promise<number[]> {
   const holders = Array.from({ length: count }, () => net.createServer().listen(0, HOST));
   await Promise.all(holders.map((holder) => once(holder, 'listening')));
@@ -81,7 +94,10 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-/** Repeats an attempt that fails, as many do while servers start. @throws the error of the attempt after a minute */
+/**
+ * Retries `attempt` until it succeeds, typically while a server is starting.
+ * @throws the last error if it still fails after one minute
+ */
 export async function untilItWorks<T>(attempt: () => Promise<T>): Promise<T> {
   const endMs = performance.now() + START_MS_MAX;
   for (;;) {
@@ -94,15 +110,21 @@ export async function untilItWorks<T>(attempt: () => Promise<T>): Promise<T> {
   }
 }
 
-/** The environment variable for the path of a program: `REDIS_SERVER` for `redis-server`. */
+/**
+ * Returns the name of the environment variable that overrides a program's path, such as
+ * `REDIS_SERVER` for `redis-server`.
+ */
 export function variableOf(program: string): string {
   return program.toUpperCase().replaceAll('-', '_');
 }
 
-/** The path of a program, from its variable or from the PATH. `null`: there is none that can be run. */
+/**
+ * Finds a program through its environment variable or the PATH. Returns its path, or `null` if
+ * there is no such executable.
+ */
 export function findProgram(program: string): string | null {
   const named = process.env[variableOf(program)];
-  // Debian installs some servers in a folder that is only on the PATH of root.
+  // Debian installs some servers in `/usr/sbin`, which is only on root's PATH.
   const folders = [...(process.env.PATH ?? '').split(path.delimiter), '/usr/sbin'];
   const files =
     named === undefined ? folders.map((folder) => path.resolve(folder, program)) : [named];

@@ -1,6 +1,7 @@
 /**
- * A process that loads `ringlet/testing`, as tests do, and makes a table. Its arguments are a port, and the module's file. Who connects
- * to the port is told {@link TestingStart}.
+ * A child process that imports `ringlet/testing` as a test would, and creates a table. Its
+ * arguments are a port and the path of the module. It sends a {@link TestingStart} as JSON to every
+ * client that connects to that port.
  */
 import net from 'node:net';
 import { Connection, createTableRequest } from './dynamo-server.ts';
@@ -18,8 +19,8 @@ net
   .listen(Number(port), '127.0.0.1');
 
 export interface TestingStart {
-  /** The port of DynamoDB's API. */
+  /** The port on which the DynamoDB API is served. */
   readonly serverPort: number;
-  /** From the import until the table was there. */
+  /** The time from importing the module until the first table existed. */
   readonly openMs: number;
 }

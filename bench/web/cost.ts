@@ -1,4 +1,7 @@
-/** Measures the processor time of a web server's request, over all threads of the servers. Their visitors do not count. */
+/**
+ * Measures a web server's CPU time per request, summed over all threads of all server processes.
+ * The load generator's CPU time is excluded.
+ */
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import http from 'node:http';
@@ -14,7 +17,7 @@ import type { ShopSetup } from './shops.ts';
 
 export interface WebOptions extends Omit<ShopSetup, 'isShared'> {
   readonly processes: number;
-  /** The requests that are measured. Twice as many come before them, while Node.js compiles. */
+  /** The number of measured requests. Twice as many are sent first to warm up the JIT. */
   readonly requests: number;
 }
 
@@ -54,7 +57,8 @@ await runAsTrial(async ({ processes, requests, ...setup }: WebOptions): Promise<
 });
 
 async function request(port: number, number: number): Promise<void> {
-  // Each visitor comes to each of two servers.
+  // The visitor IDs shift by one in each pass, so that every visitor reaches both servers when
+  // there are two.
   const headers = {
     cookie: `visitor ${(number + Math.floor(number / VISITOR_COUNT)) % VISITOR_COUNT}`,
   };

@@ -1,4 +1,7 @@
-/** The cost of a web server's request beside the same server on SQLite, as parts of the standard suite; and the goals. */
+/**
+ * The parts and goals of the standard suite that compare a web server's CPU time per request on
+ * Ringlet and on SQLite.
+ */
 import { round } from '../../lib/terminal/output.ts';
 import type { Goal } from '../harness/goals.ts';
 import type { MetricName, Settings } from '../harness/measurement.ts';
@@ -16,14 +19,18 @@ const cases = [
 
 type Case = (typeof cases)[number];
 
-/** The processor time of a request over that on SQLite. */
+/** The CPU time per web request relative to SQLite, for each configuration. */
 export type WebSummary = Readonly<Record<Case['name'], number>>;
 
 function describe({ durability, processes }: Case): string {
   return `durability ${durability}${processes > 1 ? ', two processes' : ''}`;
 }
 
-/** @param isBuilt True to measure the built package, false for the sources. */
+/**
+ * Returns the web server benchmarks, with a SQLite trial and a cluster trial for each
+ * configuration.
+ * @param isBuilt True to measure the built package, false for the sources.
+ */
 export function webParts(
   scaled: (count: number) => number,
   isBuilt: boolean,
@@ -39,7 +46,10 @@ export function webParts(
   );
 }
 
-/** @param value Looks up the median of a figure. */
+/**
+ * Summarizes the results of the web server benchmarks.
+ * @param value Looks up the median of a metric.
+ */
 export function summarizeWeb(
   value: (name: string, metric: MetricName, settings?: Settings) => number,
 ): WebSummary {

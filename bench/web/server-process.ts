@@ -1,4 +1,7 @@
-/** A web server that carries out the orders of its trial and answers each. Argument: a `ShopSetup` as JSON. */
+/**
+ * A child process of the web benchmark. It runs the HTTP server and responds to each command from
+ * the trial. Its argument is a `ShopSetup` as JSON.
+ */
 import { once } from 'node:events';
 import http from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -6,7 +9,7 @@ import { openShop } from './shops.ts';
 
 export interface ServerState {
   readonly port: number;
-  /** Since its start, over all threads. */
+  /** The CPU time of all threads since the process started. */
   readonly cpuMicros: number;
 }
 

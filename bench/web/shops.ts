@@ -1,4 +1,7 @@
-/** The work behind a request of a web shop, in maps and in SQLite: two reads and three changes, each by itself. */
+/**
+ * The request handler of the benchmark's web shop, on either Ringlet maps or SQLite. Each request
+ * performs two reads and three writes as separate operations.
+ */
 import os from 'node:os';
 import path from 'node:path';
 import { importPackage } from '../macro/package.ts';
@@ -17,7 +20,7 @@ interface Session {
   readonly seenMs: number;
 }
 
-/** A map, or a part of SQLite's table. */
+/** A key-value collection, backed by a Ringlet map or by a key prefix in the SQLite table. */
 interface Values<T> {
   get(key: string): T | undefined | Promise<T | undefined>;
   set(key: string, value: T): unknown;
@@ -30,7 +33,7 @@ interface Store {
 }
 
 export interface Shop {
-  /** Puts a product into a visitor's cart. @returns the answer's text */
+  /** Adds a product to a visitor's cart and returns the response body. */
   visit(visitor: string, product: string): Promise<string>;
   close(): unknown;
 }
@@ -65,7 +68,7 @@ async function openCluster({ durability, isBuilt, isShared }: ShopSetup): Promis
   return { values: (name, ttlMs) => cluster.map(name, { ttlMs }), close: () => cluster.close() };
 }
 
-/** Its values never end, which spares it some work. */
+/** Opens the SQLite store. It ignores TTLs, so it does slightly less work than the cluster. */
 function openSqlite({ durability }: ShopSetup): Store {
   const { db, select, upsert } = openSqliteTable(durability === 'full' ? 'FULL' : 'NORMAL');
   const values = <T>(name: string): Values<T> => {
