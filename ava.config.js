@@ -1,14 +1,17 @@
-/** The test runner's settings. `full.config.js` changes some of them for a run of all tests. */
+/**
+ * The base configuration for AVA, which runs individual test files. `test/full.config.js` extends
+ * it for runs of the whole suite.
+ */
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 
-/** All tests together never have this many bytes in files at the same time. */
+/** An upper bound on the total size of the tests' temporary files at any one time. */
 const FILES_BYTES_MAX = 4 * 1024 ** 3;
 
 /**
- * The folder for the files of tests. It is in memory if the system has enough room there, so that
- * tests do not wait for a disk.
+ * Returns the directory for the tests' temporary files. It prefers the RAM-backed `/dev/shm` if
+ * that has enough free space, so that tests do not wait for disk I/O.
  */
 function temporaryFolder() {
   const folder = '/dev/shm';
@@ -21,14 +24,14 @@ export default {
   extensions: ['ts'],
   files: ['test/**/*.test.ts', '!test/together/**', '!test/bench.test.ts'],
   workerThreads: false,
-  // Some test files only wait for processes that they have started. One more file than there are
+  // Some test files mostly wait for their child processes, so running one more file than there are
   // cores keeps all cores busy.
   concurrency: os.availableParallelism() + 1,
   timeout: '4m',
   environmentVariables: {
     TMPDIR: temporaryFolder(),
-    // Each test file runs in a process of its own, and many start further processes. With this
-    // cache each source file is compiled only once.
+    // Each test file runs in its own process, and many spawn more processes. The compile cache lets
+    // them all share the compiled source files.
     NODE_COMPILE_CACHE: path.join(import.meta.dirname, 'node_modules/.cache/compile'),
   },
 };

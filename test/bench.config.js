@@ -1,6 +1,6 @@
 /**
- * The test runner's settings for `npm run test:bench`, which checks that every benchmark still
- * runs. That takes long and seldom finds anything, so it is not part of `npm test`.
+ * The AVA configuration for `npm run test:bench`, which checks that every benchmark still runs.
+ * That check is slow and rarely fails, so it is not part of `npm test`.
  */
 import config from '../ava.config.js';
 

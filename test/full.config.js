@@ -1,7 +1,8 @@
 /**
- * The AVA settings for `npm run test:full`, and the function that also builds those of the quick
- * tier. Most test files of a directory share one process, because starting a process takes longer
- * than they do. `ava.config.js` has the settings for running single files.
+ * The AVA configuration for `npm run test:full`, and the function that also builds the
+ * configuration of the quick tier. Most test files of a directory share one process, because
+ * starting a process takes longer than their tests do. `ava.config.js` is the configuration for
+ * running individual files.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -11,7 +12,10 @@ import config from '../ava.config.js';
 import { reportWantingAtExit } from './helpers/runner/wanting.ts';
 import { bundle } from './together/quick-modules.js';
 
-/** The directories that the files in `test/together/` name. Each of those files loads tests into one process. */
+/**
+ * The directories whose tests share processes. Each test file in `test/together/` loads some of
+ * these directories into one process.
+ */
 const folders = fs
   .readdirSync('test/together')
   .filter((name) => name.endsWith('.test.ts'))
@@ -54,7 +58,10 @@ function bundleThread() {
 
 const loader = path.join(import.meta.dirname, 'together/quick-modules.js');
 
-/** The longest files start first. */
+/**
+ * The slowest test files, in descending order of duration. They start first to shorten the whole
+ * run.
+ */
 const longest = 'cli unit nodes programs serve requests files sim shared try property stores'.split(
   ' ',
 );
@@ -64,7 +71,7 @@ function rankOf(file) {
   return rank >= 0 && /together|\btry\./.test(file) ? rank : longest.length;
 }
 
-/** Returns the settings for a run of all test files except `excluded`. */
+/** Returns the AVA configuration for a run of all test files except `excluded`. */
 export function configWithout(excluded) {
   bundleThread();
   const ignored = ['test/bench.test.ts', ...together, ...excluded];
@@ -76,7 +83,8 @@ export function configWithout(excluded) {
       ...config.environmentVariables,
       ...reportWantingAtExit(),
       RINGLET_TOGETHER: together.filter((file) => !excluded.includes(file)).join(),
-      // With `--import`, worker threads would not start in a program that is passed with `--eval`.
+      // The loader uses `--require`, because `--import` would prevent worker threads from starting
+      // in programs that are run with `--eval`.
       NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ''} --require ${JSON.stringify(loader)}`,
     },
   };

@@ -1,8 +1,10 @@
 /**
- * Loads test files into this process, as `full.config.js` lists them. Their tests run one after the other, so
- * that none waits for the work of another. Hooks run before the first test of all files, and after the last.
+ * Loads several test files into one process, as listed by `full.config.js`. Their tests run
+ * serially, so that no test is slowed down by another. The `before` hooks of all files run before
+ * the first test, and the `after` hooks run after the last.
  *
- * Invariant: a test leaves the process as it has found it. Otherwise it fails, and not some later one.
+ * Invariant: every test restores the process's global state. A test that does not restore it fails,
+ * instead of breaking a later test.
  */
 import { registerHooks } from 'node:module';
 import os from 'node:os';
@@ -23,9 +25,9 @@ registerHooks({
 });
 
 /**
- * Declares the tests of all listed files of some folders.
- *
- * @throws {Error} if there are none
+ * Imports the test files in the given directories that `RINGLET_TOGETHER` lists, and registers
+ * their tests with AVA.
+ * @throws {Error} if no listed file is in these directories
  */
 export async function loadTests(...folders: readonly string[]): Promise<void> {
   const listed = process.env.RINGLET_TOGETHER?.split(',') ?? [];
@@ -39,7 +41,7 @@ export async function loadTests(...folders: readonly string[]): Promise<void> {
     byFile.set(file, declarations.splice(0));
   }
   for (const [file, declared] of byFile) {
-    // As in a process of its own, a file's serial tests come first.
+    // A file's serial tests run first, as they would if AVA ran the file in its own process.
     const rank = ({ modifiers }: Declaration) => (modifiers.includes('serial') ? 0 : 1);
     for (const one of declared.toSorted((a, b) => rank(a) - rank(b))) declare(file, one);
   }
@@ -51,7 +53,7 @@ export async function loadTests(...folders: readonly string[]): Promise<void> {
   });
 }
 
-/** The settings that all later tests of this process inherit. */
+/** Returns the process-wide state that later tests would inherit. */
 function processState(): Record<string, unknown> {
   return {
     priority: os.getPriority(),

@@ -1,10 +1,11 @@
 /**
- * Stands in for `ava` while `load.ts` loads test files, and notes what they declare. AVA itself begins to run as soon
- * as a file that has declared a test awaits something.
+ * A stand-in for the `ava` module that records test declarations while `load.ts` imports test
+ * files. The real AVA would start its run as soon as a file awaits something after declaring a
+ * test, before the other files are loaded.
  */
 import test from 'ava';
 
-/** A call such as `test.serial.skip(title, body)`. */
+/** A recorded call to AVA, such as `test.serial.skip(title, body)`. */
 export interface Declaration {
   readonly modifiers: readonly string[];
   readonly given: readonly unknown[];

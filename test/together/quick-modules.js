@@ -1,9 +1,11 @@
 /**
- * Loaded into every process of a run of all tests, so that it starts sooner:
+ * Module hooks that speed up startup. They are preloaded into every process in a run of the test
+ * suite.
  *
- * - Threads of clusters take their code from one file, as in the package, instead of a hundred. `full.config.js`
- *   makes that file anew for each run.
- * - The project's imports name their files in full. Node.js would ask the file system several times for each.
+ * - Worker threads load their code from one bundle, as in the published package, instead of about a
+ *   hundred files. `full.config.js` rebuilds the bundle for each run.
+ * - Relative imports within the project are resolved without file system access, because they
+ *   always name the exact file. Node.js would make several file system calls for each import.
  */
 import fs from 'node:fs';
 import { registerHooks } from 'node:module';
@@ -12,7 +14,7 @@ import { isMainThread } from 'node:worker_threads';
 const projectUrl = new URL('../../', import.meta.url).href;
 const threadUrl = new URL('../../workers/thread/node-thread.ts', import.meta.url).href;
 
-/** A thread's code in one file. */
+/** The location of the bundled code for worker threads. */
 export const bundle = new URL('../../node_modules/.cache/node-thread.js', import.meta.url);
 
 registerHooks({

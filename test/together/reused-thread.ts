@@ -1,10 +1,13 @@
-/** The entry of a thread that serves one cluster after the other: see `reused-threads.ts`. */
+/**
+ * The entry point of a pooled worker thread, which runs the nodes of one cluster after another. See
+ * `reused-threads.ts`.
+ */
 import { setImmediate } from 'node:timers/promises';
 import { parentPort } from 'node:worker_threads';
 import { NodeThread } from '../../workers/thread/node-thread.ts';
 import type { ThreadTask } from '../../workers/transport/thread-messages.ts';
 
-/** Closed ports are gone after this many rounds of the event loop. */
+/** The maximum number of event loop iterations to wait for closed ports to be released. */
 const ROUND_COUNT_MAX = 20;
 
 class StoppedThread extends NodeThread {
@@ -21,7 +24,7 @@ parentPort!.on('message', (task: ThreadTask) => {
   task.controlPort.once('close', async () => {
     for (let round = 0; thread.hasStopped && round < ROUND_COUNT_MAX; round++) {
       await setImmediate();
-      // The port of the parent stays.
+      // The thread is idle when its only active resource is the parent port.
       if (process.getActiveResourcesInfo().length <= 1) return parentPort!.postMessage('idle');
     }
     process.exit();

@@ -1,9 +1,11 @@
 /**
- * Where test files share a process, a thread whose cluster has closed serves the next cluster.
- * Starting a thread and compiling its code take longer than most tests.
+ * A worker thread pool for test files that share a process. When a cluster closes, its threads are
+ * reused by the next cluster, because starting a thread and compiling its code takes longer than
+ * most tests.
  *
- * Invariant: a thread is used again only after it was told to stop and has nothing open any more. Threads that die or
- * are ended, those with an entry of their own, and those of programs that tests start are as users have them.
+ * Invariant: a thread is reused only after it has stopped on request and has no open handles.
+ * Threads that crash or are terminated are not reused. Threads with a custom entry point and
+ * threads in child processes are not pooled, so they behave as in production.
  */
 import { EventEmitter } from 'node:events';
 import { syncBuiltinESMExports } from 'node:module';
@@ -12,10 +14,13 @@ import threads, { type Transferable, type WorkerOptions } from 'node:worker_thre
 const { Worker } = threads;
 const usualEntry = new URL('../../workers/thread/thread-entry.ts', import.meta.url).href;
 
-/** Threads without a cluster, by their options. */
+/** The idle threads of the pool, keyed by their worker options as JSON. */
 const idle = new Map<string, threads.Worker[]>();
 
-/** The part of a worker that `ThreadWorker` uses. It seems to exit when its thread becomes idle. */
+/**
+ * A pooled thread with the subset of the `Worker` interface that a cluster uses. It emits `exit`
+ * when the thread returns to the pool.
+ */
 class LentThread extends EventEmitter {
   private worker: threads.Worker | null;
 
