@@ -80,7 +80,7 @@ test('messages that may wait leave with one that may not, or after some time', a
 test('messages that may wait keep no credit from coming back', async (t) => {
   // Each end has no credit after one frame, and owes an acknowledgement at once.
   const { near, far, received, until } = openLink(t, { linkCreditBytes: 1, linkBacklogBytes: 1e6 });
-  const late = { ...samples.ReplicaPutReply, answer: 'late' } as const;
+  const late = { ...samples.ReplicaPutReply, ackMode: 'late' } as const;
   for (const port of [near, far]) {
     sendPing(port, 1);
     port.flush();

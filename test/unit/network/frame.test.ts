@@ -51,7 +51,7 @@ const arbitraryMessage: fc.Arbitrary<Message> = fc.oneof(
   fc.record(place).map(({ requestId, ...asked }) => ({
     ...samples.ReplicaGet,
     requestId,
-    questions: [{ ...asked, epoch: 0 }],
+    reads: [{ ...asked, epoch: 0 }],
   })),
   fc
     .record({ ...place, record: arbitraryRecord })
@@ -64,7 +64,7 @@ const arbitraryMessage: fc.Arbitrary<Message> = fc.oneof(
     })
     .map(({ record, ...fields }) => {
       const answers = [{ ...samples.ReplicaGetReply.results[0]!, record }];
-      return { ...samples.ReplicaGetReply, ...fields, answers };
+      return { ...samples.ReplicaGetReply, ...fields, results: answers };
     }),
   fc
     .record({ requestId: arbitraryRequest, load: arbitraryLoad })

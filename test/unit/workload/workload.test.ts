@@ -201,8 +201,8 @@ test('an open-loop schedule is fixed and does not drift', async (t) => {
 });
 
 test('a client of a closed loop rests after a failure only', async (t) => {
-  t.deepEqual(await startsOf(3, { restMs: 50 }, true), [1000, 1050, 1100]);
-  t.deepEqual(await startsOf(3, { restMs: 50 }), [1000, 1000, 1000]);
+  t.deepEqual(await startsOf(3, { errorDelayMs: 50 }, true), [1000, 1050, 1100]);
+  t.deepEqual(await startsOf(3, { errorDelayMs: 50 }), [1000, 1000, 1000]);
 });
 
 test('without `finish` the first error ends a loop', async (t) => {
