@@ -1,10 +1,10 @@
 /**
- * Damages the files of one node of a cluster. All other copies are sound, so a read with a quorum
- * must return what was written last, and a repair must make all copies equal again.
+ * Corrupts the files of one node in a cluster. All other replicas are intact, so a quorum read must
+ * return the latest write, and a repair must make all replicas converge.
  *
- * In each round a process writes all keys and is killed. The files of a node are damaged as the
- * process left them, and the cluster is opened, read and repaired. Then nodes are stopped, damaged
- * and started again while the others run.
+ * In each round, a process writes all keys and is killed. One node's files are corrupted as the
+ * process left them, and the cluster is opened, read and repaired. Then single nodes are killed,
+ * corrupted and restarted while the others keep running.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -26,7 +26,7 @@ import type { FlipCounts } from './store-flips.ts';
 
 const KEY_COUNT = 150;
 /**
- * How often files are damaged in one round: once after the process was killed, and then while the
+ * The number of corruptions per round: one after the process is killed, and the rest while the
  * cluster runs.
  */
 const ROUND_DAMAGE_COUNT = 4;
@@ -40,11 +40,11 @@ const options: ClusterOptions = {
   seed: 1,
   readRepairSample: 0,
   background: { probeMs: 50, idleProbeMs: 200, handoffMs: 20, antiEntropyMs: 300, collectMs: 500 },
-  // So small that there are records in every part of the files.
+  // Small write buffers ensure that every part of the files contains records.
   limits: { bufferCountMax: 60, bufferBytesMax: 100_000 },
 };
 
-/** A cluster that is damaged again and again, in a folder of its own. */
+/** Repeatedly corrupts a cluster in its own data directory. */
 export class ClusterFlips {
   private readonly dataDir: string;
   private readonly random: Prng;
@@ -56,7 +56,7 @@ export class ClusterFlips {
     this.processes = new CrashedCluster({ ...options, dataDir }, KEY_COUNT);
   }
 
-  /** Damages files once in each of these ways, and counts the outcomes. */
+  /** Applies one corruption for each element of `kinds`, and counts the outcomes. */
   async run(kinds: readonly DamageKind[], counts: FlipCounts): Promise<void> {
     for (let from = 0; from < kinds.length; from += ROUND_DAMAGE_COUNT) {
       await this.round(kinds.slice(from, from + ROUND_DAMAGE_COUNT), counts);
@@ -112,8 +112,8 @@ export class ClusterFlips {
   }
 
   /**
-   * Removes the files of a node that refuses to start, as a person would: the other nodes have its
-   * records.
+   * Deletes the files of a node that cannot start, as an operator would. The other nodes have
+   * replicas of its records.
    */
   private removeFiles(node: string): void {
     for (const file of Object.values(this.filesOf(node)).flat()) fs.rmSync(file, { force: true });
@@ -131,7 +131,9 @@ export class ClusterFlips {
     }
   }
 
-  /** Reads everything, repairs the cluster, and reads everything again. */
+  /**
+   * Classifies a corruption by reading all keys, repairing the cluster, and reading all keys again.
+   */
   private async judge(
     threads: ThreadCluster,
     victim: string,
@@ -160,10 +162,10 @@ export class ClusterFlips {
   }
 }
 
-/** The results of reads through every node. */
+/** Reads all keys through every node and collects the wrong results. */
 class Readings {
   readonly problems: string[] = [];
-  /** True if a read has reported damage. */
+  /** True if a read has failed, which counts as detecting the corruption. */
   hasFailed = false;
   private readonly threads: ThreadCluster;
   private readonly processes: CrashedCluster;
@@ -174,9 +176,8 @@ class Readings {
   }
 
   /**
-   * Reads each key through each node, with a quorum and from the node's own copy alone.
-   *
-   * @param isRepaired True if each copy must be the newest by now.
+   * Reads each key through each node, both with a quorum and from the node's own replica.
+   * @param isRepaired True if every replica must be up to date by now.
    */
   async readAll(isRepaired: boolean): Promise<void> {
     const { cluster } = this.threads;
@@ -199,12 +200,15 @@ class Readings {
       if (siblings === null) this.problems.push(`${key} cannot be read through ${id}`);
       else this.problems.push(...problemsWith(log, key, siblings));
     };
-    // Each node's own copies are read first, because reads with a quorum repair them.
+    // The node's own replicas are read first, because quorum reads would repair them.
     await Promise.all(keys.filter((key) => replicasOf('b', key).includes(id)).map(readOwn));
     await Promise.all(keys.map(readQuorum));
   }
 
-  /** @returns `null` if the read failed repeatedly with an error that reports damage */
+  /**
+   * Reads a key with retries. Returns `null` if the record is reported as corrupt or all attempts
+   * fail.
+   */
   private async read(get: () => Promise<{ siblings: readonly string[] }>) {
     for (let attempt = 0; attempt < READ_ATTEMPT_COUNT; attempt++) {
       try {
@@ -213,7 +217,7 @@ class Readings {
         if (!isRingletError(error)) throw error;
         this.hasFailed = true;
         if (error.code === 'RINGLET_RECORD_CORRUPT') return null;
-        // A node that finds its store damaged is restarted meanwhile.
+        // The delay gives a node that detected a corrupt store time to restart.
         await setTimeout(100);
       }
     }
@@ -226,9 +230,7 @@ function isPossible({ log }: CrashedCluster, key: string, value: string): boolea
   return id !== null && log.isPossible(id, key);
 }
 
-/**
- * True if the node notices the damage to its store, at the latest when it has read the whole store.
- */
+/** Returns true if the node detects the corruption by the end of its first scrub. */
 async function isDamageNoticed(
   { cluster, events }: ThreadCluster,
   victim: string,

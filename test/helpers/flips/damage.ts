@@ -1,5 +1,5 @@
 /**
- * Damages the files of a closed store: changes single bytes or bits, cuts off ends, or removes
+ * Corrupts the files of a closed store by flipping a byte or bit, truncating a file, or deleting
  * files.
  */
 import fs from 'node:fs';
@@ -10,31 +10,37 @@ import { blocksSuffix, logSuffixes } from '../../../workers/wal/file-names.ts';
 /** The files of one store. */
 export interface StoreFiles {
   readonly database: string;
-  /** Only a store with runs has this file. */
+  /** The block file, which exists only in a store with sorted runs. */
   readonly blocks: string;
-  /** SQLite's write-ahead log, and the log files. */
+  /** SQLite's write-ahead log and the store's own WAL files. */
   readonly logs: readonly string[];
   readonly mark: string;
 }
 
-/** @param mark Where its high-water mark is. */
+/**
+ * Returns the paths of a store's files.
+ * @param mark The path of the store's high-water mark.
+ */
 export function filesOf(store: string, mark = `${store}.mark`): StoreFiles {
   const logs = ['-wal', ...logSuffixes].map((end) => store + end);
   return { database: store, blocks: store + blocksSuffix, logs, mark };
 }
 
-/** How the files are damaged. `flip` changes one byte of one file. */
+/**
+ * A kind of corruption: `flip` changes one byte, `cut` truncates a file, and `remove` deletes
+ * files.
+ */
 export type DamageKind = 'flip' | 'cut' | 'remove';
 
 const DRAW_ATTEMPT_COUNT = 4;
 
-/** A description of the damage, from which it can be reproduced. */
+/** A description of a corruption, with enough detail to reproduce it. */
 interface Damage {
   readonly kind: DamageKind;
   readonly text: string;
 }
 
-/** Damages the files once, at a random place. */
+/** Applies one random corruption of the given kind. */
 export function damage(files: StoreFiles, kind: DamageKind, random: Prng): Damage {
   switch (kind) {
     case 'flip':
@@ -46,7 +52,10 @@ export function damage(files: StoreFiles, kind: DamageKind, random: Prng): Damag
   }
 }
 
-/** Changes one bit or a whole byte of a file, however small it is. */
+/**
+ * Changes one bit or one byte of a random file. Files are not weighted by size, so small files are
+ * hit too.
+ */
 function flip(files: StoreFiles, random: Prng): string {
   const { database, blocks, logs, mark } = files;
   const others = [blocks, blocks, ...logs].filter(isThere);
@@ -60,8 +69,8 @@ function flip(files: StoreFiles, random: Prng): string {
 }
 
 /**
- * Draws a random place. Half of the places are near the beginning of a page, where SQLite keeps the
- * page's structure. Zeros are mostly avoided, because unused space consists of them.
+ * Picks a random offset. Half of the offsets are near the start of a page, where SQLite keeps the
+ * page header. Zero bytes are mostly avoided, because they are usually unused space.
  */
 function drawOffset(bytes: Uint8Array, random: Prng): number {
   let offset = 0;
@@ -79,7 +88,8 @@ function drawOffset(bytes: Uint8Array, random: Prng): number {
 function cut({ database, blocks, logs }: StoreFiles, random: Prng): string {
   const there = [blocks, ...logs].filter(isThere);
   const file = there.length > 0 && random.chance(0.8) ? random.pick(there) : database;
-  // A log file ends with zeros, which nobody misses.
+  // The file is truncated before its trailing zeros, because losing only a log's padding has no
+  // effect.
   const size = random.int(fs.readFileSync(file).findLastIndex((byte) => byte !== 0) + 1);
   fs.truncateSync(file, size);
   return `${file} cut to ${size} bytes`;
@@ -99,7 +109,7 @@ function remove({ database, blocks, logs, mark }: StoreFiles, random: Prng): str
   return `${removed.join(', ')} removed`;
 }
 
-/** An empty log counts as missing. */
+/** Returns true if the file exists and is not empty. */
 function isThere(file: string): boolean {
   return (fs.statSync(file, { throwIfNoEntry: false })?.size ?? 0) > 0;
 }

@@ -1,6 +1,6 @@
 /**
- * `npm run verify -- flips`: damages the files of stores and clusters, and counts the outcomes. Exits with 1
- * if a wrong value was returned, or if damage was not repaired that could have been.
+ * `npm run verify -- flips`: corrupts the files of stores and clusters, and counts the outcomes.
+ * Exits with status 1 if a wrong value was returned, or if repairable corruption was not repaired.
  */
 import fs from 'node:fs';
 import { Command } from 'commander';

@@ -1,10 +1,10 @@
 /**
- * Damages the files of single stores. Every value that a store then returns must be right, or the
- * store must report damage: by the status of its opening, by a record that it calls damaged, or by
- * an error.
+ * Corrupts the files of single stores. Afterwards, either every value that a store returns must be
+ * correct, or the store must report the corruption through its open status, a record marked as
+ * corrupt, or an error.
  *
- * The turns of the crash test fill a store. From time to time its files are copied as a killed
- * process would leave them. Each damage is done to such an image.
+ * The turns of the crash test fill a store, and its files are periodically copied as a killed
+ * process would leave them. Each corruption is applied to a copy of one of these images.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -18,15 +18,17 @@ import { crashLimits, type TurnPut, turnAt } from '../crash/store-crash-turns.ts
 import { copyStoreFiles, spaceOf, storeOptions } from '../store/store-fixture.ts';
 import { type DamageKind, damage, filesOf } from './damage.ts';
 
-/** How often each outcome of damage occurred. `harmless`: everything was as before. */
+/** The number of corruptions with each outcome. A `harmless` corruption had no visible effect. */
 export interface FlipCounts {
   detected: number;
   harmless: number;
-  /** Descriptions of damage after which a wrong value was returned as if it was right. */
+  /**
+   * Descriptions of the corruptions that silently produced a wrong value or could not be repaired.
+   */
   readonly wrong: string[];
   /**
-   * Detected damage after which the store was complete again, once the missing records had been
-   * written anew.
+   * The number of detected corruptions after which rewriting the missing records restored the
+   * store.
    */
   repaired: number;
 }
@@ -37,21 +39,21 @@ export function noFlips(): FlipCounts {
 
 const TURN_COUNT = 480;
 const IMAGE_COUNT = 12;
-/** A damaged store may fail several times before its file is set aside. */
+/** A corrupt store may fail several times before its file is quarantined. */
 const REPAIR_ATTEMPT_COUNT = 4;
 
 type Place = Pick<TurnPut, 'space' | 'partition' | 'key'>;
 
-/** The files of a store at one moment, and its content. */
+/** A snapshot of a store's files, with the contents that they should have. */
 interface Image {
   readonly file: string;
-  /** The newest record of each key, `null` where it was removed. */
+  /** The newest record of each key, or `null` if the key was removed. */
   readonly newest: ReadonlyMap<string, string | null>;
   /** Every record that was ever written. */
   readonly history: ReadonlySet<string>;
 }
 
-/** Damages stores one at a time, in a folder of their own. */
+/** Corrupts one store at a time, in a dedicated directory. */
 export class StoreFlips {
   private readonly folder: string;
   private readonly seed: number;
@@ -66,7 +68,7 @@ export class StoreFlips {
     this.fillImages();
   }
 
-  /** Damages an image, and counts the outcome. */
+  /** Corrupts a copy of a random image, and counts the outcome. */
   run(kind: DamageKind, counts: FlipCounts): void {
     const image = this.random.pick(this.images);
     const file = path.join(this.folder, 'damaged.db');
@@ -104,22 +106,23 @@ export class StoreFlips {
       if ((number + 1) % (TURN_COUNT / IMAGE_COUNT) !== 0) continue;
       const ending = this.random.pick(['busy', 'idle', 'discarded', 'closed'] as const);
       if (ending === 'idle') while (store.maintain(100));
-      // SQLite copies the log into the file whenever the last connection is closed.
+      // SQLite checkpoints its WAL into the database whenever the last connection closes.
       if (ending === 'discarded') store.discard();
       if (ending === 'closed') store.close();
       const image = path.join(this.folder, `image-${number + 1}-${ending}.db`);
       copyStoreFiles(file, image);
       this.images.push({ file: image, newest: new Map(newest), history: new Set(history) });
-      // Later images have runs over the ordered tables.
+      // The store is reopened with sorted runs enabled, so that later images have runs on top of
+      // the tables.
       if (ending === 'discarded' || ending === 'closed') store = open(file, false, true);
     }
     store.close();
   }
 }
 
-/** One damaged store. */
+/** Checks and repairs one corrupted store. */
 class Trial {
-  /** The store has reported damage. */
+  /** True if the store has reported the corruption. */
   isDetected = false;
   private readonly file: string;
   private readonly image: Image;
@@ -131,14 +134,14 @@ class Trial {
     this.places = places;
   }
 
-  /** Opens the store and reads all of it. @returns a description of a wrong value, or `null` */
+  /** Opens the store and reads all of it. Returns a description of a wrong value, or `null`. */
   run(): string | null {
     return this.attempt(false) ?? null;
   }
 
   /**
-   * @returns a description of a wrong value; `null` if there is none, or if the store failed with
-   * an error that reports damage
+   * Returns a description of a wrong value, or `null` if there is none or the store failed with an
+   * error that reports the corruption.
    */
   private attempt(isSuspect: boolean): string | null {
     let store: NodeStore | null = null;
@@ -151,15 +154,15 @@ class Trial {
       store?.discard();
       if (!isRingletError(error)) return `threw ${error}`;
       this.isDetected = true;
-      // A node does the same with a store that has failed: it opens it again as suspect.
+      // A store that has failed is reopened as suspect, as a node would do.
       return error.code === 'RINGLET_STORE_FAILED' && !isSuspect ? this.attempt(true) : null;
     }
   }
 
   private read(store: NodeStore): string | null {
     const isReported = !['opened', 'recovered'].includes(store.openReport.status);
-    // The content is checked twice: when the store has read little of its file, and after the scrub
-    // has read all of it.
+    // The contents are checked twice: right after opening, and after the scrub has read the whole
+    // file.
     const problem = this.compare(store, isReported);
     if (problem !== null) return problem;
     while (store.checkRows(50));
@@ -184,8 +187,8 @@ class Trial {
         return `${name}, which was never written, is listed`;
       }
     }
-    // A row that a search no longer finds is recognised as damaged when all rows are read, as the
-    // scrub does.
+    // A row that a lookup no longer finds is detected as corrupt only by a full scan, such as the
+    // scrub's.
     const isDamaged = store.stats().corruptCount > 0;
     if (silent.length > 0 && !isReported && !isDamaged) return `${silent} are missing`;
     this.isDetected ||= isReported || isDamaged;
@@ -193,20 +196,19 @@ class Trial {
   }
 
   /**
-   * Writes the missing records again, as other replicas would.
-   *
-   * @returns `false` if the store is not complete afterwards
+   * Rewrites the missing records, as other replicas would. Returns `false` if the store is still
+   * incomplete.
    */
   repair(): boolean {
     for (let attempt = 0; attempt < REPAIR_ATTEMPT_COUNT; attempt++) {
       try {
         this.rewrite(attempt > 0);
-        // Overwriting a row whose key is damaged removes another long record from the index. The
-        // next round finds that.
+        // Overwriting a row with a corrupt key can remove another long record from the index. The
+        // next attempt restores that record.
         if (this.isWhole()) return true;
       } catch (error) {
         if (!isRingletError(error)) throw error;
-        // Only a person can decide to delete the file. Here the test does so.
+        // Only an operator may decide to delete the file, so the test takes that role.
         if (error.code !== 'RINGLET_STORE_FAILED') fs.rmSync(this.file, { force: true });
       }
     }
@@ -252,7 +254,7 @@ class Trial {
 }
 
 function open(file: string, isSuspect = false, writesRuns = false): NodeStore {
-  // With these options the high-water mark has each commit when the commit returns.
+  // With these options, the high-water mark is updated before each commit returns.
   return openNodeStore(
     storeOptions(file, { durability: 'normal', limits: crashLimits, isSuspect, writesRuns }),
   );
@@ -275,14 +277,14 @@ function contentOf(record: ReturnType<PartitionStore['get']>): string | null {
   return typeof record === 'symbol' ? 'damaged' : textOf(record);
 }
 
-/** The turn that wrote a record of the crash test. */
+/** Returns the number of the crash test turn that wrote a record. */
 function turnOf(record: string): number {
   return Buffer.from(record, 'latin1').readUInt32BE(0);
 }
 
 type PlacedEntry = StoreEntry & Pick<Place, 'partition'>;
 
-/** All rows of a store. */
+/** Yields all rows of a store. */
 function* allEntries(store: PartitionStore): Generator<[SpaceName, PlacedEntry]> {
   for (const name of spaceNames) {
     const space = spaceOf(store, name);

@@ -1,6 +1,7 @@
 /**
- * `npm run verify -- follow-kills`: destroys a program and its folder under load, again and again, and checks the
- * copy that follows. Ends with status 1 if that does not open, is not of one moment, or is too old.
+ * `npm run verify -- follow-kills`: repeatedly destroys an application and its data directory under
+ * load, and checks the continuous backup. Exits with status 1 if the backup does not open, is not a
+ * consistent snapshot, or is too old.
  */
 import fs from 'node:fs';
 import os from 'node:os';

@@ -1,7 +1,8 @@
 /**
- * A round in which a program and its folder are destroyed under load, while `ringlet backup --follow`
- * runs. Before that the program and the follower may be killed or ended, and started again. Afterwards
- * the copy must be sound, of one moment, and some seconds old at most.
+ * One round of the continuous backup test. An application and its data directory are destroyed
+ * under load while `ringlet backup --follow` runs. Before that, the application and the follower
+ * may be killed or stopped, and restarted. The backup must be intact, a consistent snapshot, and at
+ * most a few seconds old.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -17,7 +18,7 @@ import { killedOptions } from '../crash/kills.ts';
 import { FollowerProcess, type PrintedEvent } from './follower-process.ts';
 import { readLedger } from './ledger.ts';
 
-/** The program writes for up to this long between two steps of a round. */
+/** The maximum time for which the application writes between two steps of a round. */
 const STEP_MS_MAX = 1500;
 
 const AGE_MS_MAX = 5000;
@@ -29,21 +30,30 @@ const steps = ['program killed', 'program closed', 'follower killed', 'follower 
 export interface FollowRound {
   readonly story: string;
   readonly problems: readonly string[];
-  /** From the first acknowledged link that the copy lacks to the destruction; 0 if it has all. */
+  /**
+   * The time from the first acknowledged link that the backup is missing to the destruction, or 0
+   * if none is missing.
+   */
   readonly ageMs: number;
   readonly linkCount: number;
-  /** Stores that were copied anew, because the follower had missed commits. */
+  /**
+   * The number of stores that were copied again in full because the follower had missed commits.
+   */
   readonly missedCount: number;
 }
 
-/** @param folder An empty one. */
+/**
+ * Runs one round.
+ * @param folder An empty directory.
+ */
 export async function destroyOnce(folder: string, random: Prng): Promise<FollowRound> {
   const [dataDir, target] = [path.join(folder, 'data'), path.join(folder, 'copy')];
   const options = drawOptions(dataDir, random);
   const story = Array.from({ length: random.int(3) }, () => steps[random.int(steps.length)]!);
   const isFollowerKilled = random.chance(0.5);
   const pausesMs = [0, ...story].map(() => random.int(STEP_MS_MAX));
-  // Otherwise the first step may meet the follower while it makes its second copy.
+  // In the other rounds, the first step may interrupt the follower while it creates its second
+  // copy.
   const hasBothCopies = random.chance(0.7);
   const acknowledged = new Map<string, number>();
   let endProgram = await startProgram(options, 0, acknowledged);
@@ -70,7 +80,8 @@ export async function destroyOnce(folder: string, random: Prng): Promise<FollowR
     await setTimeout(pausesMs.at(-1));
     destroyedMs = Date.now();
     await Promise.all([endProgram('SIGKILL'), isFollowerKilled && follower().end('SIGKILL')]);
-    // The follower may be adding its note meanwhile.
+    // The removal needs retries, because the follower may be writing its replication slot
+    // concurrently.
     fs.rmSync(dataDir, { recursive: true, maxRetries: 3 });
     if (!isFollowerKilled) await follower().next('behind');
   } finally {
@@ -103,7 +114,7 @@ function momentOf({ moment }: PrintedEvent): number {
 }
 
 function drawOptions(dataDir: string, random: Prng): ClusterOptions {
-  // With small buffers a store changes its log many times between two passes.
+  // With small buffers, a store rotates its WAL many times between two passes of the follower.
   const limits = random.chance(0.5) ? { bufferBytesMax: 256 * 1024 } : {};
   const nodes = [1, 3, 5, 8][random.int(4)]!;
   return {
@@ -118,8 +129,9 @@ function drawOptions(dataDir: string, random: Prng): ClusterOptions {
 }
 
 /**
- * @param acknowledged Gets the time of each link, in order.
- * @returns a function that sends a signal to the program, and waits for its end
+ * Starts the application process.
+ * @param acknowledged Receives the acknowledgment time of each link, in order.
+ * @returns a function that signals the application and waits for it to exit
  */
 async function startProgram(
   options: ClusterOptions,

@@ -1,4 +1,6 @@
-/** A data folder and a follower of it in this process, whose passes a test makes one by one. */
+/**
+ * A data directory with an in-process continuous backup, whose passes a test runs one at a time.
+ */
 import fs from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
@@ -26,7 +28,10 @@ export class FollowedCluster {
     return path.join(this.target, 'latest');
   }
 
-  /** The nodes that were copied anew because commits were missed, once for each of the two copies. */
+  /**
+   * The nodes that were copied again because commits were missed, listed once for each of the
+   * backup's two copies.
+   */
   get missed(): string[] {
     return this.events.flatMap((one) =>
       one.type === 'copying' && one.reason === 'missed' ? [one.node] : [],
@@ -37,13 +42,16 @@ export class FollowedCluster {
     return Cluster.open({ nodes: 3, threads: 0, ...this.options, dataDir });
   }
 
-  /** Opens a folder, sets items and closes it. */
+  /** Opens a data directory, sets the items and closes it. */
   async write(items: Readonly<Record<string, number>>, dataDir = this.dataDir): Promise<void> {
     await using cluster = await this.open(dataDir);
     for (const [key, value] of Object.entries(items)) await cluster.map('teas').set(key, value);
   }
 
-  /** Opens a follower that is closed after the test, and makes both of its copies. */
+  /**
+   * Opens a follower that is closed after the test, and runs two passes to create both of its
+   * copies.
+   */
   async follow(target = this.target): Promise<Follower> {
     const follower = await this.openFollower(target);
     await follower.pass();
@@ -62,7 +70,10 @@ export class FollowedCluster {
     return follower;
   }
 
-  /** The items of a data folder, which is not opened itself. */
+  /**
+   * Reads the items of a data directory from a temporary copy, so that the original is not
+   * modified.
+   */
   async read(folder = this.latest): Promise<Record<string, unknown>> {
     const dataDir = fs.mkdtempSync(path.join(this.parent, 'read-'));
     fs.cpSync(fs.realpathSync(folder), dataDir, { recursive: true });

@@ -1,11 +1,13 @@
-/** `ringlet backup --follow --json` in a process of its own, and the events that it prints. */
+/**
+ * Runs `ringlet backup --follow --json` in a child process and collects the events that it prints.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { commandLine } from '../command/command.ts';
 import { Seen, within } from '../runner/ask-until.ts';
 
-/** The fields that any of the events has. */
+/** The union of the fields of all event types. */
 export interface PrintedEvent {
   readonly type: string;
   readonly moment?: string;
@@ -37,7 +39,9 @@ export class FollowerProcess {
     return this.events.next((event) => event.type === type);
   }
 
-  /** Sends a signal, if one is given, and waits for the end. @returns the exit status */
+  /**
+   * Sends the signal, if one is given, waits for the process to exit, and returns its exit status.
+   */
   async end(signal?: NodeJS.Signals): Promise<unknown> {
     if (signal !== undefined) this.child.kill(signal);
     const [status] = await within(this.closed, () => this.events.all.slice(-5));

@@ -1,6 +1,7 @@
 /**
- * A process that writes the ledger until it is killed, or closes its cluster after SIGTERM. Arguments:
- * the cluster's options as JSON, and the number of the run. Prints each acknowledged link, and the time.
+ * A process that writes the ledger until it is killed, or closes its cluster on SIGTERM. Its
+ * arguments are the cluster options as JSON and the run number. It prints each acknowledged link
+ * with the time.
  */
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';

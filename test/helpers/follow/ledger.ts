@@ -1,10 +1,10 @@
 /**
- * A load whose results show whether a copy is of one moment, and of which.
+ * A workload whose data shows whether a backup is a consistent snapshot, and from what time.
  *
- * - Transfers between accounts leave their sum as it is.
- * - A chain writes key 0, key 1 and so on, each after the one before was acknowledged. The keys lie
- *   on different nodes, so a copy of several moments has holes.
- * - Long values fill the logs, so that stores change files and followers fold theirs.
+ * - Transfers between accounts preserve the total balance.
+ * - A chain writes key 0, key 1 and so on (its links), each after the previous write was
+ *   acknowledged. The keys are on different nodes, so an inconsistent backup has gaps.
+ * - Large values fill the WALs, so that stores rotate their logs and followers checkpoint.
  */
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { Cluster } from '../../../lib/index.ts';
@@ -25,7 +25,10 @@ function linkKey(chain: string, index: number): string {
   return `${chain}/${String(index).padStart(9, '0')}`;
 }
 
-/** Writes until `isOver`. @param run Differs for each process that has the folder. */
+/**
+ * Runs the workload until `isOver` returns true.
+ * @param run An ID that differs for each process that opens the data directory.
+ */
 export async function writeLedger(
   cluster: Cluster,
   run: string,

@@ -1,14 +1,18 @@
-/** A queue on a real cluster for the tests of the page and the prompt. */
+/** A job queue on a real cluster, for tests of the web UI and the REPL. */
 import { JobQueue } from '../../../lib/adapters/jobs.ts';
 import type { Cluster } from '../../../lib/index.ts';
 import { askUntil } from '../runner/ask-until.ts';
 
-/** The error of the failed job: markup, an escape sequence of terminals, and more than a list shows. */
+/**
+ * The failed job's error message. It contains HTML and a terminal escape sequence, and is too long
+ * for a listing.
+ */
 export const PROBLEM = `<img src=x> \x1b[2J\n${'long '.repeat(100)}end`;
 
 /**
- * Opens the queue `mails` with one job in each state, whose id is the name of the state. Its one worker is busy with the
- * running job until the cluster closes, also if that job is cancelled.
+ * Opens the queue `mails` with one job in each state, using the state's name as the job's ID. The
+ * only worker stays busy with the running job until the cluster closes, even if that job is
+ * canceled.
  */
 export async function openAllStates(cluster: Cluster): Promise<JobQueue<string>> {
   const queue = new JobQueue<string>(cluster, 'mails', { retryMs: 3_600_000 });

@@ -1,10 +1,13 @@
-/** The shared folder of `npm run verify -- job-kills`, as each of its processes opens it. */
+/**
+ * Opens the shared data directory of `npm run verify -- job-kills` in the same way for each
+ * process.
+ */
 import { importJobs, importPackage } from '../../../bench/macro/package.ts';
 import type { JobQueue } from '../../../lib/adapters/jobs.ts';
 import type { Cluster, ClusterMap } from '../../../lib/index.ts';
 
 export interface Task {
-  /** A name that no other job has. */
+  /** The job's unique name. */
   readonly job: string;
   readonly key: string | undefined;
   readonly durationMs: number;
@@ -13,14 +16,17 @@ export interface Task {
 interface JobFolder {
   readonly cluster: Cluster;
   readonly queue: JobQueue<Task>;
-  /** The items that transactions add together with a job, by the name of the job. */
+  /** The items that transactions add together with a job, keyed by the job's name. */
   readonly items: ClusterMap<boolean>;
 }
 
-/** So long that nothing in a sound cluster reaches its deadline on a busy machine. */
+/** A timeout that no request to a healthy cluster reaches, even on a busy machine. */
 const TIMEOUT_MS = 60_000;
 
-/** @param isBuilt True for the built package, which is loaded sooner; false for the sources. */
+/**
+ * Opens the cluster, the queue and the map of items.
+ * @param isBuilt True to use the built package, which loads faster than the source files.
+ */
 export async function openJobFolder(dataDir: string, isBuilt: boolean): Promise<JobFolder> {
   const { Cluster } = await importPackage(isBuilt);
   const { JobQueue } = await importJobs(isBuilt);
@@ -30,7 +36,8 @@ export async function openJobFolder(dataDir: string, isBuilt: boolean): Promise<
     requestTimeoutMs: TIMEOUT_MS,
     controlTimeoutMs: TIMEOUT_MS,
   });
-  // With the default, a job that meets five kills would be dead.
+  // With the default limit, a job that is interrupted by five kills would go to the dead-letter
+  // queue.
   const queue = new JobQueue<Task>(cluster, 'mails', { attemptsMax: 1000 });
   return { cluster, queue, items: cluster.map('orders') };
 }

@@ -1,10 +1,11 @@
 /**
- * Judges the notes of worker processes that are killed now and then. No handler fails, so all of this must hold:
+ * A checker for the event log of worker processes that are killed at random times. No handler
+ * fails, so these invariants must hold:
  *
- * 1. A job that was acknowledged or begun is done. A job that was refused is never begun.
- * 2. A job is begun again only if its last worker was killed before the end of the job was stored.
- * 3. No two jobs of a key run at once in living workers.
- * 4. The job of a transaction exists exactly if its item does.
+ * 1. A job that was acknowledged or started completes. A job that was rejected never starts.
+ * 2. A job restarts only if its previous worker was killed before the job's completion was stored.
+ * 3. No two jobs with the same key run concurrently in live workers.
+ * 4. A transaction's job exists if and only if its item does.
  */
 import type { Outcome } from '../shared/shared-log.ts';
 import type { Note } from './job-notes.ts';
@@ -12,7 +13,7 @@ import type { Note } from './job-notes.ts';
 interface Story {
   readonly hasItem: boolean;
   outcome: Outcome;
-  /** The process that has begun it last. */
+  /** The process that most recently started the job. */
   worker: string | null;
   isDone: boolean;
   isGone: boolean;
@@ -21,26 +22,29 @@ interface Story {
 type NoteOf<Type extends Note['type']> = Extract<Note, { type: Type }>;
 
 export class JobJudge {
-  /** Violations that nobody has taken out yet. */
+  /** The violations that the caller has not yet removed. */
   readonly problems: string[] = [];
-  /** The times from a kill until each of its {@link orphans} was begun again. Other jobs may wait through further kills. */
+  /**
+   * The delay from a kill until each of its {@link orphans} restarted. Only orphans are timed,
+   * because other jobs may wait through several kills.
+   */
   readonly waits: { readonly blow: string; readonly waitMs: number }[] = [];
   private readonly stories = new Map<string, Story>();
   private readonly kills = new Map<string, NoteOf<'killed'>>();
-  /** By job, the beginning of the last handler, while that has not returned. */
+  /** The start event of each job's latest handler, until that handler returns. */
   private readonly running = new Map<string, NoteOf<'begun'>>();
 
   countOf(outcome: Outcome): number {
     return [...this.stories.values()].filter((story) => story.outcome === outcome).length;
   }
 
-  /** The jobs whose handlers were killed, and which no worker has begun since. */
+  /** The jobs whose handlers were killed and that no worker has restarted yet. */
   get orphans(): string[] {
     const begun = [...this.running.values()];
     return begun.filter(({ process }) => this.kills.has(process)).map(({ job }) => job);
   }
 
-  /** True if a handler runs in this process. */
+  /** Returns true if a handler is running in the given process. */
   isBusy(process: string): boolean {
     return [...this.running.values()].some((begun) => begun.process === process);
   }
@@ -80,12 +84,15 @@ export class JobJudge {
       );
     }
     story.worker = process;
-    // A job that is begun again may leave the queue only after another end.
+    // A restarted job must complete again before it may leave the queue.
     story.isDone = false;
     this.running.set(job, note);
   }
 
-  /** Call this when the queue is empty. @param items The names of the items that exist. */
+  /**
+   * Runs the final checks. The queue must be empty.
+   * @param items The names of the items that exist.
+   */
   finish(items: ReadonlySet<string>): void {
     for (const [job, { hasItem, outcome, worker, isDone }] of this.stories) {
       const isBegun = worker !== null;

@@ -1,6 +1,7 @@
 /**
- * `npm run verify -- job-kills`: worker processes share a data folder with a job queue, and are killed again and again. Ends with
- * status 1 if a rule of `job-judge.ts` is broken, a process ends by itself, or jobs wait for a minute.
+ * `npm run verify -- job-kills`: repeatedly kills worker processes that share a job queue's data
+ * directory. Exits with status 1 if an invariant of `job-judge.ts` is violated, a process exits on
+ * its own, or jobs stall for a minute.
  */
 import fs from 'node:fs';
 import os from 'node:os';

@@ -1,6 +1,7 @@
 /**
- * Three processes (`job-process.ts`) add and do the jobs of one queue in a shared folder. In each round some of them are
- * killed and replaced. A round ends when the jobs that the killed ones were running have been begun again.
+ * Runs three processes (`job-process.ts`) that add and process the jobs of one queue in a shared
+ * data directory. Each round kills and replaces some of them, and ends when the interrupted jobs
+ * have restarted.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -17,18 +18,21 @@ import { JobNotes } from './job-notes.ts';
 const childFile = fileURLToPath(new URL('./job-process.ts', import.meta.url));
 
 const PROCESS_COUNT = 3;
-/** The processes work for up to so long before a kill. */
+/** The maximum time for which the processes work before a kill. */
 const LIFE_MS_MAX = 1000;
-/** The pause between two kills of a round. The second one may hit a process that is taking over the nodes. */
+/**
+ * The maximum delay between two kills in a round. The second kill may hit a process during
+ * failover.
+ */
 const GAP_MS_MAX = 200;
-/** How often the notes are read. */
+/** The polling interval for the event log. */
 const LOOK_MS = 20;
 
-/** Which processes a round kills. The host is the one that runs the nodes. */
+/** The sets of processes that a round can kill. The host is the process that runs the nodes. */
 export const blows = ['a client', 'the host', 'two', 'all'] as const;
 type Blow = (typeof blows)[number];
 
-/** The rounds take these in turn, so that five rounds have every kind. */
+/** The rounds cycle through this list, so that five rounds cover every kind of kill. */
 const turns: readonly Blow[] = ['a client', 'the host', 'two', 'the host', 'all', 'a client'];
 
 interface Member {
@@ -44,11 +48,11 @@ export class JobKills {
   private readonly random: Prng;
   private readonly isBuilt: boolean;
   private readonly members = new Set<Member>();
-  /** Fails when a process has ended by itself. */
+  /** Rejects when a process exits on its own. */
   private readonly broken = Promise.withResolvers<never>();
   private startedCount = 0;
 
-  /** @param folder Empty. */
+  /** @param folder An empty directory. */
   constructor(folder: string, random: Prng, isBuilt: boolean) {
     this.dataDir = path.join(folder, 'data');
     this.notesFile = path.join(folder, 'notes.jsonl');
@@ -58,7 +62,7 @@ export class JobKills {
     this.broken.promise.catch(() => {});
   }
 
-  /** Starts the processes that are missing. */
+  /** Starts processes until the full number is running. */
   async fill(): Promise<void> {
     const length = PROCESS_COUNT - this.members.size;
     await Promise.all(Array.from({ length }, () => this.answerOf(this.start())));
@@ -82,12 +86,16 @@ export class JobKills {
     await within(answer, () => `waiting for ${name}`);
   }
 
-  /** @throws if a process ends by itself, or the queue stands still for a minute */
+  /**
+   * Runs one round and returns which processes it killed.
+   * @throws if a process exits on its own, or the queue stalls for a minute
+   */
   async killOnce(round: number): Promise<Blow> {
     const blow = turns[round % turns.length]!;
     await setTimeout(this.random.int(LIFE_MS_MAX));
     const victims = this.victimsOf(blow);
-    // On a busy machine most moments find no handler running.
+    // The kill waits for a running handler, because on a busy machine the victims are idle most of
+    // the time.
     const names = victims.map(({ name }) => name);
     const idle = () => (names.some((name) => this.judge.isBusy(name)) ? [] : names);
     await this.readUntil(idle, 'no job was seen running in');
@@ -125,7 +133,7 @@ export class JobKills {
     for (const note of this.notes.readNew()) this.judge.take(note);
   }
 
-  /** Reads notes until nothing is missing any more. */
+  /** Polls the event log until `missing` returns an empty list. */
   private async readUntil(missing: () => readonly string[], complaint: string): Promise<void> {
     const endMs = performance.now() + WAIT_MS_MAX;
     for (this.read(); missing().length > 0; this.read()) {
@@ -135,7 +143,7 @@ export class JobKills {
     }
   }
 
-  /** Lets the workers empty the queue, and gives the judge what is left. */
+  /** Lets the workers drain the queue, and then runs the final checks. */
   async finish(): Promise<void> {
     for (const { process } of this.members) process.send('pause');
     await Promise.all([...this.members].map((member) => this.answerOf(member)));

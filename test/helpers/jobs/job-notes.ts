@@ -1,20 +1,20 @@
 /**
- * The file in which several processes note what becomes of jobs. Each note is one synchronous append, so it survives
- * its process, and the file has the notes of all processes in the order in which they were made.
+ * A log file to which several processes append job events. Each event is one synchronous append, so
+ * it survives a kill, and the file has the events of all processes in order.
  */
 import fs from 'node:fs';
 import type { Outcome } from '../shared/shared-log.ts';
 
-/** `job` is a name that no other job has, unlike its id. */
+/** An event in the log. `job` is the job's name, which unlike its ID is unique. */
 export type Event =
   | { readonly type: 'adding'; readonly job: string; readonly hasItem: boolean }
   | { readonly type: 'added'; readonly job: string; readonly outcome: Outcome }
   | { readonly type: 'begun'; readonly job: string; readonly key: string | undefined }
-  /** Its handler returns. */
+  /** The job's handler is about to return. */
   | { readonly type: 'ended'; readonly job: string }
-  /** Its worker has read that the end is stored. */
+  /** The job's worker has observed that the completion is stored. */
   | { readonly type: 'gone'; readonly job: string }
-  /** Noted before the signal is sent, so a few notes of the process may follow. */
+  /** A kill is logged before the signal is sent, so a few events of the process may follow it. */
   | { readonly type: 'killed'; readonly blow: string };
 
 export type Note = Event & { readonly process: string; readonly wallMs: number };
@@ -29,11 +29,11 @@ export class JobNotes {
 
   add(process: string, event: Event): void {
     const note: Note = { wallMs: Date.now(), process, ...event };
-    // A kill may cut a write short. The first line break keeps the next note out of that line.
+    // A kill may tear a write. The leading line break separates the next event from the torn line.
     fs.writeSync(this.descriptor, `\n${JSON.stringify(note)}\n`);
   }
 
-  /** Returns the notes that were added since the last call. */
+  /** Returns the events that were appended since the last call. */
   readNew(): Note[] {
     const bytes = Buffer.alloc(fs.fstatSync(this.descriptor).size - this.readCount);
     fs.readSync(this.descriptor, bytes, 0, bytes.length, this.readCount);

@@ -1,8 +1,10 @@
 /**
- * A process that adds jobs to a queue in a shared folder and works them off, until it is killed. Arguments: the folder,
- * the file of notes, its name, a seed, and `built` or `sources`.
+ * A process that adds and processes the jobs of a queue in a shared data directory until it is
+ * killed. Its arguments are the directory, the event log's path, its name, a seed, and `built` or
+ * `sources`.
  *
- * It sends a message when it has opened the folder. After a message from its parent it adds no further job, and answers.
+ * It notifies its parent once the directory is open. On a message from the parent, it stops adding
+ * jobs and replies.
  */
 import { setTimeout } from 'node:timers/promises';
 import { importPackage } from '../../../bench/macro/package.ts';
@@ -14,15 +16,18 @@ import { type Event, JobNotes } from './job-notes.ts';
 
 const CONCURRENCY = 8;
 const ADDER_COUNT = 2;
-/** The most jobs that an adder adds at once. */
+/** The maximum number of jobs that a producer adds at once. */
 const BURST_COUNT_MAX = 4;
-/** Adders pause while the queue has so many jobs. On a busy machine they would outrun the workers. */
+/**
+ * Producers pause while the queue holds this many jobs, because on a busy machine they would outrun
+ * the workers.
+ */
 const JOB_COUNT_MAX = 60;
-/** All processes draw from the same few ids and keys, so that they meet. */
+/** All processes draw from the same few IDs and keys, so that their jobs collide. */
 const ID_COUNT = 16;
 const KEY_COUNT = 4;
 const PAUSE_MS = 20;
-/** One job in five is long, so that most kills hit a handler. */
+/** One job in five is long, so that most kills interrupt a handler. */
 const SHORT_MS_MAX = 10;
 const LONG_MS_MAX = 400;
 
@@ -37,7 +42,10 @@ const { cluster, queue, items } = await openJobFolder(dataDir, isBuilt);
 
 let jobCount = 0;
 let isAdding = true;
-/** The ids of the jobs whose handlers have returned here, and whose ends may not be stored yet. */
+/**
+ * The IDs, by job name, of jobs whose handlers have returned here but whose completion may not be
+ * stored yet.
+ */
 const ended = new Map<string, string>();
 
 const isOneIn = (count: number) => random.int(count) === 0;
@@ -50,7 +58,10 @@ function drawOptions(): AddOptions {
   };
 }
 
-/** @returns `false` if another job has the id; then the item is not added either */
+/**
+ * Adds a job and an item in one transaction. Returns `false`, and adds neither, if the job's ID is
+ * taken.
+ */
 async function addWithItem(task: Task, options: AddOptions): Promise<boolean> {
   const prepared = queue.prepare(options);
   let isAdded = false;
@@ -96,7 +107,10 @@ async function handle({ job, key, durationMs }: Task, { id }: RunningJob): Promi
   ended.set(job, id);
 }
 
-/** Every worker is killed sooner or later. Without these notes that would excuse a repetition of any of its jobs. */
+/**
+ * Logs each job whose completion is stored. Every worker is killed eventually, so without these
+ * events the checker would have to accept a rerun of any job.
+ */
 async function noteStoredEnds(): Promise<never> {
   for (;;) {
     await setTimeout(PAUSE_MS);

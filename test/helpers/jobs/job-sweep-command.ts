@@ -1,4 +1,7 @@
-/** `npm run verify -- job-sweep`: the job queue in the simulator, under all faults. Ends with status 1 if an invariant is broken. */
+/**
+ * `npm run verify -- job-sweep`: runs the job queue in the simulator with all faults. Exits with
+ * status 1 if an invariant is violated.
+ */
 import { Command } from 'commander';
 import { describeFailure } from '../../../lib/simulator.ts';
 import { sweepJobs } from './job-sweep.ts';

@@ -1,14 +1,18 @@
 /**
- * A job queue under all faults of the simulator, while its workers are killed, suspended and stopped, their clocks are set, and
- * the queue is paused and resumed.
+ * Runs a job queue under all faults of the simulator. Concurrently, its workers are killed,
+ * suspended and stopped, their clocks jump, and the queue is paused and resumed.
  *
  * Invariants:
- * 1. Each job whose `add` was acknowledged succeeds, and none whose `add` failed definitely.
- * 2. A job is begun again only if its last attempt has failed, or its worker was killed, suspended or cut off.
- * 3. Of the attempts of workers that are in good standing, no two have the same key, nor are there more than `runningMax`.
- * 4. In the end nothing is left of jobs, gates and workers.
  *
- * A worker is cut off if it could not write its record for its lease while others could. The record is deleted then.
+ * 1. Each job whose `add` was acknowledged succeeds, and no job whose `add` failed definitely does.
+ * 2. A job restarts only if its last attempt failed, or its worker was killed, suspended or lost
+ *    its lease.
+ * 3. Among workers that hold their leases, no two attempts have the same key, and at most
+ *    `runningMax` run at once.
+ * 4. At the end, no jobs, limiters or worker records remain.
+ *
+ * A worker loses its lease if it cannot write its record for the lease duration while other workers
+ * can. Its record is then deleted.
  */
 import { JobQueue, type JobQueueOptions, type RunningJob } from '../../../lib/adapters/jobs.ts';
 import type { Prng } from '../../../lib/core/base/prng.ts';
@@ -30,7 +34,7 @@ interface Member {
   readonly process: SimulatedProcess;
   readonly stop: AbortController;
   readonly ended: Promise<void>;
-  /** When its writes have got through. */
+  /** The start times of the worker's successful heartbeat writes. */
   readonly renewals: number[];
 }
 
@@ -155,7 +159,9 @@ class JobRun {
     if (running.length >= this.options.runningMax!) note('too many are running');
   }
 
-  /** False if the worker may have lost its record since some time before the attempt. */
+  /**
+   * Returns false if the worker may have lost its lease since shortly before the attempt started.
+   */
   private isSound({ member: { process, stop, renewals }, startMs }: SeenAttempt): boolean {
     if (process.isKilled || stop.signal.aborted) return false;
     const times = [...renewals, this.cluster.nowMs];
@@ -164,12 +170,15 @@ class JobRun {
     return !times.some(isGap);
   }
 
-  /** Lets new workers do the rest, after the faults. */
+  /**
+   * Starts new workers to finish the queue after the faults have healed, and checks the final
+   * state.
+   */
   async check(): Promise<void> {
     const { cluster, problems } = this;
     const queue = new JobQueue<Task>(cluster, 'jobs');
     for (const _ of range(WORKER_COUNT)) this.start();
-    // A write that was in doubt is finished by now, and the records of killed workers have gone.
+    // After this delay, in-doubt writes are resolved and the records of killed workers are gone.
     await cluster.sleep(4 * LEASE_MS);
     await queue.resume();
     await queue.drain();
@@ -182,7 +191,7 @@ class JobRun {
         problems.push(`job ${number} was ${outcome}, done: ${isDone}`);
     }
     const holds = await listed(cluster.map<Hold>('jobs: held').values());
-    // The gate of a rate stays.
+    // A rate limiter's record legitimately remains, because it stores recent start times.
     const left = holds.filter(
       (hold) => !isGate(hold) || hold.holders.length > 0 || hold.starts.length === 0,
     );

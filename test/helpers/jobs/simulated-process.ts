@@ -1,4 +1,7 @@
-/** A process that uses the maps of a simulated cluster. It can be suspended and killed, and has a clock of its own. */
+/**
+ * A simulated process that uses the maps of a simulated cluster. It can be suspended or killed, and
+ * has its own wall clock.
+ */
 import {
   JobQueue,
   type JobQueueOptions,
@@ -14,12 +17,15 @@ import type { HostTime } from '../../../lib/core/base/time.ts';
 import { SimulatedCluster, type SimulatedClusterOptions } from '../../../lib/simulator.ts';
 
 export class SimulatedProcess extends MapAccess {
-  /** By how much its wall clock is ahead. */
+  /** The skew of the process's wall clock, which is positive if the clock is ahead. */
   aheadMs = 0;
   isKilled = false;
-  /** Called when a change has taken place. If it throws, the process gets that error as its answer. */
+  /**
+   * Called after a change was applied. If it throws, the process receives that error as the
+   * response.
+   */
   onAnswer: () => void = () => {};
-  /** Called for each `map.set` that has got through, with the moment at which it began. */
+  /** Called for each successful `map.set`, with the time at which the call started. */
   onSet: (startMs: number) => void = () => {};
   readonly time: HostTime;
   protected readonly mapEnvironment: MapEnvironment;
@@ -90,7 +96,9 @@ export class SimulatedProcess extends MapAccess {
     return this.suspension?.promise;
   }
 
-  /** Neither begins nor ends something while the process is suspended. */
+  /**
+   * Runs an operation, and delays both its start and its completion while the process is suspended.
+   */
   private async awake<T>(work: () => Promise<T>): Promise<T> {
     while (this.pause !== undefined) await this.pause;
     try {
@@ -105,12 +113,12 @@ const STEP_MS = 100;
 
 export type TestHandler<Task> = (task: Task, job: RunningJob, process: SimulatedProcess) => unknown;
 
-/** A simulated cluster with one queue, and workers in processes of their own. */
+/** A simulated cluster with one job queue, whose workers each run in a simulated process. */
 export class SimulatedJobs<Task> {
   readonly cluster: SimulatedCluster;
   readonly producer: SimulatedProcess;
   readonly queue: JobQueue<Task>;
-  /** The tasks that handlers were given, and when. */
+  /** The tasks that were passed to handlers. `begunMs` has the corresponding start times. */
   readonly begun: Task[] = [];
   readonly begunMs: number[] = [];
   private readonly options: JobQueueOptions;
@@ -127,7 +135,7 @@ export class SimulatedJobs<Task> {
     this.queue = new JobQueue(this.producer, 'jobs', options);
   }
 
-  /** Starts a worker. */
+  /** Starts a worker in a new simulated process. */
   work(handle: TestHandler<Task> = () => {}, options: WorkOptions = {}) {
     const process = new SimulatedProcess(this.cluster);
     const queue = new JobQueue<Task>(process, 'jobs', this.options);
@@ -161,14 +169,17 @@ export class SimulatedJobs<Task> {
     return this.settle(this.queue.get(id));
   }
 
-  /** In short steps: while a worker follows a long chain of promises, time goes on until the next event. */
+  /**
+   * Advances the virtual clock in short steps. Otherwise the clock would jump to the next event
+   * while a worker is still in a long promise chain.
+   */
   async run(durationMs: number): Promise<void> {
     for (let leftMs = durationMs; leftMs > 0; leftMs -= STEP_MS) {
       await this.cluster.run(Math.min(STEP_MS, leftMs));
     }
   }
 
-  /** Kills all nodes for a time. */
+  /** Crashes all nodes, and restarts them after `durationMs`. */
   async outage(durationMs: number): Promise<void> {
     for (const id of this.cluster.nodeIds) this.cluster.node(id).crash();
     await this.run(durationMs);

@@ -1,6 +1,6 @@
 /**
- * Puts load on a bucket: reads and writes of random keys, half of each. In a closed loop each
- * request waits for an earlier one; in an open loop requests are sent at given times.
+ * Generates load on a bucket, with equal numbers of reads and writes of random keys. In a closed
+ * loop, each request waits for an earlier one. In an open loop, requests are sent at a fixed rate.
  */
 import os from 'node:os';
 import { setTimeout } from 'node:timers/promises';
@@ -15,24 +15,24 @@ export interface LoadOptions {
   readonly durationMs: number;
 }
 
-/** The outcomes of requests. */
+/** Counters of request outcomes. */
 export interface LoadCounts {
   sentCount: number;
   doneCount: number;
-  /** Requests that succeeded before the load ended. */
+  /** The number of requests that succeeded before the load ended. */
   inTimeCount: number;
-  /** Failed requests by the code of their error. */
+  /** The number of failed requests by error code. */
   readonly failures: Record<string, number>;
 }
 
 /**
- * The open loop sends requests in bursts. This is the time between two of them, and the most
- * requests of one. A late burst therefore does not block its thread for long.
+ * The interval between the open loop's bursts of requests. The size of a burst is capped too, so
+ * that a late burst does not block its thread for long.
  */
 const BURST_MS = 5;
 const BURST_COUNT_MAX = 2000;
 
-/** Keeps `inFlight` requests in progress. */
+/** Runs a closed loop that keeps `inFlight` requests in flight. */
 export async function closedLoad(
   bucket: Bucket<Uint8Array>,
   inFlight: number,
@@ -49,7 +49,8 @@ export async function closedLoad(
 }
 
 /**
- * Sends `perSecond` requests each second, as far as its thread can, and waits for the last of them.
+ * Runs an open loop of `perSecond` requests/s, or as many as the thread can send, and waits for all
+ * responses.
  */
 export async function openLoad(
   bucket: Bucket<Uint8Array>,
@@ -120,14 +121,14 @@ class Load {
 }
 
 /**
- * Lowers the priority of this thread, on systems where each thread has its own. In reality load
- * comes from other machines, and takes no processor time from the nodes.
+ * Lowers this thread's priority, on systems with per-thread priorities. Real load comes from other
+ * machines and takes no CPU time from the nodes.
  */
 export function yieldToNodes(): void {
   os.setPriority(os.constants.priority.PRIORITY_BELOW_NORMAL);
 }
 
-/** The sum of two counts. */
+/** Returns the sum of two sets of counters. */
 export function addCounts(one: LoadCounts, other: LoadCounts): LoadCounts {
   const failures = { ...one.failures };
   for (const [code, count] of Object.entries(other.failures)) {

@@ -1,6 +1,6 @@
 /**
- * `npm run verify -- overload`: puts ten times the load on a cluster that it can bear, for ten seconds, and
- * prints the figures.
+ * `npm run verify -- overload`: offers a cluster ten times its peak throughput for ten seconds, and
+ * prints the results.
  */
 import fs from 'node:fs';
 import { Command } from 'commander';

@@ -1,13 +1,15 @@
-/** A worker thread of an application. It puts load on a cluster through a port. */
+/** An application worker thread that generates load on a cluster through a port. */
 import { type MessagePort, parentPort } from 'node:worker_threads';
 import { connect } from '../../../lib/index.ts';
 import { closedLoad, type LoadCounts, type LoadOptions, openLoad, yieldToNodes } from './load.ts';
 
-/** A load with a number of requests in progress, or with a number of requests per second. */
+/**
+ * A closed-loop load with a number of requests in flight, or an open-loop load with a request rate.
+ */
 export type LoadCommand = LoadOptions &
   ({ readonly inFlight: number } | { readonly perSecond: number });
 
-// Stack traces of thousands of errors would take processor time from the nodes.
+// Capturing stack traces for thousands of errors would take CPU time from the nodes.
 Error.stackTraceLimit = 0;
 yieldToNodes();
 

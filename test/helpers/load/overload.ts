@@ -1,7 +1,7 @@
 /**
- * Puts ten times the load on a cluster that it can bear, from two threads that do not wait for
- * answers. Measures how many requests succeed, wait or are refused, how much memory that takes, and
- * how soon a single write is fast again.
+ * Offers a cluster a multiple of its peak throughput, in an open loop from two threads. It measures
+ * how many requests succeed, queue or are rejected, how much memory that takes, and how quickly
+ * write latency recovers.
  */
 import { once } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
@@ -30,44 +30,48 @@ interface OverloadOptions {
 
 interface OverloadReport {
   /**
-   * Successful requests per second: at the peak, with few in progress, during the overload, and
-   * after it.
+   * The peak throughput in successful requests/s. `before` and `after` are measured with few
+   * requests in flight, and `during` under overload.
    */
   readonly peak: number;
   readonly before: number;
   readonly during: number;
   readonly after: number;
   /**
-   * Milliseconds for a single write on the idle cluster, before the overload and a second after its
+   * The latency of a single write on the idle cluster, before the overload and one second after its
    * last request.
    */
   readonly singlePutMsBefore: number;
   readonly singlePutMsAfter: number;
-  /** Requests per second that were made during the overload. */
+  /** The offered load during the overload, in requests/s. */
   readonly offered: number;
-  /** Requests that failed during the overload, by the code of their error. */
+  /** The number of requests that failed during the overload, by error code. */
   readonly failures: Readonly<Record<string, number>>;
-  /** By how many bytes the process grew during the overload. */
+  /** The growth of the process's resident memory during the overload. */
   readonly memoryBytes: number;
   /**
-   * The most messages that waited for one node, and the limit: of the data lanes and the control
-   * lane together.
+   * The greatest mailbox length of any node, followed by the limit. Both cover the data and control
+   * lanes together.
    */
   readonly mailboxCount: number;
   readonly mailboxCountMax: number;
-  /** Requests that nodes dropped because their deadlines had passed. */
+  /** The number of requests that nodes dropped because their deadlines had passed. */
   readonly expiredCount: number;
-  /** Calls for statistics during the overload, and the duration of the longest one. */
+  /**
+   * The number of statistics calls during the overload, followed by the duration of the slowest
+   * call.
+   */
   readonly statsCount: number;
   readonly statsMsMax: number;
-  /** How often such a call found a node that took another one for dead. */
+  /** The number of times that the statistics showed a node considering a peer to be down. */
   readonly downCount: number;
 }
 
 const MEBIBYTE = 1024 * 1024;
 const IN_FLIGHT = 64;
 /**
- * With so many requests in progress the throughput is at its peak. Each client has half of them.
+ * The number of requests in flight at which throughput peaks. Each of the two clients sends half of
+ * them.
  */
 const PEAK_IN_FLIGHT = 1024;
 const SINGLE_PUT_COUNT = 100;
@@ -77,7 +81,7 @@ const SAMPLE_MS = 50;
 
 const clusterOptions: ClusterOptions = {
   nodes: 5,
-  // The other core is for the threads that make the load.
+  // The other core is left to the threads that generate the load.
   threads: 1,
   durability: 'normal',
   requestTimeoutMs: 1000,
@@ -91,10 +95,13 @@ const clusterOptions: ClusterOptions = {
   },
 };
 
-/** The values are so large that serving a request costs much more than refusing it. */
+/** The values are large, so that serving a request costs much more than rejecting it. */
 const load: Omit<LoadOptions, 'durationMs'> = { seed: 1, keyCount: 1000, valueBytes: 8192 };
 
-/** Runs all phases. @param t Closes the cluster afterwards. */
+/**
+ * Runs all phases of the measurement.
+ * @param t Receives the teardown functions that close the cluster.
+ */
 export async function runOverload(
   t: { teardown(work: () => Promise<void>): void },
   { dataDir, durationMs, factor }: OverloadOptions,
@@ -106,7 +113,8 @@ export async function runOverload(
   const worker = new LoadWorker();
   t.teardown(() => worker.end());
   await worker.connect(threads);
-  // This must not lower the priority of the thread with the nodes, which is running already.
+  // The priority is lowered only after the node thread has started, so that the thread does not
+  // inherit it.
   yieldToNodes();
   const options = { ...load, durationMs };
   const perSecond = ({ inTimeCount }: LoadCounts) => (inTimeCount * 1000) / durationMs;
@@ -140,13 +148,13 @@ export async function runOverload(
   };
 }
 
-/** The median duration of writes that are made one after the other. */
+/** Returns the median latency of sequential writes. */
 async function measureSinglePut(bucket: Bucket<Uint8Array>): Promise<number> {
   const value = new Uint8Array(100);
   const durationsMs: number[] = [];
   for (let count = 0; count < SINGLE_PUT_COUNT; count++) {
     const startMs = performance.now();
-    // Other programs may have the processor just now.
+    // The timeout is long, because other programs may be using the CPU.
     await bucket.put('single', value, { timeoutMs: 60_000 });
     durationsMs.push(performance.now() - startMs);
   }
@@ -154,7 +162,8 @@ async function measureSinglePut(bucket: Bucket<Uint8Array>): Promise<number> {
 }
 
 /**
- * Runs `work` without stack traces. Those of thousands of errors would take time from the nodes.
+ * Runs `work` without stack traces, because capturing thousands of them would take CPU time from
+ * the nodes.
  */
 async function withoutStacks<T>(work: () => Promise<T>): Promise<T> {
   const { stackTraceLimit } = Error;
@@ -203,7 +212,7 @@ class LoadWorker {
   }
 }
 
-/** Records memory and the nodes' statistics, again and again. */
+/** Periodically samples the process's memory and the nodes' statistics. */
 class Watch {
   private readonly threads: ThreadCluster;
   private readonly baselineBytes = process.memoryUsage.rss();
@@ -254,7 +263,7 @@ function isTakenForDown({ verdict }: NodeStats['peers'][number]): boolean {
   return verdict === 'down';
 }
 
-/** The figures, one per line. */
+/** Formats the report as lines of text. */
 export function describeOverload(report: OverloadReport): string[] {
   const { peak, before, during, after, offered, failures, memoryBytes } = report;
   const { singlePutMsBefore, singlePutMsAfter } = report;

@@ -1,6 +1,7 @@
 /**
- * A small server of DynamoDB's API with one table and its stream. Pages are short, answers are incomplete, shards end and
- * iterators expire, so that a client must handle all of it. Writes happen between two requests, as a test decides.
+ * A mock DynamoDB server with one table and its stream. It returns short pages and partial batches,
+ * closes shards and expires iterators, so that a client must handle all of these cases. A test can
+ * write between any two requests.
  */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -10,7 +11,7 @@ import type { Item } from '../../../lib/move/items.ts';
 
 const PAGE_COUNT = 7;
 const RECORD_COUNT = 40;
-/** Time by which the server's clock advances with each request. */
+/** The time by which the server's clock advances with each request. */
 const REQUEST_MS = 50;
 
 interface Shard {
@@ -32,16 +33,16 @@ interface Request {
 
 export class StreamedTable {
   readonly items = new Map<string, Item>();
-  /** Names of all requests that came. */
+  /** The operation names of all requests received. */
   readonly requests: string[] = [];
-  /** Called before each request is answered. */
+  /** Called before the server responds to each request. */
   onRequest: (operation: string) => void | Promise<void> = () => {};
-  /** Says when an item expires. `null`: the server knows no such operation. */
+  /** The table's TTL attribute, or `null` if the server does not support `DescribeTimeToLive`. */
   expiryAttribute: string | null = null;
   private readonly name: string;
   private readonly shards: Shard[] = [{ records: [], isEnded: false }];
   private readonly server: Server;
-  /** Iterators of an earlier age have expired. */
+  /** The current iterator generation. Iterators from earlier generations have expired. */
   private age = 0;
   private nowMs = Date.now();
 
@@ -76,14 +77,14 @@ export class StreamedTable {
     this.server.closeAllConnections();
   }
 
-  /** @param text `null` deletes the item. */
+  /** Writes an item, or deletes it if `text` is `null`, and appends a stream record. */
   write(id: string, text: string | null): void {
     if (text === null) this.items.delete(id);
     else this.items.set(id, { id: { S: id }, text: { S: text } });
     this.addRecord(id, { eventName: text === null ? 'REMOVE' : 'MODIFY' });
   }
 
-  /** Deletes an item as the service does once its time has come. */
+  /** Deletes an item as DynamoDB does when its TTL expires. */
   expire(id: string): void {
     this.items.delete(id);
     const userIdentity = { Type: 'Service', PrincipalId: 'dynamodb.amazonaws.com' };
@@ -98,7 +99,7 @@ export class StreamedTable {
     records.push({ ...event, dynamodb: change });
   }
 
-  /** Ends the present shard. Further changes are in another. */
+  /** Closes the current shard. Later changes go to a new one. */
   endShard(): void {
     this.shards.at(-1)!.isEnded = true;
     this.shards.push({ records: [], isEnded: false });
@@ -143,7 +144,7 @@ export class StreamedTable {
         };
       }
       case 'DescribeStream': {
-        // A page has one shard.
+        // Each page lists one shard.
         const index = Number(request.ExclusiveStartShardId ?? -1) + 1;
         const range = this.shards[index]!.isEnded ? { EndingSequenceNumber: '9' } : {};
         const next = index + 1 < this.shards.length ? { LastEvaluatedShardId: `${index}` } : {};

@@ -1,4 +1,4 @@
-/** For `node --import`: the process finds no package of AWS's SDK. */
+/** A preload module for `node --import` that makes all AWS SDK packages unresolvable. */
 import { registerHooks } from 'node:module';
 
 registerHooks({

@@ -1,17 +1,17 @@
-/** The project's files as text, by their paths from its folder. */
+/** Reads the project's files by their paths relative to the project root. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** The project's folder. */
+/** The project's root directory. */
 export const projectFolder = fileURLToPath(new URL('../../..', import.meta.url));
 
-/** A file of the project as text. */
+/** Reads a project file as a string. */
 export function readText(file: string): string {
   return fs.readFileSync(path.join(projectFolder, file), 'utf8');
 }
 
-/** True if the project has this file or folder. */
+/** Returns true if the project has this file or directory. */
 export function isThere(file: string): boolean {
   return fs.existsSync(path.join(projectFolder, file));
 }

@@ -1,4 +1,7 @@
-/** The recipes of `examples/`, as `docs/recipes.md` tells readers to copy them: without the program that follows. */
+/**
+ * Loads the recipes in `examples/` as `docs/recipes.md` tells readers to copy them: without the
+ * demo program at the end.
+ */
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -7,9 +10,8 @@ import type { ExecutionContext } from 'ava';
 import { projectFolder, readText } from './project-files.ts';
 
 /**
- * Loads what an example exports. Its program does not run.
- *
- * @param name The file, without `.ts`.
+ * Loads an example's exports without running its demo program.
+ * @param name The file name without `.ts`.
  */
 export async function loadRecipe<Exports>(t: ExecutionContext, name: string): Promise<Exports> {
   const text = readText(`examples/${name}.ts`);

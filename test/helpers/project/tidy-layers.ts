@@ -1,19 +1,19 @@
 /**
- * The layers of the project: which folder belongs to which, what is in it, and what it must not use.
- * The table in ARCHITECTURE.md is made from this one.
+ * Defines the project's layers: the directories in each, their contents, and what they must not
+ * use. The table in ARCHITECTURE.md is generated from this file.
  *
- * A file imports from its own layer or from a layer of a lower rank.
+ * A file may import only from its own layer or from a layer of lower rank.
  */
 
 interface Layer {
   readonly rank: number;
-  /** A file, or a folder with a slash at the end. A folder in it may be a layer of its own. */
+  /** A file, or a directory with a trailing slash. A subdirectory may be a separate layer. */
   readonly path: string;
-  /** What belongs here, in words. */
+  /** A description of the layer's contents. */
   readonly what: string;
 }
 
-/** Layers by rank, from the lowest. Those of one rank do not import each other. */
+/** The layers by rank, lowest first. Layers of the same rank do not import each other. */
 const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   [['lib/core/error-codes.ts', 'The table of error codes']],
   [['lib/core/errors.ts', 'The error class and its codes']],
@@ -122,10 +122,13 @@ const layers: readonly Layer[] = ranks.flatMap((row, rank) =>
   row.map(([path, what]) => ({ rank, path, what })),
 );
 
-/** Below this rank there are no threads, files, clocks and packages: see {@link hostNames}. */
+/** Layers below this rank use no threads, files, clocks or packages. See {@link hostNames}. */
 export const HOST_RANK = layers.find(({ path }) => path === 'workers/system/')!.rank;
 
-/** What only the host may use. Below {@link HOST_RANK} modules of Node.js and packages are refused too. */
+/**
+ * The globals that are forbidden below {@link HOST_RANK}. Node.js modules and packages are
+ * forbidden there too.
+ */
 export const hostNames: readonly string[] = [
   'process',
   'Buffer',
@@ -140,7 +143,10 @@ export const hostNames: readonly string[] = [
   'FinalizationRegistry',
 ];
 
-/** Engines may differ in the last bits of these, and a seed must give the same run in all of them. */
+/**
+ * Math functions whose last bits can differ between JavaScript engines. A seed must produce the
+ * same run in all engines.
+ */
 const inexactNames = [
   'log',
   'log2',
@@ -154,12 +160,15 @@ const inexactNames = [
   'tan',
 ].map((name) => `Math.${name}`);
 
-/** What some layers must do without, although it has a lower rank or belongs to the language. */
+/**
+ * Imports and names that some layers must not use, even though they have a lower rank or are built
+ * into the language.
+ */
 interface Refusal {
   readonly paths: readonly string[];
   readonly imports: readonly string[];
   readonly names: readonly string[];
-  /** For people: what is refused, and why. */
+  /** A human-readable statement of the restriction and its reason. */
   readonly rule: string;
 }
 
@@ -208,7 +217,7 @@ const refusals: readonly Refusal[] = [
   },
 ];
 
-/** Folders that stand on the library as applications do. */
+/** The product directories, which use the library through its entry points, as applications do. */
 const guests = [
   'lib/adapters/',
   'lib/jobs/',
@@ -221,7 +230,7 @@ const guests = [
   'lib/cli/',
 ];
 
-/** What guests import of the library. */
+/** The library files that products may import. */
 const guestImports = [
   'lib/index.ts',
   'lib/simulator.ts',
@@ -231,11 +240,11 @@ const guestImports = [
   'lib/core/errors.ts',
   'lib/core/error-serialization.ts',
   'lib/core/base/',
-  // Inner entries, which the package does not export.
+  // These are internal entry points, which the package does not export.
   'lib/api/map/internal.ts',
   'lib/sim/internal.ts',
   'workers/internal.ts',
-  // What `lib/core/base/` would have if its files could use modules of Node.js.
+  // These utilities would be in `lib/core/base/` if that layer could use Node.js modules.
   'workers/system/host-time.ts',
   'workers/system/processes.ts',
   'workers/system/signals.ts',
@@ -245,20 +254,26 @@ const guestImports = [
   'workers/system/version.ts',
 ];
 
-/** True if a file belongs to a guest, and `imported` to those parts of the library that no guest may know. */
+/**
+ * Returns true if `file` belongs to a product and `imported` is a library file that products must
+ * not import.
+ */
 export function isHiddenFrom(file: string, imported: string): boolean {
   const areWithin = (paths: readonly string[], one: string) =>
     paths.some((path) => isWithin(one, path));
   return areWithin(guests, file) && !areWithin([...guests, ...guestImports], imported);
 }
 
-/** The layer of a file: the innermost folder that is one; `null` if there is none. */
+/** Returns the innermost layer that contains a file, or `null` if there is none. */
 export function layerOf(file: string): Layer | null {
   const around = layers.filter(({ path }) => isWithin(file, path));
   return around.sort((a, b) => b.path.length - a.path.length)[0] ?? null;
 }
 
-/** What a file must not import, as files and folders, and names that it must not use besides {@link hostNames}. */
+/**
+ * Returns the paths that a file must not import, and the names it must not use in addition to
+ * {@link hostNames}.
+ */
 export function refusedIn(file: string): Pick<Refusal, 'imports' | 'names'> {
   const found = refusals.filter(({ paths }) => paths.some((path) => isWithin(file, path)));
   return {
@@ -267,18 +282,21 @@ export function refusedIn(file: string): Pick<Refusal, 'imports' | 'names'> {
   };
 }
 
-/** True if `file` is `path`, or lies in it. */
+/** Returns true if `file` is `path` or is inside it. */
 export function isWithin(file: string, path: string): boolean {
   return path.endsWith('/') ? file.startsWith(path) : file === path;
 }
 
-/** Each has a row in the table. The layers in it have none: their names say enough. */
+/**
+ * Directories that get a single row in the table. Their sublayers have self-explanatory names and
+ * are omitted.
+ */
 const unlisted = ['lib/cli/', 'lib/move/', 'lib/page/', 'lib/sim/'];
 
 /** The row of `lib/core/errors.ts` also stands for these files. */
 const unlistedFiles = ['lib/core/error-codes.ts', 'lib/core/error-serialization.ts'];
 
-/** The layers as a table in Markdown. */
+/** Returns the layers as a Markdown table. */
 export function layerTable(): string {
   const rows = layers
     .filter(({ path }) => !unlistedFiles.includes(path))

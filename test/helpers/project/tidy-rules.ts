@@ -1,13 +1,13 @@
 /**
- * The rules of `test/tidy.test.ts`. Each takes files and names what breaks it, one line each; a rule that finds nothing
- * returns an empty list.
+ * The lint rules of `test/tidy.test.ts`. Each rule takes source files and returns one line per
+ * violation, or an empty list if there is none.
  */
 import path from 'node:path';
 import ts from 'typescript';
 import { HOST_RANK, hostNames, isHiddenFrom, isWithin, layerOf, refusedIn } from './tidy-layers.ts';
 import { lineOf, type SourceFile, walk } from './tidy-sources.ts';
 
-/** Files that something other than an import loads: who does, for each. */
+/** Files that are loaded by something other than an import, each with what loads it. */
 const entries: Readonly<Record<string, string>> = {
   'lib/index.ts': 'package.json',
   'lib/adapters/keyv.ts': 'package.json',
@@ -35,7 +35,7 @@ const entries: Readonly<Record<string, string>> = {
   'test/redis-packages/packages.ts': 'test/redis-packages/ava.config.js',
 };
 
-/** Runtime dependencies that the project allows itself. */
+/** The maximum number of runtime dependencies. */
 const DEPENDENCY_COUNT_MAX = 7;
 
 function at(file: SourceFile, line: number, problem: string): string {
@@ -44,7 +44,7 @@ function at(file: SourceFile, line: number, problem: string): string {
 
 // ------------------------------------------------------------------------------------------- layers
 
-/** A file imports from its own layer or from a strictly lower rank. */
+/** Checks that a file imports only from its own layer or from a strictly lower rank. */
 export function checkRanks(file: SourceFile): string[] {
   const layer = layerOf(file.path);
   if (layer === null) return [at(file, 1, 'has no layer in test/helpers/project/tidy-layers.ts')];
@@ -60,14 +60,17 @@ function mayImport(file: string, imported: string): boolean {
   return to === from || (to !== null && to.rank < from.rank);
 }
 
-/** Servers, pages, commands and adapters use the library as applications do: by its entries. */
+/**
+ * Checks that servers, the web UI, commands and adapters use the library only through its entry
+ * points.
+ */
 export function checkGuests(file: SourceFile): string[] {
   return file.imports
     .filter(({ path }) => path !== null && isHiddenFrom(file.path, path))
     .map(({ line, specifier }) => at(file, line, `${specifier} is no entry of the library`));
 }
 
-/** No file imports itself by way of others, types included: none of them could be understood alone. */
+/** Checks that there are no import cycles, including those through type-only imports. */
 export function checkCircles(files: readonly SourceFile[]): string[] {
   const byPath = new Map(files.map((file) => [file.path, file]));
   const done = new Set<string>();
@@ -85,7 +88,10 @@ export function checkCircles(files: readonly SourceFile[]): string[] {
   return circles;
 }
 
-/** Below the host's rank there is nothing of Node.js, no package, no clock and no chance; less still in `actors`. */
+/**
+ * Checks that layers below the host's rank use no Node.js module, package, clock or randomness, and
+ * that each layer avoids its own forbidden names.
+ */
 export function checkForbidden(file: SourceFile): string[] {
   const layer = layerOf(file.path);
   if (layer === null) return [];
@@ -100,7 +106,7 @@ export function checkForbidden(file: SourceFile): string[] {
   ];
 }
 
-/** The package renames files only with the functions that retry on Windows. */
+/** Checks that the package renames files only with the functions that retry on Windows. */
 export function checkRenames(file: SourceFile): string[] {
   const helper = 'workers/system/rename-file.ts';
   if (!/^(?:lib|workers)\//.test(file.path) || file.path === helper) return [];
@@ -110,12 +116,12 @@ export function checkRenames(file: SourceFile): string[] {
     .flatMap((line, index) => (direct.test(line) ? [at(file, index + 1, `use ${helper}`)] : []));
 }
 
-/** Where time comes from in the application's thread. */
+/** The modules that supply clocks and timers on the application's thread. */
 const timeSources = ['lib/core/base/time.ts', 'workers/system/host-time.ts'];
 
 const timeModules = ['node:timers', 'node:timers/promises'];
 
-/** What tests replace by fakes. */
+/** The globals that an application's tests may replace with fake timers. */
 const fakedNames = [
   'setTimeout',
   'setInterval',
@@ -132,13 +138,13 @@ const fakedNames = [
 ];
 
 /**
- * What runs in the application's thread has time and timers from {@link timeSources}: the global ones may be fakes.
- *
- * @param entries What applications load
+ * Checks that code on the application's thread takes clocks and timers from {@link timeSources},
+ * because the globals may be fakes.
+ * @param entries The entry points that applications load.
  */
 export function checkTime(files: readonly SourceFile[], entries: readonly SourceFile[]): string[] {
   const loaded = new Set(entries);
-  // A set hands out what is added while it is walked.
+  // Iterating over a Set also visits the elements that are added during the iteration.
   for (const { imports } of loaded) {
     const paths = imports.filter(({ isTypeOnly }) => !isTypeOnly).map(({ path }) => path);
     for (const file of files) if (paths.includes(file.path)) loaded.add(file);
@@ -166,7 +172,10 @@ function importedNames(file: SourceFile, sources: readonly string[]): string[] {
   });
 }
 
-/** Names that a file refers to, as `name`, `object.name` and `new Name`; and `async` and `await`. */
+/**
+ * Returns the names that a file refers to, as `name`, `object.name` and `new Name`, and its uses of
+ * `async` and `await`.
+ */
 function namesUsed(file: SourceFile): { name: string; line: number }[] {
   const used: { name: string; line: number }[] = [];
   const add = (name: string, node: ts.Node): void => {
@@ -184,7 +193,10 @@ function namesUsed(file: SourceFile): { name: string; line: number }[] {
   return used;
 }
 
-/** False for the name of a property, of which anyone may have one called `process`. */
+/**
+ * Returns false for property and declaration names, so that a property called `process` is not
+ * taken for the global.
+ */
 function isReference(node: ts.Identifier): boolean {
   const { parent } = node;
   if (ts.isPropertyAccessExpression(parent)) return parent.expression === node;
@@ -193,7 +205,9 @@ function isReference(node: ts.Identifier): boolean {
 
 // ----------------------------------------------------------------------------------------- references
 
-/** Every file is reached from an entry, a test, a micro benchmark or an example. */
+/**
+ * Checks that every file is reachable from an entry point, a test, a microbenchmark or an example.
+ */
 export function checkReferences(files: readonly SourceFile[]): string[] {
   const byPath = new Map(files.map((file) => [file.path, file]));
   const reached = new Set<string>();
@@ -209,7 +223,10 @@ export function checkReferences(files: readonly SourceFile[]): string[] {
   return files.filter(({ path }) => !reached.has(path)).map(({ path }) => `${path}: is not used`);
 }
 
-/** What a file imports, and files that it names as text, for a child process or a worker. */
+/**
+ * Returns the files that a file imports or names in a string, such as the entry file of a child
+ * process or worker.
+ */
 function referencesOf(file: SourceFile): string[] {
   const folder = path.posix.dirname(file.path);
   const references = file.imports.flatMap(({ path }) => (path === null ? [] : [path]));
@@ -222,7 +239,10 @@ function referencesOf(file: SourceFile): string[] {
 
 // -------------------------------------------------------------------------------------------- syntax
 
-/** No `any`: where a type cannot be named there is `unknown`. biome has the exceptions, each with its reason. */
+/**
+ * Checks that `any` is not used, except after a `biome-ignore` comment with a reason. Use `unknown`
+ * instead.
+ */
 export function checkAny(file: SourceFile): string[] {
   const lines = file.text.split('\n');
   const problems: string[] = [];
@@ -237,7 +257,10 @@ export function checkAny(file: SourceFile): string[] {
   return problems;
 }
 
-/** No `enum`: tags are objects of constants, which Node.js can run without a compiler. */
+/**
+ * Checks that `enum` is not used, because Node.js cannot run it without a compiler. Use objects of
+ * constants instead.
+ */
 export function checkEnums(file: SourceFile): string[] {
   const problems: string[] = [];
   walk(file.tree, (node) => {
@@ -247,8 +270,8 @@ export function checkEnums(file: SourceFile): string[] {
 }
 
 /**
- * An error that a `catch` block throws for an application has a `cause`. The errors of commands and
- * wire protocols are exempt, because only their messages reach the user.
+ * Checks that an error that a `catch` block throws to an application has a `cause`. The errors of
+ * commands and wire protocols are exempt, because only their messages reach the user.
  */
 export function checkCauses(file: SourceFile): string[] {
   if (!/^(?:lib|actors|workers)\//.test(file.path)) return [];
@@ -269,14 +292,14 @@ export function checkCauses(file: SourceFile): string[] {
 }
 
 /**
- * No loop of a test waits for other threads and processes without an end. `askUntil` and `within` give up, and say what they saw
- * last.
+ * Checks that no test loop waits for other threads or processes without a timeout. Use `askUntil`
+ * or `within`, which time out and report the last state that they saw.
  */
 export function checkWaits(file: SourceFile): string[] {
   if (!/^test\/(?:threads|cli|package)\/.*\.test\.ts$/.test(file.path)) return [];
   const problems: string[] = [];
   walk(file.tree, (node) => {
-    // A loop that counts does something each time.
+    // A `for` loop with an increment is assumed to do work rather than wait.
     const isEndless = ts.isForStatement(node) && !node.condition && !node.incrementor;
     const waited = ts.isWhileStatement(node) ? node.expression : isEndless ? node.statement : null;
     if (waited !== null && hasAwait(waited))
@@ -285,7 +308,10 @@ export function checkWaits(file: SourceFile): string[] {
   return problems;
 }
 
-/** Tests draw the same cases in each run: their seeds come from `test/helpers/runner/seed.ts`, not from a clock or from chance. */
+/**
+ * Checks that tests are reproducible: their seeds come from `test/helpers/runner/seed.ts`, not from
+ * a clock or `Math.random`.
+ */
 export function checkSeeds(file: SourceFile): string[] {
   if (!/^test\/(?!helpers\/)/.test(file.path)) return [];
   const problems: string[] = [];
@@ -312,7 +338,10 @@ function hasAwait(node: ts.Node): boolean {
 
 // ------------------------------------------------------------------------------------------- comments
 
-/** Comments silence no type error, and what is left to do has an owner: `TODO(name):`. */
+/**
+ * Checks that no comment suppresses a type error, and that each to-do has an owner, as in
+ * `TODO(name):`.
+ */
 export function checkComments(file: SourceFile): string[] {
   return file.comments.flatMap(({ text, line }) => {
     const problems = [];
@@ -323,7 +352,7 @@ export function checkComments(file: SourceFile): string[] {
   });
 }
 
-/** Files that comments send the reader to are there. */
+/** Checks that the files that comments mention exist. */
 export function checkPathsInComments(
   file: SourceFile,
   isThere: (file: string) => boolean,
@@ -335,20 +364,20 @@ export function checkPathsInComments(
   );
 }
 
-/** Paths of the project in a text. */
+/** Returns the project paths that occur in a string. */
 export function pathsIn(text: string): string[] {
   const pattern =
     /(?<![\w./-])(?:lib|actors|workers|docs|examples|test|bench)\/[\w./-]*\w\.(?:ts|js|json|md)\b/g;
   return text.match(pattern) ?? [];
 }
 
-/** Every file opens with a block that says what it is. */
+/** Checks that a file starts with a header comment. */
 export function checkFileBlock(file: SourceFile): string[] {
   const text = file.text.replace(/^#!.*\n/, '');
   return /^\/\*\*(?!\/)/.test(text) ? [] : [at(file, 1, 'does not open with a block comment')];
 }
 
-/** All that the public entry exports has a docstring, wherever it is declared. */
+/** Checks that every export of a public entry point has a docstring at its declaration. */
 export function checkPublicDocstrings(entry: SourceFile, files: readonly SourceFile[]): string[] {
   return exportsOf(entry, files)
     .filter(({ file, name }) => file === undefined || !isDocumented(file, name))
@@ -357,7 +386,7 @@ export function checkPublicDocstrings(entry: SourceFile, files: readonly SourceF
     );
 }
 
-/** What an entry passes on, and where that is declared. */
+/** Returns the names that an entry point re-exports, each with the file that declares it. */
 function exportsOf(entry: SourceFile, files: readonly SourceFile[]) {
   return entry.tree.statements
     .filter((node) => ts.isExportDeclaration(node))
@@ -394,7 +423,7 @@ function hasDocstring(node: ts.Node): boolean {
 
 // -------------------------------------------------------------------------------- texts and the package
 
-/** No folder of one machine, no host of one network. */
+/** Checks that a file mentions no machine-specific path or registry host. */
 export function checkMachines(file: { path: string; text: string }): string[] {
   const pattern =
     /(?<![\w.])(?:\/(?:home|Users|root|work|mnt)\/|[A-Z]:\\\\?Users)|\bregistry\.[a-z]/;
@@ -405,14 +434,16 @@ export function checkMachines(file: { path: string; text: string }): string[] {
     );
 }
 
-/** What of package.json the rules look at. */
+/** The fields of package.json that the rules read. */
 export interface Package {
   readonly exports: Readonly<Record<string, string | { readonly types: string }>>;
   readonly dependencies: Readonly<Record<string, string>>;
   readonly devDependencies: Readonly<Record<string, string>>;
 }
 
-/** Few dependencies, each at one exact version, each in use. */
+/**
+ * Checks that versions are pinned exactly, and that runtime dependencies are few and all in use.
+ */
 export function checkPackage(
   { dependencies, devDependencies }: Omit<Package, 'exports'>,
   files: readonly SourceFile[],
@@ -434,7 +465,7 @@ export function checkPackage(
   return [...loose, ...unused, ...tooMany];
 }
 
-/** The lock file names no place to download from, so it serves every registry. */
+/** Checks that the lockfile contains no download URLs, so that it works with any registry. */
 export function checkLock(lock: unknown): string[] {
   const { packages } = lock as { packages: Record<string, { resolved?: string }> };
   return Object.entries(packages)

@@ -1,6 +1,6 @@
 /**
- * The project's sources as the rules of `test/tidy.test.ts` see them: text, syntax tree and imports. Paths are relative
- * to the project's folder, with slashes.
+ * Parses the project's source files into text, syntax trees and imports for the rules of
+ * `test/tidy.test.ts`. Paths are relative to the project root and use forward slashes.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -10,14 +10,17 @@ import { isThere, projectFolder, readText } from './project-files.ts';
 /** One import or re-export, static or dynamic. */
 interface Import {
   readonly specifier: string;
-  /** The file it leads to; `null` for a package or a module of Node.js. */
+  /** The imported file, or `null` for a package or Node.js module. */
   readonly path: string | null;
-  /** It is erased: `import type`, `export type`, or `import('…')` in a type. */
+  /**
+   * True if the import is erased at run time: `import type`, `export type`, or `import('…')` in a
+   * type.
+   */
   readonly isTypeOnly: boolean;
   readonly line: number;
 }
 
-/** A comment and where it begins. */
+/** A comment and the line on which it starts. */
 interface Comment {
   readonly text: string;
   readonly line: number;
@@ -28,11 +31,11 @@ export interface SourceFile {
   readonly text: string;
   readonly tree: ts.SourceFile;
   readonly imports: readonly Import[];
-  /** All of them, in order. */
+  /** All comments of the file, in source order. */
   readonly comments: readonly Comment[];
 }
 
-/** All TypeScript files of the project. */
+/** Reads and parses all TypeScript files of the project. */
 export function readSources(): SourceFile[] {
   return ['lib', 'actors', 'workers', 'examples', 'bench', 'test']
     .flatMap((folder) => listFiles(folder))
@@ -40,7 +43,7 @@ export function readSources(): SourceFile[] {
     .map((file) => parseSource(file, readText(file)));
 }
 
-/** All text files of the project, those that tools write left out. */
+/** Reads all text files of the project, except for build output and installed packages. */
 export function readTexts(): { path: string; text: string }[] {
   const folders = ['.ci', 'docs', 'lib', 'actors', 'workers', 'examples', 'bench', 'test'];
   const own = fs.readdirSync(projectFolder).filter((name) => /\.(md|json|ts)$/.test(name));
@@ -61,7 +64,7 @@ function listFiles(folder: string): string[] {
     .sort();
 }
 
-/** Parses a file, or a text that claims to be one. */
+/** Parses source text as if it were the contents of `file`. */
 export function parseSource(file: string, text: string): SourceFile {
   const tree = ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true);
   return {
@@ -81,7 +84,7 @@ export function walk(node: ts.Node, visit: (node: ts.Node) => void): void {
   });
 }
 
-/** The line of a node, counted from 1. */
+/** Returns the 1-based line number of a node. */
 export function lineOf(node: ts.Node): number {
   const tree = node.getSourceFile();
   return tree.getLineAndCharacterOfPosition(node.getStart(tree)).line + 1;
@@ -95,7 +98,7 @@ function commentsOf(tree: ts.SourceFile, text: string): Comment[] {
       ...(ts.getTrailingCommentRanges(text, node.pos) ?? []),
     ];
     for (const { pos, end } of ranges) ends.set(pos, end);
-    // To list the tokens of all nodes takes long, and most have no comment between them.
+    // Listing a node's tokens is slow, so nodes that cannot contain a comment are skipped.
     if (!/\/[/*]/.test(text.slice(node.pos, node.end))) return;
     for (const child of node.getChildren(tree)) visit(child);
   };

@@ -1,4 +1,7 @@
-/** Nodes that collect deleted keys, and messages between them that arrive when a test says so. */
+/**
+ * A fixture for tombstone garbage collection (GC), in which the test controls the delivery of each
+ * message.
+ */
 import type { ExecutionContext } from 'ava';
 import { Collector } from '../../../actors/maintenance/collector.ts';
 import { HintedHandoff } from '../../../actors/maintenance/hinted-handoff.ts';
@@ -32,10 +35,12 @@ import { equalMembers, viewOf } from './ring-members.ts';
 
 export const COLLECT_MS = 1000;
 const PARTITION_COUNT = 8;
-/** Node 0 is its first owner, so it leads the collections. */
+/**
+ * The partition that the tests use. Node 0 is its first replica node, so it leads the GC rounds.
+ */
 export const HOME = 0 as PartitionId;
 
-/** A node with the parts that collections need. */
+/** A node with the components that tombstone GC needs. */
 class Member extends ReplicaMachine {
   declare parts: ReplicaParts & { readonly handoff: HintedHandoff; readonly collector: Collector };
   private readonly members: Members;
@@ -55,7 +60,7 @@ class Member extends ReplicaMachine {
     const options = {
       ...this.members.partOptions(this),
       membership: { isSettled: true },
-      // No scrub builds the trees here.
+      // The hash trees are stubbed, because this fixture has no scrub to build them.
       trees: { hasStrays: () => false },
       digestOf: digestBytes,
     };
@@ -67,7 +72,7 @@ class Member extends ReplicaMachine {
 export class Members extends Machines<Member> {
   readonly nodes: readonly Member[];
   override nowMs = 1000;
-  /** Chance of a rare branch. */
+  /** The probability that a `buggify` site takes its rare branch. */
   rareness = 0;
 
   constructor(nodeCount: number, limits: Partial<Limits> = {}, seed = 1) {
@@ -101,7 +106,7 @@ export class Members extends Machines<Member> {
         const { requestId, writes: copies } = message;
         const { partition, key, record, epoch, hintFor } = copies[0]!;
         const status = replica.merge(context, partition, key, record, epoch, hintFor);
-        // A sender always hears that its record was refused as stale.
+        // A stale rejection is always reported, even if the sender did not request a reply.
         if (requestId === 0 && status !== 'stale') return;
         context.send(
           source,
@@ -137,14 +142,14 @@ export class Members extends Machines<Member> {
     }
   }
 
-  /** Delivers the messages under way, and those sent in answer, in order. */
+  /** Delivers all messages in flight in order, including the replies that they cause. */
   deliverAll(): void {
     for (let envelope = this.mail.shift(); envelope !== undefined; envelope = this.mail.shift()) {
       this.deliver(envelope);
     }
   }
 
-  /** Removes the matching messages from those under way. */
+  /** Removes the matching messages from those in flight, and returns them. */
   take(kind: MessageKind, target: number | null = null): Envelope[] {
     const isWanted = (envelope: Envelope) =>
       envelope.message.kind === kind && (target === null || envelope.target === target);
@@ -153,7 +158,7 @@ export class Members extends Machines<Member> {
     return taken;
   }
 
-  /** Lets a collector work, and all messages arrive, until `ms` have passed. */
+  /** Runs one node's collector and delivers all messages until `ms` have passed. */
   run(node: number, ms: number): void {
     const endMs = this.nowMs + ms;
     while (this.nowMs < endMs) {
@@ -162,12 +167,15 @@ export class Members extends Machines<Member> {
     }
   }
 
-  /** One tick of a collector, and the time until the next one. */
+  /** Runs one tick of a node's collector, and advances the clock to the next tick. */
   tick(node: number): void {
     this.nowMs += this.turn(node, (context, { collector }) => collector.tick(context));
   }
 
-  /** Lets a collector work until all members are clear, and it has asked them for keys. */
+  /**
+   * Runs a node's collector until all members have reported that they are clear. Returns the
+   * requests to confirm keys that it sends next, without delivering them.
+   */
   runUntilAsked(node: number): Envelope[] {
     for (let count = 0; count < 400; count++) {
       this.tick(node);
@@ -191,7 +199,7 @@ export class Members extends Machines<Member> {
     return this.nodes[node]!.parts.collector.counters;
   }
 
-  /** A write that reaches the nodes that are named, the first of which coordinates it. */
+  /** Writes a value to exactly the given nodes. The first one is the coordinator. */
   write(
     key: RecordKey,
     value: string | null,
@@ -215,7 +223,7 @@ export class Members extends Machines<Member> {
     this.deliverAll();
   }
 
-  /** One node's record of the key, as it would be sent to another node. */
+  /** Builds the message that would replicate one node's record of a key to another node. */
   put(source: number, target: number, key: RecordKey): Envelope {
     const { replica } = this.nodes[source]!.parts;
     const record = replica.read(HOME, key) as Uint8Array;
@@ -231,7 +239,7 @@ export class Members extends Machines<Member> {
 
 export const [k, l] = [keyOf(0), keyOf(1)];
 
-/** Three owners, two others. The key was written and deleted everywhere. */
+/** Creates five nodes, where the keys have been written and deleted on all three replica nodes. */
 export function deleted(keys: readonly RecordKey[] = [k], isLast = false): Members {
   const members = new Members(5);
   for (const key of keys) {

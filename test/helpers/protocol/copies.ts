@@ -1,4 +1,4 @@
-/** Keys, records, writes, and messages with a single copy of a record, as most tests want them. */
+/** Builders for keys, records, client writes and single-record replication messages. */
 import type { PartitionId, RecordKey, RequestId } from '../../../lib/core/base/address.ts';
 import {
   decodeVersionSet,
@@ -17,12 +17,12 @@ import {
 } from '../../../lib/core/protocol/messages.ts';
 import { samples } from './samples.ts';
 
-/** A record key of the bucket `b`. */
+/** Returns a record key in the bucket `b`. */
 export function keyOf(name: string | number): RecordKey {
   return `\x01b${name}` as RecordKey;
 }
 
-/** Makes a record of one value, or a newer one that replaces `before`. */
+/** Builds a record with one value, which replaces the values in `before` if that is given. */
 export function recordOf(
   actor: number,
   value: string,
@@ -44,9 +44,8 @@ export type PutOptions = Partial<
 >;
 
 /**
- * A client's write. Without options it is blind, has three copies and never expires.
- *
- * @param value `null` deletes; a number takes two bytes.
+ * Builds a client's write. By default it has no context, a replication factor of 3 and no expiry.
+ * @param value `null` deletes the key, and a number is encoded as two bytes.
  */
 export function putOf(
   partition: PartitionId,
@@ -75,13 +74,13 @@ function bytesOf(value: string | number): Uint8Array {
   return new Uint8Array([value & 0xff, value >> 8]);
 }
 
-/** A copy that differs from the one in the samples. */
+/** Builds a `ReplicaPut` with one record: the sample record with these changes. */
 export function putOfCopy(requestId: number, changes: Partial<ReplicaWrite> = {}): ReplicaPut {
   const copy = { ...samples.ReplicaPut.writes[0]!, ...changes };
   return { ...samples.ReplicaPut, requestId: requestId as RequestId, writes: [copy] };
 }
 
-/** The copies in a message; none if it is of another kind. */
+/** Returns the replica writes in a `ReplicaPut`, or an empty list for any other message. */
 export function copiesIn(message: Message): readonly ReplicaWrite[] {
   return message.kind === MessageKind.ReplicaPut ? message.writes : [];
 }

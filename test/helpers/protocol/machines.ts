@@ -1,9 +1,9 @@
 /**
- * Some nodes with real replicas, and the mail between them. A fixture adds the parts that it tests,
- * and says which of them takes a message. In {@link Machines} a message arrives when the test says
- * so, in {@link LinkedMachines} when its time has come.
+ * Base classes for fixtures with several nodes that have real replicas and exchange messages. A
+ * subclass adds the components under test and dispatches messages to them. In {@link Machines} the
+ * test delivers each message, and in {@link LinkedMachines} messages arrive on a virtual clock.
  *
- * Invariant: a message leaves only after the turn that sent it is committed.
+ * Invariant: a message is sent only after the turn that produced it is committed.
  */
 
 import type { Admission } from '../../../actors/replica/admission.ts';
@@ -23,18 +23,20 @@ export interface Envelope {
   readonly message: Message;
 }
 
-/** A process ends before or after the commit of its turn; `null`: it goes on. */
+/**
+ * Whether the process crashes before or after the turn's commit, or `null` if it does not crash.
+ */
 type Crash = 'before' | 'after' | null;
 
 export abstract class Machines<Node extends ReplicaMachine> {
   abstract readonly nodes: readonly Node[];
   readonly ring: RingView;
-  /** The nodes that all others take to be down. */
+  /** The nodes that all other nodes consider to be down. */
   readonly down = new Set<ActorAddress>();
-  /** Ids of `sometimes` whose condition has held. */
+  /** The IDs of the `sometimes` assertions whose condition has been true. */
   readonly seen = new Set<string>();
   readonly admission: Pick<Admission, 'admit'> = { admit: () => true };
-  /** How far each node's clock is ahead. */
+  /** The wall clock skew of each node. */
   readonly skewsMs: number[] = [];
   mail: Envelope[] = [];
   nowMs = 0;
@@ -48,13 +50,13 @@ export abstract class Machines<Node extends ReplicaMachine> {
     this.random = new Prng(seed).split('fixture');
   }
 
-  /** Hands a message to the part that takes it. */
+  /** Dispatches a message to the component that handles it. */
   protected abstract receive(context: Context, node: Node, envelope: Envelope): void;
 
-  /** The chance that a site of `buggify` takes its rare branch. */
+  /** Returns the probability that a `buggify` site takes its rare branch. */
   protected abstract rarenessOf(site: string): number;
 
-  /** Options that make a machine one of these. */
+  /** Returns the options that connect a new machine to this fixture. */
   machineOptions(address: number): ReplicaMachineOptions {
     const { seed, ring, admission } = this;
     return {
@@ -74,7 +76,7 @@ export abstract class Machines<Node extends ReplicaMachine> {
     };
   }
 
-  /** Options that the background parts of a machine have in common. */
+  /** Returns the options that a machine's background components share. */
   partOptions({ address, config, parts }: ReplicaMachine) {
     const ids = new RequestIds();
     ids.start(this.random);
@@ -92,7 +94,7 @@ export abstract class Machines<Node extends ReplicaMachine> {
     };
   }
 
-  /** Runs one turn of a node, commits it, and posts what it has sent. */
+  /** Runs one turn of a node, commits it, and sends its buffered messages. */
   turn<T>(
     address: number,
     step: (context: Context, parts: Node['parts']) => T,
@@ -103,7 +105,8 @@ export abstract class Machines<Node extends ReplicaMachine> {
     node.wallMs = this.nowMs + (this.skewsMs[address] ?? 0);
     const result = step(node.context, node.parts);
     if (crash !== 'before') node.parts.store.commit();
-    // A question may be on its way although the power takes the epoch that it begins.
+    // A `CollectCheck` does not wait for the fsync, so it can be in flight although a power loss
+    // discards the GC epoch that it starts.
     const hasLeft = ({ message }: Envelope) =>
       crash === null || (crash === 'before' && message.kind === MessageKind.CollectCheck);
     for (const envelope of this.outbox.splice(0).filter(hasLeft)) this.post(envelope);
@@ -122,24 +125,27 @@ export abstract class Machines<Node extends ReplicaMachine> {
 }
 
 export interface Faults {
-  /** Share of messages that are lost, and that come twice. @default 0 */
+  /**
+   * The fraction of messages that are lost. `repetition` is the fraction that are duplicated.
+   * @default 0
+   */
   loss?: number;
   repetition?: number;
-  /** Milliseconds that a message may take beyond 1. @default 0 */
+  /** The maximum random delay of a message, in addition to a base latency of 1 ms. @default 0 */
   delayMs?: number;
-  /** Share of background work that is told to wait. @default 0 */
+  /** The fraction of background work that admission control defers. @default 0 */
   refusal?: number;
-  /** Share of `buggify` calls that take their rare branch. @default 0 */
+  /** The fraction of `buggify` calls that take their rare branch. @default 0 */
   buggify?: number;
 }
 
 /**
- * Machines on links that lose, repeat and delay messages. Time is virtual and jumps from one event
- * to the next.
+ * Machines connected by links that drop, duplicate and delay messages. The virtual clock jumps from
+ * one event to the next.
  */
 export abstract class LinkedMachines<Node extends ReplicaMachine> extends Machines<Node> {
   faults: Faults;
-  /** Messages that were sent, whether they arrived or not. */
+  /** All messages that were sent, including those that were dropped. */
   sent: Envelope[] = [];
   private readonly events: { readonly atMs: number; readonly run: () => void }[] = [];
 
@@ -184,7 +190,7 @@ export abstract class LinkedMachines<Node extends ReplicaMachine> extends Machin
   }
 }
 
-/** Copies a message by writing and reading it, as a link does. */
+/** Copies a message by encoding and decoding it, as a real link does. */
 function overTheWire(message: Message): Message {
   const writer = new ByteWriter();
   writeMessage(writer, message);

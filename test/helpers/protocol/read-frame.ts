@@ -1,7 +1,7 @@
-/** Reads a whole frame, as the port that receives it does. */
+/** Reads a complete frame, as the receiving port does. */
 import { FrameReader, type FrameSink } from '../../../lib/core/protocol/frame.ts';
 
-/** @returns what the header says */
+/** Delivers a frame's messages to `sink`, and returns the fields of its header. */
 export function readFrame(frame: Uint8Array, sink: FrameSink) {
   const reader = new FrameReader(frame);
   reader.deliver(sink);

@@ -1,7 +1,7 @@
 /**
- * A node's replica with its hints and notes, over a store in memory that a test can fill up,
- * damage, crash and replace by an older one. The test decides what a turn is. What a turn has
- * stored is durable when the turn is committed.
+ * One node's replica, hints and metadata on an in-memory store that a test can fill, corrupt, crash
+ * or roll back. The test defines the turns, and a turn's writes become durable when it is
+ * committed.
  */
 
 import { createReplicaParts } from '../../../actors/node-parts.ts';
@@ -43,7 +43,7 @@ export interface ReplicaMachineOptions {
   readonly seed?: number;
   /** @default 4 */
   readonly partitionCount?: number;
-  /** @default the node owns partitions 0 to 3, and leads none */
+  /** @default the node is a replica node of partitions 0 to 3, and leads none of them */
   readonly ring?: Pick<RingView, 'owners' | 'firstFactor'>;
   /** @default false */
   readonly isBehind?: boolean;
@@ -51,13 +51,15 @@ export interface ReplicaMachineOptions {
   readonly background?: Partial<Background>;
   /** @default all work is admitted */
   readonly admission?: Pick<Admission, 'admit'>;
-  /** @default messages are lost */
+  /** @default messages are dropped */
   readonly send?: Context['send'];
-  /** @default only the sites in `forced` are taken, and `seen` is filled */
+  /** @default only the sites in `forced` take their rare branch, and `seen` is filled */
   readonly probe?: Context['probe'];
 }
 
-/** A ring in which a node owns these partitions, and leads none. */
+/**
+ * Returns a ring in which the node is a replica node of these partitions and leads none of them.
+ */
 export function owning(owned: readonly number[]): Pick<RingView, 'owners' | 'firstFactor'> {
   return {
     owners: () => [],
@@ -67,7 +69,7 @@ export function owning(owned: readonly number[]): Pick<RingView, 'owners' | 'fir
 
 const defaultConfig = resolveConfig({ nodes: 3 }, { coreCount: 1, randomSeed: 1 });
 
-/** A change that the replica has announced. */
+/** A record change that the replica reported to the hash trees. */
 interface RecordChange {
   readonly key: RecordKey;
   readonly before: StoredRecord;
@@ -78,15 +80,15 @@ export class ReplicaMachine {
   readonly address: ActorAddress;
   readonly config: ClusterConfig;
   readonly context: Context;
-  /** Ids of `sometimes` whose condition has held. */
+  /** The IDs of the `sometimes` assertions whose condition has been true. */
   readonly seen = new Set<string>();
   changes: RecordChange[] = [];
   wallMs = 1_700_000_000_000;
   nowMs = 0;
-  /** Sites of `buggify` whose rare branches are taken. */
+  /** The `buggify` sites that take their rare branch. */
   forced = new Set<string>();
   isFull = false;
-  /** See {@link damage}. Clearing it makes all records sound again. */
+  /** The records that {@link damage} has corrupted. Clearing the set makes them intact again. */
   readonly damaged = new Set<string>();
   parts: ReplicaParts;
   private readonly options: ReplicaMachineOptions;
@@ -195,26 +197,28 @@ export class ReplicaMachine {
     return result;
   }
 
-  /** Ends the process and starts it again from what is durable. */
+  /** Simulates a crash, and restarts the node from its durable state. */
   restart(isBehind = false): void {
     this.parts.store.discard();
     this.parts = this.open(isBehind);
     if (!this.isFull) this.parts.store.commit();
   }
 
-  /** What is durable now. */
+  /** Returns a copy of the current durable state. */
   snapshot(): MemoryImage {
     return cloneImage(this.image);
   }
 
-  /** Replaces the store by an older copy. It notices that, and takes a new incarnation. */
+  /**
+   * Rolls the store back to a snapshot. The node detects the rollback and starts a new incarnation.
+   */
   putBack(image: MemoryImage): void {
     this.image = cloneImage(image);
     this.damaged.clear();
     this.restart(true);
   }
 
-  /** Damages a record, if there is one, until it is replaced. */
+  /** Makes a record, if it exists, read as corrupt until it is overwritten. */
   damage(space: SpaceName, partition: PartitionId, key: RecordKey): void {
     this.damaged.add(`${space},${partition},${key}`);
   }

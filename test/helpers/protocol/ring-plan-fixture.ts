@@ -1,6 +1,6 @@
 /**
- * Plans for a ring whose nodes are names: they are asked for changes, and act by them when a test
- * says so.
+ * A fixture for ring plans with mock nodes, which accept membership changes and apply them when the
+ * test says so.
  */
 
 import { CommitQueue } from '../../../lib/api/cluster/ring/ring-commit.ts';
@@ -20,14 +20,14 @@ import type { HostNode } from '../../../lib/core/runtime/host.ts';
 
 const replication = { n: 3, r: 2, w: 2, pr: 0, pw: 0, strict: false };
 
-/** What a test may provide for. */
+/** The initial conditions that a test can set. */
 interface PlanFixture {
   readonly down?: readonly ActorAddress[];
-  /** Changes that are under way. */
+  /** The membership changes that are already in progress. */
   readonly pending?: readonly ChangeRequest[];
 }
 
-/** The membership of nodes that were asked for changes. The ids of the changes count from 1. */
+/** Returns a membership state with these pending changes, whose IDs start at 1. */
 export function membershipWith(
   nodeCount: number,
   requests: readonly ChangeRequest[],
@@ -44,13 +44,13 @@ function changeOf({ id, request }: ProposedChange): RingChange {
   return { id, issuer: nodeAddress(0), issuedMs: id, request };
 }
 
-/** Nodes that hold 300 records of 10 bytes each. */
+/** A mock ring whose nodes each report 300 records of 10 bytes. */
 export class PlannedRing {
   membership: MembershipState;
   nodes: readonly HostNode[];
-  /** What was done to nodes, in words. */
+  /** The operations performed on the nodes, one line each. */
   readonly log: string[] = [];
-  /** Takes the place of the members' answer. */
+  /** Produces the members' response to a change request. Tests can replace it. */
   answer = async (changes: readonly ProposedChange[]): Promise<MembershipState> =>
     this.take(changes);
   private readonly down: Set<ActorAddress>;
@@ -68,13 +68,13 @@ export class PlannedRing {
     return new RingPlan(this.scope);
   }
 
-  /** What the members know after they were asked for changes. */
+  /** Returns the membership state that results from accepting these changes. */
   take(changes: readonly ProposedChange[]): MembershipState {
     const { membership } = this;
     return { ...membership, changes: [...membership.changes, ...changes.map(changeOf)] };
   }
 
-  /** Applies all changes, and removes nodes that are no member any more. */
+  /** Applies all pending changes, and removes the nodes that are no longer members. */
   settle(): void {
     const { ring, changes, history } = this.membership;
     const next = applyChanges(ring, changes);
@@ -154,7 +154,7 @@ export class PlannedRing {
   }
 }
 
-/** A plan for nodes that are not looked at otherwise. */
+/** Returns a plan on a mock ring that the test does not need to inspect. */
 export function planFor(nodeCount: number, fixture: PlanFixture = {}): RingPlan {
   return new PlannedRing(nodeCount, fixture).plan();
 }

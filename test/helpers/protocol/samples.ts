@@ -1,4 +1,7 @@
-/** A message of each kind. Tests that need another one change what matters: `{ ...samples.Ping, requestId }`. */
+/**
+ * A sample message of each kind. Tests override the fields that matter to them: `{ ...samples.Ping,
+ * requestId }`.
+ */
 import {
   bucketPrefix,
   clientAddress,
@@ -21,7 +24,7 @@ import { encodeMembershipState, encodeRing } from '../../../lib/core/ring/member
 import { createRing } from '../../../lib/core/ring/ring.ts';
 import { equalMembers } from './ring-members.ts';
 
-/** Ids start at a multiple of 2^32, which their text leaves out. */
+/** Request IDs start at a multiple of 2^32, which their text form omits. */
 const requestId = (3 * 2 ** 32 + 17) as RequestId;
 const partition = 5 as PartitionId;
 const key = recordKey(bucketPrefix('carts'), 'k17');
@@ -30,7 +33,7 @@ const actor = createActorId(0, 0x2a3f);
 const value = new TextEncoder().encode('milk');
 const digests = new Uint8Array(8);
 
-/** What the writer of {@link sampleRecord} had read. */
+/** The context that the writer of {@link sampleRecord} had read. */
 export const sampleVector = [
   { actor, counter: 7 },
   { actor: createActorId(27, 1), counter: 2 },

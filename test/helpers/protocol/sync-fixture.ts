@@ -1,4 +1,6 @@
-/** Nodes whose only background work is anti-entropy and scrubs: they compare and repair their copies. */
+/**
+ * A fixture whose nodes run only anti-entropy and scrubbing, to compare and repair their replicas.
+ */
 
 import { AntiEntropy } from '../../../actors/maintenance/anti-entropy.ts';
 import { Scrub } from '../../../actors/maintenance/scrub.ts';
@@ -38,17 +40,17 @@ interface SyncFixtureOptions extends Omit<Faults, 'delayMs'> {
   readonly syncCountMax?: number;
   /** @default 4 */
   readonly maintainCountMax?: number;
-  /** Milliseconds between two periodic sweeps of a node. @default 1000 */
+  /** The interval between a node's periodic anti-entropy sweeps. @default 1000 */
   readonly antiEntropyMs?: number;
-  /** Milliseconds between two passes of the scrub. @default a day */
+  /** The interval between scrub passes. @default a day */
   readonly scrubPeriodMs?: number;
 }
 
 const CLIENT = clientAddress(0);
-/** An idle part is asked this often whether it has something to do. */
+/** The interval at which an idle component is polled for work. */
 const LOOK_MS = 50;
 
-/** A node with the parts that repair its copies. */
+/** A node with the scrub and anti-entropy components. */
 export class SyncNode extends ReplicaMachine {
   readonly trees = this.parts.trees;
   readonly metadata = this.parts.metadata;
@@ -77,7 +79,7 @@ export class SyncNode extends ReplicaMachine {
     ).flatMap((partition) => this.entries(partition).map((entry) => ({ partition, ...entry })));
   }
 
-  /** Stores a record as a client's write does. */
+  /** Stores a record, as a client's write would. */
   put(partition: PartitionId, key: RecordKey, record: Uint8Array | null): void {
     const before = this.read(partition, key);
     assert(
@@ -90,13 +92,13 @@ export class SyncNode extends ReplicaMachine {
     if (this.read(partition, key) !== null) this.put(partition, key, null);
   }
 
-  /** Damages a record, as a disk does. The node must notice it by itself. */
+  /** Silently corrupts a record. The node must detect the corruption on its own. */
   rot(partition: PartitionId, key: RecordKey): void {
     assert(this.read(partition, key) !== null, 'there is a record');
     this.damage('records', partition, key);
   }
 
-  /** The leaves of a range as its records give them. */
+  /** Computes the hash tree leaves of a range from its records. */
   private expectedLeaves(partition: PartitionId, replicationFactor: number): Uint8Array {
     const tree = new HashTree();
     for (const { key, record } of this.entries(partition)) {
@@ -106,7 +108,7 @@ export class SyncNode extends ReplicaMachine {
     return tree.leaves();
   }
 
-  /** Ranges whose trees are not those of the records. */
+  /** Returns the ranges whose hash trees do not match their records. */
   wrongRanges(partitionCount: number): string[] {
     const wrong: string[] = [];
     for (let index = 0; index < partitionCount; index++) {
@@ -149,7 +151,7 @@ export class SyncFixture extends LinkedMachines<SyncNode> {
     }
   }
 
-  /** The nodes that are to hold records of a range, in order. */
+  /** Returns the replica nodes of a range, in preference list order. */
   owners(partition: number, replicationFactor = 3): SyncNode[] {
     const list = this.ring.owners(partition as PartitionId, replicationFactor);
     return list.map((address) => this.nodes[address]!);
@@ -159,8 +161,7 @@ export class SyncFixture extends LinkedMachines<SyncNode> {
 
   /**
    * Runs until a condition holds.
-   *
-   * @returns the milliseconds that it took, Infinity if more than the most
+   * @returns the elapsed milliseconds, or Infinity if `durationMsMax` passed first
    */
   runUntil(condition: () => boolean, durationMsMax: number): number {
     const startMs = this.nowMs;
@@ -216,7 +217,7 @@ export class SyncFixture extends LinkedMachines<SyncNode> {
     }
   }
 
-  /** A client asks a node to repair a partition. */
+  /** Sends a client's request to repair a partition to a node. */
   repair(
     node: SyncNode,
     partition: number,
@@ -236,7 +237,7 @@ export class SyncFixture extends LinkedMachines<SyncNode> {
     this.post({ source: CLIENT, target: node.address, message });
   }
 
-  /** Kinds of messages that were sent, and how often. */
+  /** Returns the number of messages sent of each kind. */
   counts(): Partial<Record<MessageKindName, number>> {
     const counts: Partial<Record<MessageKindName, number>> = {};
     for (const { message } of this.sent) {
@@ -246,21 +247,21 @@ export class SyncFixture extends LinkedMachines<SyncNode> {
     return counts;
   }
 
-  /** Keys whose records were sent. */
+  /** Returns the keys whose records were sent. */
   keysSent(): RecordKey[] {
     return this.sent.flatMap(({ message }) => copiesIn(message).map(({ key }) => key));
   }
 
   // ----------------------------------------------------------------------------------------- what is true
 
-  /** True if all trees are built and all owners of each partition hold the same. */
+  /** True if all running replica nodes of each partition hold the same records. */
   get isConverged(): boolean {
     return this.differences().length === 0;
   }
 
   /**
-   * Records that a running owner lacks, or has damaged or in another version, although a sound copy
-   * exists.
+   * Lists the records that are missing, corrupt or different on a running replica node although an
+   * intact replica exists.
    */
   differences(): string[] {
     const found = new Set<string>();

@@ -1,6 +1,6 @@
 /**
- * Any character as the unit of drawn text. Fast-check's own unit `binary` is the same, and takes
- * seconds to list all of them.
+ * A fast-check arbitrary for any Unicode character. The built-in unit `binary` is equivalent, but
+ * takes seconds to enumerate all characters.
  */
 import { fc } from '@fast-check/ava';
 
@@ -8,7 +8,7 @@ const SURROGATE_MIN = 0xd800;
 const SURROGATE_COUNT = 0x800;
 const CODE_POINT_MAX = 0x10ffff;
 
-/** One code point, and no half of a surrogate pair. */
+/** Generates one code point that is not a surrogate. */
 export const anyCharacter = fc
   .integer({ min: 0, max: CODE_POINT_MAX - SURROGATE_COUNT })
   .map(
@@ -16,7 +16,10 @@ export const anyCharacter = fc
     indexOf,
   );
 
-/** Lets fast-check also draw text that is known to cause trouble, such as `__proto__`. */
+/**
+ * Inverts the mapping, which lets fast-check also generate known troublesome strings such as
+ * `__proto__`.
+ */
 function indexOf(text: unknown): number {
   const [first, ...others] = typeof text === 'string' ? text : '';
   if (first === undefined || others.length > 0) throw new Error('not one character');

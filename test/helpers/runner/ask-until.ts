@@ -1,6 +1,6 @@
 /**
- * Waits of tests, none of which is without end: after a minute a test fails, and says what it saw
- * last. A loop of a test that waits by itself would be minutes of silence instead.
+ * Bounded waits for tests. After a minute, a wait fails and reports the last state that it saw. A
+ * hand-written polling loop would instead hang for minutes without any output.
  */
 import { setImmediate } from 'node:timers/promises';
 import { inspect } from 'node:util';
@@ -8,14 +8,13 @@ import { inspect } from 'node:util';
 export const WAIT_MS_MAX = 60_000;
 const SEEN_COUNT_MAX = 10;
 const ROUND_COUNT_MAX = 100;
-/** No test has so many pages. */
+/** An upper bound that no test's pagination reaches. */
 const PAGE_COUNT_MAX = 1000;
 
 /**
- * Asks again until an answer is accepted, and returns it.
- *
- * @param isAccepted Accepts any answer that is true, unless it is given.
- * @throws after a minute, with the last answer
+ * Polls `ask` until its result is accepted, and returns that result.
+ * @param isAccepted By default, any truthy result is accepted.
+ * @throws after a minute, with the last result
  */
 export async function askUntil<T>(
   ask: () => T | Promise<T>,
@@ -26,15 +25,14 @@ export async function askUntil<T>(
     const answer = await ask();
     if (isAccepted(answer)) return answer;
     if (performance.now() > endMs) throw new Error(`still ${inspect(answer)}: ${ask}`);
-    // Answers from memory alone would leave the event loop no time for what is awaited.
+    // If `ask` does no I/O, the loop would starve the event loop without this yield.
     await setImmediate();
   }
 }
 
 /**
- * Waits for a promise.
- *
- * @param seen What is there to tell if it never settles.
+ * Waits for a promise, with a timeout.
+ * @param seen Returns the state to report if the promise does not settle.
  * @throws after a minute
  */
 export async function within<T>(promise: Promise<T>, seen: () => unknown): Promise<T> {
@@ -51,10 +49,9 @@ export async function within<T>(promise: Promise<T>, seen: () => unknown): Promi
 }
 
 /**
- * Waits for a promise that needs no timer and no other thread. The limit is in rounds of the event loop, which a busy machine does
- * not use up.
- *
- * @throws if the promise has not settled after a hundred rounds
+ * Waits for a promise that depends on no timer or other thread. The limit counts event loop
+ * iterations, so a busy machine cannot cause a failure.
+ * @throws if the promise has not settled after 100 iterations
  */
 export async function atOnce<T>(promise: Promise<T>): Promise<T> {
   let hasEnded = false;
@@ -68,12 +65,11 @@ export async function atOnce<T>(promise: Promise<T>): Promise<T> {
 }
 
 /**
- * For the condition of a loop over pages, which would go on for ever if a page was repeated.
- *
- * @returns a function that passes the condition on, and throws after a thousand pages
+ * Bounds a pagination loop, which would never end if a page were repeated.
+ * @returns a function that returns the loop condition unchanged, and throws after 1,000 pages
  * @example
- * const isPage = limitPages();
- * do start = await readFrom(start); while (isPage(start !== undefined));
+ * const isPage = limitPages(); do start = await readFrom(start); while (isPage(start !==
+ * undefined));
  */
 export function limitPages(): (hasMore: boolean) => boolean {
   let count = 0;
@@ -83,7 +79,10 @@ export function limitPages(): (hasMore: boolean) => boolean {
   };
 }
 
-/** Things that a test is told of, in order. {@link next} returns each of them at most once. */
+/**
+ * Records events in order, so that a test can wait for them. {@link next} returns each event at
+ * most once.
+ */
 export class Seen<T> {
   readonly all: T[] = [];
   private position = 0;
@@ -95,9 +94,8 @@ export class Seen<T> {
   };
 
   /**
-   * Resolves with the next one that matches, and skips those before it.
-   *
-   * @throws after a minute without any, with the last ones that there were
+   * Resolves with the next matching event, and skips the events before it.
+   * @throws after a minute without any event, with the most recent events
    */
   async next(isAwaited: (one: T) => boolean): Promise<T> {
     for (;;) {

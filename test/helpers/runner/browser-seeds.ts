@@ -1,10 +1,10 @@
 /**
- * Runs that must have the same fingerprints in a browser and in Node.js. Imports only the entry of
- * the simulator.
+ * Simulator runs whose fingerprints must be identical in a browser and in Node.js. This file
+ * imports only the simulator's entry point.
  */
 import { drawPlan, runSeed, SimulatedCluster, simulate, string } from '../../../lib/simulator.ts';
 
-/** Fingerprints of a few seeds, of a cluster that is driven by hand, and of a workload. */
+/** Returns the fingerprints of a few seeds, a manually driven cluster and a custom workload. */
 export async function seedFingerprints(): Promise<Record<string, string>> {
   const fingerprints: Record<string, string> = {};
   for (let seed = 0; seed < 3; seed++) {

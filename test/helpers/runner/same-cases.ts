@@ -1,4 +1,7 @@
-/** Properties of a file that imports this draw their cases from the seed of `seed.ts`. A property that fails prints its seed. */
+/**
+ * Importing this file makes fast-check use the seed from `seed.ts`. A failing property prints its
+ * seed.
+ */
 import fc from 'fast-check';
 import { seed } from './seed.ts';
 

@@ -1,5 +1,5 @@
 /**
- * The seed of all random tests. It is the same in each run, so that a failure is about the last change and not about luck. A sweep sets
- * `RINGLET_SEED` to draw other cases.
+ * The seed of all randomized tests. It is fixed, so that a new failure points to the latest change
+ * rather than to chance. A sweep sets `RINGLET_SEED` to generate other cases.
  */
 export const seed = Number(process.env.RINGLET_SEED ?? 4711);

@@ -1,7 +1,7 @@
 /**
- * The test runner's `test`, but with one test after the other, also when a file runs alone. Clusters that run at the same time
- * take up to twice as much processor time as one after the other: their threads push each other's
- * data out of the processor's caches.
+ * AVA's `test`, but always serial, even when a file runs alone. Concurrent clusters use up to twice
+ * as much CPU time as sequential ones, because their threads evict each other's data from the CPU
+ * caches.
  */
 import test from 'ava';
 

@@ -1,13 +1,16 @@
-/** For tests that run the simulator: readable failures, and a seed that depends on the commit. */
+/**
+ * Helpers for simulator tests: readable failure reports, and a seed derived from the current
+ * commit.
+ */
 import { execFileSync } from 'node:child_process';
 import type { SeedReport } from '../../../lib/sim/swarm/run-seed.ts';
 
-/** Used where there is no commit to take a seed from, such as in an unpacked archive. */
+/** The fallback seed when there is no commit, such as in an unpacked archive. */
 const FIXED_SEED = 1;
 
 /**
- * A seed below 2^32 from the hash of the commit. So each commit runs other benchmarks, and a second
- * run the same ones.
+ * Returns a 32-bit seed derived from the commit hash, so that each commit tests different cases and
+ * a rerun repeats them.
  */
 export function commitSeed(): number {
   try {
@@ -22,7 +25,10 @@ export function commitSeed(): number {
   }
 }
 
-/** The violation of a run, with the command that reproduces it; `null` if there is none. */
+/**
+ * Formats a run's invariant violation with the command that reproduces it, or returns `null` if
+ * there is none.
+ */
 export function describeViolation({ plan, violation, fingerprint }: SeedReport): string | null {
   if (violation === null) return null;
   const { checker, message, step, timeMs, story } = violation;

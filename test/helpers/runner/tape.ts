@@ -1,7 +1,7 @@
 /**
- * Runs tests that were written for the test runner tape, as the suite of abstract-level is. It has
- * the assertions that this suite uses. A test is over when its promise has settled. If it returns
- * none, it is over when it calls `end()` or has made all assertions that it planned.
+ * Runs tests that were written for the tape test runner, such as the abstract-level suite. It
+ * implements only the assertions that this suite uses. A test finishes when its promise settles or,
+ * if it returns no promise, when it calls `end()` or has made all planned assertions.
  */
 import assert from 'node:assert/strict';
 
@@ -14,7 +14,7 @@ export class Tape {
     this.bodies.push([title, body]);
   };
 
-  /** Runs the tests one after the other, because some need what earlier ones left. */
+  /** Runs the tests sequentially, because some depend on state from earlier ones. */
   async run(): Promise<{ count: number; failures: string[] }> {
     const tests: TapeTest[] = [];
     for (const [title, body] of this.bodies) {
@@ -22,14 +22,14 @@ export class Tape {
       tests.push(test);
       await test.run(body);
     }
-    // Counted only now, because a test may still make assertions when it is over.
+    // Failures are collected last, because a test may still make assertions after it has finished.
     return { count: tests.length, failures: tests.flatMap((test) => test.failures()) };
   }
 }
 
 /**
- * The argument of a test. A failed assertion is recorded and not thrown, because the test might
- * catch it.
+ * The `t` argument of a tape test. A failed assertion is recorded rather than thrown, because the
+ * test might catch it.
  */
 class TapeTest {
   private readonly title: string;

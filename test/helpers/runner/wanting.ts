@@ -1,6 +1,6 @@
 /**
- * Skips tests that need something which this machine lacks, and names those things at the end of a
- * run of all tests. Test files run in processes of their own, so they write the names to a file.
+ * Skips tests whose prerequisites are missing on this machine, and lists those prerequisites at the
+ * end of the run. Test files run in separate processes, so they append the names to a shared file.
  */
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';
@@ -8,9 +8,9 @@ import os from 'node:os';
 import path from 'node:path';
 
 /**
- * @param name The program, right or data that the tests need.
+ * Returns `test` if a prerequisite is available, and `test.skip` otherwise.
+ * @param name The program, privilege or data that the tests need.
  * @param test The runner's `test` or `test.serial`.
- * @returns `test` if it is there, otherwise `test.skip`
  */
 export function needing<Test extends { readonly skip: unknown }>(
   name: string,
@@ -24,9 +24,8 @@ export function needing<Test extends { readonly skip: unknown }>(
 }
 
 /**
- * Prints what was wanting when the runner's process exits, which is after its summary.
- *
- * @returns the environment variables for the processes of the tests
+ * Prints the missing prerequisites when the runner's process exits, which is after its summary.
+ * @returns the environment variables for the test processes
  */
 export function reportWantingAtExit(): Record<string, string> {
   const file = path.join(os.tmpdir(), `ringlet-wanting-${randomUUID()}`);

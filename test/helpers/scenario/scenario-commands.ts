@@ -1,6 +1,6 @@
 /**
- * The commands of scenario scripts. Requests, waiting and output are here. Faults are in
- * `test/helpers/scenario/scenario-faults.ts`, changes of the ring in
+ * The commands of scenario scripts for requests, waiting and output. Fault injection is in
+ * `test/helpers/scenario/scenario-faults.ts`, and membership changes are in
  * `test/helpers/scenario/scenario-ring.ts`.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
@@ -22,9 +22,8 @@ import {
 } from './scenario-words.ts';
 
 /**
- * Executes one line.
- *
- * @throws {Error} if there is no such command, if it is used in a wrong way, or if it fails
+ * Executes one line of a script.
+ * @throws {Error} if the command is unknown, has invalid arguments, or fails
  */
 export function executeCommand(scenario: Scenario, line: string): void {
   const [name = '', ...rest] = line.trim().split(/\s+/);
@@ -217,7 +216,7 @@ const worldCommands: Readonly<Record<string, Command>> = {
   },
 };
 
-/** Options that a cluster takes in groups. Scripts write them all in one line. */
+/** The nested option groups of a cluster. Scripts write all options flat, on one line. */
 const groups = {
   replication: ['n', 'r', 'w', 'pr', 'pw', 'dw', 'strict'],
   background: Object.keys(defaultBackground),
@@ -225,15 +224,12 @@ const groups = {
 } as const;
 
 /**
- * A day. Nodes then compare their copies only when a script lets that much time pass or says
- * `repair`.
+ * The default anti-entropy interval of one day, so that it runs only when a script advances the
+ * clock that far or uses `repair`.
  */
 const SELDOM_MS = 86_400_000;
 
-/**
- * Opens a cluster with a thread for each node and as little as possible left to chance, unless the
- * script says otherwise.
- */
+/** Opens a cluster that by default has one thread per node and as little randomness as possible. */
 function openCluster(scenario: Scenario, options: Options): void {
   const { scheduler = 'ordered', lastWriterWins = 'false', nodes = '5', ...others } = options;
   if (scheduler !== 'ordered' && scheduler !== 'random') {

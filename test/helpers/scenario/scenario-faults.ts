@@ -1,4 +1,4 @@
-/** The commands of scenario scripts that make nodes, disks, clocks and links fail. */
+/** The commands of scenario scripts that inject faults into nodes, disks, clocks and links. */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import type { LinkSettings, MessageRuleOptions } from '../../../lib/core/network/rules.ts';
@@ -86,7 +86,7 @@ const nodeCommands: Readonly<Record<string, Command>> = {
   },
 };
 
-/** A command for one or several nodes, which must be in a certain state. */
+/** Creates a command that acts on one or more nodes, which must be in the given state. */
 function onNodes(
   state: 'up' | 'down' | 'any',
   act: (scenario: Scenario, node: ActorAddress) => void,
@@ -105,7 +105,7 @@ function onNodes(
   };
 }
 
-/** A command for the records that one or several nodes have of a key. */
+/** Creates a command that acts on a key's record on one or more nodes. */
 function onRecords(act: (scenario: Scenario, node: ActorAddress, key: string) => void): Command {
   return {
     usage: 'NODES KEY',
@@ -201,7 +201,7 @@ function onLinks(
   };
 }
 
-/** A rule for messages of some kinds on some links. */
+/** Creates a command that adds a network rule for certain message kinds on certain links. */
 function onMessages(type: 'drop' | 'hold' | 'delay' | 'duplicate'): Command {
   return {
     usage: 'KINDS NODES -> NODES [by=TIME] [as=NAME]',
@@ -233,7 +233,7 @@ function setLinks(scenario: Scenario, words: readonly string[], options: Options
   }
 }
 
-/** The network checks names and ranges. */
+/** Parses link settings. The network validates their names and ranges. */
 function parseSettings(options: Options): Partial<LinkSettings> {
   const settings = Object.entries(options).map(([name, text]) => [name, parseValue(text)]);
   return Object.fromEntries(settings) as Partial<LinkSettings>;

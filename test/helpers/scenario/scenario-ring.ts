@@ -1,6 +1,6 @@
 /**
- * The commands of scenario scripts that change the ring: members join, leave, get another weight,
- * or are removed.
+ * The commands of scenario scripts that change the ring: members join, leave, change weight or are
+ * removed.
  */
 import {
   type ActorAddress,
@@ -14,14 +14,11 @@ import { type Command, type Options, parseMs } from './scenario-words.ts';
 
 const HEARD_MS = 100;
 
-/**
- * Numbers the changes, so that each has an id. A script may give an id itself, to ask for the same
- * change twice.
- */
+/** The counter for change IDs. A script can supply its own ID to request the same change twice. */
 let changeCount = 0;
 const ASKED_AGAIN = 1_000_000;
 
-/** Asks a member for a change: the first one that is up, unless `via` names another. */
+/** Sends a change request to the member that `via` names, or else to the first one that is up. */
 function ask(scenario: Scenario, request: ChangeRequest, { via, id: again }: Options): void {
   const { world } = scenario;
   const target =
@@ -38,7 +35,7 @@ function ask(scenario: Scenario, request: ChangeRequest, { via, id: again }: Opt
   world.inject({ source: clientAddress(0), target, message });
 }
 
-/** The epoch of a node's ring, and how far the node is with the next ring. */
+/** Describes a node's ring epoch and its stage in the transition to the next ring. */
 function stageOf({ world }: Scenario, node: ActorAddress): string {
   if (!world.isUp(node)) return 'down';
   const { settled, planned, isReading } = world.node(node).ring.current;
@@ -47,9 +44,8 @@ function stageOf({ world }: Scenario, node: ActorAddress): string {
 }
 
 /**
- * Stops nodes that have departed.
- *
- * @returns `true` if all members act by one ring, and none is about to leave
+ * Stops the nodes that have departed.
+ * @returns `true` if all members use the same ring and none is about to leave
  */
 function isSettled({ world }: Scenario): boolean {
   for (const node of world.nodes) {
@@ -124,7 +120,7 @@ export const ringCommands: Readonly<Record<string, Command>> = {
     usage: '[TIME]; until no change of the ring is under way',
     words: [0, 1],
     run: (scenario, [time = '10m']) => {
-      // The question must first reach the member, or no change would be under way yet.
+      // The change request must reach the member first, or the ring would still appear settled.
       scenario.run(HEARD_MS);
       scenario.until('a change of the ring is under way', parseMs(time), () => isSettled(scenario));
     },

@@ -1,21 +1,17 @@
 /**
- * Runs scenario scripts: plain text in which commands are followed by the output that they must
- * have. A block has command lines, a line `----`, the output, and a blank line. `#` begins a
- * comment.
- *
- *     put k v coordinator=b
- *     ----
- *     put k v: stored by b [b1:1]
+ * Runs scenario scripts, which are data-driven tests in plain text. A block consists of command
+ * lines, a `----` line, the expected output and a blank line. `#` starts a comment. For example,
+ * the command `put k v coordinator=b` might have the output `put k v: stored by b [b1:1]`.
  *
  * The commands are in `test/helpers/scenario/scenario-commands.ts`.
  *
- * Invariant: the result is the script itself with its output made anew. So a test compares the two
+ * Invariant: the result is the script itself with its output regenerated. A test compares the two
  * texts, and an update writes the new one.
  */
 import { Scenario } from './scenario.ts';
 import { executeCommand } from './scenario-commands.ts';
 
-/** A command of a script is wrong or has failed. The message begins with file and line. */
+/** The error for an invalid or failed script command. Its message starts with the file and line. */
 export class ScriptError extends Error {
   override name = 'ScriptError';
 }
@@ -25,7 +21,7 @@ const SEPARATOR = '----';
 /** The output of a block that prints nothing. */
 const NO_OUTPUT = 'ok';
 
-/** More rounds would take too long for a test. */
+/** The limit for `repeat`, which keeps tests fast. */
 const REPEAT_COUNT_MAX = 10_000;
 
 interface Line {
@@ -35,11 +31,10 @@ interface Line {
 
 /**
  * Runs a script.
- *
- * @param file Its name, for messages.
- * @returns the script with the output that its commands have now
- * @throws {ScriptError} if a command is wrong or fails, an expectation does not hold, or nodes
- * failed by themselves
+ * @param file The script's name, for error messages.
+ * @returns the script with the actual output of its commands
+ * @throws {ScriptError} if a command is invalid or fails, an expectation does not hold, or a node
+ * fails unexpectedly
  */
 export function runScript(file: string, text: string): string {
   const scenario = new Scenario();
@@ -63,7 +58,7 @@ function isProse({ text }: Line): boolean {
   return text.trim() === '' || text.startsWith('#');
 }
 
-/** Removes a block from `lines`. @returns its commands, with the comments between them */
+/** Removes the first block from `lines`, and returns its commands and the comments between them. */
 function takeBlock(file: string, lines: Line[]): Line[] {
   const block: Line[] = [];
   for (;;) {
@@ -81,8 +76,8 @@ function takeBlock(file: string, lines: Line[]): Line[] {
 }
 
 /**
- * Runs a block. If its first command is `repeat COUNT`, the others are repeated, and the output is
- * that of the last round.
+ * Runs a block. If its first command is `repeat COUNT`, the other commands are repeated, and only
+ * the last iteration's output is kept.
  */
 function runBlock(file: string, scenario: Scenario, block: readonly Line[]): string[] {
   const commands = block.filter((line) => !isProse(line));
