@@ -17,7 +17,7 @@ function runWithoutPrograms(t: ExecutionContext, files: readonly string[]) {
 
 test('the last line names each program that was wanting once, and the run passes', (t) => {
   const { status, stdout, stderr } = runWithoutPrograms(t, [
-    'test/cli/prompt.test.ts',
+    'test/cli/repl.test.ts',
     'test/threads/programs/page-jobs.test.ts',
     'test/threads/programs/page-keys.test.ts',
   ]);

@@ -11,10 +11,10 @@ import { ExitStatus } from '../terminal/exit.ts';
 import { type ClusterArguments, clusterLine, clusterOptionsOf } from '../terminal/options.ts';
 import { openPage } from '../terminal/page.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
-import type { EntryPlace, ShellTarget } from './repl/command.ts';
+import type { EntryPlace, ReplTarget } from './repl/command.ts';
 import { LineScreen } from './repl/line-screen.ts';
 import { mapEntries } from './repl/map-entries.ts';
-import { createShell, type Shell } from './repl/shell.ts';
+import { createRepl, type Repl } from './repl/repl.ts';
 import { openScript, type Script } from './text/script.ts';
 
 /** The options of `ringlet start`, as parsed by Commander. */
@@ -52,7 +52,7 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
       kind === 'bucket'
         ? cluster.bucket(name, { codec: string })
         : mapEntries(cluster.map(name, { codec: bytes }));
-    const isPrompt = process.stdin.isTTY === true;
+    const isInteractive = process.stdin.isTTY === true;
     const [maps, buckets] =
       given.data === undefined
         ? [[], []]
@@ -64,8 +64,8 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
             );
             return [[], []];
           });
-    const place = firstPlace(given, { maps, buckets }, isPrompt);
-    const target: ShellTarget = {
+    const place = firstPlace(given, { maps, buckets }, isInteractive);
+    const target: ReplTarget = {
       entries: open(place),
       open,
       get nodeIds() {
@@ -92,7 +92,7 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
       ? ''
       : 'scripts use the bucket "entries" (pass `--map entries` for the map that the interactive REPL uses); ';
     output.say(`${clusterLine(cluster.config)}; ${difference}${files} ${cluster.dataDir}`);
-    if (isPrompt) {
+    if (isInteractive) {
       output.say(
         `Using the ${place.kind} "${place.name}". Try \`set tea green\`, then \`get tea\`.`,
       );
@@ -111,7 +111,7 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
     const hasFailed = records.some((record) => record.error !== undefined);
     // A failed command makes a script fail. An interactive user has already seen the error, so the
     // session succeeds.
-    return hasFailed && !isPrompt ? ExitStatus.Failed : ExitStatus.Ok;
+    return hasFailed && !isInteractive ? ExitStatus.Failed : ExitStatus.Ok;
   });
 }
 
@@ -123,12 +123,12 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
 function firstPlace(
   { map, bucket }: StartArguments,
   { maps, buckets }: { readonly maps: readonly string[]; readonly buckets: readonly string[] },
-  isPrompt: boolean,
+  isInteractive: boolean,
 ): EntryPlace {
   if (map !== undefined) return { kind: 'map', name: map };
   if (bucket !== undefined) return { kind: 'bucket', name: bucket };
   const name = 'entries';
-  if (isPrompt) {
+  if (isInteractive) {
     const isBucket = buckets.includes(name) && !maps.includes(name);
     return { kind: isBucket ? 'bucket' : 'map', name };
   }
@@ -140,14 +140,14 @@ function firstPlace(
  * @param script The open script, or `null` if stdin is a terminal or has not been opened yet.
  */
 async function readCommands(
-  target: ShellTarget,
+  target: ReplTarget,
   script: Script | null,
   terminal: Terminal,
 ): Promise<CommandRecord[]> {
-  const isPrompt = process.stdin.isTTY === true && !terminal.output.isJson;
-  if (isPrompt) return readPrompt(target, terminal);
+  const isInteractive = process.stdin.isTTY === true && !terminal.output.isJson;
+  if (isInteractive) return readInteractively(target, terminal);
   const { output, signal } = terminal;
-  const shell = createShell(target, null);
+  const repl = createRepl(target, null);
   const records: CommandRecord[] = [];
   const lines = script ?? (await openScript());
   signal.addEventListener('abort', () => lines.close());
@@ -156,7 +156,7 @@ async function readCommands(
     if (problem !== null) output.remark(problem);
     const record =
       problem === null
-        ? await runCommand(shell, text, terminal, false)
+        ? await runCommand(repl, text, terminal, false)
         : { command: text, error: problem };
     if (output.isJson || record.error !== undefined) records.push(record);
   }
@@ -165,9 +165,9 @@ async function readCommands(
 }
 
 /** Runs the commands that a user types in a terminal, with line editing and tab completion. */
-async function readPrompt(target: ShellTarget, terminal: Terminal): Promise<CommandRecord[]> {
+async function readInteractively(target: ReplTarget, terminal: Terminal): Promise<CommandRecord[]> {
   const { output, signal } = terminal;
-  const completer = (line: string) => shell.complete(line);
+  const completer = (line: string) => repl.complete(line);
   const lines = createInterface({
     input: process.stdin,
     output: process.stdout,
@@ -190,14 +190,14 @@ async function readPrompt(target: ShellTarget, terminal: Terminal): Promise<Comm
     output.say();
     process.kill(process.pid, 'SIGINT');
   });
-  const shell = createShell(target, screen);
+  const repl = createRepl(target, screen);
   const records: CommandRecord[] = [];
   lines.prompt();
   for await (const line of lines) {
     const command = line.trim();
     if (command === 'quit' || command === 'exit') break;
     if (command !== '' && !command.startsWith('#')) {
-      const record = await runCommand(shell, command, terminal, true);
+      const record = await runCommand(repl, command, terminal, true);
       if (record.error !== undefined) records.push(record);
     }
     // The user may have closed the input with Ctrl-D while the command was running.
@@ -208,20 +208,20 @@ async function readPrompt(target: ShellTarget, terminal: Terminal): Promise<Comm
 }
 
 async function runCommand(
-  shell: Shell,
+  repl: Repl,
   command: string,
   { output, signal }: Terminal,
-  isPrompt: boolean,
+  isInteractive: boolean,
 ): Promise<CommandRecord> {
   try {
-    const { text, ...outcome } = await shell.execute(command);
+    const { text, ...outcome } = await repl.execute(command);
     for (const line of text) output.say(line);
     return { command, ...outcome };
   } catch (error) {
     const message = messageOf(error);
     // A script's error names its command, which an interactive user can already see. After Ctrl-C,
     // errors only result from the shutdown and are not printed.
-    if (!signal.aborted) output.remark(isPrompt ? message : `${shorten(command)}: ${message}`);
+    if (!signal.aborted) output.remark(isInteractive ? message : `${shorten(command)}: ${message}`);
     return { command, error: message };
   }
 }

@@ -28,11 +28,11 @@ export interface Entries {
   /** Lists keys by a secondary index. Only maps have this method. */
   find?(index: string, value: string | undefined, limit: number): AsyncIterable<Key>;
   /** Yields each later change to the keys with a prefix. Only maps have this method. */
-  watch?(prefix: string): AsyncGenerator<SeenChange, void, void>;
+  watch?(prefix: string): AsyncGenerator<WatchedChange, void, void>;
 }
 
 /** The state of a watched item after a change. */
-export interface SeenChange {
+export interface WatchedChange {
   readonly key: string;
   /** The item's new value, or `null` if the item no longer exists. */
   readonly value: string | null;
@@ -45,7 +45,7 @@ export interface EntryPlace {
 }
 
 /** The part of a cluster that the REPL commands use. */
-export interface ShellTarget {
+export interface ReplTarget {
   readonly nodeIds: readonly string[];
   /** The map or bucket that is selected when the REPL starts. */
   readonly entries: Entries;
@@ -94,14 +94,14 @@ export interface Screen {
  * The output of a REPL command. `text` is printed for the user, and `result` is included in
  * `--json`.
  */
-export interface Answer {
+export interface CommandOutput {
   readonly text: readonly string[];
   readonly result: unknown;
   /** The error message, if the command failed but still has output. `text` includes it. */
   readonly error?: string;
 }
 
-export interface ShellCommand {
+export interface ReplCommand {
   /**
    * The command's arguments as `help` shows them, with optional ones in brackets. The last argument
    * takes the rest of the line, and settings such as `loss=NUMBER` together count as one argument.
@@ -109,17 +109,17 @@ export interface ShellCommand {
    */
   readonly usage?: string;
   readonly about: string;
-  run(...words: string[]): Promise<Answer>;
+  run(...words: string[]): Promise<CommandOutput>;
 }
 
 /** REPL commands by name, in the order in which `help` lists them. */
-export type ShellCommands = Readonly<Record<string, ShellCommand>>;
+export type ReplCommands = Readonly<Record<string, ReplCommand>>;
 
 /**
  * Returns the output of a command that prints one line.
  * @param result The value for `--json`, if scripts rely on one that differs from the text.
  */
-export function done(text: string, result = text): Answer {
+export function done(text: string, result = text): CommandOutput {
   return { text: [text], result };
 }
 

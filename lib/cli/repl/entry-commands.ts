@@ -6,15 +6,15 @@
 import type { Key } from '../../core/base/key.ts';
 import { InputError } from '../../terminal/exit.ts';
 import {
-  type Answer,
+  type CommandOutput,
   done,
   type EntryPlace,
+  type ReplCommand,
+  type ReplCommands,
+  type ReplTarget,
   type Screen,
-  type SeenChange,
-  type ShellCommand,
-  type ShellCommands,
-  type ShellTarget,
   usageError,
+  type WatchedChange,
 } from './command.ts';
 
 /** The number of most recently used keys whose contexts the REPL remembers. */
@@ -30,7 +30,7 @@ const CHANGE_COUNT = 10;
  * Creates the commands `set`, `get`, `put`, `delete`, `keys`, `find`, `watch`, `use`, `buckets` and
  * `maps`.
  */
-export function entryCommands(target: ShellTarget, screen: Screen | null): ShellCommands {
+export function entryCommands(target: ReplTarget, screen: Screen | null): ReplCommands {
   const { buckets, maps } = target;
   let { entries } = target;
   const contexts = new Map<string, string>();
@@ -134,10 +134,10 @@ export function entryCommands(target: ShellTarget, screen: Screen | null): Shell
 
 /** Displays the most recent changes live, until the user stops the view. */
 async function showChanges(
-  changes: AsyncGenerator<SeenChange, void, void>,
+  changes: AsyncGenerator<WatchedChange, void, void>,
   screen: Screen,
-): Promise<Answer> {
-  const seen: SeenChange[] = [];
+): Promise<CommandOutput> {
+  const seen: WatchedChange[] = [];
   const textOf = () =>
     seen.length === 0
       ? ['(no changes yet)']
@@ -163,7 +163,7 @@ async function showChanges(
  * Returns the output for a list of keys.
  * @param more The line that is appended if the list is truncated.
  */
-async function list(found: AsyncIterable<Key>, more: string): Promise<Answer> {
+async function list(found: AsyncIterable<Key>, more: string): Promise<CommandOutput> {
   const keys: string[] = [];
   for await (const key of found) {
     keys.push(typeof key === 'string' ? key : `${Buffer.from(key).toString('hex')} (hex)`);
@@ -180,7 +180,7 @@ async function list(found: AsyncIterable<Key>, more: string): Promise<Answer> {
 async function findPlace(
   first: string,
   second: string | undefined,
-  { buckets, maps }: ShellTarget,
+  { buckets, maps }: ReplTarget,
 ): Promise<{ readonly place: EntryPlace; readonly isNew: boolean }> {
   const lists = { map: maps, bucket: buckets } as const;
   const isKind = (word: string): word is EntryPlace['kind'] => Object.hasOwn(lists, word);
@@ -195,7 +195,7 @@ async function findPlace(
   return { place: { kind: kinds[0]!, name }, isNew: true };
 }
 
-function listing(about: string, list: () => Promise<readonly string[]>): ShellCommand {
+function listing(about: string, list: () => Promise<readonly string[]>): ReplCommand {
   return {
     about,
     async run() {

@@ -2,7 +2,7 @@
  * The REPL commands for fault injection, which kill nodes, partition the network and degrade links.
  */
 import { InputError } from '../../terminal/exit.ts';
-import { done, type ShellCommand, type ShellCommands, type ShellTarget } from './command.ts';
+import { done, type ReplCommand, type ReplCommands, type ReplTarget } from './command.ts';
 import { parseSettings } from './settings.ts';
 
 /**
@@ -11,14 +11,14 @@ import { parseSettings } from './settings.ts';
  * cannot list them. The key names the partition or the link, and the value has its settings.
  */
 export function faultCommands(
-  { network, node }: ShellTarget,
+  { network, node }: ReplTarget,
   injected: Map<string, string>,
-): ShellCommands {
+): ReplCommands {
   const nodeCommand = (
     about: string,
     past: string,
     act: (id: string) => Promise<void>,
-  ): ShellCommand => ({
+  ): ReplCommand => ({
     usage: 'NODE',
     about,
     async run(id) {

@@ -1,7 +1,7 @@
 /** The output of the REPL's `help` command. */
 import { Help } from 'commander';
 import { HELP_COLUMNS } from '../../terminal/help-format.ts';
-import type { Answer, ShellCommands } from './command.ts';
+import type { CommandOutput, ReplCommands } from './command.ts';
 
 /**
  * The column in which descriptions begin. A usage that extends past it is printed on its own line.
@@ -17,7 +17,7 @@ const NOTES = [
  * Formats the list of REPL commands.
  * @param sections The commands, keyed by the heading under which they are listed.
  */
-export function formatHelp(sections: Readonly<Record<string, ShellCommands>>): Answer {
+export function formatHelp(sections: Readonly<Record<string, ReplCommands>>): CommandOutput {
   const text = Object.entries(sections).flatMap(([heading, commands]) => [
     `${heading}:`,
     ...rowsOf(commands).flatMap(({ usage, about }) => formatRow(usage, about)),
@@ -26,7 +26,7 @@ export function formatHelp(sections: Readonly<Record<string, ShellCommands>>): A
   return { text: [...text, ...NOTES], result: Object.values(sections).flatMap(rowsOf) };
 }
 
-function rowsOf(commands: ShellCommands): { usage: string; about: string }[] {
+function rowsOf(commands: ReplCommands): { usage: string; about: string }[] {
   return Object.entries(commands).map(([name, { usage = '', about }]) => ({
     usage: `${name} ${usage}`.trimEnd(),
     about,

@@ -4,12 +4,12 @@
  */
 import type { JobChange } from '../../jobs/job-text.ts';
 import { InputError } from '../../terminal/exit.ts';
-import { type ShellCommand, type ShellCommands, type ShellTarget, usageError } from './command.ts';
+import { type ReplCommand, type ReplCommands, type ReplTarget, usageError } from './command.ts';
 
 /** Creates the commands `jobs` and `job`, and those that start with `job-`. */
-export function jobCommands({ queues }: ShellTarget): ShellCommands {
-  const load = () => import('./job-answers.ts');
-  const changing = (change: JobChange, about: string): ShellCommand => ({
+export function jobCommands({ queues }: ReplTarget): ReplCommands {
+  const load = () => import('./job-handlers.ts');
+  const changing = (change: JobChange, about: string): ReplCommand => ({
     usage: 'QUEUE IDS|state=STATE',
     about,
     async run(...given) {
@@ -23,7 +23,7 @@ export function jobCommands({ queues }: ShellTarget): ShellCommands {
       return (await load()).changeJobs(queues, unquote(name!), change, selection);
     },
   });
-  const pausing = (change: 'pause' | 'resume', about: string): ShellCommand => ({
+  const pausing = (change: 'pause' | 'resume', about: string): ReplCommand => ({
     usage: 'QUEUE',
     about,
     async run(...given) {

@@ -6,11 +6,11 @@ import type { JoinOptions, RingPlan, RingPreview, RingTransition } from '../../i
 import { InputError } from '../../terminal/exit.ts';
 import { formatTable, plural, round } from '../../terminal/output.ts';
 import {
-  type Answer,
+  type CommandOutput,
   done,
-  type ShellCommand,
-  type ShellCommands,
-  type ShellTarget,
+  type ReplCommand,
+  type ReplCommands,
+  type ReplTarget,
 } from './command.ts';
 import { parseSettings, parseValue } from './settings.ts';
 
@@ -23,9 +23,9 @@ type PlanStep = (plan: RingPlan) => RingPlan;
  * @param onCommit Receives each ring change when it starts.
  */
 export function planCommands(
-  target: ShellTarget,
+  target: ReplTarget,
   onCommit: (change: RingTransition) => void,
-): ShellCommands {
+): ReplCommands {
   /**
    * The changes that are waiting for `commit`, or `null` if no plan is open and changes start
    * immediately.
@@ -41,13 +41,13 @@ export function planCommands(
     if (steps === null) throw new InputError('There is no plan. Start one with `plan`.');
     return steps;
   };
-  const showPlan = async (): Promise<Answer> => {
+  const showPlan = async (): Promise<CommandOutput> => {
     const begun = stepsBegun();
     const preview = await planOf(begun).preview();
     const head = `${plural(begun.length, 'change')} planned`;
     return { text: [head, ...describePreview(preview)], result: preview };
   };
-  const commit = async (some: readonly PlanStep[]): Promise<Answer> => {
+  const commit = async (some: readonly PlanStep[]): Promise<CommandOutput> => {
     const plan = planOf(some);
     const preview = await plan.preview();
     onCommit(await plan.commit());
@@ -61,7 +61,7 @@ export function planCommands(
     usage: string,
     about: string,
     collect: (plan: RingPlan, ...words: string[]) => RingPlan,
-  ): ShellCommand => ({
+  ): ReplCommand => ({
     usage,
     about,
     async run(...given) {
@@ -135,9 +135,9 @@ export function planCommands(
           throw new InputError(
             'The plan is empty. Add a change such as `join f`, or `discard` the plan.',
           );
-        const answer = await commit(begun);
+        const output = await commit(begun);
         steps = null;
-        return answer;
+        return output;
       },
     },
     discard: {

@@ -6,12 +6,12 @@ import type { ClusterRing, RingTransfer, RingTransition } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { formatTable, plural } from '../../terminal/output.ts';
 import {
-  type Answer,
+  type CommandOutput,
   done,
+  type ReplCommand,
+  type ReplCommands,
+  type ReplTarget,
   type Screen,
-  type ShellCommand,
-  type ShellCommands,
-  type ShellTarget,
   usageError,
 } from './command.ts';
 
@@ -32,17 +32,17 @@ const TRANSFER_COUNT_MAX = 16;
  * @param lastChange Returns the ring change that the commands control, or `null` if there is none.
  */
 export function changeCommands(
-  target: ShellTarget,
+  target: ReplTarget,
   screen: Screen | null,
   lastChange: () => RingTransition | null,
-): ShellCommands {
+): ReplCommands {
   /** Applies an action to the transfer of one partition to one node. */
   const control = async (
     id: string,
     partition: string,
     outcome: Outcome,
     act: (transfer: RingTransfer) => Promise<boolean>,
-  ): Promise<Answer> => {
+  ): Promise<CommandOutput> => {
     const transfers = (await lastChange()?.transfers()) ?? [];
     const transfer = transfers.find((t) => t.to === id && String(t.partition) === partition);
     if (transfer === undefined) {
@@ -65,7 +65,7 @@ export function changeCommands(
   const controlLast = async (
     outcome: Outcome,
     act: (change: RingTransition) => Promise<void>,
-  ): Promise<Answer> => {
+  ): Promise<CommandOutput> => {
     const change = lastChange();
     if (change === null) throw new InputError(NOTHING_CHANGED);
     await act(change);
@@ -138,8 +138,8 @@ export function changeCommands(
         if (change === null) return done(NOTHING_CHANGED, NOTHING_CHANGED_RESULT);
         // An interactive user sees what the change is waiting for, and can stop waiting.
         const seen = await follow(screen, async () => {
-          const answer = await describeTransfers(change);
-          return { ...answer, text: [answer.text[0]!, 'press Enter to stop waiting'] };
+          const output = await describeTransfers(change);
+          return { ...output, text: [output.text[0]!, 'press Enter to stop waiting'] };
         });
         if (screen !== null && !seen.isDone) return { ...seen, text: seen.text.slice(0, 1) };
         if (!seen.isDone) await checkMoves(change);
@@ -150,7 +150,7 @@ export function changeCommands(
   };
 }
 
-interface ProgressAnswer extends Answer {
+interface ProgressOutput extends CommandOutput {
   /** True if the output is final and needs no more updates. */
   readonly isDone: boolean;
 }
@@ -161,15 +161,15 @@ interface ProgressAnswer extends Answer {
  */
 async function follow(
   screen: Screen | null,
-  readAnswer: () => Promise<ProgressAnswer>,
-): Promise<ProgressAnswer> {
-  let answer = await readAnswer();
-  while (!answer.isDone && (await screen?.show(answer.text)) === true) answer = await readAnswer();
+  readOutput: () => Promise<ProgressOutput>,
+): Promise<ProgressOutput> {
+  let output = await readOutput();
+  while (!output.isDone && (await screen?.show(output.text)) === true) output = await readOutput();
   screen?.clear();
-  return answer;
+  return output;
 }
 
-function describeRing(ring: ClusterRing): Answer {
+function describeRing(ring: ClusterRing): CommandOutput {
   const rows = ring.members.map(({ id, status, weight, rack, partitionCount }) => [
     ...[id, status, `weight ${weight}`, rack ?? '-', plural(partitionCount, 'partition')],
   ]);
@@ -178,7 +178,7 @@ function describeRing(ring: ClusterRing): Answer {
   return { text: [head, ...formatTable(rows), ...pending], result: ring };
 }
 
-async function describeTransfers(change: RingTransition): Promise<ProgressAnswer> {
+async function describeTransfers(change: RingTransition): Promise<ProgressOutput> {
   const [progress, transfers] = await Promise.all([change.progress(), change.transfers()]);
   const { stage, isPaused, waitingFor, movedCount } = progress;
   const held = isPaused && stage !== 'done' ? ', paused until `resume`' : '';
@@ -210,7 +210,7 @@ async function describeTransfers(change: RingTransition): Promise<ProgressAnswer
  * Creates the commands `freeze` and `thaw`. For compatibility, `pause NODE` and `resume NODE` do
  * the same.
  */
-export function freezeCommands(target: ShellTarget): Record<'freeze' | 'thaw', ShellCommand> {
+export function freezeCommands(target: ReplTarget): Record<'freeze' | 'thaw', ReplCommand> {
   return {
     freeze: {
       usage: 'NODE',

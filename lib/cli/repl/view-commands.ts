@@ -4,7 +4,7 @@
  */
 import type { RepairResult } from '../../index.ts';
 import { formatTable, plural, round } from '../../terminal/output.ts';
-import type { ShellCommand, ShellCommands, ShellTarget } from './command.ts';
+import type { ReplCommand, ReplCommands, ReplTarget } from './command.ts';
 import { nameOfItem } from './map-entries.ts';
 
 /** The maximum number of corrupt keys that `repair` lists. The rest are only counted. */
@@ -28,14 +28,14 @@ const REPAIR_NOTE = [
  * @param injected The network faults of this session, as `faultCommands` records them.
  */
 export function viewCommands(
-  target: ShellTarget,
+  target: ReplTarget,
   injected: ReadonlyMap<string, string>,
-): ShellCommands {
+): ReplCommands {
   const report = <Result extends object>(
     about: string,
     create: () => Promise<Result>,
     format: (result: Result) => string[],
-  ): ShellCommand => ({
+  ): ReplCommand => ({
     about,
     async run() {
       const result = await create();
@@ -113,7 +113,7 @@ function formatRepair({ damagedKeys, damagedItems, ...counts }: RepairResult): s
   return [...formatCounts(counts), ...names, ...rest, '', ...REPAIR_NOTE];
 }
 
-async function nodeStatus(target: ShellTarget, id: string): Promise<{ id: string; state: string }> {
+async function nodeStatus(target: ReplTarget, id: string): Promise<{ id: string; state: string }> {
   const node = target.node(id);
   if (!node.isUp) return { id, state: 'down' };
   const stats = await node.stats();

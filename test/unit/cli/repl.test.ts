@@ -6,15 +6,15 @@ import { ClusterMap } from '../../../lib/api/map/cluster-map.ts';
 import { openItems } from '../../../lib/api/map/open-items.ts';
 import type { Screen } from '../../../lib/cli/repl/command.ts';
 import { mapEntries } from '../../../lib/cli/repl/map-entries.ts';
-import { createShell } from '../../../lib/cli/repl/shell.ts';
+import { createRepl } from '../../../lib/cli/repl/repl.ts';
 import type { Codec } from '../../../lib/core/base/codec.ts';
 import { bytes, string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
-import { createTarget, openEntries, openShell } from '../../helpers/command/shell-target.ts';
+import { createTarget, openEntries, openRepl } from '../../helpers/command/repl-target.ts';
 
 test('prompt: a command and what it made the nodes do', async (t) => {
-  const run = openShell();
+  const run = openRepl();
   t.deepEqual(await run('trace get k'), [
     'client > a  get b/k      0.00 ms     +2.00  found, 2 of 2',
   ]);
@@ -23,7 +23,7 @@ test('prompt: a command and what it made the nodes do', async (t) => {
 });
 
 test('prompt: put, get and siblings', async (t) => {
-  const run = openShell();
+  const run = openRepl();
   t.deepEqual(await run('get k'), ['(nothing)']);
   t.deepEqual(await run('put k one  and two'), ['stored']);
   t.deepEqual(await run('get k'), ['one  and two']);
@@ -38,7 +38,7 @@ test('prompt: a key with spaces stands in quotes, in a bucket as in a map', asyn
   const bucket = cluster.bucket('b', { codec: string });
   const map = cluster.map('m', { codec: bytes });
   for (const entries of [bucket, mapEntries(map)]) {
-    const shell = openShell({ entries });
+    const shell = openRepl({ entries });
     const run = (line: string) => cluster.settle(shell(line));
     t.deepEqual(await run('set "two words" x  y'), ['stored']);
     t.deepEqual(await run('get "two words"'), ['x  y']);
@@ -56,12 +56,12 @@ test('prompt: a key with spaces stands in quotes, in a bucket as in a map', asyn
     t.deepEqual(await run('get two words'), ['(nothing)']);
   }
   // Scripts of earlier releases have written such keys.
-  await cluster.settle(openShell({ entries: bucket })('set "one" "two words"'));
+  await cluster.settle(openRepl({ entries: bucket })('set "one" "two words"'));
   t.is((await cluster.settle(bucket.get('"one"'))).value, '"two words"');
 });
 
 test('prompt: counters are a table', async (t) => {
-  const run = openShell();
+  const run = openRepl();
   const rows = (await run('stats')).map((line) => line.split(/\s+/));
   t.deepEqual(rows, [
     ['id', 'a', 'b'],
@@ -74,7 +74,7 @@ test('prompt: counters are a table', async (t) => {
 });
 
 test('prompt: words are completed', (t) => {
-  const { complete } = createShell(createTarget());
+  const { complete } = createRepl(createTarget());
   t.deepEqual(complete('re'), [['restart ', 'replace ', 'remove ', 'resume ', 'repair '], 're']);
   t.deepEqual(complete('kill '), [['a ', 'b ', 'c ', 'd ', 'e '], '']);
   t.deepEqual(complete('link a b'), [['b '], 'b']);
@@ -87,7 +87,7 @@ test('prompt: words are completed', (t) => {
 });
 
 test('prompt: copies are compared and repaired', async (t) => {
-  const run = openShell();
+  const run = openRepl();
   const verified = await run('verify');
   t.regex(verified.join(' '), /keyCount includes .* internal records of maps/);
   t.deepEqual(
@@ -109,14 +109,14 @@ test('prompt: copies are compared and repaired', async (t) => {
 });
 
 test('prompt: the cluster is copied into a folder, whose name may have spaces', async (t) => {
-  const run = openShell();
+  const run = openRepl();
   t.deepEqual(await run('backup last monday'), ['Backed up to /data/last monday (8,192 bytes).']);
   await t.throwsAsync(run('backup'), { message: 'Invalid arguments. Usage: backup DIR' });
 });
 
 test('prompt: a set replaces what others wrote, and the next put is based on it', async (t) => {
   const entries = openEntries();
-  const [one, other] = [openShell({ entries }), openShell({ entries })];
+  const [one, other] = [openRepl({ entries }), openRepl({ entries })];
   await one('put k mine');
   await other('put k theirs');
   t.deepEqual(await one('set k ours now'), ['stored']);
@@ -126,7 +126,7 @@ test('prompt: a set replaces what others wrote, and the next put is based on it'
 });
 
 test('prompt: keys and buckets are listed', async (t) => {
-  const run = openShell();
+  const run = openRepl();
   t.deepEqual(await run('keys'), ['(none)']);
   for (let index = 0; index <= 1000; index++) await run(`set k${1000 + index} v`);
   await run('set other v');
@@ -146,7 +146,7 @@ test('prompt: in a map, a put does not replace what was not read', async (t) => 
   const own = Reflect.get(cluster.bucket('b'), 'environment') as ClusterEnvironment;
   const environment = { ...own, items: openItems(own) };
   const map = new ClusterMap('m', { codec: bytes }, environment);
-  const [one, other] = [0, 1].map(() => openShell({ entries: mapEntries(map) }));
+  const [one, other] = [0, 1].map(() => openRepl({ entries: mapEntries(map) }));
   const run = (shell: typeof one, line: string) => cluster.settle(shell!(line));
   t.deepEqual(await run(one, 'put k mine'), ['stored']);
   await t.throwsAsync(run(other, 'put k theirs'), { message: /this session has not read/ });
@@ -163,7 +163,7 @@ test('prompt: programs can read what is typed, and the prompt what programs writ
   const environment = { ...own, items: openItems(own) };
   const openMap = <T>(name: string, codec: Codec<T>) =>
     new ClusterMap(name, { codec }, environment);
-  const run = openShell({ entries: mapEntries(openMap('m', bytes)) });
+  const run = openRepl({ entries: mapEntries(openMap('m', bytes)) });
   const values: [typed: string, value: unknown][] = [
     ['hello', 'hello'],
     ['4 minutes', '4 minutes'],
@@ -183,7 +183,7 @@ test('prompt: programs can read what is typed, and the prompt what programs writ
   // A program with another codec wrote first.
   const notes = openMap('notes', string);
   await cluster.settle(notes.set('first', 'plain text'));
-  const write = openShell({ entries: mapEntries(openMap('notes', bytes)) });
+  const write = openRepl({ entries: mapEntries(openMap('notes', bytes)) });
   t.deepEqual(await cluster.settle(write('get first')), ['plain text']);
   await cluster.settle(write('set second more text'));
   t.is(await cluster.settle(notes.get('second')), 'more text');
@@ -198,12 +198,12 @@ test('prompt: items are found by an index of their map', async (t) => {
       ['b', { state: 7 }],
     ]),
   );
-  const run = openShell({ entries: mapEntries(cluster.map('jobs', { codec: bytes })) });
+  const run = openRepl({ entries: mapEntries(cluster.map('jobs', { codec: bytes })) });
   t.deepEqual(await cluster.settle(run('find state open')), ['a']);
   t.deepEqual(await cluster.settle(run('find state 7')), ['b']);
   t.deepEqual(await cluster.settle(run('find state')), ['b', 'a']);
   t.deepEqual(await cluster.settle(run('find state done')), ['(none)']);
-  await t.throwsAsync(openShell()('find state'), {
+  await t.throwsAsync(openRepl()('find state'), {
     message: 'Buckets have no indexes. Switch to a map with `use map NAME`.',
   });
 
@@ -222,16 +222,16 @@ test('prompt: items are found by an index of their map', async (t) => {
   };
   const entries = mapEntries(cluster.map('jobs', { codec: bytes }));
   const seen = ['c {"state":"open"}', 'a (deleted)'];
-  t.deepEqual(await openShell({ entries, screen })('watch'), seen);
+  t.deepEqual(await openRepl({ entries, screen })('watch'), seen);
   t.deepEqual(shown[0], ['(no changes yet)']);
-  await t.throwsAsync(openShell({ entries })('watch'), {
+  await t.throwsAsync(openRepl({ entries })('watch'), {
     message: /^`watch` needs an interactive terminal/,
   });
 });
 
 test('prompt: `use` opens another map, or a bucket', async (t) => {
   const log: string[] = [];
-  const run = openShell({ log });
+  const run = openRepl({ log });
   t.deepEqual(await run('put k one'), ['stored']);
   t.deepEqual(await run('use users'), ['map users']);
   t.deepEqual(await run('get k'), ['(nothing)']);
@@ -246,7 +246,7 @@ test('prompt: `use` opens another map, or a bucket', async (t) => {
 
 test('prompt: a put without a read leaves a sibling', async (t) => {
   const entries = openEntries();
-  const [one, other] = [openShell({ entries }), openShell({ entries })];
+  const [one, other] = [openRepl({ entries }), openRepl({ entries })];
   await one('put k mine');
   t.deepEqual(await other('put k theirs'), [
     'stored; the key also has concurrent values (siblings), which `get` shows',
@@ -258,7 +258,7 @@ test('prompt: a put without a read leaves a sibling', async (t) => {
 
 test('prompt: faults', async (t) => {
   const log: string[] = [];
-  const run = openShell({ log });
+  const run = openRepl({ log });
   await run('partition a,b|c, d,e');
   await run('heal');
   await run('kill a');
@@ -277,7 +277,7 @@ test('prompt: faults', async (t) => {
 });
 
 test('prompt: what is wrong with a command is said', async (t) => {
-  const run = openShell();
+  const run = openRepl();
   await t.throwsAsync(run('gte k'), { message: /Did you mean `get`/ });
   await t.throwsAsync(run('rm k'), { message: /Did you mean `delete`/ });
   await t.throwsAsync(run('ls'), { message: 'Unknown command `ls`. Did you mean `keys`?' });
@@ -293,7 +293,7 @@ test('prompt: what is wrong with a command is said', async (t) => {
 });
 
 test('REPL: help lists every command within 80 columns', async (t) => {
-  const shell = createShell(createTarget());
+  const shell = createRepl(createTarget());
   const { text, result } = await shell.execute('help');
   for (const line of text) t.true(line.length <= 80, line);
   const [names] = shell.complete('');
@@ -307,7 +307,7 @@ test('REPL: help lists every command within 80 columns', async (t) => {
 });
 
 test('REPL: the JSON results of `partition`, `heal` and `link` do not follow their wording', async (t) => {
-  const { execute } = createShell(createTarget());
+  const { execute } = createRepl(createTarget());
   t.is((await execute('partition a|b')).result, 'links cut');
   t.is((await execute('heal')).result, 'links healed');
   t.deepEqual(await execute('link a b loss=0.5'), {
@@ -318,14 +318,14 @@ test('REPL: the JSON results of `partition`, `heal` and `link` do not follow the
 
 test('REPL: `partition` explains its separators', async (t) => {
   const log: string[] = [];
-  await t.throwsAsync(openShell({ log })('partition a b'), {
+  await t.throwsAsync(openRepl({ log })('partition a b'), {
     message: /with commas and the groups with `\|`, as in `partition a,b\|c`/,
   });
   t.deepEqual(log, []);
 });
 
 test('REPL: `status` lists the network faults of the session until `heal`', async (t) => {
-  const { execute } = createShell(createTarget());
+  const { execute } = createRepl(createTarget());
   const healthy = await execute('status');
   for (const line of [
     'partition a|b',
@@ -355,7 +355,7 @@ test('REPL: `trace` prints the error of a failed request below the tree', async 
     spans,
     0,
   );
-  const { execute } = createShell({ ...target, trace: async () => failed });
+  const { execute } = createRepl({ ...target, trace: async () => failed });
   t.deepEqual(await execute('trace set k 1'), {
     text: [String(failed), 'No quorum.'],
     error: 'No quorum.',

@@ -26,7 +26,7 @@ import { type ListedJob, listedJob } from '../../jobs/overview.ts';
 import { type Survey, summarize, surveyQueue } from '../../jobs/survey.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { formatCount, formatTable, plural } from '../../terminal/output.ts';
-import type { Answer } from './command.ts';
+import type { CommandOutput } from './command.ts';
 
 /**
  * The number of jobs that `jobs QUEUE` lists for each state, and the number that `jobs QUEUE STATE`
@@ -45,7 +45,7 @@ const exceptions: Readonly<Record<JobChange, string>> = {
   remove: 'the job does not exist',
 };
 
-export async function showQueues(source: QueueSource): Promise<Answer> {
+export async function showQueues(source: QueueSource): Promise<CommandOutput> {
   const surveys: [string, Survey][] = [];
   for (const name of await findQueues(source)) {
     surveys.push([name, await surveyQueue(source, name, { states: [], listedMax: 0 })]);
@@ -61,7 +61,7 @@ export async function showQueues(source: QueueSource): Promise<Answer> {
   };
 }
 
-export async function showQueue(source: QueueSource, name: string): Promise<Answer> {
+export async function showQueue(source: QueueSource, name: string): Promise<CommandOutput> {
   await checkQueue(source, name);
   const survey = await surveyQueue(source, name, { states: jobStates, listedMax: FEW_COUNT });
   const { stats, cutStates, isPaused, jobs, wallMs } = survey;
@@ -82,7 +82,11 @@ export async function showQueue(source: QueueSource, name: string): Promise<Answ
  * Lists the jobs in one state. Unlike a survey, it scans until it has found enough, so it finds a
  * few failed jobs among a million others.
  */
-export async function showState(source: QueueSource, name: string, word: string): Promise<Answer> {
+export async function showState(
+  source: QueueSource,
+  name: string,
+  word: string,
+): Promise<CommandOutput> {
   const queue = await openQueue(source, name);
   const state = checkState(word);
   const { time } = environmentOf(queue.jobs);
@@ -97,7 +101,11 @@ export async function showState(source: QueueSource, name: string, word: string)
   return { text: jobs.length === 0 ? ['(none)'] : lines, result: { jobs, hasMore } };
 }
 
-export async function showJob(source: QueueSource, name: string, id: string): Promise<Answer> {
+export async function showJob(
+  source: QueueSource,
+  name: string,
+  id: string,
+): Promise<CommandOutput> {
   const queue = await openQueue(source, name);
   const job = await queue.get(id);
   if (job === undefined) {
@@ -118,7 +126,7 @@ export async function changeQueue(
   source: QueueSource,
   name: string,
   change: 'pause' | 'resume',
-): Promise<Answer> {
+): Promise<CommandOutput> {
   await (await openQueue(source, name))[change]();
   return { text: [`queue ${wordOf(name)} ${change}d`], result: { isPaused: change === 'pause' } };
 }
@@ -128,7 +136,7 @@ export async function changeJobs(
   name: string,
   change: JobChange,
   selection: readonly string[] | { readonly state: string },
-): Promise<Answer> {
+): Promise<CommandOutput> {
   const queue = await openQueue(source, name);
   const report = (count: number) => `${plural(count, 'job')} ${pastOf[change]}`;
   if ('state' in selection) {

@@ -5,8 +5,8 @@
 
 import type { RingTransition } from '../../../lib/api/cluster/ring/ring-transition.ts';
 import { Trace } from '../../../lib/api/cluster/trace.ts';
-import type { Screen, ShellTarget } from '../../../lib/cli/repl/command.ts';
-import { createShell } from '../../../lib/cli/repl/shell.ts';
+import type { ReplTarget, Screen } from '../../../lib/cli/repl/command.ts';
+import { createRepl } from '../../../lib/cli/repl/repl.ts';
 import { SiblingStore } from '../cluster/sibling-store.ts';
 import { planFor } from '../protocol/ring-plan-fixture.ts';
 import { faultTarget } from './fault-target.ts';
@@ -29,20 +29,20 @@ function statsOf(id: string) {
 interface TargetOptions {
   /** Receives a line for each injected fault. */
   readonly log?: string[];
-  readonly entries?: ShellTarget['entries'];
+  readonly entries?: ReplTarget['entries'];
   /** A real cluster, for the job queue commands. */
-  readonly queues?: ShellTarget['queues'];
-  readonly plan?: ShellTarget['plan'];
-  readonly transition?: ShellTarget['transition'];
+  readonly queues?: ReplTarget['queues'];
+  readonly plan?: ReplTarget['plan'];
+  readonly transition?: ReplTarget['transition'];
 }
 
 export function createTarget({
   log = [],
   entries = openEntries(),
-  queues = {} as ShellTarget['queues'],
+  queues = {} as ReplTarget['queues'],
   plan = () => planFor(3),
   transition = () => null,
-}: TargetOptions = {}): ShellTarget {
+}: TargetOptions = {}): ReplTarget {
   const faults = faultTarget(log);
   const node = (id: string) => ({
     ...faults.node(id),
@@ -107,8 +107,8 @@ export function createTarget({
  * Opens a REPL on a mock cluster.
  * @returns a function that runs a command and returns its output
  */
-export function openShell(options: TargetOptions & { readonly screen?: Screen } = {}) {
-  const shell = createShell(createTarget(options), options.screen ?? null);
+export function openRepl(options: TargetOptions & { readonly screen?: Screen } = {}) {
+  const shell = createRepl(createTarget(options), options.screen ?? null);
   return async (command: string) => (await shell.execute(command)).text;
 }
 

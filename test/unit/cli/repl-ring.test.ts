@@ -3,13 +3,13 @@ import test from 'ava';
 import type { JoinOptions, RingPlan } from '../../../lib/api/cluster/ring/ring-plan.ts';
 import type { RingTransition } from '../../../lib/api/cluster/ring/ring-transition.ts';
 import type { Screen } from '../../../lib/cli/repl/command.ts';
-import { createShell } from '../../../lib/cli/repl/shell.ts';
-import { createTarget, openShell, plansOn } from '../../helpers/command/shell-target.ts';
+import { createRepl } from '../../../lib/cli/repl/repl.ts';
+import { createTarget, openRepl, plansOn } from '../../helpers/command/repl-target.ts';
 
 const NOTHING_CHANGED = 'No ring change is in progress, and this session has not started one.';
 
 test('prompt: the ring, and changes of it that are refused', async (t) => {
-  const run = openShell();
+  const run = openRepl();
   t.deepEqual(await run('ring'), [
     'ring epoch 2, 64 partitions',
     'a  leaving  weight 2  -  64 partitions',
@@ -25,7 +25,7 @@ test('prompt: the ring, and changes of it that are refused', async (t) => {
 });
 
 test('prompt: a change tells what moves, and how evenly all is spread then', async (t) => {
-  const text = (await openShell({ plan: plansOn([]) })('join f')).join('\n');
+  const text = (await openRepl({ plan: plansOn([]) })('join f')).join('\n');
   t.regex(text, /^f +0 +\d+$/m);
   t.regex(text, /^partition replicas +before +after$/m);
   t.regex(text, /replicas to move .* records, .* bytes$/m);
@@ -39,18 +39,18 @@ test('prompt: the ring is followed until the person goes on', async (t) => {
     show: async (lines) => shown.push(lines) < 3,
     clear: () => shown.push([]),
   };
-  const run = openShell({ screen });
+  const run = openRepl({ screen });
   const ring = await run('ring');
   t.deepEqual(shown, []);
   t.deepEqual(await run('ring watch'), ring);
   t.deepEqual(shown, [ring, ring, ring, []]);
-  t.deepEqual(await openShell()('ring watch'), ring);
+  t.deepEqual(await openRepl()('ring watch'), ring);
   await t.throwsAsync(run('ring wacth'), { message: 'Invalid arguments. Usage: ring [watch]' });
 });
 
 test('prompt: a plan collects changes, and starts them together or not at all', async (t) => {
   const log: string[] = [];
-  const run = openShell({ plan: plansOn(log) });
+  const run = openRepl({ plan: plansOn(log) });
   for (const command of ['preview', 'commit', 'discard']) {
     await t.throwsAsync(run(command), { message: 'There is no plan. Start one with `plan`.' });
   }
@@ -77,7 +77,7 @@ test('prompt: a plan collects changes, and starts them together or not at all', 
 });
 
 test('prompt: a plan that is refused can be mended', async (t) => {
-  const run = openShell();
+  const run = openRepl();
   await run('plan');
   await run('leave b');
   t.regex((await run('preview')).at(-1)!, /too few for N=3/);
@@ -102,7 +102,7 @@ test('prompt: the name of a rack is text, and `none` is no rack', async (t) => {
       },
     });
   };
-  const run = openShell({ plan: create });
+  const run = openRepl({ plan: create });
   for (const name of ['1', 'true', 'none']) {
     await run(`join f weight=2 rack=${name}`);
     await run(`rack a ${name}`);
@@ -148,7 +148,7 @@ test('prompt: copies are listed, and held up or cancelled one by one', async (t)
     rackSpread: same,
   };
   const plan = { join: () => plan, preview: async () => preview, commit: async () => change };
-  const run = openShell({ plan: () => plan as unknown as RingPlan });
+  const run = openRepl({ plan: () => plan as unknown as RingPlan });
   await t.throwsAsync(run('pause f 7'), {
     message: /Partition 7 is not being transferred to node f/,
   });
@@ -176,9 +176,9 @@ test('prompt: a person sees what a change waits for, and may go on; a script wai
   const shown: (readonly string[])[] = [];
   const screen: Screen = { show: async (lines) => shown.push(lines) < 2, clear: () => {} };
   const line = 'agreeing, waiting for d; 0 records moved';
-  t.deepEqual(await openShell({ screen, transition })('wait'), [line]);
+  t.deepEqual(await openRepl({ screen, transition })('wait'), [line]);
   t.deepEqual(shown[1], [line, 'press Enter to stop waiting']);
-  const answer = openShell({ transition })('wait');
+  const answer = openRepl({ transition })('wait');
   resolve();
   t.deepEqual(await answer, ['done']);
 });
@@ -191,7 +191,7 @@ test('prompt: a script does not wait for what only its next line can do', async 
       transfers: async () => [],
     };
     const transition = () => change as unknown as RingTransition;
-    return openShell({ transition })('wait');
+    return openRepl({ transition })('wait');
   };
   await t.throwsAsync(waitFor({ waitingFor: ['a', 'b'] }), {
     message: /waiting for node b, which is down\. Run `restart b` or `remove b` before `wait`\.$/,
@@ -201,7 +201,7 @@ test('prompt: a script does not wait for what only its next line can do', async 
 
 test('prompt: the last change is held up and taken back as a whole', async (t) => {
   const log: string[] = [];
-  const run = openShell({ plan: plansOn(log) });
+  const run = openRepl({ plan: plansOn(log) });
   for (const command of ['pause', 'resume', 'cancel']) {
     await t.throwsAsync(run(command), {
       message: NOTHING_CHANGED,
@@ -230,8 +230,8 @@ test('REPL: the JSON results of ring commands keep their released wording', asyn
       { to: 'f', partition: 8, ...controls(false) },
     ],
   };
-  const idle = createShell(createTarget({ plan: plansOn([]) }));
-  const busy = createShell(createTarget({ transition: () => change as unknown as RingTransition }));
+  const idle = createRepl(createTarget({ plan: plansOn([]) }));
+  const busy = createRepl(createTarget({ transition: () => change as unknown as RingTransition }));
   for (const [shell, line, result] of [
     [idle, 'transfers', 'no change of the ring is under way, and none was started here'],
     [idle, 'wait', 'no change of the ring is under way, and none was started here'],

@@ -7,11 +7,11 @@ import { messageOf } from '../../core/errors.ts';
 import type { RingTransition } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import {
-  type Answer,
+  type CommandOutput,
+  type ReplCommand,
+  type ReplCommands,
+  type ReplTarget,
   type Screen,
-  type ShellCommand,
-  type ShellCommands,
-  type ShellTarget,
   usageError,
 } from './command.ts';
 import { entryCommands } from './entry-commands.ts';
@@ -22,13 +22,13 @@ import { planCommands } from './plan-commands.ts';
 import { changeCommands, freezeCommands } from './ring-commands.ts';
 import { viewCommands } from './view-commands.ts';
 
-export interface Shell {
+export interface Repl {
   /**
    * Runs one input line.
    * @throws {InputError} if the command is unknown or its arguments are invalid
    * @throws {RingletError} if the cluster rejects or fails the operation
    */
-  execute(line: string): Promise<Answer>;
+  execute(line: string): Promise<CommandOutput>;
   /**
    * Completes the last word of a line for readline. Returns the candidates, each with a trailing
    * space, and that word.
@@ -42,18 +42,18 @@ export interface Shell {
  * @param screen The live view for `transfers`, `wait` and `ring watch`. Without one, these commands
  * print their output once.
  */
-export function createShell(target: ShellTarget, screen: Screen | null = null): Shell {
+export function createRepl(target: ReplTarget, screen: Screen | null = null): Repl {
   let committed: RingTransition | null = null;
   /**
    * Returns the latest ring change that this session started, or else the one that the cluster
    * reports as in progress.
    */
   const lastChange = () => committed ?? target.transition();
-  const trace: ShellCommand = {
+  const trace: ReplCommand = {
     usage: 'COMMAND',
     about: 'run set, get, put or delete, and show the requests that it sends between nodes',
     async run(line) {
-      const trace = await target.trace(() => shell.execute(line!));
+      const trace = await target.trace(() => repl.execute(line!));
       // If the command sent no request, there is no trace to show, so its own output or error is
       // passed on.
       if (trace.spans.length === 0) return trace.result;
@@ -67,18 +67,18 @@ export function createShell(target: ShellTarget, screen: Screen | null = null): 
       }
     },
   };
-  const help: ShellCommand = {
+  const help: ReplCommand = {
     about: 'show this list',
     run: async () => formatHelp(sections),
   };
   // A plain `quit` never reaches the interpreter. This entry exists for `help`, tab completion and
   // `trace quit`.
-  const quit: ShellCommand = {
+  const quit: ReplCommand = {
     about: 'close the cluster and exit',
     run: () => Promise.reject(new InputError('`quit` must be on a line of its own.')),
   };
   const networkFaults = new Map<string, string>();
-  const sections: Record<string, ShellCommands> = {
+  const sections: Record<string, ReplCommands> = {
     'Read and write': entryCommands(target, screen),
     'Job queues': jobCommands(target),
     'Fault injection': { ...faultCommands(target, networkFaults), ...freezeCommands(target) },
@@ -89,9 +89,9 @@ export function createShell(target: ShellTarget, screen: Screen | null = null): 
     'Diagnostics and maintenance': { ...viewCommands(target, networkFaults), trace },
     Session: { help, quit },
   };
-  const commands: ShellCommands = Object.assign({}, ...Object.values(sections));
+  const commands: ReplCommands = Object.assign({}, ...Object.values(sections));
   const names = Object.keys(commands);
-  const shell: Shell = {
+  const repl: Repl = {
     complete(line) {
       const [name = '', ...words] = line.trimStart().split(/\s+/);
       const last = words.at(-1) ?? name;
@@ -123,7 +123,7 @@ export function createShell(target: ShellTarget, screen: Screen | null = null): 
       return command.run(...words);
     },
   };
-  return shell;
+  return repl;
 }
 
 /**

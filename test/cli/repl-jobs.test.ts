@@ -6,7 +6,7 @@ import { Cluster, string } from '../../lib/index.ts';
 import { findQueues } from '../../lib/jobs/find-queues.ts';
 import { surveyQueue } from '../../lib/jobs/survey.ts';
 import { runCommand } from '../helpers/command/command.ts';
-import { openShell } from '../helpers/command/shell-target.ts';
+import { openRepl } from '../helpers/command/repl-target.ts';
 import { openAllStates, PROBLEM } from '../helpers/jobs/all-states.ts';
 import { askUntil } from '../helpers/runner/ask-until.ts';
 import { sharedOptions } from '../helpers/shared/shared-process.ts';
@@ -15,7 +15,7 @@ import { quickFolder } from '../helpers/store/quick-folder.ts';
 test.serial('the REPL shows and changes jobs, also from another process', async (t) => {
   const dataDir = path.join(quickFolder(t), 'data');
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
-  const shell = openShell({ queues: cluster });
+  const shell = openRepl({ queues: cluster });
   const run = async (line: string) => (await shell(line)).join('\n');
   const refuses = (line: string, message: RegExp) => t.throwsAsync(run(line), { message });
   t.is(await run('jobs'), '(no queue has jobs or workers)');
@@ -80,7 +80,7 @@ test.serial('other maps are not mistaken for queues, and a queue summary is boun
   void idle.work(() => {});
   await askUntil(async () => (await idle.stats()).workers === 1);
   t.deepEqual(await findQueues(cluster), ['buried', 'former', 'idle']);
-  await t.throwsAsync(openShell({ queues: cluster })('job-remove plain a'), {
+  await t.throwsAsync(openRepl({ queues: cluster })('job-remove plain a'), {
     message: /no queue/,
   });
   t.deepEqual(await cluster.map('plain').indexNames(), []);
