@@ -44,7 +44,7 @@ export async function backup(
   if (isFollowing) return follow(folder, target, { keep, everyMs: every }, terminal);
   const survey = surveyFolder(folder);
   const { output, signal } = terminal;
-  const place = keep === undefined ? target : nextBackupPath(target);
+  const backupPath = keep === undefined ? target : nextBackupPath(target);
   const work = (source: string, isCopy: boolean) =>
     withCluster({ dataDir: source, shared: true }, terminal, async (cluster) => {
       if (isCopy) {
@@ -58,9 +58,9 @@ export async function backup(
       const onProgress = ({ copiedBytes }: { readonly copiedBytes: number }) => {
         doneBytes = copiedBytes;
       };
-      return { ...(await cluster.backup(place, { signal, onProgress })), isExact: !isCopy };
+      return { ...(await cluster.backup(backupPath, { signal, onProgress })), isExact: !isCopy };
     });
-  const result = await useOrCopy(survey.path, terminal, work, parentOfCopy(place));
+  const result = await useOrCopy(survey.path, terminal, work, parentOfCopy(backupPath));
   output.say(`Backed up to ${result.path} (${plural(result.bytes, 'byte')}).`);
   if (!result.isExact) {
     output.remark(
@@ -95,7 +95,7 @@ export async function backup(
  * already exists, the result is `undefined` (the system's temporary directory), because the target
  * may be a mount point and must stay empty.
  */
-function parentOfCopy(place: string): string | undefined {
-  if (fs.existsSync(place)) return undefined;
-  return prepareDirectory(path.dirname(path.resolve(place)));
+function parentOfCopy(backupPath: string): string | undefined {
+  if (fs.existsSync(backupPath)) return undefined;
+  return prepareDirectory(path.dirname(path.resolve(backupPath)));
 }

@@ -11,7 +11,7 @@ import { ExitStatus } from '../terminal/exit.ts';
 import { type ClusterArguments, clusterLine, clusterOptionsOf } from '../terminal/options.ts';
 import { openPage } from '../terminal/page.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
-import type { EntryPlace, ReplTarget } from './repl/command.ts';
+import type { CollectionRef, ReplTarget } from './repl/command.ts';
 import { LineScreen } from './repl/line-screen.ts';
 import { mapEntries } from './repl/map-entries.ts';
 import { createRepl, type Repl } from './repl/repl.ts';
@@ -48,7 +48,7 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
     // Listing with a quorum of R is enough to see the REPL's own writes. Reading all replicas would
     // fail while a node is down.
     const { r } = cluster.config.replication;
-    const open = ({ kind, name }: EntryPlace) =>
+    const open = ({ kind, name }: CollectionRef) =>
       kind === 'bucket'
         ? cluster.bucket(name, { codec: string })
         : mapEntries(cluster.map(name, { codec: bytes }));
@@ -64,9 +64,9 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
             );
             return [[], []];
           });
-    const place = firstPlace(given, { maps, buckets }, isInteractive);
+    const collection = initialCollection(given, { maps, buckets }, isInteractive);
     const target: ReplTarget = {
-      entries: open(place),
+      entries: open(collection),
       open,
       get nodeIds() {
         return cluster.nodeIds;
@@ -87,20 +87,20 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
     };
     await using _page = await openPage(given.page, cluster, output);
     const files = given.data === undefined ? 'temporary data directory' : 'data directory';
-    const isAsTyped = place.kind === firstPlace(given, { maps, buckets }, true).kind;
+    const isAsTyped = collection.kind === initialCollection(given, { maps, buckets }, true).kind;
     const difference = isAsTyped
       ? ''
       : 'scripts use the bucket "entries" (pass `--map entries` for the map that the interactive REPL uses); ';
     output.say(`${clusterLine(cluster.config)}; ${difference}${files} ${cluster.dataDir}`);
     if (isInteractive) {
       output.say(
-        `Using the ${place.kind} "${place.name}". Try \`set tea green\`, then \`get tea\`.`,
+        `Using the ${collection.kind} "${collection.name}". Try \`set tea green\`, then \`get tea\`.`,
       );
       const others = [
         ...maps.map((name) => `map ${name}`),
         ...buckets.map((name) => `bucket ${name}`),
       ]
-        .filter((name) => name !== `${place.kind} ${place.name}`)
+        .filter((name) => name !== `${collection.kind} ${collection.name}`)
         .slice(0, SHOWN_COUNT_MAX);
       if (others.length > 0)
         output.say(`This cluster also has: ${others.join(', ')}. Switch with \`use NAME\`.`);
@@ -120,11 +120,11 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
  * named `entries`. If neither or both exist, an interactive user gets the map and a script gets the
  * bucket, because scripts may partition the network and write to both sides.
  */
-function firstPlace(
+function initialCollection(
   { map, bucket }: StartArguments,
   { maps, buckets }: { readonly maps: readonly string[]; readonly buckets: readonly string[] },
   isInteractive: boolean,
-): EntryPlace {
+): CollectionRef {
   if (map !== undefined) return { kind: 'map', name: map };
   if (bucket !== undefined) return { kind: 'bucket', name: bucket };
   const name = 'entries';

@@ -35,7 +35,7 @@ export interface InvoiceColumns {
   /** The number of columns in the header. */
   readonly count: number;
   /** The index of each column that a cart needs. */
-  readonly places: Readonly<Record<Column, number>>;
+  readonly indexes: Readonly<Record<Column, number>>;
 }
 
 /**
@@ -46,17 +46,17 @@ export interface InvoiceColumns {
 export function findColumns(line: string): InvoiceColumns | null {
   for (const separator of SEPARATORS) {
     const fields = fieldsOf(line, separator);
-    const places = columns.map((column) => positionOf(column, fields));
-    if (places.includes(-1)) continue;
-    for (const place of places) {
-      if (fields.lastIndexOf(fields[place]!) === place) continue;
+    const indexes = columns.map((column) => positionOf(column, fields));
+    if (indexes.includes(-1)) continue;
+    for (const position of indexes) {
+      if (fields.lastIndexOf(fields[position]!) === position) continue;
       throw new InputError(
-        `The header contains the column ${show(fields[place])} twice. Remove or rename one of them.`,
+        `The header contains the column ${show(fields[position])} twice. Remove or rename one of them.`,
       );
     }
     const count = fields.findLastIndex((field) => field !== '') + 1;
-    const [invoice, stockCode, quantity, price] = places as [number, number, number, number];
-    return { separator, count, places: { invoice, stockCode, quantity, price } };
+    const [invoice, stockCode, quantity, price] = indexes as [number, number, number, number];
+    return { separator, count, indexes: { invoice, stockCode, quantity, price } };
   }
   return null;
 }
@@ -97,5 +97,5 @@ function plain(name: string): string {
  */
 function positionOf(column: Column, fields: readonly string[]): number {
   const found = COLUMN_NAMES[column].map((name) => fields.indexOf(plain(name)));
-  return found.find((place) => place >= 0) ?? -1;
+  return found.find((position) => position >= 0) ?? -1;
 }

@@ -61,7 +61,7 @@ export async function surveyInvoices(
     for (const item of items.slice(0, lineMax - lineCount)) {
       lineCount += 1;
       if ('fields' in item) {
-        for (const index of [columns.places.quantity, columns.places.price]) {
+        for (const index of [columns.indexes.quantity, columns.indexes.price]) {
           const mark = decimalMarkOf(item.fields[index]!, usual);
           if (mark !== null) marks.add(mark);
         }
@@ -195,26 +195,29 @@ const COLUMN_LABELS: Readonly<Record<Column, string>> = {
 
 function invoiceLineOf(
   item: CsvItem,
-  { places }: InvoiceColumns,
+  { indexes }: InvoiceColumns,
   mark: DecimalMark | null,
 ): InvoiceLine | CsvProblem {
   if ('problem' in item) return item;
   const { line, fields } = item;
   const refuse = (column: Column, problem: string): CsvProblem => {
-    return { line, problem: `${COLUMN_LABELS[column]} ${show(fields[places[column]])} ${problem}` };
+    return {
+      line,
+      problem: `${COLUMN_LABELS[column]} ${show(fields[indexes[column]])} ${problem}`,
+    };
   };
   // Unicode has two encodings for an accented letter. Names are normalized, so that those that look
   // the same are equal.
-  const invoice = fields[places.invoice]!.trim().normalize();
+  const invoice = fields[indexes.invoice]!.trim().normalize();
   const invoiceProblem = nameProblemOf(invoice);
   if (invoiceProblem !== null) return refuse('invoice', invoiceProblem);
-  const stockCode = fields[places.stockCode]!.trim().normalize();
+  const stockCode = fields[indexes.stockCode]!.trim().normalize();
   const codeProblem = nameProblemOf(stockCode);
   if (codeProblem !== null) return refuse('stockCode', codeProblem);
-  const quantity = readDecimal(fields[places.quantity]!, 0, mark);
+  const quantity = readDecimal(fields[indexes.quantity]!, 0, mark);
   if (quantity === 'too precise') return refuse('quantity', 'is not an integer');
   if (typeof quantity === 'string') return refuse('quantity', NUMBER_PROBLEMS[quantity]);
-  const priceThousandths = readDecimal(fields[places.price]!, 3, mark);
+  const priceThousandths = readDecimal(fields[indexes.price]!, 3, mark);
   if (typeof priceThousandths === 'string') {
     return refuse('price', NUMBER_PROBLEMS[priceThousandths]);
   }

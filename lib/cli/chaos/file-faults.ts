@@ -10,8 +10,8 @@ import type { Prng } from '../../core/base/prng.ts';
 import { plural } from '../../terminal/output.ts';
 
 /** The number of byte ranges that are overwritten in a file, and the length of each range. */
-const PLACE_COUNT = 12;
-const PLACE_BYTES = 48;
+const CORRUPTED_RANGE_COUNT = 12;
+const CORRUPTED_RANGE_BYTES = 48;
 
 /**
  * Deletes all files of a node, as if its disk had been replaced.
@@ -36,12 +36,18 @@ export function damageFile(directory: string, nodeId: string, random: Prng): str
   const descriptor = fs.openSync(file, 'r+');
   try {
     const { size } = fs.fstatSync(descriptor);
-    for (let count = 0; count < PLACE_COUNT; count++) {
-      const bytes = Uint8Array.from({ length: PLACE_BYTES }, () => random.int(256));
-      fs.writeSync(descriptor, bytes, 0, PLACE_BYTES, random.int(size - PLACE_BYTES));
+    for (let count = 0; count < CORRUPTED_RANGE_COUNT; count++) {
+      const bytes = Uint8Array.from({ length: CORRUPTED_RANGE_BYTES }, () => random.int(256));
+      fs.writeSync(
+        descriptor,
+        bytes,
+        0,
+        CORRUPTED_RANGE_BYTES,
+        random.int(size - CORRUPTED_RANGE_BYTES),
+      );
     }
     fs.fsyncSync(descriptor);
-    return `data file corrupted (${plural(PLACE_COUNT * PLACE_BYTES, 'byte')} at ${PLACE_COUNT} offsets)`;
+    return `data file corrupted (${plural(CORRUPTED_RANGE_COUNT * CORRUPTED_RANGE_BYTES, 'byte')} at ${CORRUPTED_RANGE_COUNT} offsets)`;
   } finally {
     fs.closeSync(descriptor);
   }

@@ -58,7 +58,7 @@ const colors = ['#1a7fc4', '#d55e00', '#00936b', '#b8559a', '#9a7400', '#6b7280'
 const outlines = Object.values(shapes);
 
 /** A position in SVG coordinates. */
-type Place = readonly [x: string | number, y: string | number];
+type Position = readonly [x: string | number, y: string | number];
 
 /** Returns the SVG document of a chart. */
 export function drawChart(chart: Chart): string {
@@ -68,7 +68,7 @@ export function drawChart(chart: Chart): string {
   const ys = points.map(([, y]) => y);
   const x = createScale(chart.x.scale, xs, { ...AXIS, start: PLOT.left, end: PLOT.right });
   const y = createScale(chart.y.scale, ys, { ...AXIS, start: PLOT.bottom, end: PLOT.top });
-  const place = ([valueX, valueY]: Point): Place => [x.at(valueX), y.at(valueY)];
+  const position = ([valueX, valueY]: Point): Position => [x.at(valueX), y.at(valueY)];
   const legend = drawLegend(chart);
   const height = LEGEND_TOP + legend.length * LEGEND_ROW_HEIGHT;
   return markup`<svg xmlns="http://www.w3.org/2000/svg" class="chart" role="img" width="${WIDTH}" height="${height}"
@@ -84,9 +84,9 @@ ${drawTicks(x, PLOT.top, PLOT.bottom)}${drawLevels(y)}
 <text x="${MIDDLE.x}" y="${PLOT.bottom + 44}" text-anchor="middle">${chart.x.label}</text>
 <text x="20" y="${MIDDLE.y}" text-anchor="middle" transform="rotate(-90 20 ${MIDDLE.y})">${chart.y.label}</text>
 ${series.map(({ points, hasMarks, reference = [] }, index) => [
-  drawLine(index, points.map(place)),
-  drawMarks(index, hasMarks ? points.map(place) : []),
-  drawHollowMarks(index, reference.map(place)),
+  drawLine(index, points.map(position)),
+  drawMarks(index, hasMarks ? points.map(position) : []),
+  drawHollowMarks(index, reference.map(position)),
 ])}${legend}</svg>
 `.text;
 }
@@ -119,24 +119,24 @@ function drawLegend({ series, referenceName }: Chart): Markup[] {
   const y = middleOf(rows.length);
   const marks = [...series.keys()]
     .filter((index) => series[index]!.reference?.length)
-    .map((index, place) => drawHollowMarks(index, [[left + 6 + 12 * place, y]]));
+    .map((index, position) => drawHollowMarks(index, [[left + 6 + 12 * position, y]]));
   return [...rows, drawRow(rows.length, referenceName, marks)];
 }
 
-function drawLine(index: number, places: readonly Place[]): Markup {
-  return markup`<polyline points="${places.join(' ')}" fill="none" stroke="${colorOf(index)}" stroke-width="2"/>\n`;
+function drawLine(index: number, positions: readonly Position[]): Markup {
+  return markup`<polyline points="${positions.join(' ')}" fill="none" stroke="${colorOf(index)}" stroke-width="2"/>\n`;
 }
 
-function drawMarks(index: number, places: readonly Place[]): Markup {
+function drawMarks(index: number, positions: readonly Position[]): Markup {
   const outline = outlineOf(index)(MARK_RADIUS);
   const look = markup`fill="${colorOf(index)}"`;
-  return markup`${places.map(([x, y]) => drawMark(outline, x, y, look))}`;
+  return markup`${positions.map(([x, y]) => drawMark(outline, x, y, look))}`;
 }
 
-function drawHollowMarks(index: number, places: readonly Place[]): Markup {
+function drawHollowMarks(index: number, positions: readonly Position[]): Markup {
   const outline = outlineOf(index)(REFERENCE_RADIUS);
   const look = markup`fill="none" stroke="${colorOf(index)}" stroke-width="1.5"`;
-  return markup`${places.map(([x, y]) => drawMark(outline, x, y, look))}`;
+  return markup`${positions.map(([x, y]) => drawMark(outline, x, y, look))}`;
 }
 
 function colorOf(index: number): string {

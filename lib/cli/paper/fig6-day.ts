@@ -102,7 +102,8 @@ export function createDayLoad(seed: number, peakCount: number): DayLoad {
     const requestCount = Math.round(peakCount * share);
     const activeCount = Math.round(requestCount * KEYS_PER_REQUEST);
     keys.length = Math.min(keys.length, activeCount);
-    for (const place of keys.keys()) if (random.chance(REPLACED_SHARE)) keys[place] = createKey();
+    for (const position of keys.keys())
+      if (random.chance(REPLACED_SHARE)) keys[position] = createKey();
     while (keys.length < activeCount) keys.push(createKey());
     const popularity = new ZipfianGenerator(random, activeCount, ZIPFIAN_THETA);
     const requests = new Uint32Array(requestCount).map(

@@ -102,8 +102,8 @@ export async function fig6(
         (await simulateDay(workload, { ...policy, steward }, { ...options, onProgress }));
       days.set(steward, day);
       const { intervals, exchanges, extraTraffic } = day;
-      const [low, high] = [byLoad.slice(0, endCount), byLoad.slice(-endCount)].map((places) =>
-        meanBalance(places.map((place) => intervals[place]!)),
+      const [low, high] = [byLoad.slice(0, endCount), byLoad.slice(-endCount)].map((positions) =>
+        meanBalance(positions.map((position) => intervals[position]!)),
       );
       results.push({
         policy: name,

@@ -39,7 +39,7 @@ export interface WatchedChange {
 }
 
 /** Identifies the map or bucket that the REPL reads and writes. */
-export interface EntryPlace {
+export interface CollectionRef {
   readonly kind: 'map' | 'bucket';
   readonly name: string;
 }
@@ -49,7 +49,7 @@ export interface ReplTarget {
   readonly nodeIds: readonly string[];
   /** The map or bucket that is selected when the REPL starts. */
   readonly entries: Entries;
-  open(place: EntryPlace): Entries;
+  open(collection: CollectionRef): Entries;
   buckets(): Promise<readonly string[]>;
   maps(): Promise<readonly string[]>;
   /** The source of the maps in which the job commands look for queues. */

@@ -6,9 +6,9 @@
 import type { Key } from '../../core/base/key.ts';
 import { InputError } from '../../terminal/exit.ts';
 import {
+  type CollectionRef,
   type CommandOutput,
   done,
-  type EntryPlace,
   type ReplCommand,
   type ReplCommands,
   type ReplTarget,
@@ -120,11 +120,11 @@ export function entryCommands(target: ReplTarget, screen: Screen | null): ReplCo
       usage: '[map|bucket] NAME',
       about: 'switch to another map or bucket',
       async run(first = '', second) {
-        const { place, isNew } = await findPlace(first, second, target);
-        entries = target.open(place);
+        const { collection, isNew } = await resolveCollection(first, second, target);
+        entries = target.open(collection);
         contexts.clear();
-        const text = `${place.kind} ${place.name}${isNew ? ' (empty)' : ''}`;
-        return { text: [text], result: place };
+        const text = `${collection.kind} ${collection.name}${isNew ? ' (empty)' : ''}`;
+        return { text: [text], result: collection };
       },
     },
     maps: listing('list the maps that are not empty', maps),
@@ -177,22 +177,22 @@ async function list(found: AsyncIterable<Key>, more: string): Promise<CommandOut
  * Resolves the arguments of `use`. A name without a kind means a map, unless only a bucket has that
  * name.
  */
-async function findPlace(
+async function resolveCollection(
   first: string,
   second: string | undefined,
   { buckets, maps }: ReplTarget,
-): Promise<{ readonly place: EntryPlace; readonly isNew: boolean }> {
+): Promise<{ readonly collection: CollectionRef; readonly isNew: boolean }> {
   const lists = { map: maps, bucket: buckets } as const;
-  const isKind = (word: string): word is EntryPlace['kind'] => Object.hasOwn(lists, word);
+  const isKind = (word: string): word is CollectionRef['kind'] => Object.hasOwn(lists, word);
   if (second !== undefined && !isKind(first)) {
     throw usageError('use', '[map|bucket] NAME');
   }
   const name = second ?? first;
   const kinds = second !== undefined && isKind(first) ? [first] : (['map', 'bucket'] as const);
   for (const kind of kinds) {
-    if ((await lists[kind]()).includes(name)) return { place: { kind, name }, isNew: false };
+    if ((await lists[kind]()).includes(name)) return { collection: { kind, name }, isNew: false };
   }
-  return { place: { kind: kinds[0]!, name }, isNew: true };
+  return { collection: { kind: kinds[0]!, name }, isNew: true };
 }
 
 function listing(about: string, list: () => Promise<readonly string[]>): ReplCommand {

@@ -169,8 +169,8 @@ function splitWords(text: string, max: number): string[] {
  * Returns the completion candidates for an argument, according to the command's usage string.
  * Argument positions start at 1.
  */
-function wordsFor(usage: string, place: number, nodeIds: readonly string[]): readonly string[] {
-  const word = usage.split(' ')[place - 1]?.replace(/[[\]]/g, '') ?? '';
+function wordsFor(usage: string, position: number, nodeIds: readonly string[]): readonly string[] {
+  const word = usage.split(' ')[position - 1]?.replace(/[[\]]/g, '') ?? '';
   if (['NODE', 'FROM', 'TO', 'OLD'].includes(word)) return nodeIds;
   return /^[a-z]+$/.test(word) ? [word] : [];
 }

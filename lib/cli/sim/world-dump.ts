@@ -16,7 +16,7 @@ import {
 import type { World } from '../../simulator.ts';
 import { formatTable } from '../../terminal/output.ts';
 
-interface KeyPlace {
+interface KeyLocation {
   readonly partition: PartitionId;
   readonly key: RecordKey;
 }
@@ -26,21 +26,21 @@ const KEY_COUNT_MAX = 8;
 /** An observer that remembers the keys of the most recent messages. */
 export class RecentKeys {
   /** The remembered keys, from least to most recently used. */
-  private readonly places = new Map<RecordKey, KeyPlace>();
+  private readonly locations = new Map<RecordKey, KeyLocation>();
   readonly observer: WorldObserver = { onMessage: (envelope) => this.note(envelope) };
 
   private note({ message }: ObservedEnvelope): void {
     if (!('key' in message)) return;
     const { partition, key } = message;
-    this.places.delete(key);
-    this.places.set(key, { partition, key });
-    const [oldest] = this.places.keys();
-    if (this.places.size > KEY_COUNT_MAX) this.places.delete(oldest!);
+    this.locations.delete(key);
+    this.locations.set(key, { partition, key });
+    const [oldest] = this.locations.keys();
+    if (this.locations.size > KEY_COUNT_MAX) this.locations.delete(oldest!);
   }
 
   /** Returns the remembered keys, starting with the most recent. */
-  list(): KeyPlace[] {
-    return [...this.places.values()].reverse();
+  list(): KeyLocation[] {
+    return [...this.locations.values()].reverse();
   }
 }
 
@@ -48,12 +48,12 @@ export class RecentKeys {
  * Returns a table of all nodes, followed by each key with its record on every running node that
  * stores it.
  */
-export function describeWorld(world: World, keys: readonly KeyPlace[]): string[] {
+export function describeWorld(world: World, keys: readonly KeyLocation[]): string[] {
   const head = ['node', 'state', 'mailbox', 'requests', 'commits', 'durable commits', 'clock skew'];
   const nodes = world.nodes.map((node) => describeNode(world, node));
   return [
     ...formatTable([head, ...nodes]),
-    ...keys.flatMap((place) => describePlace(world, place)),
+    ...keys.flatMap((location) => describeReplicas(world, location)),
   ];
 }
 
@@ -73,7 +73,7 @@ function describeNode(world: World, node: ActorAddress): string[] {
   ];
 }
 
-function describePlace(world: World, { partition, key }: KeyPlace): string[] {
+function describeReplicas(world: World, { partition, key }: KeyLocation): string[] {
   const holders = world
     .recordsOf(partition, key)
     .filter(({ record }) => record !== null)

@@ -77,16 +77,16 @@ const DEPTH_MAX = 6;
  * Returns the exported tables in a file or directory.
  * @throws {InputError} if there is no export, or if some of its files are missing
  */
-export function findTables(place: string): ExportedTable[] {
-  const stats = attempt(() => fs.statSync(place));
+export function findTables(exportPath: string): ExportedTable[] {
+  const stats = attempt(() => fs.statSync(exportPath));
   if (!stats.isDirectory()) {
-    const file = describe(place);
+    const file = describe(exportPath);
     return [{ name: null, definition: null, files: [file], remarks: [] }];
   }
-  const exports = attempt(() => findSummaries(place, DEPTH_MAX));
+  const exports = attempt(() => findSummaries(exportPath, DEPTH_MAX));
   if (exports.length > 0) return joinExports(exports.map(readExport));
-  const data = path.join(place, 'data');
-  const folder = fs.existsSync(data) ? data : place;
+  const data = path.join(exportPath, 'data');
+  const folder = fs.existsSync(data) ? data : exportPath;
   const files = fs
     .readdirSync(folder)
     .filter((name) => /\.json(\.gz)?$/.test(name) && !name.startsWith('manifest-'))
@@ -94,7 +94,7 @@ export function findTables(place: string): ExportedTable[] {
     .map((name) => describe(path.join(folder, name)));
   if (files.length > 0) return [{ name: null, definition: null, files, remarks: [] }];
   throw new InputError(
-    `${place} contains no ${SUMMARY} and no .json or .json.gz files. Pass the directory that contains the DynamoDB export.`,
+    `${exportPath} contains no ${SUMMARY} and no .json or .json.gz files. Pass the directory that contains the DynamoDB export.`,
   );
 }
 

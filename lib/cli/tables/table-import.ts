@@ -52,12 +52,12 @@ const CHUNK_BYTES_MAX = 8 * 1024 * 1024;
 /** Imports all tables of an export, which is either one file or a directory. */
 export async function importTables(
   folder: string,
-  place: string,
+  exportPath: string,
   given: TableImportOptions,
   { output, signal }: Terminal,
 ): Promise<ExitStatus> {
   const bad = new BadLines(output, given.skipBad ?? false);
-  const tables = findTables(place);
+  const tables = findTables(exportPath);
   for (const table of tables) await untilAborted(checkSums(table, signal), signal);
   const planned = await untilAborted(plan(tables, given, bad), signal);
   for (const remark of planned.flatMap(({ remarks }) => remarks)) output.remark(remark);
