@@ -17,7 +17,7 @@ import { asSentence, codeOf, isRingletError, problemOf, quote } from '../core/er
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import type { Output } from '../terminal/output.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
-import { surveyFolder } from './folder-survey.ts';
+import { surveyDataDirectory } from './data-directory-survey.ts';
 import { type RestorePointEvent, RestorePoints } from './restore-points.ts';
 
 /**
@@ -80,7 +80,7 @@ export async function follow(
     emit({ type: 'stopped', reason });
     return ExitStatus.Failed;
   }
-  const folder = surveyFolder(dataDir).path;
+  const folder = surveyDataDirectory(dataDir).path;
   // A pass that keeps failing starts by copying the same node each time, so the repeated event is
   // suppressed.
   let lastCopying = '';

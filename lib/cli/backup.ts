@@ -17,7 +17,7 @@ import { useOrCopy } from '../terminal/use-or-copy.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import { follow } from './backup-follow.ts';
 import { waitForHints } from './chaos/repair.ts';
-import { surveyFolder } from './folder-survey.ts';
+import { surveyDataDirectory } from './data-directory-survey.ts';
 
 /** The options of `ringlet backup`, as parsed by Commander. */
 export interface BackupArguments {
@@ -30,7 +30,7 @@ export interface BackupArguments {
 }
 
 export async function backup(
-  folder: string,
+  directory: string,
   target: string,
   { keep, every, follow: isFollowing = false }: BackupArguments,
   terminal: Terminal,
@@ -41,8 +41,8 @@ export async function backup(
     );
   }
   checkName(target);
-  if (isFollowing) return follow(folder, target, { keep, everyMs: every }, terminal);
-  const survey = surveyFolder(folder);
+  if (isFollowing) return follow(directory, target, { keep, everyMs: every }, terminal);
+  const survey = surveyDataDirectory(directory);
   const { output, signal } = terminal;
   const backupPath = keep === undefined ? target : nextBackupPath(target);
   const work = (source: string, isCopy: boolean) =>

@@ -20,7 +20,7 @@ import { showProgress } from '../terminal/progress.ts';
 import { useOrCopy } from '../terminal/use-or-copy.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import { waitForHints } from './chaos/repair.ts';
-import { surveyFolder } from './folder-survey.ts';
+import { surveyDataDirectory } from './data-directory-survey.ts';
 import { ServiceCaller } from './tables/service-caller.ts';
 
 /** The options of `ringlet export`, as parsed by Commander. */
@@ -52,13 +52,13 @@ const CHUNK_LENGTH = 64 * 1024;
  * Runs `ringlet export`.
  * @param file The output file, or `undefined` for stdout.
  */
-export async function exportFolder(
-  folder: string,
+export async function exportDirectory(
+  directory: string,
   file: string | undefined,
   given: ExportArguments,
   terminal: Terminal,
 ): Promise<ExitStatus> {
-  const survey = surveyFolder(folder);
+  const survey = surveyDataDirectory(directory);
   const { dynamodb } = given;
   if (dynamodb !== undefined) {
     if (file !== undefined)
@@ -86,14 +86,14 @@ export async function exportFolder(
  * @param r The read quorum for each key, or `undefined` for the default of `cluster.export`.
  */
 async function writeLines(
-  folder: string,
+  directory: string,
   r: number | undefined,
   { given, terminal, write, isShown }: Export,
 ): Promise<void> {
   const { bucket, map = [], replication } = given;
   const { output, signal } = terminal;
   const own = replication !== undefined && { replication };
-  const options = { dataDir: folder, shared: true, ...own };
+  const options = { dataDir: directory, shared: true, ...own };
   await withCluster(options, terminal, async (cluster) => {
     // An export that reads all replicas waits for hints itself, and fails if some remain.
     const readsAll = r === undefined || r >= cluster.config.replication.n;
@@ -130,11 +130,11 @@ async function writeLines(
 
 /** Exports all tables of `ringlet serve` to `target`, in DynamoDB's import format. */
 async function writeTables(
-  folder: string,
+  directory: string,
   target: string,
   { output, signal }: Terminal,
 ): Promise<void> {
-  await using cluster = await openOwnCluster({ dataDir: folder, seed: 1 });
+  await using cluster = await openOwnCluster({ dataDir: directory, seed: 1 });
   remarkOnLostData(cluster, output);
   const service = new DynamoService(cluster, noFaults);
   const caller = new ServiceCaller(service, signal);

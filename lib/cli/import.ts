@@ -36,8 +36,8 @@ const FORM: TextForm = {
  * Runs `ringlet import`.
  * @param file The input file or DynamoDB export directory, or `undefined` for stdin.
  */
-export async function importFolder(
-  folder: string,
+export async function importDirectory(
+  directory: string,
   file: string | undefined,
   given: ImportArguments,
   terminal: Terminal,
@@ -51,7 +51,7 @@ export async function importFolder(
   const stats = file === undefined ? undefined : fs.statSync(file, { throwIfNoEntry: false });
   const toTables = (): Promise<ExitStatus> => {
     refuseClusterOptions(given);
-    return importTables(folder, file!, given, terminal);
+    return importTables(directory, file!, given, terminal);
   };
   if (table !== undefined || keys !== undefined || stats?.isDirectory()) {
     if (file !== undefined) return toTables();
@@ -72,7 +72,7 @@ export async function importFolder(
     // The first valid line is found before the cluster opens, so that input without one creates no
     // data directory.
     const lines = await untilAborted(fromFirstUsable(all, bad), terminal.signal);
-    const options = { ...clusterOptionsOf(given), dataDir: folder, shared: true };
+    const options = { ...clusterOptionsOf(given), dataDir: directory, shared: true };
     return await withCluster(options, terminal, async (cluster) => {
       const { output, signal } = terminal;
       using _progress = showProgress('import', input.size, () => input.bytesRead);

@@ -15,7 +15,7 @@ import { isRingletError, quote } from '../core/errors.ts';
 import { ExitStatus, inputErrorOf } from '../terminal/exit.ts';
 import { formatCount, formatTable, type Output, plural } from '../terminal/output.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
-import { inspectNodes, surveyFolder } from './folder-survey.ts';
+import { inspectNodes, surveyDataDirectory } from './data-directory-survey.ts';
 
 /** The options of `ringlet inspect`, as parsed by Commander. */
 export interface InspectArguments {
@@ -23,19 +23,19 @@ export interface InspectArguments {
 }
 
 export async function inspect(
-  folder: string,
+  directory: string,
   _given: InspectArguments,
   { output, signal }: Terminal,
 ): Promise<ExitStatus> {
-  const report = await asInput(folder, () => inspectFolder(folder, signal));
+  const report = await asInput(directory, () => inspectDirectory(directory, signal));
   sayReport(report, output);
   output.result(report);
   return report.verdict === 'sound' ? ExitStatus.Ok : ExitStatus.Failed;
 }
 
-async function inspectFolder(folder: string, signal: AbortSignal): Promise<DirectoryReport> {
-  await probeCluster([folder]);
-  const survey = surveyFolder(folder);
+async function inspectDirectory(directory: string, signal: AbortSignal): Promise<DirectoryReport> {
+  await probeCluster([directory]);
+  const survey = surveyDataDirectory(directory);
   return combineReports(survey, await inspectNodes(survey, signal));
 }
 
@@ -43,14 +43,14 @@ async function inspectFolder(folder: string, signal: AbortSignal): Promise<Direc
  * Runs `work`, and converts errors from reading or copying files into input errors, because they
  * are no evidence of corruption.
  */
-async function asInput<T>(folder: string, work: () => Promise<T>): Promise<T> {
+async function asInput<T>(directory: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (error) {
     const isSystemError = error instanceof Error && 'syscall' in error;
     if (!isSystemError && !isRingletError(error, 'RINGLET_STORE_FAILED')) throw error;
     throw inputErrorOf(
-      `Cannot inspect ${quote(folder)}`,
+      `Cannot inspect ${quote(directory)}`,
       error,
       "Check that its files are readable, and that the system's temporary directory has space for a copy of the largest node.",
     );
@@ -174,8 +174,8 @@ function fileRows({ nodes, isInUse }: DirectoryReport): string[][] {
  * Returns a node's state for the report. The files of an open store look like those left by a
  * crash, so only the directory lock distinguishes the two cases.
  */
-function stateOf({ opening, isWhole }: NodeReport, isFolderInUse: boolean): string {
-  const isInUse = isFolderInUse && opening.status === 'recovered';
+function stateOf({ opening, isWhole }: NodeReport, isDirectoryInUse: boolean): string {
+  const isInUse = isDirectoryInUse && opening.status === 'recovered';
   return isInUse || !isWhole ? 'in use' : stateNames[opening.status];
 }
 

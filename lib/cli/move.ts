@@ -21,7 +21,7 @@ import { remarkOnLostData } from '../terminal/lost-data.ts';
 import { type Output, round } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
-import { surveyFolder } from './folder-survey.ts';
+import { surveyDataDirectory } from './data-directory-survey.ts';
 
 export async function move(
   names: readonly string[],
@@ -43,7 +43,7 @@ export async function move(
       );
     return untilAborted(run({ names, from, source: from, to }, given, terminal), terminal.signal);
   }
-  surveyFolder(given.data);
+  surveyDataDirectory(given.data);
   const source = realpathSync(given.data);
   await using cluster = await openOwnCluster({ dataDir: given.data, seed: 1 });
   remarkOnLostData(cluster, terminal.output);
@@ -69,7 +69,7 @@ function moveOfMaps(
       `--from and --to are the same ${kind}. Pass a different target with --to.`,
     );
   }
-  if (from.kind === 'folder') surveyFolder(from.name);
+  if (from.kind === 'folder') surveyDataDirectory(from.name);
   return moveBetween(names, { from, to }, given, terminal);
 }
 
@@ -97,7 +97,7 @@ async function run(
 ): Promise<ExitStatus> {
   const startMs = performance.now();
   // No other process can write to a source directory, so the migration need not wait for changes.
-  const isFolder = data !== undefined;
+  const isDirectory = data !== undefined;
   const options = { ...environmentOptions(), signal };
   const clients = { from: new ApiClient(from, options), to: new ApiClient(to, options) };
   let bar: ReturnType<typeof showProgress> | undefined;
@@ -106,7 +106,7 @@ async function run(
     const isComparing = step === 'compare';
     const count = (move: TableMove) => (isComparing ? move.comparedCount : move.itemCount);
     bar = showProgress(step, null, () => moves.reduce((sum, move) => sum + count(move), 0));
-    if (isFolder) return;
+    if (isDirectory) return;
     if (step === 'copy') remarkOnStreams(moves, output);
     if (step === 'follow') {
       output.remark(copiedMessage(quiet));
@@ -120,7 +120,7 @@ async function run(
     const results = await moveTables({
       ...context,
       tables,
-      quietMs: isFolder ? 0 : quiet * 1000,
+      quietMs: isDirectory ? 0 : quiet * 1000,
       onStep,
     });
     bar?.stop();

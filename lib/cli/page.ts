@@ -60,29 +60,29 @@ async function listen(port: number): Promise<LocalPages> {
  * Writes the static files of the web UI to a directory.
  * @throws {InputError} if that would overwrite unrelated files, or if the directory is not writable
  */
-async function writePages(folder: string): Promise<void> {
+async function writePages(directory: string): Promise<void> {
   const files = [...staticFiles]
     .filter(([url]) => url !== '/')
-    .map(([url, file]) => ({ target: path.join(folder, url), file }));
+    .map(([url, file]) => ({ target: path.join(directory, url), file }));
   const present = files.find(({ target }) => fs.existsSync(target));
-  if (present !== undefined && !hasPages(folder)) {
+  if (present !== undefined && !hasPages(directory)) {
     throw new InputError(
       `${quote(present.target)} already exists and was not written by Ringlet. Choose another directory with --out.`,
     );
   }
   try {
-    fs.mkdirSync(folder, { recursive: true });
+    fs.mkdirSync(directory, { recursive: true });
     for (const { target, file } of files) fs.writeFileSync(target, await file.read());
   } catch (error) {
     throw inputErrorOf(
-      `Cannot write to ${quote(folder)}`,
+      `Cannot write to ${quote(directory)}`,
       error,
       'Choose a writable directory with --out.',
     );
   }
 }
 
-function hasPages(folder: string): boolean {
-  const index = path.join(folder, INDEX);
+function hasPages(directory: string): boolean {
+  const index = path.join(directory, INDEX);
   return fs.existsSync(index) && fs.readFileSync(index, 'utf8').includes(PAGE_MARK);
 }

@@ -19,7 +19,7 @@ import { HELP_COLUMNS } from '../terminal/help-format.ts';
 import { checkPathArguments } from '../terminal/local-paths.ts';
 import {
   addClusterOptions,
-  addClusterOptionsWithoutFolder,
+  addClusterOptionsWithoutData,
   addValue,
   JSON_DESCRIPTION,
   number,
@@ -345,7 +345,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
         'export the tables of "ringlet serve" to this directory instead, in the format of DynamoDB\'s import from S3',
       ).conflicts(['bucket', 'map', 'replication']),
     )
-    .action(run(async () => (await import('./export.ts')).exportFolder));
+    .action(run(async () => (await import('./export.ts')).exportDirectory));
 
   const importCommand = addCommand(program, 'import', help.importHelp)
     .argument(
@@ -363,8 +363,8 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       "for a DynamoDB export: the table's partition key and optional sort key, such as customer,day",
       splitList,
     )
-    .action(run(async () => (await import('./import.ts')).importFolder));
-  addClusterOptionsWithoutFolder(importCommand);
+    .action(run(async () => (await import('./import.ts')).importDirectory));
+  addClusterOptionsWithoutData(importCommand);
 
   addCommand(program, 'move', help.moveHelp)
     .argument('[names...]', 'tables to migrate, or maps with --maps')

@@ -25,7 +25,7 @@ import { checkLocalPath } from '../terminal/local-paths.ts';
 import type { Output } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
-import { inspectNodes, surveyFolder } from './folder-survey.ts';
+import { inspectNodes, surveyDataDirectory } from './data-directory-survey.ts';
 
 /** The options of `ringlet recover`, as parsed by Commander. */
 export interface RecoverArguments {
@@ -98,7 +98,7 @@ export async function recover(
 }
 
 function surveyWithSpare(folder: string): DirectorySurvey {
-  return surveyDirectory(folder, true) ?? surveyFolder(folder);
+  return surveyDirectory(folder, true) ?? surveyDataDirectory(folder);
 }
 
 function parseMoves(texts: readonly string[], { nodes }: DirectorySurvey): Map<string, string> {

@@ -83,7 +83,7 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
       verify: () => cluster.verify(),
       repair: () => cluster.repair(),
       trace: (work) => cluster.trace(work),
-      backup: (folder) => cluster.backup(folder),
+      backup: (directory) => cluster.backup(directory),
     };
     await using _page = await openPage(given.page, cluster, output);
     const files = given.data === undefined ? 'temporary data directory' : 'data directory';

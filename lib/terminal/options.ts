@@ -25,7 +25,7 @@ const THREADS_DEFAULT = 'one per 8 nodes; at least 2 with --durability memory';
 
 /** Adds `--json` and the cluster options. Call it after the command's own options, so that help lists those first. */
 export function addClusterOptions(command: Command, threadsDefault = THREADS_DEFAULT): Command {
-  return addClusterOptionsWithoutFolder(command, threadsDefault).option(
+  return addClusterOptionsWithoutData(command, threadsDefault).option(
     '--data <dir>',
     'data directory (default: a temporary directory, deleted on exit)',
   );
@@ -35,7 +35,7 @@ export function addClusterOptions(command: Command, threadsDefault = THREADS_DEF
  * Adds `--json` and all cluster options except `--data`, for a command that takes the data
  * directory as an argument.
  */
-export function addClusterOptionsWithoutFolder(
+export function addClusterOptionsWithoutData(
   command: Command,
   threadsDefault = THREADS_DEFAULT,
 ): Command {

@@ -14,24 +14,24 @@ import type { Terminal } from './with-cluster.ts';
  * directory.
  */
 export async function useOrCopy<T>(
-  folder: string,
+  directory: string,
   terminal: Terminal,
   work: (path: string, isCopy: boolean) => Promise<T>,
   parent?: string,
 ): Promise<T> {
   // A continuous backup is always copied first, because it cannot continue once a cluster has
   // opened it.
-  const held = await lockBackupCopy(folder);
-  if (held === null && isWritable(folder)) {
+  const held = await lockBackupCopy(directory);
+  if (held === null && isWritable(directory)) {
     try {
-      return await work(folder, false);
+      return await work(directory, false);
     } catch (error) {
       // Falling back to a copy is safe, because a locked directory is rejected before `work` has
       // written anything.
       if (!isRingletError(error, 'RINGLET_DATADIR_LOCKED')) throw error;
     }
   }
-  const copy = await copyDirectory(folder, terminal.signal, parent).finally(() => held?.close());
+  const copy = await copyDirectory(directory, terminal.signal, parent).finally(() => held?.close());
   const reason = held === null ? 'is in use or read-only' : 'belongs to a continuous backup';
   terminal.output.remark(
     `The data directory ${reason}, so the data is read from a temporary copy.`,

@@ -5,8 +5,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
-import { exportFolder } from '../../lib/cli/export.ts';
-import { importFolder } from '../../lib/cli/import.ts';
+import { exportDirectory } from '../../lib/cli/export.ts';
+import { importDirectory } from '../../lib/cli/import.ts';
 import { Cluster, string } from '../../lib/index.ts';
 import { DynamoService } from '../../lib/serve/dynamo/service.ts';
 import { noFaults } from '../../lib/serve/faults.ts';
@@ -37,12 +37,12 @@ test('a folder becomes a file, and what comes through a pipe another folder', as
   await cluster.close();
 
   const session = createSession();
-  t.is(await exportFolder(from!, file, { bucket: ['notes'] }, session), ExitStatus.Ok);
+  t.is(await exportDirectory(from!, file, { bucket: ['notes'] }, session), ExitStatus.Ok);
   t.deepEqual(session.remarks, ['Exported 1 key.']);
   const text = fs.readFileSync(file!, 'utf8');
   t.is(text, '{"bucket":"notes","key":"n","text":"milk\\u2028 of notes"}\n');
   const misspelt = createSession();
-  t.is(await exportFolder(from!, `${file}-0`, { bucket: ['note'] }, misspelt), ExitStatus.Ok);
+  t.is(await exportDirectory(from!, `${file}-0`, { bucket: ['note'] }, misspelt), ExitStatus.Ok);
   t.deepEqual(misspelt.remarks, ['Exported 0 keys. Check the name of the bucket.']);
 
   const args = ['import', to!, '--nodes', '1', '--skip-bad', '--json'];
@@ -53,7 +53,7 @@ test('a folder becomes a file, and what comes through a pipe another folder', as
 
   fs.rmSync(path.join(from!, 'b.db'));
   const damaged = createSession();
-  t.is(await exportFolder(from!, `${file}-2`, { bucket: ['notes'] }, damaged), ExitStatus.Ok);
+  t.is(await exportDirectory(from!, `${file}-2`, { bucket: ['notes'] }, damaged), ExitStatus.Ok);
   t.deepEqual(damaged.remarks, [
     'Warning: node b has lost data: the file is missing',
     'Exported 1 key.',
@@ -99,12 +99,12 @@ test('what cannot be read or written is said before anything is made', async (t)
   const [folder, file] = ['none', 'file'].map((name) => path.join(parent, name));
   fs.writeFileSync(file!, '');
   const refusals = [
-    () => exportFolder(parent, undefined, { bucket: [] }, createSession()),
-    () => importFolder(folder!, folder, { durability: 'full' }, createSession()),
-    () => importFolder(folder!, parent, { durability: 'full' }, createSession()),
+    () => exportDirectory(parent, undefined, { bucket: [] }, createSession()),
+    () => importDirectory(folder!, folder, { durability: 'full' }, createSession()),
+    () => importDirectory(folder!, parent, { durability: 'full' }, createSession()),
   ];
   for (const act of refusals) await t.throwsAsync(act, { instanceOf: InputError });
-  await t.throwsAsync(exportFolder(folder!, undefined, { bucket: [] }, createSession()), {
+  await t.throwsAsync(exportDirectory(folder!, undefined, { bucket: [] }, createSession()), {
     code: 'RINGLET_DATADIR',
   });
   t.deepEqual(fs.readdirSync(parent), ['file']);
@@ -113,7 +113,7 @@ test('what cannot be read or written is said before anything is made', async (t)
 /** Returns the keys and values in the export of a data directory. */
 async function exported(t: ExecutionContext, folder: string): Promise<Map<string, string>> {
   const file = path.join(quickFolder(t), 'lines.jsonl');
-  await exportFolder(folder, file, { bucket: [] }, createSession());
+  await exportDirectory(folder, file, { bucket: [] }, createSession());
   const lines = fs.readFileSync(file, 'utf8').trimEnd().split('\n');
   return new Map(lines.map((line) => JSON.parse(line)).map(({ key, text }) => [key, text]));
 }
@@ -172,7 +172,7 @@ test.serial(
     });
     const session = createSession();
     const given = { bucket: [], replication: { n: 3, r: 2, w: 2, pr: 0, pw: 0, strict: false } };
-    await exportFolder(dataDir, path.join(quickFolder(t), 'lines.jsonl'), given, session);
+    await exportDirectory(dataDir, path.join(quickFolder(t), 'lines.jsonl'), given, session);
     t.deepEqual(steps, ['hints', 'no hints', 'export']);
     t.deepEqual(session.remarks, ['Exported 0 keys.']);
   },
@@ -202,7 +202,7 @@ test.serial(
 
     const out = path.join(parent, 'out');
     const session = createSession();
-    await exportFolder(dataDir, undefined, { bucket: [], dynamodb: out }, session);
+    await exportDirectory(dataDir, undefined, { bucket: [], dynamodb: out }, session);
     t.deepEqual(session.remarks.sort(), [
       'Exported 0 items from the table empty.',
       'Exported 5 items from the table users.',
@@ -224,7 +224,12 @@ test.serial(
     t.deepEqual(JSON.parse(read(`${root}/table.json`).toString()), definition);
     t.is(gunzipSync(read('AWSDynamoDB/empty/data/00000.json.gz')).length, 0);
 
-    const again = exportFolder(dataDir, undefined, { bucket: [], dynamodb: out }, createSession());
+    const again = exportDirectory(
+      dataDir,
+      undefined,
+      { bucket: [], dynamodb: out },
+      createSession(),
+    );
     await t.throwsAsync(again, { instanceOf: InputError, message: /EEXIST/ });
     t.is(read(entry.dataFileS3Key).length, data.length, 'what was there stays');
     await service.close();

@@ -4,8 +4,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { gzipSync } from 'node:zlib';
 import test from 'ava';
-import { exportFolder } from '../../lib/cli/export.ts';
-import { type ImportArguments, importFolder } from '../../lib/cli/import.ts';
+import { exportDirectory } from '../../lib/cli/export.ts';
+import { type ImportArguments, importDirectory } from '../../lib/cli/import.ts';
 import type { Item } from '../../lib/move/items.ts';
 import type { TableDescription } from '../../lib/move/table-definition.ts';
 import { DynamoService } from '../../lib/serve/dynamo/service.ts';
@@ -24,7 +24,7 @@ function createSession() {
 
 async function importFile(folder: string, file: string, given: Partial<ImportArguments> = {}) {
   const session = createSession();
-  const status = await importFolder(folder, file, { durability: 'full', ...given }, session);
+  const status = await importDirectory(folder, file, { durability: 'full', ...given }, session);
   return { status, lines: session.lines };
 }
 
@@ -134,7 +134,7 @@ test('what `ringlet export --dynamodb` writes comes back, with its indexes', asy
   await importFile(from!, file, { table: 'orders', keys: ['who', 'day'] });
   fs.writeFileSync(file, linesOf(items.map((Item) => ({ Item }))));
   await importFile(from!, file, { table: 'teas', keys: ['id'] });
-  await exportFolder(from!, undefined, { bucket: [], dynamodb: out! }, createSession());
+  await exportDirectory(from!, undefined, { bucket: [], dynamodb: out! }, createSession());
   const { lines } = await importFile(to!, out!);
   t.deepEqual(lines.toSorted(), [
     'Imported 2 items into the table orders.',

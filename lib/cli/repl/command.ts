@@ -76,7 +76,7 @@ export interface ReplTarget {
   verify(): Promise<object>;
   repair(): Promise<RepairResult>;
   trace<T>(work: () => Promise<T>): Promise<Trace<T>>;
-  backup(folder: string): Promise<{ readonly path: string; readonly bytes: number }>;
+  backup(directory: string): Promise<{ readonly path: string; readonly bytes: number }>;
 }
 
 /** An area of the terminal for output that is updated live. */

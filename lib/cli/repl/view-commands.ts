@@ -56,8 +56,8 @@ export function viewCommands(
     backup: {
       usage: 'DIR',
       about: 'back up the cluster to a new directory',
-      async run(folder) {
-        const result = await target.backup(folder!);
+      async run(directory) {
+        const result = await target.backup(directory!);
         return { text: [`Backed up to ${result.path} (${plural(result.bytes, 'byte')}).`], result };
       },
     },

@@ -86,12 +86,12 @@ export function findTables(exportPath: string): ExportedTable[] {
   const exports = attempt(() => findSummaries(exportPath, DEPTH_MAX));
   if (exports.length > 0) return joinExports(exports.map(readExport));
   const data = path.join(exportPath, 'data');
-  const folder = fs.existsSync(data) ? data : exportPath;
+  const directory = fs.existsSync(data) ? data : exportPath;
   const files = fs
-    .readdirSync(folder)
+    .readdirSync(directory)
     .filter((name) => /\.json(\.gz)?$/.test(name) && !name.startsWith('manifest-'))
     .sort()
-    .map((name) => describe(path.join(folder, name)));
+    .map((name) => describe(path.join(directory, name)));
   if (files.length > 0) return [{ name: null, definition: null, files, remarks: [] }];
   throw new InputError(
     `${exportPath} contains no ${SUMMARY} and no .json or .json.gz files. Pass the directory that contains the DynamoDB export.`,
@@ -99,29 +99,29 @@ export function findTables(exportPath: string): ExportedTable[] {
 }
 
 /** Searches recursively for the directories that contain a `manifest-summary.json`. */
-function findSummaries(folder: string, depth: number): string[] {
-  const entries = fs.readdirSync(folder, { withFileTypes: true });
-  if (entries.some(({ name }) => name === SUMMARY)) return [folder];
+function findSummaries(directory: string, depth: number): string[] {
+  const entries = fs.readdirSync(directory, { withFileTypes: true });
+  if (entries.some(({ name }) => name === SUMMARY)) return [directory];
   if (depth === 0) return [];
   return entries
     .filter((entry) => entry.isDirectory())
     .map(({ name }) => name)
     .sort()
-    .flatMap((name) => findSummaries(path.join(folder, name), depth - 1));
+    .flatMap((name) => findSummaries(path.join(directory, name), depth - 1));
 }
 
-function readExport(folder: string): TimedExport {
-  const summary = readJson<Summary>(path.join(folder, SUMMARY));
+function readExport(directory: string): TimedExport {
+  const summary = readJson<Summary>(path.join(directory, SUMMARY));
   const { tableArn, outputFormat, itemCount } = summary;
   if (outputFormat !== undefined && outputFormat !== 'DYNAMODB_JSON') {
     throw new InputError(
-      `${folder} is a DynamoDB export in the ${outputFormat} format. Export the table again in the DYNAMODB_JSON format.`,
+      `${directory} is a DynamoDB export in the ${outputFormat} format. Export the table again in the DYNAMODB_JSON format.`,
     );
   }
-  const definitionFile = path.join(folder, 'table.json');
+  const definitionFile = path.join(directory, 'table.json');
   const definition = fs.existsSync(definitionFile) ? readJson<TableCreation>(definitionFile) : null;
   const name = definition?.TableName ?? /:table\/([^/]+)/.exec(tableArn ?? '')?.[1] ?? null;
-  const manifest = path.join(folder, 'manifest-files.json');
+  const manifest = path.join(directory, 'manifest-files.json');
   const entries = attempt(() => fs.readFileSync(manifest, 'utf8'))
     .split('\n')
     .filter((line) => line.trim() !== '')
@@ -137,7 +137,7 @@ function readExport(folder: string): TimedExport {
     ...{ name, definition, remarks: [], tableId },
     fromMs: exportFromTime === undefined ? null : Date.parse(exportFromTime),
     toMs: exportToTime === undefined ? null : Date.parse(exportToTime),
-    files: entries.map((entry) => findData(folder, entry)),
+    files: entries.map((entry) => findData(directory, entry)),
   };
 }
 
@@ -145,11 +145,11 @@ function readExport(folder: string): TimedExport {
  * Locates the data file of a manifest entry. Only the end of its S3 key is used, because the export
  * may have been downloaded without its parent directories.
  */
-function findData(folder: string, { dataFileS3Key: key = '', ...entry }: ManifestEntry) {
+function findData(directory: string, { dataFileS3Key: key = '', ...entry }: ManifestEntry) {
   const name = path.posix.basename(key);
-  const own = path.join(folder, 'data', name);
+  const own = path.join(directory, 'data', name);
   // All incremental exports with the same S3 prefix share one `data` directory.
-  const shared = path.join(folder, '..', 'data', name);
+  const shared = path.join(directory, '..', 'data', name);
   const packed = /AWSDynamoDB\/data\/[^/]+$/.test(key) && !fs.existsSync(own) ? shared : own;
   const unpacked = packed.replace(/\.gz$/, '');
   const isUnpacked = !fs.existsSync(packed) && fs.existsSync(unpacked);

@@ -51,7 +51,7 @@ const CHUNK_BYTES_MAX = 8 * 1024 * 1024;
 
 /** Imports all tables of an export, which is either one file or a directory. */
 export async function importTables(
-  folder: string,
+  directory: string,
   exportPath: string,
   given: TableImportOptions,
   { output, signal }: Terminal,
@@ -61,7 +61,7 @@ export async function importTables(
   for (const table of tables) await untilAborted(checkSums(table, signal), signal);
   const planned = await untilAborted(plan(tables, given, bad), signal);
   for (const remark of planned.flatMap(({ remarks }) => remarks)) output.remark(remark);
-  const isThere = fs.existsSync(folder) && surveyDirectory(folder) !== null;
+  const isThere = fs.existsSync(directory) && surveyDirectory(directory) !== null;
   // A new data directory has no tables, so every key schema must come from the export or from the
   // user.
   const requests = new Map<PlannedTable, object>();
@@ -69,7 +69,7 @@ export async function importTables(
     requests.set(table, await untilAborted(creationOf(table, given.keys), signal));
   if (!isThere) for (const table of planned) await define(table);
 
-  await using cluster = await openOwnCluster({ dataDir: folder, seed: 1 });
+  await using cluster = await openOwnCluster({ dataDir: directory, seed: 1 });
   remarkOnLostData(cluster, output);
   const service = new DynamoService(cluster, noFaults);
   const caller = new ServiceCaller(service, signal);

@@ -21,26 +21,26 @@ import { showProgress } from '../terminal/progress.ts';
  * a cluster would create a missing directory.
  * @throws {InputError} if the path is not a data directory
  */
-export function surveyFolder(folder: string): DirectorySurvey {
-  const survey = surveyDirectory(folder);
+export function surveyDataDirectory(directory: string): DirectorySurvey {
+  const survey = surveyDirectory(directory);
   if (survey !== null) return survey;
-  const latest = path.join(folder, 'latest');
+  const latest = path.join(directory, 'latest');
   if (fs.existsSync(path.join(latest, 'cluster.json'))) {
     throw new InputError(
-      `${quote(folder)} is the target of a continuous backup, not a data directory. Use ${quote(latest)} instead.`,
+      `${quote(directory)} is the target of a continuous backup, not a data directory. Use ${quote(latest)} instead.`,
     );
   }
   // Interrupted backups have no cluster.json, and are not counted.
-  const backups = timedNames(folder)
-    .map((name) => path.join(folder, name))
+  const backups = timedNames(directory)
+    .map((name) => path.join(directory, name))
     .filter((backup) => fs.existsSync(path.join(backup, 'cluster.json')));
   if (backups.length > 0) {
     throw new InputError(
-      `${quote(folder)} holds ${plural(backups.length, 'backup')} and is not itself a data directory. Pass the path of a backup. The latest is ${quote(backups.at(-1)!)}.`,
+      `${quote(directory)} holds ${plural(backups.length, 'backup')} and is not itself a data directory. Pass the path of a backup. The latest is ${quote(backups.at(-1)!)}.`,
     );
   }
   throw new InputError(
-    `${quote(folder)} is not a Ringlet data directory. Pass the directory that your application opens as \`dataDir\`, or that you gave to \`--data\`.`,
+    `${quote(directory)} is not a Ringlet data directory. Pass the directory that your application opens as \`dataDir\`, or that you gave to \`--data\`.`,
   );
 }
 
