@@ -24,7 +24,7 @@ import {
   checkChaos,
   REPAIR_MS_MAX,
 } from './chaos/chaos.ts';
-import { Faults } from './chaos/faults.ts';
+import { FaultInjector } from './chaos/fault-injector.ts';
 import { isRepaired, type Repair, waitUntilRepaired } from './chaos/repair.ts';
 
 /** The options of `ringlet replay carts`, as parsed by Commander. */
@@ -47,10 +47,10 @@ export interface ReplayArguments extends ClusterArguments {
 const REQUEST_TIMEOUT_MS = 1000;
 
 /**
- * The network stays partitioned for this fraction of the lines, but at most for {@link CUT_MS_MAX}.
+ * The network stays partitioned for this fraction of the lines, but at most for {@link PARTITION_MS_MAX}.
  */
-const CUT_SHARE = 0.02;
-const CUT_MS_MAX = 3000;
+const PARTITION_FRACTION = 0.02;
+const PARTITION_MS_MAX = 3000;
 
 /**
  * The killed node is restarted halfway between the kill and the end of the file, or after this time
@@ -149,7 +149,7 @@ async function addLines(
     events.push({ line: replay.doneCount, second, what });
     output.say(`${second.toFixed(1).padStart(6)} s  ${what}`);
   };
-  const faults = new Faults(cluster, onEvent);
+  const faults = new FaultInjector(cluster, onEvent);
   const drain = () => replay.drain();
   const chaos = given.chaos
     ? new Chaos({ cluster, faults, lineCount, signal, drain, onEvent })
@@ -212,10 +212,14 @@ async function* takeLines(file: string, { lineCount, decimalMark }: InvoiceSurve
  * Returns the fault schedule of a run without `--chaos`, with the line count at which each step is
  * due.
  */
-function faultScript(faults: Faults, { partitionAt, killAt }: ReplayArguments, lineCount: number) {
+function faultScript(
+  faults: FaultInjector,
+  { partitionAt, killAt }: ReplayArguments,
+  lineCount: number,
+) {
   const script = [
-    { share: partitionAt, run: () => faults.cut(CUT_MS_MAX) },
-    { share: partitionAt + CUT_SHARE, run: () => faults.heal() },
+    { share: partitionAt, run: () => faults.partition(PARTITION_MS_MAX) },
+    { share: partitionAt + PARTITION_FRACTION, run: () => faults.heal() },
     { share: killAt, run: () => faults.kill(DOWN_MS_MAX) },
     { share: (killAt + 1) / 2, run: () => faults.restart() },
   ];

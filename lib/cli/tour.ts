@@ -19,7 +19,7 @@ import { type ClusterArguments, clusterOptionsOf, clusterSettings } from '../ter
 import { formatCount, formatMs, formatTable, type Output, plural } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
-import { Faults, halves } from './chaos/faults.ts';
+import { FaultInjector, minoritySplit } from './chaos/fault-injector.ts';
 import { Ledger } from './workload/ledger.ts';
 import { CountedStore, type WorkloadStore } from './workload/store.ts';
 
@@ -85,11 +85,11 @@ interface Phase {
   /** The phase's fraction of the tour's duration. */
   readonly share: number;
   /** Injects or clears a fault at the start of the phase. */
-  readonly enter?: (faults: Faults, forMs: number) => Promise<void>;
+  readonly enter?: (faults: FaultInjector, forMs: number) => Promise<void>;
 }
 
 function phasesOf(nodeIds: readonly string[]): readonly Phase[] {
-  const cut = halves(nodeIds);
+  const cut = minoritySplit(nodeIds);
   const sides = cut?.type === 'groups' ? cut.groups.map((ids) => ids.join(', ')) : null;
   const node = nodeIds[Math.floor(nodeIds.length / 2)]!;
   return [
@@ -111,7 +111,7 @@ function phasesOf(nodeIds: readonly string[]): readonly Phase[] {
               'that changes on both sides now has two versions, called siblings.',
             ],
       share: 0.2,
-      enter: (faults, forMs) => faults.cut(forMs, cut),
+      enter: (faults, forMs) => faults.partition(forMs, cut),
     },
     {
       name: 'healed',
@@ -198,7 +198,7 @@ export async function tour(given: TourArguments, terminal: Terminal): Promise<Ex
     const store = cluster.bucket('baskets', { codec: basketCodec, resolve: mergeBaskets });
     const shoppers = new Shoppers(store, config.seed, terminal.signal);
     // The fault injector's events are not printed, because each phase narrates its own fault.
-    const faults = new Faults(cluster, () => {});
+    const faults = new FaultInjector(cluster, () => {});
     const results = await runPhases(phasesOf(cluster.nodeIds), given, shoppers, faults, output);
     const { siblingsResolved, indefinite, writes: acknowledged } = shoppers.store.counts;
     const outcome: Outcome = {
@@ -222,7 +222,7 @@ async function runPhases(
   phases: readonly Phase[],
   given: TourArguments,
   shoppers: Shoppers,
-  faults: Faults,
+  faults: FaultInjector,
   output: Output,
 ): Promise<PhaseResult[]> {
   const results: PhaseResult[] = [];

@@ -19,7 +19,7 @@ export interface Terminal {
 
 /**
  * Opens a cluster, runs `work` on it, and closes it.
- * @param hasDamaged True if the command corrupts files on purpose. A node may detect the corruption
+ * @param hasInjectedCorruption True if the command corrupts files on purpose. A node may detect the corruption
  * only when it closes. That error is then ignored, because other nodes have the records.
  * @throws the error of `work`, or {@link InterruptedError} on Ctrl-C. In that case `work` is not
  * awaited, and its requests fail when the cluster closes.
@@ -28,7 +28,7 @@ export async function withCluster<T>(
   options: ClusterOptions,
   { output, signal }: Terminal,
   work: (cluster: Cluster) => Promise<T>,
-  hasDamaged = false,
+  hasInjectedCorruption = false,
 ): Promise<T> {
   signal.throwIfAborted();
   const { dataDir, shared = false } = options;
@@ -39,7 +39,7 @@ export async function withCluster<T>(
   remarkOnLostData(cluster, output);
   const close = () =>
     cluster.close().catch((error: unknown) => {
-      if (!hasDamaged || !isRingletError(error, 'RINGLET_STORE_FAILED')) throw error;
+      if (!hasInjectedCorruption || !isRingletError(error, 'RINGLET_STORE_FAILED')) throw error;
     });
   let result: T;
   try {

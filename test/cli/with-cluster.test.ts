@@ -30,7 +30,7 @@ test('a command never runs the nodes of a program that shares its folder', async
 test('damage that a node notices when it closes is no failure if it was made on purpose', async (t) => {
   const dataDir = quickFolder(t);
   const terminal = { output: createOutput(true), signal: new AbortController().signal };
-  const damage = (folder: string, hasDamaged: boolean) =>
+  const damage = (folder: string, hasInjectedCorruption: boolean) =>
     withCluster(
       { dataDir: path.join(dataDir, folder), nodes: 1, threads: 1, durability: 'normal' },
       terminal,
@@ -44,7 +44,7 @@ test('damage that a node notices when it closes is no failure if it was made on 
         }
         return 'done';
       },
-      hasDamaged,
+      hasInjectedCorruption,
     );
   await t.throwsAsync(damage('by chance', false), { code: 'RINGLET_STORE_FAILED' });
   t.is(await damage('on purpose', true), 'done');

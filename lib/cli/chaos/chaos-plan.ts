@@ -10,7 +10,7 @@
  */
 
 import { Prng } from '../../core/base/prng.ts';
-import type { Cut } from './faults.ts';
+import type { NetworkPartition } from './fault-injector.ts';
 
 /**
  * The action of a step. `cut` partitions the network. `wipe` kills a node and deletes its files,
@@ -18,7 +18,7 @@ import type { Cut } from './faults.ts';
  * replicas again.
  */
 export type ChaosAction =
-  | { readonly type: 'cut'; readonly cut: Cut }
+  | { readonly type: 'cut'; readonly cut: NetworkPartition }
   | { readonly type: 'kill' | 'wipe' | 'damage'; readonly node: string }
   | { readonly type: 'heal' | 'restart' | 'repair' };
 
@@ -33,7 +33,7 @@ export interface ChaosStep {
  * partitions in a run.
  */
 const KILL_COUNT = 5;
-const CUT_COUNT = 6;
+const PARTITION_COUNT = 6;
 
 /**
  * The minimum cluster size. With fewer nodes, a quorum of two is impossible while one node is down
@@ -47,7 +47,7 @@ export const CHAOS_NODES_MIN = 3;
  */
 export function drawChaosPlan(seed: number, nodeIds: readonly string[]): ChaosStep[] {
   const random = new Prng(seed).split('chaos');
-  const steps = [...drawKills(random.split('nodes'), nodeIds), ...drawCuts(random, nodeIds)];
+  const steps = [...drawKills(random.split('nodes'), nodeIds), ...drawPartitions(random, nodeIds)];
   return steps.sort((a, b) => a.share - b.share);
 }
 
@@ -55,27 +55,27 @@ function drawKills(random: Prng, nodeIds: readonly string[]): ChaosStep[] {
   const kills = Array.from({ length: KILL_COUNT }, () => 'kill' as const);
   const types = random.shuffle(['wipe', 'damage', ...kills] as const);
   const times = drawTimes(random, types.length);
-  const lastHurt = types.findLastIndex((type) => type !== 'kill');
+  const lastDestructive = types.findLastIndex((type) => type !== 'kill');
   return types.flatMap((type, index) => {
     const { openShare, startShare, endShare } = times[index]!;
     const steps: ChaosStep[] = [
       { share: startShare, action: { type, node: random.pick(nodeIds) } },
       { share: endShare, action: { type: 'restart' } },
     ];
-    return index === lastHurt
+    return index === lastDestructive
       ? [{ share: openShare, action: { type: 'repair' } }, ...steps]
       : steps;
   });
 }
 
-function drawCuts(random: Prng, nodeIds: readonly string[]): ChaosStep[] {
-  return drawTimes(random, CUT_COUNT).flatMap(({ startShare, endShare }) => [
-    { share: startShare, action: { type: 'cut', cut: drawCut(random, nodeIds) } },
+function drawPartitions(random: Prng, nodeIds: readonly string[]): ChaosStep[] {
+  return drawTimes(random, PARTITION_COUNT).flatMap(({ startShare, endShare }) => [
+    { share: startShare, action: { type: 'cut', cut: drawPartition(random, nodeIds) } },
     { share: endShare, action: { type: 'heal' } },
   ]);
 }
 
-function drawCut(random: Prng, nodeIds: readonly string[]): Cut {
+function drawPartition(random: Prng, nodeIds: readonly string[]): NetworkPartition {
   const nodes = random.shuffle(nodeIds);
   const [one, ...others] = nodes;
   switch (random.pick(['two', 'three', 'mute', 'deaf'] as const)) {

@@ -11,15 +11,15 @@ import { Prng } from '../../core/base/prng.ts';
 import type { Cluster, ClusterConfig } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { CHAOS_NODES_MIN, type ChaosAction, type ChaosStep, drawChaosPlan } from './chaos-plan.ts';
-import type { Faults } from './faults.ts';
-import { damageFile, wipeFiles } from './file-faults.ts';
+import type { FaultInjector } from './fault-injector.ts';
+import { corruptFile, wipeFiles } from './file-faults.ts';
 import { isRepaired, waitUntilRepaired } from './repair.ts';
 
 /**
  * The minimum and maximum durations of faults, regardless of how many lines are added during them.
  */
 const STEP_MS_MIN = 300;
-const CUT_MS_MAX = 3000;
+const PARTITION_MS_MAX = 3000;
 const DOWN_MS_MAX = 15_000;
 
 /** The time limit for repairing all replicas after faults. */
@@ -49,7 +49,7 @@ export interface ChaosCounts {
 
 interface ChaosOptions {
   readonly cluster: Cluster;
-  readonly faults: Faults;
+  readonly faults: FaultInjector;
   readonly lineCount: number;
   readonly signal: AbortSignal;
   /** Resolves when no line is in flight. */
@@ -137,18 +137,18 @@ export class Chaos {
     switch (action.type) {
       case 'cut':
         this.counts.cuts += 1;
-        return faults.cut(CUT_MS_MAX, action.cut);
+        return faults.partition(PARTITION_MS_MAX, action.cut);
       case 'heal':
         return faults.heal();
       case 'kill':
         return this.kill(action.node);
       case 'wipe':
-        return this.killAndDamage(action.node, 'wipes', () =>
+        return this.killAndDestroyFiles(action.node, 'wipes', () =>
           wipeFiles(cluster.dataDir, action.node),
         );
       case 'damage':
-        return this.killAndDamage(action.node, 'damages', () =>
-          damageFile(cluster.dataDir, action.node, this.random),
+        return this.killAndDestroyFiles(action.node, 'damages', () =>
+          corruptFile(cluster.dataDir, action.node, this.random),
         );
       case 'restart':
         return faults.restart();
@@ -161,7 +161,7 @@ export class Chaos {
    * Kills a node and deletes or corrupts its files. The step is skipped if the last repair failed,
    * because the node might then hold the only replica of a write.
    */
-  private async killAndDamage(
+  private async killAndDestroyFiles(
     node: string,
     counter: 'wipes' | 'damages',
     damage: () => string,

@@ -29,7 +29,7 @@ export function wipeFiles(directory: string, nodeId: string): string {
  * larger, that file is corrupted instead.
  * @returns a description of the fault
  */
-export function damageFile(directory: string, nodeId: string, random: Prng): string {
+export function corruptFile(directory: string, nodeId: string, random: Prng): string {
   const store = storePathIn(directory, nodeId);
   const blockBytes = fs.statSync(store + blocksSuffix, { throwIfNoEntry: false })?.size ?? 0;
   const file = blockBytes > fs.statSync(store).size ? store + blocksSuffix : store;

@@ -1,14 +1,14 @@
 /** Faults for a cluster on threads, and the plan of `--chaos`. */
 import test from 'ava';
 import { drawChaosPlan } from '../../../lib/cli/chaos/chaos-plan.ts';
-import { Faults, halves } from '../../../lib/cli/chaos/faults.ts';
+import { FaultInjector, minoritySplit } from '../../../lib/cli/chaos/fault-injector.ts';
 import { faultTarget } from '../../helpers/command/fault-target.ts';
 
 test('faults: each is ended once, at the latest at the end', async (t) => {
   const log: string[] = [];
-  const faults = new Faults(faultTarget(log), () => {});
-  await faults.cut(60_000);
-  await faults.cut(60_000);
+  const faults = new FaultInjector(faultTarget(log), () => {});
+  await faults.partition(60_000);
+  await faults.partition(60_000);
   await faults.heal();
   await faults.heal();
   await faults.kill(60_000);
@@ -20,10 +20,10 @@ test('faults: each is ended once, at the latest at the end', async (t) => {
 test('faults: a fault ends by time too', async (t) => {
   const log: string[] = [];
   const healed = new Promise<void>((resolve) => {
-    const faults = new Faults(faultTarget(log), (event) => {
+    const faults = new FaultInjector(faultTarget(log), (event) => {
       if (event === 'links healed') resolve();
     });
-    faults.cut(1);
+    faults.partition(1);
   });
   await healed;
   t.deepEqual(log, ['cut ab|cde', 'heal']);
@@ -32,12 +32,12 @@ test('faults: a fault ends by time too', async (t) => {
 test('faults: a node of choice, whose files are hurt while it is down', async (t) => {
   const log: string[] = [];
   const told: string[] = [];
-  const faults = new Faults(faultTarget(log), (event) => told.push(event));
+  const faults = new FaultInjector(faultTarget(log), (event) => told.push(event));
   const damage = () => {
     log.push('harm');
     return 'wiped';
   };
-  await faults.cut(60_000, { type: 'one-way', from: ['a'], to: ['b', 'c'] });
+  await faults.partition(60_000, { type: 'one-way', from: ['a'], to: ['b', 'c'] });
   await faults.kill(60_000, { node: 'b', damage });
   await Promise.all([faults.restart(), faults.restart()]);
   await faults.end();
@@ -88,9 +88,9 @@ test('chaos: a plan is a function of its seed, in order, and keeps to its rules'
 });
 
 test('faults: a single node has no links to cut', async (t) => {
-  t.is(halves(['a']), null);
-  t.deepEqual(halves(['a', 'b']), { type: 'groups', groups: [['a'], ['b']] });
+  t.is(minoritySplit(['a']), null);
+  t.deepEqual(minoritySplit(['a', 'b']), { type: 'groups', groups: [['a'], ['b']] });
   const log: string[] = [];
-  await new Faults(faultTarget(log, ['a']), () => {}).cut(1);
+  await new FaultInjector(faultTarget(log, ['a']), () => {}).partition(1);
   t.deepEqual(log, []);
 });

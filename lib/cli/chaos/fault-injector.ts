@@ -20,7 +20,7 @@ interface FaultTarget {
  * A network partition. It blocks either all links between groups of nodes, or the links from some
  * nodes to others in one direction only.
  */
-export type Cut =
+export type NetworkPartition =
   | { readonly type: 'groups'; readonly groups: readonly (readonly string[])[] }
   | { readonly type: 'one-way'; readonly from: readonly string[]; readonly to: readonly string[] };
 
@@ -28,7 +28,7 @@ export type Cut =
  * Returns a partition that separates the first 40% of the nodes (two of five) from the others, or
  * `null` for a single node.
  */
-export function halves(nodeIds: readonly string[]): Cut | null {
+export function minoritySplit(nodeIds: readonly string[]): NetworkPartition | null {
   if (nodeIds.length < 2) return null;
   const size = Math.max(1, Math.floor((nodeIds.length * 2) / 5));
   return { type: 'groups', groups: [nodeIds.slice(0, size), nodeIds.slice(size)] };
@@ -37,7 +37,7 @@ export function halves(nodeIds: readonly string[]): Cut | null {
 /**
  * Formats a partition as `a b | c d e`, or as `a > b c` if only the links from node a are blocked.
  */
-function describeCut(cut: Cut): string {
+function describePartition(cut: NetworkPartition): string {
   return cut.type === 'groups'
     ? cut.groups.map((group) => group.join(' ')).join(' | ')
     : `${cut.from.join(' ')} > ${cut.to.join(' ')}`;
@@ -56,10 +56,10 @@ interface Kill {
  * Injects at most one network partition and one node failure at a time, reports each event, and
  * clears each fault after a time limit.
  */
-export class Faults {
+export class FaultInjector {
   private readonly target: FaultTarget;
   private readonly onEvent: (event: string) => void;
-  private isCut = false;
+  private isPartitioned = false;
   private downNode: string | null = null;
   private restarting: Promise<void> | null = null;
   private healTimer: NodeJS.Timeout | undefined;
@@ -76,20 +76,23 @@ export class Faults {
    * Partitions the network unless it is already partitioned, and heals it after at most
    * `healAfterMs`. By default, 40% of the nodes are separated from the rest.
    */
-  async cut(healAfterMs: number, cut = halves(this.target.nodeIds)): Promise<void> {
-    if (cut === null || this.isCut) return;
+  async partition(
+    healAfterMs: number,
+    partition = minoritySplit(this.target.nodeIds),
+  ): Promise<void> {
+    if (partition === null || this.isPartitioned) return;
     const { network } = this.target;
-    this.isCut = true;
-    if (cut.type === 'groups') await network.partition(cut.groups);
-    else await network.block(cut.from, cut.to);
-    this.onEvent(`links cut: ${describeCut(cut)}`);
+    this.isPartitioned = true;
+    if (partition.type === 'groups') await network.partition(partition.groups);
+    else await network.block(partition.from, partition.to);
+    this.onEvent(`links cut: ${describePartition(partition)}`);
     this.healTimer = this.after(healAfterMs, () => this.heal());
   }
 
   async heal(): Promise<void> {
-    if (!this.isCut) return;
+    if (!this.isPartitioned) return;
     clearTimeout(this.healTimer);
-    this.isCut = false;
+    this.isPartitioned = false;
     await this.target.network.heal();
     this.onEvent('links healed');
   }
