@@ -63,8 +63,8 @@ async function runExperiment(
   signal: AbortSignal,
 ): Promise<ExperimentReport> {
   let percent = 0;
-  const onProgress = (share: number) => {
-    percent = Math.floor(100 * share);
+  const onProgress = (fraction: number) => {
+    percent = Math.floor(100 * fraction);
   };
   using _progress = showProgress(name, 100, () => percent);
   return await run({ seed, signal, onProgress });

@@ -25,8 +25,8 @@ import {
   number,
   parseComparison,
   parseInterval,
+  parsePercent,
   parseReplication,
-  parseShare,
   splitList,
   whole,
 } from '../terminal/options.ts';
@@ -80,7 +80,7 @@ const SEED_MAX = Number.MAX_SAFE_INTEGER;
 // The parsers for option values that several commands share.
 const seed = whole(0, SEED_MAX);
 const port = whole(0, 65_535);
-const share = number(0, 1);
+const fraction = number(0, 1);
 
 const PAGE_DESCRIPTION = 'also serve the web UI on localhost (default port: any free port)';
 const FAULT_SEED_DESCRIPTION = 'random seed that selects the requests that get faults';
@@ -236,9 +236,9 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .option(
       '--stale-reads <fraction>',
       'fraction of reads that may return stale data; affects reads without ConsistentRead, and Redis reads with --redis-reads any',
-      share,
+      fraction,
     )
-    .option('--throttled <fraction>', 'fraction of requests that are throttled', share)
+    .option('--throttled <fraction>', 'fraction of requests that are throttled', fraction)
     .option(
       '--burst-seconds <seconds>',
       'enforce table throughput, with this many seconds of burst capacity (default: throughput is not enforced)',
@@ -247,19 +247,19 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .option(
       '--lost-answers <fraction>',
       'fraction of writes that are applied but return HTTP 500',
-      share,
+      fraction,
     )
-    .option('--partial-batches <fraction>', 'fraction of batch items left unprocessed', share)
+    .option('--partial-batches <fraction>', 'fraction of batch items left unprocessed', fraction)
     .option(
       '--small-pages <fraction>',
       'fraction of Query and Scan pages that end after one item',
-      share,
+      fraction,
     )
-    .option('--conflicts <fraction>', 'fraction of transactions that conflict', share)
+    .option('--conflicts <fraction>', 'fraction of transactions that conflict', fraction)
     .option(
       '--partial-transactions <fraction>',
       'fraction of transactions whose writes become visible one at a time',
-      share,
+      fraction,
     )
     .option('--retries-succeed', 'let a request succeed when it is retried after an injected fault')
     .option('--latency-ms <ms>', 'delay of each message between nodes', number(0, 60_000))
@@ -466,7 +466,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
         '--kill-at <percent>',
         'kill a node after this percentage of the lines, or "never"',
       )
-        .argParser(parseShare)
+        .argParser(parsePercent)
         .default(0.5, '50%'),
     )
     .addOption(
@@ -474,7 +474,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
         '--partition-at <percent>',
         'partition the network after this percentage of the lines, or "never"',
       )
-        .argParser(parseShare)
+        .argParser(parsePercent)
         .default(0.25, '25%'),
     )
     .addOption(

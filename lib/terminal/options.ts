@@ -206,7 +206,7 @@ export function parseComparison(
  * Parses a percentage such as `50%` into a fraction. `never` gives infinity, which is never
  * reached.
  */
-export function parseShare(text: string): number {
+export function parsePercent(text: string): number {
   if (text === 'never') return Number.POSITIVE_INFINITY;
   const percent = /^(\d+(?:\.\d+)?)%?$/.exec(text)?.[1];
   if (percent === undefined || Number(percent) > 100) {

@@ -116,7 +116,7 @@ function summarize(
 
 function spreadOf(values: readonly number[]): Spread {
   const sorted = values.toSorted((a, b) => a - b);
-  const at = (share: number) => sorted[Math.round(share * (sorted.length - 1))]!;
+  const at = (fraction: number) => sorted[Math.round(fraction * (sorted.length - 1))]!;
   return { median: at(0.5), q1: at(0.25), q3: at(0.75) };
 }
 
@@ -128,7 +128,7 @@ function sum(values: readonly number[]): number {
  * A difference is significant if at most 20% of the rounds disagree. For equal settings, 17 of 21
  * rounds agree by chance in one of 139 comparisons.
  */
-const DISAGREEING_SHARE_MAX = 0.2;
+const DISAGREEING_FRACTION_MAX = 0.2;
 
 /** The smallest relative difference that is reported. A smaller one would be printed as 0%. */
 const DIFFERENCE_MIN = 0.005;
@@ -148,7 +148,7 @@ export function compare(
   const ratio = spreadOf(values!).median / spreadOf(others!).median;
   if (!Number.isFinite(ratio)) return null;
   const agreeing = values!.filter((value, round) => (value - others![round]!) * (ratio - 1) > 0);
-  const isAgreed = values!.length - agreeing.length <= DISAGREEING_SHARE_MAX * values!.length;
+  const isAgreed = values!.length - agreeing.length <= DISAGREEING_FRACTION_MAX * values!.length;
   return { ratio, isClear: isAgreed && Math.abs(ratio - 1) >= DIFFERENCE_MIN };
 }
 

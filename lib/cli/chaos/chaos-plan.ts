@@ -24,7 +24,7 @@ export type ChaosAction =
 
 export interface ChaosStep {
   /** The fraction of the input lines, from 0 to 1, after which the step is due. */
-  readonly share: number;
+  readonly fraction: number;
   readonly action: ChaosAction;
 }
 
@@ -48,7 +48,7 @@ export const CHAOS_NODES_MIN = 3;
 export function drawChaosPlan(seed: number, nodeIds: readonly string[]): ChaosStep[] {
   const random = new Prng(seed).split('chaos');
   const steps = [...drawKills(random.split('nodes'), nodeIds), ...drawPartitions(random, nodeIds)];
-  return steps.sort((a, b) => a.share - b.share);
+  return steps.sort((a, b) => a.fraction - b.fraction);
 }
 
 function drawKills(random: Prng, nodeIds: readonly string[]): ChaosStep[] {
@@ -57,21 +57,21 @@ function drawKills(random: Prng, nodeIds: readonly string[]): ChaosStep[] {
   const times = drawTimes(random, types.length);
   const lastDestructive = types.findLastIndex((type) => type !== 'kill');
   return types.flatMap((type, index) => {
-    const { openShare, startShare, endShare } = times[index]!;
+    const { slotFraction, startFraction, endFraction } = times[index]!;
     const steps: ChaosStep[] = [
-      { share: startShare, action: { type, node: random.pick(nodeIds) } },
-      { share: endShare, action: { type: 'restart' } },
+      { fraction: startFraction, action: { type, node: random.pick(nodeIds) } },
+      { fraction: endFraction, action: { type: 'restart' } },
     ];
     return index === lastDestructive
-      ? [{ share: openShare, action: { type: 'repair' } }, ...steps]
+      ? [{ fraction: slotFraction, action: { type: 'repair' } }, ...steps]
       : steps;
   });
 }
 
 function drawPartitions(random: Prng, nodeIds: readonly string[]): ChaosStep[] {
-  return drawTimes(random, PARTITION_COUNT).flatMap(({ startShare, endShare }) => [
-    { share: startShare, action: { type: 'cut', cut: drawPartition(random, nodeIds) } },
-    { share: endShare, action: { type: 'heal' } },
+  return drawTimes(random, PARTITION_COUNT).flatMap(({ startFraction, endFraction }) => [
+    { fraction: startFraction, action: { type: 'cut', cut: drawPartition(random, nodeIds) } },
+    { fraction: endFraction, action: { type: 'heal' } },
   ]);
 }
 
@@ -97,9 +97,9 @@ function drawPartition(random: Prng, nodeIds: readonly string[]): NetworkPartiti
 
 interface FaultTime {
   /** The start of the fault's time slot, by which the previous fault has ended. */
-  readonly openShare: number;
-  readonly startShare: number;
-  readonly endShare: number;
+  readonly slotFraction: number;
+  readonly startFraction: number;
+  readonly endFraction: number;
 }
 
 /**
@@ -109,8 +109,12 @@ interface FaultTime {
 function drawTimes(random: Prng, count: number): FaultTime[] {
   const slot = 1 / count;
   return Array.from({ length: count }, (_, index) => {
-    const openShare = slot * (index + 0.05);
-    const startShare = openShare + slot * 0.4 * random.float();
-    return { openShare, startShare, endShare: startShare + slot * (0.1 + 0.4 * random.float()) };
+    const slotFraction = slot * (index + 0.05);
+    const startFraction = slotFraction + slot * 0.4 * random.float();
+    return {
+      slotFraction,
+      startFraction,
+      endFraction: startFraction + slot * (0.1 + 0.4 * random.float()),
+    };
   });
 }

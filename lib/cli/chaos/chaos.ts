@@ -108,7 +108,7 @@ export class Chaos {
    * @param count The number of lines before this one.
    */
   async beforeLine(count: number): Promise<void> {
-    while (this.steps.length > 0 && count >= this.steps[0]!.share * this.options.lineCount) {
+    while (this.steps.length > 0 && count >= this.steps[0]!.fraction * this.options.lineCount) {
       await this.underWay;
       const { action } = this.steps.shift()!;
       this.underWay = this.perform(action);

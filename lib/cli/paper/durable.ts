@@ -56,7 +56,7 @@ export async function durable(
   const rows: Row[] = [];
   const series: Series[] = [];
   for (const [index, { durable, name }] of ways.entries()) {
-    const onProgress = (share: number) => options.onProgress((index + share) / ways.length);
+    const onProgress = (fraction: number) => options.onProgress((index + fraction) / ways.length);
     const durationsMs = await measure(durable, writeCount, { ...options, onProgress });
     // All three configurations get the same link delays, so that they differ only in their fsyncs.
     const latenciesMs = withLinkDelays(durationsMs, new Prng(options.seed).split('journeys'));

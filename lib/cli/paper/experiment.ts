@@ -8,7 +8,7 @@ export interface ExperimentOptions {
   /** Aborts the experiment, which then rejects with the signal's reason. */
   readonly signal: AbortSignal;
   /** Called periodically with the completed fraction of the work, from 0 to 1. */
-  readonly onProgress: (share: number) => void;
+  readonly onProgress: (fraction: number) => void;
 }
 
 /**
@@ -18,9 +18,9 @@ export interface ExperimentOptions {
  */
 export async function pause(
   { signal, onProgress }: ExperimentOptions,
-  share: number,
+  fraction: number,
 ): Promise<void> {
-  onProgress(share);
+  onProgress(fraction);
   await setImmediate();
   signal.throwIfAborted();
 }

@@ -26,7 +26,7 @@ import {
 } from '../../sim/internal.ts';
 import { ZipfianGenerator } from '../workload/generators.ts';
 import { PLAN_MS, planExchange, sumByOwner } from './fig6-balancer.ts';
-import { loadShareAt } from './measure/day.ts';
+import { loadFractionAt } from './measure/day.ts';
 
 export const NODE_COUNT = 30;
 const INTERVAL_COUNT = 48;
@@ -43,11 +43,11 @@ const CLIENT_COUNT = 8;
 /** The simulated duration of an interval, which stands for half an hour of the day. */
 const INTERVAL_MS = 60_000;
 const REPLY_MS = 5;
-const READ_SHARE = 0.8;
+const READ_FRACTION = 0.8;
 /** The number of active keys divided by the number of requests in an interval. */
 const KEYS_PER_REQUEST = 0.4;
 /** The fraction of the active keys that are replaced by new ones in each interval. */
-const REPLACED_SHARE = 0.25;
+const REPLACED_FRACTION = 0.25;
 /**
  * The skew of key popularity. The paper does not give it, but with this value its policy roughly
  * reproduces its figure.
@@ -62,7 +62,7 @@ export interface DayLoad {
 
 interface Interval {
   /** The interval's load as a fraction of the peak load. */
-  readonly share: number;
+  readonly fraction: number;
   /** The partition of each request's key, plus {@link READ} if the request is a read. */
   readonly requests: Uint32Array;
   /** The number of keys in each partition, including keys that are no longer active. */
@@ -98,18 +98,18 @@ export function createDayLoad(seed: number, peakCount: number): DayLoad {
   /** The partition of each active key, ordered from the most popular key to the least popular. */
   const keys: PartitionId[] = [];
   const intervals = Array.from({ length: INTERVAL_COUNT }, (_, index): Interval => {
-    const share = loadShareAt(index * HOURS_PER_INTERVAL);
-    const requestCount = Math.round(peakCount * share);
+    const fraction = loadFractionAt(index * HOURS_PER_INTERVAL);
+    const requestCount = Math.round(peakCount * fraction);
     const activeCount = Math.round(requestCount * KEYS_PER_REQUEST);
     keys.length = Math.min(keys.length, activeCount);
     for (const position of keys.keys())
-      if (random.chance(REPLACED_SHARE)) keys[position] = createKey();
+      if (random.chance(REPLACED_FRACTION)) keys[position] = createKey();
     while (keys.length < activeCount) keys.push(createKey());
     const popularity = new ZipfianGenerator(random, activeCount, ZIPFIAN_THETA);
     const requests = new Uint32Array(requestCount).map(
-      () => keys[popularity.next()]! + (random.chance(READ_SHARE) ? READ : 0),
+      () => keys[popularity.next()]! + (random.chance(READ_FRACTION) ? READ : 0),
     );
-    return { share, requests, keyCounts: keyCounts.slice() };
+    return { fraction, requests, keyCounts: keyCounts.slice() };
   });
   return { ring, intervals };
 }

@@ -95,8 +95,8 @@ export async function fig6(
     const days = new Map<number | null, DayResult>();
     for (const choice of stewards) {
       const steward = stewardOf(workload.ring.members, choice, () => true);
-      const onProgress = (share: number) =>
-        options.onProgress((index + (days.size + share) / 2) / policies.length);
+      const onProgress = (fraction: number) =>
+        options.onProgress((index + (days.size + fraction) / 2) / policies.length);
       const day =
         days.get(steward) ??
         (await simulateDay(workload, { ...policy, steward }, { ...options, onProgress }));
@@ -118,7 +118,7 @@ export async function fig6(
       }
     }
   }
-  const shares = workload.intervals.map(({ share }) => share);
+  const shares = workload.intervals.map(({ fraction }) => fraction);
   return {
     table: tableOf(results),
     notes: [
@@ -144,7 +144,9 @@ export async function fig6(
         })),
         {
           name: 'Load (% of peak)',
-          points: shares.map((share, index) => [index * HOURS_PER_INTERVAL, 100 * share] as const),
+          points: shares.map(
+            (fraction, index) => [index * HOURS_PER_INTERVAL, 100 * fraction] as const,
+          ),
           hasMarks: false,
         },
       ],
@@ -197,8 +199,8 @@ function meanBalance(balances: readonly Balance[]): Balance {
   };
 }
 
-function percent(share: number): string {
-  return (100 * share).toFixed(1);
+function percent(fraction: number): string {
+  return (100 * fraction).toFixed(1);
 }
 
 function tableOf(results: readonly PolicyResult[]): string[][] {
@@ -227,9 +229,9 @@ function csvOf(
       'load',
       ...[...curves.keys()].flatMap((name) => [`${name}: out`, `${name}: max/mean`]),
     ],
-    ...shares.map((share, index) => [
+    ...shares.map((fraction, index) => [
       `${index * HOURS_PER_INTERVAL}`,
-      share.toFixed(3),
+      fraction.toFixed(3),
       ...[...curves.values()].flatMap((intervals) => {
         const { outOfBalance, maxOverMean } = intervals[index]!;
         return [outOfBalance.toFixed(3), maxOverMean.toFixed(3)];

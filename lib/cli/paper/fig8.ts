@@ -11,11 +11,11 @@ import type { Point, Series } from '../charts/line-chart.ts';
 import { type ExperimentOptions, type ExperimentReport, pause } from './experiment.ts';
 import {
   drawOwners,
-  keptShares,
   type Partitioning,
   partitionByOwners,
   partitionByTokens,
   partitionEvenly,
+  storedFractions,
 } from './strategies.ts';
 
 /** The number of nodes and the replication factor, which the paper calls S and N. */
@@ -165,7 +165,7 @@ function meanEfficiency(
   let sum = 0;
   for (let ring = 0; ring < ringCount; ring++) {
     const partitioning = partition(metadata, random.uint32());
-    const loads = keptShares(partitioning, NODE_COUNT, REPLICATION_FACTOR);
+    const loads = storedFractions(partitioning, NODE_COUNT, REPLICATION_FACTOR);
     sum += REPLICATION_FACTOR / NODE_COUNT / Math.max(...loads);
   }
   return Math.round((sum / ringCount) * 1000) / 1000;

@@ -8,7 +8,7 @@
 import { Prng } from '../../core/base/prng.ts';
 import { drawExponential } from '../../sim/internal.ts';
 import { type ExperimentOptions, type ExperimentReport, pause } from './experiment.ts';
-import { loadShareAt } from './measure/day.ts';
+import { loadFractionAt } from './measure/day.ts';
 import { cellsOf, type Latency, round, summarize } from './measure/distribution.ts';
 import {
   type LoadOperation,
@@ -132,7 +132,7 @@ async function runDay(options: ExperimentOptions, hourMs: number, syncMs: number
   const random = new Prng(options.seed).split('requests');
   const hours: Hour[] = [];
   for (let hour = 0; hour < HOUR_COUNT; hour++) {
-    const requestsPerSecond = Math.round(PEAK_PER_SECOND * loadShareAt(hour));
+    const requestsPerSecond = Math.round(PEAK_PER_SECOND * loadFractionAt(hour));
     const durationsMs = { read: [] as number[], write: [] as number[] };
     for (const endMs = load.nextMs + hourMs; load.nextMs < endMs; ) {
       const operation = random.pick(loadOperations);

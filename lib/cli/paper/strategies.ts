@@ -113,7 +113,7 @@ export function nodesOf(
  * Computes the fraction of the hash space for which each node stores a replica.
  * @returns a number from 0 to 1 for each node. Their sum is the number of replicas per key.
  */
-export function keptShares(
+export function storedFractions(
   partitioning: Partitioning,
   nodeCount: number,
   replicationFactor: number,

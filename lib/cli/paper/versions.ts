@@ -21,9 +21,9 @@ const CHANGE_MS = 1;
 /** The experiment yields to the event loop after this many updates, so that Ctrl-C works. */
 const BATCH_COUNT = 500;
 /** The fraction of updates in which several writers change the same cart concurrently. */
-const CONCURRENT_SHARE = 0.0005;
+const CONCURRENT_FRACTION = 0.0005;
 /** A concurrent update has two writers, and gains each further writer with this probability. */
-const ONE_MORE_SHARE = 0.5;
+const EXTRA_WRITER_PROBABILITY = 0.5;
 
 /**
  * The paper's percentages of reads that return one, two, three and four versions. The paper prints
@@ -49,7 +49,7 @@ interface Row {
 export async function versions(
   options: ExperimentOptions,
   changeCount = 100_000,
-  robotShare = CONCURRENT_SHARE,
+  robotShare = CONCURRENT_FRACTION,
 ): Promise<ExperimentReport> {
   const shop = new Shop(options.seed);
   const random = new Prng(options.seed).split('changes');
@@ -88,7 +88,7 @@ export async function versions(
 
 function drawProgramCount(random: Prng): number {
   let count = 2;
-  while (random.chance(ONE_MORE_SHARE)) count++;
+  while (random.chance(EXTRA_WRITER_PROBABILITY)) count++;
   return count;
 }
 

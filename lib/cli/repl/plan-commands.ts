@@ -180,6 +180,6 @@ function describePreview(preview: RingPreview): string[] {
 }
 
 /** Formats a fraction as a percentage. It rounds down, so that only exactly 1 is shown as 100%. */
-function percent(share: number): string {
-  return `${Math.floor(share * 1000) / 10}%`;
+function percent(fraction: number): string {
+  return `${Math.floor(fraction * 1000) / 10}%`;
 }

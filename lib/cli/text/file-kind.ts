@@ -71,13 +71,13 @@ const NUL_BYTES = 4096;
  * A file with a smaller fraction of NUL bytes is treated as UTF-8. Otherwise, it is UTF-16 or
  * binary.
  */
-const NUL_SHARE_MIN = 1 / 4;
+const NUL_FRACTION_MIN = 1 / 4;
 
 /**
  * In UTF-16, at least this fraction of the NUL bytes are the high bytes of code units. A few
  * characters have a low byte of 0.
  */
-const SIDE_SHARE_MIN = 0.95;
+const SIDE_FRACTION_MIN = 0.95;
 
 /**
  * Detects the type of a file.
@@ -114,8 +114,8 @@ function encodingOf(head: Buffer): Encoding | null {
   if (head[0] === 0xfe && head[1] === 0xff) return 'utf-16be';
   const start = head.subarray(0, NUL_BYTES);
   const zeros = [...start.keys()].filter((index) => start[index] === 0);
-  if (zeros.length === 0 || zeros.length < start.length * NUL_SHARE_MIN) return 'utf-8';
-  const oddShare = zeros.filter((index) => index % 2 === 1).length / zeros.length;
-  if (oddShare > SIDE_SHARE_MIN) return 'utf-16le';
-  return oddShare < 1 - SIDE_SHARE_MIN ? 'utf-16be' : null;
+  if (zeros.length === 0 || zeros.length < start.length * NUL_FRACTION_MIN) return 'utf-8';
+  const oddFraction = zeros.filter((index) => index % 2 === 1).length / zeros.length;
+  if (oddFraction > SIDE_FRACTION_MIN) return 'utf-16le';
+  return oddFraction < 1 - SIDE_FRACTION_MIN ? 'utf-16be' : null;
 }

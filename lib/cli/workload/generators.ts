@@ -135,19 +135,19 @@ export function uniform(random: Prng, start: number, count: number): NumberGener
  * Generates integers of which a given fraction falls into a hot set at the start of the range.
  * Draws are uniform within the hot set and within the cold set.
  * @param hotFraction The fraction of the items that are hot.
- * @param hotShare The fraction of the draws that go to hot items.
+ * @param hotDrawFraction The fraction of the draws that go to hot items.
  */
 export function hotspot(
   random: Prng,
   start: number,
   count: number,
   hotFraction: number,
-  hotShare: number,
+  hotDrawFraction: number,
 ): NumberGenerator {
   const hotCount = Math.min(count, Math.max(1, Math.floor(count * hotFraction)));
   const hot = uniform(random, start, hotCount);
   const cold = hotCount === count ? hot : uniform(random, start + hotCount, count - hotCount);
-  return { next: () => (random.chance(hotShare) ? hot : cold).next() };
+  return { next: () => (random.chance(hotDrawFraction) ? hot : cold).next() };
 }
 
 /**

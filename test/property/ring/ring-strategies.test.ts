@@ -6,12 +6,12 @@ import test from 'ava';
 import fc from 'fast-check';
 import {
   drawOwners,
-  keptShares,
   nodesOf,
   type Partitioning,
   partitionByOwners,
   partitionByTokens,
   partitionEvenly,
+  storedFractions,
 } from '../../../lib/cli/paper/strategies.ts';
 import { placePartitions } from '../../../lib/core/ring/placement.ts';
 import '../../helpers/runner/same-cases.ts';
@@ -76,7 +76,7 @@ for (const [name, partition] of Object.entries(strategies)) {
     fc.assert(
       fc.property(options, fc.integer({ min: 1, max: 5 }), (given, copyCount) => {
         const partitioning = partition(given);
-        const shares = keptShares(partitioning, given.weights.length, copyCount);
+        const shares = storedFractions(partitioning, given.weights.length, copyCount);
         const sum = shares.reduce((total, share) => total + share, 0);
         const nodeCount = new Set(partitioning.nodes).size;
         t.true(Math.abs(sum - Math.min(copyCount, nodeCount)) < 1e-9);
@@ -106,7 +106,7 @@ for (const [name, partition] of Object.entries(strategies)) {
     const sums = weights.map(() => 0);
     for (let seed = 0; seed < ringCount; seed++) {
       const partitioning = partition({ weights, size: 100, partitionCount: 256, seed });
-      for (const [node, share] of keptShares(partitioning, weights.length, 1).entries()) {
+      for (const [node, share] of storedFractions(partitioning, weights.length, 1).entries()) {
         sums[node]! += share / ringCount;
       }
     }

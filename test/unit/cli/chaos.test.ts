@@ -58,7 +58,7 @@ test('chaos: a plan is a function of its seed, in order, and keeps to its rules'
     t.deepEqual(drawChaosPlan(seed, nodeIds), steps);
     let [down, hurtCount, isCut, isRepaired] = [false, 0, false, true];
     let lastShare = 0;
-    for (const { share, action } of steps) {
+    for (const { fraction: share, action } of steps) {
       t.true(share >= lastShare && share < 1, `seed ${seed}`);
       lastShare = share;
       const isHurt = action.type === 'wipe' || action.type === 'damage';

@@ -11,7 +11,7 @@ import {
   InterruptedError,
 } from '../../../lib/terminal/exit.ts';
 import { Latencies } from '../../../lib/terminal/latencies.ts';
-import { parseReplication, parseShare, whole } from '../../../lib/terminal/options.ts';
+import { parsePercent, parseReplication, whole } from '../../../lib/terminal/options.ts';
 import { formatTable } from '../../../lib/terminal/output.ts';
 
 const never = new AbortController().signal;
@@ -47,10 +47,10 @@ test('option values', (t) => {
   for (const text of ['', ' ', '0', '6', '1.5', 'x']) t.throws(() => whole(1, 5)(text));
   t.like(parseReplication('3,2,1'), { n: 3, r: 2, w: 1 });
   for (const text of ['3', '3,2', '3,2,2,2', '3,2,x']) t.throws(() => parseReplication(text));
-  t.is(parseShare('50%'), 0.5);
-  t.is(parseShare('12.5'), 0.125);
-  t.is(parseShare('never'), Number.POSITIVE_INFINITY);
-  for (const text of ['', '101%', '-1', 'half']) t.throws(() => parseShare(text));
+  t.is(parsePercent('50%'), 0.5);
+  t.is(parsePercent('12.5'), 0.125);
+  t.is(parsePercent('never'), Number.POSITIVE_INFINITY);
+  for (const text of ['', '101%', '-1', 'half']) t.throws(() => parsePercent(text));
 });
 
 test('tables line up', (t) => {

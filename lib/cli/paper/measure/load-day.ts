@@ -14,7 +14,7 @@ import { inParallel } from '../../../core/base/parallel.ts';
 import { Prng } from '../../../core/base/prng.ts';
 import { partitionOf, type RequestSettings, type Ring } from '../../../sim/internal.ts';
 import type { ExperimentOptions } from '../experiment.ts';
-import { loadShareAt } from './day.ts';
+import { loadFractionAt } from './day.ts';
 
 export interface DayScale {
   /** The number of parts into which the day is divided. */
@@ -39,7 +39,7 @@ const FILL_COUNT = 64;
 /**
  * The peak load, as a fraction of the rate at which the slowest cluster loaded the initial records.
  */
-const PEAK_SHARE = 0.5;
+const PEAK_FRACTION = 0.5;
 /** Requests are sent in batches at this interval, because timers are not more precise. */
 const TICK_MS = 2;
 
@@ -57,11 +57,11 @@ export async function runDay(
     for (const open of openings) clusters.push(new LoadedCluster(await open(), recordCount));
     const rates: number[] = [];
     for (const cluster of clusters) rates.push(await cluster.fill(signal));
-    const peakPerSecond = PEAK_SHARE * Math.min(...rates);
+    const peakPerSecond = PEAK_FRACTION * Math.min(...rates);
     const days = clusters.map((): DayPart[] => []);
     for (let part = 0; part < partCount; part++) {
       const hour = (24 * part) / partCount;
-      const requestsPerSecond = Math.round(peakPerSecond * loadShareAt(hour));
+      const requestsPerSecond = Math.round(peakPerSecond * loadFractionAt(hour));
       for (const [index, cluster] of clusters.entries()) {
         const random = new Prng(seed).split(`part ${part}`);
         const latencies = await cluster.runPart(requestsPerSecond, partMs, random, signal);

@@ -20,26 +20,26 @@ const TAIL_INDEX = 1.2;
 /**
  * The probability that a message gets the delay of a step, given that it did not get a shorter one.
  */
-const STEP_SHARE = 0.1;
+const STEP_PROBABILITY = 0.1;
 
 const delays = createDelays();
 
 function createDelays(): readonly number[] {
-  const growth = (1 - STEP_SHARE) ** (-1 / TAIL_INDEX);
+  const growth = (1 - STEP_PROBABILITY) ** (-1 / TAIL_INDEX);
   const count = Math.ceil(Math.log(EXTRA_MS_MAX / EXTRA_MS_MIN) / Math.log(growth));
   return Array.from({ length: count }, (_, step) => LINK_MS_MIN + EXTRA_MS_MIN * growth ** step);
 }
 
 /** Samples the delay of one message. */
 export function drawDelayMs(random: Prng): number {
-  const step = Math.floor(Math.log(1 - random.float()) / Math.log(1 - STEP_SHARE));
+  const step = Math.floor(Math.log(1 - random.float()) / Math.log(1 - STEP_PROBABILITY));
   return delays[Math.min(step, delays.length - 1)]!;
 }
 
 /** Applies the delay model to all links between the nodes of a simulated cluster. */
 export function slowLinks(world: World): void {
   for (const [step, delayMs] of delays.entries()) {
-    const probability = step === delays.length - 1 ? 1 : STEP_SHARE;
+    const probability = step === delays.length - 1 ? 1 : STEP_PROBABILITY;
     const rule = { verdict: { type: 'delay', delayMs }, probability } as const;
     world.applyNetwork({ type: 'rule', id: `delay ${step}`, rule });
   }
