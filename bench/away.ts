@@ -22,7 +22,7 @@ import { runOperations } from '../lib/core/base/runner.ts';
 import { PreferenceLists } from '../lib/core/ring/preference-lists.ts';
 import { partitionOfHash } from '../lib/core/ring/ring.ts';
 import { Latencies } from '../lib/terminal/latencies.ts';
-import { whole } from '../lib/terminal/options.ts';
+import { integer } from '../lib/terminal/options.ts';
 import { round } from '../lib/terminal/output.ts';
 import { markPathIn, storePathIn } from '../workers/directory/directory-names.ts';
 import { type OpenedHost, openHost } from '../workers/host/open-host.ts';
@@ -220,11 +220,11 @@ const values = readArguments<AwayArguments>(
     .description(
       'Measure how long a node takes to catch up after downtime or after losing its files, and how the repair affects request latency.',
     )
-    .option('--keys <count>', 'number of keys', whole(10, 100_000_000), 200_000)
+    .option('--keys <count>', 'number of keys', integer(10, 100_000_000), 200_000)
     .option(
       '--rate <count>',
       'requests per second during the measurement',
-      whole(1, 1_000_000),
+      integer(1, 1_000_000),
       500,
     )
     .option(

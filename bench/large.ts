@@ -5,7 +5,7 @@
  */
 import { Command } from 'commander';
 import { Cluster } from '../lib/index.ts';
-import { whole } from '../lib/terminal/options.ts';
+import { integer } from '../lib/terminal/options.ts';
 import { readArguments } from './harness/command.ts';
 import { median } from './harness/measurement.ts';
 import { numbers, performAll } from './harness/phase.ts';
@@ -69,12 +69,12 @@ async function measure({ count, megabytes, rounds }: LargeOptions): Promise<Larg
 
 const command = new Command('npm run bench -- large')
   .description('Measure how much large stored values slow down small puts.')
-  .option('--count <count>', 'number of large values', whole(1, 10_000), 30)
-  .option('--megabytes <count>', 'size of each large value, in MiB', whole(1, 8), 8)
+  .option('--count <count>', 'number of large values', integer(1, 10_000), 30)
+  .option('--megabytes <count>', 'size of each large value, in MiB', integer(1, 8), 8)
   .option(
     '--rounds <count>',
     'number of rounds, each with 1,000 small puts per cluster',
-    whole(1, 1000),
+    integer(1, 1000),
     5,
   )
   .option('--json', 'print the result as one JSON object');

@@ -9,7 +9,7 @@ import { NODE_COUNT_MAX } from '../lib/core/base/address.ts';
 import { THREAD_COUNT_MAX } from '../lib/core/config/cluster-config.ts';
 import { ExitStatus, InputError } from '../lib/terminal/exit.ts';
 import { exitStatuses } from '../lib/terminal/help-format.ts';
-import { whole } from '../lib/terminal/options.ts';
+import { integer } from '../lib/terminal/options.ts';
 import { createOutput, formatTable, type Output } from '../lib/terminal/output.ts';
 import { positive, runCommand } from './harness/command.ts';
 import { goalTable } from './harness/goals.ts';
@@ -113,15 +113,15 @@ const macroOptions = [
     listOf(oneOf([...usualValues.workload, 'mixed'])),
   ),
   new Option('--value-bytes <counts>', 'value size in bytes').argParser(
-    listOf(whole(9, 1_048_576)),
+    listOf(integer(9, 1_048_576)),
   ),
   new Option('--in-flight <counts>', 'number of concurrent requests').argParser(
-    listOf(whole(1, 8192)),
+    listOf(integer(1, 8192)),
   ),
-  new Option('--keys <counts>', 'number of keys').argParser(listOf(whole(10, 100_000_000))),
-  new Option('--nodes <counts>', 'number of nodes').argParser(listOf(whole(3, NODE_COUNT_MAX))),
+  new Option('--keys <counts>', 'number of keys').argParser(listOf(integer(10, 100_000_000))),
+  new Option('--nodes <counts>', 'number of nodes').argParser(listOf(integer(3, NODE_COUNT_MAX))),
   new Option('--threads <counts>', 'number of threads that run the nodes').argParser(
-    listOf(whole(1, THREAD_COUNT_MAX)),
+    listOf(integer(1, THREAD_COUNT_MAX)),
   ),
   new Option('--durability <modes>', 'full, normal or memory').argParser(
     listOf(oneOf(usualValues.durability)),
@@ -129,11 +129,11 @@ const macroOptions = [
   new Option(
     '--link-ms <counts>',
     'added latency of each message between nodes, in milliseconds',
-  ).argParser(listOf(whole(0, 10_000))),
+  ).argParser(listOf(integer(0, 10_000))),
   new Option(
     '--load <percents>',
     'measure latency at these percentages of the peak throughput (default: 50,80)',
-  ).argParser(listOf(whole(1, 100))),
+  ).argParser(listOf(integer(1, 100))),
 ];
 
 const standardOptions = [
@@ -143,7 +143,7 @@ const standardOptions = [
   new Option(
     '--large-keys <count>',
     `number of keys in the largest data set, reported as ratio.keys5M (default: ${LARGE_KEY_COUNT})`,
-  ).argParser(whole(200_000, 100_000_000)),
+  ).argParser(integer(200_000, 100_000_000)),
   new Option(
     '--scale <fraction>',
     'use this fraction of the keys and nodes, as a smoke test',
@@ -160,7 +160,7 @@ await runCommand((signal) => {
     )
     .option('--json', 'print the result as one JSON object')
     .option('--out <file>', 'append each measurement to this file as a line of JSON')
-    .option('--trials <count>', 'number of times to measure each part', whole(1, 100), 3)
+    .option('--trials <count>', 'number of times to measure each part', integer(1, 100), 3)
     .option('--seconds <count>', 'duration of each measured phase, in seconds', positive(3600), 3);
   for (const option of standardOptions) command.addOption(option.helpGroup('Standard suite:'));
   for (const option of macroOptions) command.addOption(option.helpGroup('Macro suite:'));

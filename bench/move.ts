@@ -22,7 +22,7 @@ import { ApiClient } from '../lib/move/api-client.ts';
 import type { Item } from '../lib/move/items.ts';
 import type { TableProgress } from '../lib/move/progress-file.ts';
 import { newSegments, TableAccess } from '../lib/move/table-access.ts';
-import { whole } from '../lib/terminal/options.ts';
+import { integer } from '../lib/terminal/options.ts';
 import { formatCount, plural, round } from '../lib/terminal/output.ts';
 import { readArguments } from './harness/command.ts';
 import { KilledMoves, ringlet, type Trip } from './move/killed-moves.ts';
@@ -51,17 +51,17 @@ const given = readArguments<MoveArguments>(
       'Migrate a table to another server and back with `ringlet move`, while writing to the source and killing the command repeatedly. Then check that all three servers have the same items.',
     )
     .option('--maps', 'migrate ten maps of a data directory instead of a table')
-    .option('--items <count>', 'number of items', whole(1, 10_000_000), 100_000)
+    .option('--items <count>', 'number of items', integer(1, 10_000_000), 100_000)
     .option(
       '--kills <count>',
       'number of times to kill the command in each direction',
-      whole(0, 100),
+      integer(0, 100),
       3,
     )
     .option(
       '--rate <count>',
       'writes per second to the source during the migration',
-      whole(1, 100_000),
+      integer(1, 100_000),
       100,
     )
     .addOption(
@@ -72,7 +72,7 @@ const given = readArguments<MoveArguments>(
     .option(
       '--seed <number>',
       'random seed for the writes and the kill times',
-      whole(0, 2 ** 32),
+      integer(0, 2 ** 32),
       1,
     )
     .option('--json', 'print the result as one JSON object'),

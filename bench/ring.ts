@@ -21,16 +21,16 @@ import { RunningCluster } from '../lib/api/cluster/cluster.ts';
 import type { RingPlan } from '../lib/api/cluster/ring/ring-plan.ts';
 import type { RingTransition } from '../lib/api/cluster/ring/ring-transition.ts';
 import { CoreWorkload, type Operation } from '../lib/cli/workload/core-workload.ts';
-import { Ledger } from '../lib/cli/workload/ledger.ts';
 import { resolveWorkload } from '../lib/cli/workload/settings.ts';
 import { standardWorkloads } from '../lib/cli/workload/standard-workloads.ts';
+import { WriteLedger } from '../lib/cli/workload/write-ledger.ts';
 import { string } from '../lib/core/base/codecs.ts';
 import { inParallel } from '../lib/core/base/parallel.ts';
 import { runOperations } from '../lib/core/base/runner.ts';
 import { isRingletError } from '../lib/core/errors.ts';
 import { divide } from '../lib/core/ring/quota.ts';
 import { Latencies, type OperationSummary } from '../lib/terminal/latencies.ts';
-import { whole } from '../lib/terminal/options.ts';
+import { integer } from '../lib/terminal/options.ts';
 import { createOutput, formatCount, formatMs, formatTable, round } from '../lib/terminal/output.ts';
 import { openHost } from '../workers/host/open-host.ts';
 import type { NodeStats } from '../workers/transport/thread-messages.ts';
@@ -106,7 +106,7 @@ interface View {
  */
 class RecordClient {
   private readonly bucket: Bucket<string>;
-  private readonly ledger = new Ledger();
+  private readonly ledger = new WriteLedger();
   private readonly views = new Map<string, View>();
   private writeCount = 0;
 
@@ -333,10 +333,10 @@ const values = readArguments<RingArguments>(
       positive(3600),
       20,
     )
-    .option('--records <count>', 'number of records', whole(10, 100_000_000), 50_000)
-    .option('--partitions <count>', 'number of partitions, a power of two', whole(8, 65_536), 256)
-    .option('--clients <count>', 'maximum number of requests in flight', whole(1, 65_536), 64)
-    .option('--target <rate>', 'requests per second, or 0 for no limit', whole(0, 1e9), 500)
+    .option('--records <count>', 'number of records', integer(10, 100_000_000), 50_000)
+    .option('--partitions <count>', 'number of partitions, a power of two', integer(8, 65_536), 256)
+    .option('--clients <count>', 'maximum number of requests in flight', integer(1, 65_536), 64)
+    .option('--target <rate>', 'requests per second, or 0 for no limit', integer(0, 1e9), 500)
     .option('--json', 'print the result as one JSON object'),
 );
 const options: RingBenchOptions = {

@@ -10,7 +10,7 @@ import { setTimeout } from 'node:timers/promises';
 import { Command } from 'commander';
 import { RunningCluster } from '../lib/api/cluster/cluster.ts';
 import { nodeAddress } from '../lib/core/base/address.ts';
-import { whole } from '../lib/terminal/options.ts';
+import { integer } from '../lib/terminal/options.ts';
 import { type OpenedThreads, openHost } from '../workers/host/open-host.ts';
 import type { NodeStats } from '../workers/transport/thread-messages.ts';
 import { readArguments } from './harness/command.ts';
@@ -101,8 +101,8 @@ const values = readArguments<TransferArguments>(
     .description(
       'Measure rebalancing throughput by transferring nearly all partitions from one node to another.',
     )
-    .option('--records <count>', 'number of records', whole(10, 100_000_000), 400_000)
-    .option('--runs <count>', 'number of runs', whole(1, 100), 3)
+    .option('--records <count>', 'number of records', integer(10, 100_000_000), 400_000)
+    .option('--runs <count>', 'number of runs', integer(1, 100), 3)
     .option('--json', 'print the result as one JSON object'),
 );
 

@@ -7,7 +7,7 @@ import os from 'node:os';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { messageOf } from '../../lib/core/errors.ts';
 import { ExitStatus, listenForInterrupts } from '../../lib/terminal/exit.ts';
-import { whole } from '../../lib/terminal/options.ts';
+import { integer } from '../../lib/terminal/options.ts';
 import { createOutput, formatCount, formatTable, plural } from '../../lib/terminal/output.ts';
 import { positive, readArguments } from '../harness/command.ts';
 import { goalTable } from '../harness/goals.ts';
@@ -68,8 +68,8 @@ function parseArguments(): PeersArguments {
       positive(3600),
       3,
     )
-    .option('--rounds <count>', 'number of rounds', whole(1, 100), 3)
-    .option('--keys <count>', 'number of keys', whole(1000, 10_000_000), KEY_COUNT)
+    .option('--rounds <count>', 'number of rounds', integer(1, 100), 3)
+    .option('--keys <count>', 'number of keys', integer(1000, 10_000_000), KEY_COUNT)
     .option('--json', 'print the result as one JSON object', false)
     .addHelpText('after', help);
   return readArguments(command);

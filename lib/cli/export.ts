@@ -69,12 +69,12 @@ export async function exportDirectory(
     return ExitStatus.Ok;
   }
   const isShown = file === undefined && process.stdout.isTTY === true;
-  const copyCount = survey.cluster?.replicationFactor;
+  const replicaCount = survey.cluster?.replicationFactor;
   const run = (write: WriteText) =>
     useOrCopy(survey.path, terminal, (path, isCopy) => {
       // In a temporary copy, the nodes' files date from different times. The export must therefore
       // read all replicas of a key to find its latest version.
-      const r = given.replication?.r ?? (isCopy ? copyCount : undefined);
+      const r = given.replication?.r ?? (isCopy ? replicaCount : undefined);
       return writeLines(path, r, { given, terminal, write, isShown });
     });
   await (file === undefined ? run(toStdout) : withFile(file, run));
@@ -151,14 +151,14 @@ async function writeTables(
   };
   for (const name of await listTables(caller)) {
     const table = (await findTable(caller, name))!;
-    const count = await writeImportFiles(target, table, readPages(name)).catch(refuseFile);
+    const count = await writeImportFiles(target, table, readPages(name)).catch(rethrowFileError);
     output.remark(`Exported ${plural(count, 'item')} from the table ${name}.`);
   }
   await service.close();
 }
 
 /** Rethrows a file system error as an input error with advice, and any other error unchanged. */
-function refuseFile(error: unknown): never {
+function rethrowFileError(error: unknown): never {
   if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
   throw inputErrorOf(
     'Cannot write the export',

@@ -14,7 +14,7 @@ import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import { contentOf } from './tables/exported-items.ts';
 import { importTables } from './tables/table-import.ts';
 import { BadLines } from './text/bad-lines.ts';
-import { openText, type TextForm, type TextInput } from './text/text-input.ts';
+import { openText, type TextFormat, type TextInput } from './text/text-input.ts';
 
 /** The options of `ringlet import`, as parsed by Commander. */
 export interface ImportArguments extends ClusterArguments {
@@ -25,9 +25,9 @@ export interface ImportArguments extends ClusterArguments {
   readonly keys?: readonly string[];
 }
 
-const FORM: TextForm = {
+const FORM: TextFormat = {
   what: 'the file',
-  remedy: 'Pass a JSON Lines file, such as the output of `ringlet export`.',
+  advice: 'Pass a JSON Lines file, such as the output of `ringlet export`.',
   // The limit must allow for an exported key with several siblings of the maximum size.
   lineBytesMax: 256 * 2 ** 20,
 };
@@ -50,7 +50,7 @@ export async function importDirectory(
   const { table, keys } = given;
   const stats = file === undefined ? undefined : fs.statSync(file, { throwIfNoEntry: false });
   const toTables = (): Promise<ExitStatus> => {
-    refuseClusterOptions(given);
+    rejectClusterOptions(given);
     return importTables(directory, file!, given, terminal);
   };
   if (table !== undefined || keys !== undefined || stats?.isDirectory()) {
@@ -77,7 +77,7 @@ export async function importDirectory(
       const { output, signal } = terminal;
       using _progress = showProgress('import', input.size, () => input.bytesRead);
       const onBadLine = (error: RingletError) => bad.add(error);
-      const options = { signal, ...(bad.areLeftOut && { onBadLine }) };
+      const options = { signal, ...(bad.areSkipped && { onBadLine }) };
       const { writtenCount, unchangedCount } = await cluster.import(lines, options);
       const left = bad.count === 0 ? '' : `, ${plural(bad.count, 'invalid line')} skipped`;
       const unchanged = `${formatCount(unchangedCount)} unchanged`;
@@ -91,7 +91,7 @@ export async function importDirectory(
 }
 
 /** @throws {InputError} if a cluster option was given, because a DynamoDB import cannot use it */
-function refuseClusterOptions(given: ImportArguments): void {
+function rejectClusterOptions(given: ImportArguments): void {
   for (const name of ['nodes', 'threads', 'replication', 'seed'] as const) {
     if (given[name] === undefined) continue;
     throw new InputError(

@@ -87,9 +87,9 @@ const NAMES_LISTED = 20;
 /** Returns one report line for each bucket and each map, with its size summed over all nodes. */
 function contentLines({ nodes, cluster }: DirectoryReport): string[] {
   const contents = nodes.flatMap(({ content }) => content ?? []);
-  const copyCount = Math.min(cluster?.replicationFactor ?? 1, nodes.length);
+  const replicaCount = Math.min(cluster?.replicationFactor ?? 1, nodes.length);
   // `n` estimates how often each key was counted, which excludes the replicas on unreadable nodes.
-  const n = Math.max(1, (copyCount * contents.length) / nodes.length);
+  const n = Math.max(1, (replicaCount * contents.length) / nodes.length);
   const buckets = contents.flatMap((content) => content.buckets);
   const maps = contents.flatMap((content) => content.maps);
   const openCount = contents.reduce((sum, { transactionCount }) => sum + transactionCount, 0);
@@ -116,7 +116,7 @@ function contentLines({ nodes, cluster }: DirectoryReport): string[] {
 function nameLines(
   kind: string,
   counts: readonly [name: string, count: number][],
-  describe: (copyCount: number) => string,
+  describe: (replicaCount: number) => string,
 ): string[] {
   const copies = new Map<string, number>();
   for (const [name, count] of counts) copies.set(name, (copies.get(name) ?? 0) + count);

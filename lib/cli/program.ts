@@ -21,6 +21,7 @@ import {
   addClusterOptions,
   addClusterOptionsWithoutData,
   addValue,
+  integer,
   JSON_DESCRIPTION,
   number,
   parseComparison,
@@ -28,7 +29,6 @@ import {
   parsePercent,
   parseReplication,
   splitList,
-  whole,
 } from '../terminal/options.ts';
 import { createOutput } from '../terminal/output.ts';
 import { RingletCommand } from '../terminal/ringlet-command.ts';
@@ -78,8 +78,8 @@ function statusAfter(error: unknown): ExitStatus {
 const SEED_MAX = Number.MAX_SAFE_INTEGER;
 
 // The parsers for option values that several commands share.
-const seed = whole(0, SEED_MAX);
-const port = whole(0, 65_535);
+const seed = integer(0, SEED_MAX);
+const port = integer(0, 65_535);
 const fraction = number(0, 1);
 
 const PAGE_DESCRIPTION = 'also serve the web UI on localhost (default port: any free port)';
@@ -132,7 +132,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       optionDescription: (option) =>
         new Help().optionDescription(option).replace(' (default: [])', ''),
     })
-    .addHelpText('beforeAll', refuseUnknownCommand)
+    .addHelpText('beforeAll', rejectUnknownCommand)
     .addHelpText('after', help.programHelp.details)
     .hook('preAction', (_, command) => checkPathArguments(command))
     .exitOverride();
@@ -140,8 +140,8 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
   program.commandsGroup('Run and benchmark a cluster:');
 
   const tour = addCommand(program, 'tour', help.tourHelp)
-    .option('--seconds <seconds>', 'duration of the tour', whole(1, 3600), 18)
-    .option('--clients <count>', 'number of concurrent clients', whole(1, 1024), 32)
+    .option('--seconds <seconds>', 'duration of the tour', integer(1, 3600), 18)
+    .option('--clients <count>', 'number of concurrent clients', integer(1, 1024), 32)
     .action(run(async () => (await import('./tour.ts')).tour));
   addClusterOptions(tour, '2');
 
@@ -163,12 +163,12 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .option(
       '--clients <count>',
       "number of concurrent operations (default: the workload's threadcount, or 64)",
-      whole(1, 65_536),
+      integer(1, 65_536),
     )
     .option(
       '--target <rate>',
       'start operations at this fixed rate, in ops/s (default: as fast as possible)',
-      whole(1, 1e9),
+      integer(1, 1e9),
     )
     .option('--no-load', 'skip the load phase and use the records that are already in --data')
     .addOption(new Option('--load-only', 'run only the load phase').conflicts(['compare', 'out']))
@@ -285,7 +285,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .option(
       '--mixed <count>',
       'number of extra runs with a random combination of faults (default: 0, or 3 with --only mixed)',
-      whole(0, 1000),
+      integer(0, 1000),
     )
     .option('--seed <number>', FAULT_SEED_DESCRIPTION, seed, 1)
     .option(
@@ -315,7 +315,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .option(
       '--keep <count>',
       'write each backup to a timestamped subdirectory of <target>, and keep only the newest <count> of this cluster',
-      whole(1, 100_000),
+      integer(1, 100_000),
     )
     .option('--follow', 'keep running, and copy changes to <target>/latest every second')
     .option(
@@ -434,9 +434,9 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     )
     .option('--json', JSON_DESCRIPTION)
     .optionsGroup('Options for many seeds:')
-    .option('--seeds <count>', 'run this many consecutive seeds', whole(1, SEED_MAX))
+    .option('--seeds <count>', 'run this many consecutive seeds', integer(1, SEED_MAX))
     .option('--from <seed>', 'first seed (default: 0)', seed)
-    .option('--jobs <count>', 'number of threads (default: one per core)', whole(1, 256))
+    .option('--jobs <count>', 'number of threads (default: one per core)', integer(1, 256))
     .option(
       '--last-writer-wins',
       'also run each seed with last-writer-wins and skewed clocks, to show how many writes that mode loses',
@@ -450,7 +450,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .option(
       '--break-at-step <number>',
       'stop before this step (as numbered by --trace), print the state of every node, and break into an attached debugger',
-      whole(1, SEED_MAX),
+      integer(1, SEED_MAX),
     )
     .option('--shrink', 'search for the smallest plan that fails in the same way')
     .action(run(async () => (await import('./sim.ts')).sim));
@@ -483,8 +483,8 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
         'kill nodes, partition the network, and delete or corrupt files throughout the run; replaces --kill-at and --partition-at',
       ).conflicts(['killAt', 'partitionAt']),
     )
-    .option('--clients <count>', 'number of concurrent clients', whole(1, 1024), 8)
-    .option('--lines <count>', 'replay only this many lines (default: all)', whole(1, SEED_MAX))
+    .option('--clients <count>', 'number of concurrent clients', integer(1, 1024), 8)
+    .option('--lines <count>', 'replay only this many lines (default: all)', integer(1, SEED_MAX))
     .option('--strict', 'stop at the first invalid line instead of skipping it')
     .action(run(async () => (await import('./replay.ts')).replayCarts));
   addClusterOptions(carts);
@@ -513,7 +513,7 @@ function addCommand(parent: Command, name: string, texts: help.CommandHelp): Com
  * Reports an unknown command in `ringlet no-command --help`, for which Commander would print the
  * general help. Parsing the word alone makes Commander report the error.
  */
-function refuseUnknownCommand({ command }: { readonly command: Command }): string {
+function rejectUnknownCommand({ command }: { readonly command: Command }): string {
   const word = command.args.find((one) => one !== 'help' && !one.startsWith('-'));
   if (word !== undefined && command.commands.length > 0) command.parse([word], { from: 'user' });
   return '';

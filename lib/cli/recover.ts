@@ -40,7 +40,7 @@ export interface RecoverArguments {
  * normally need a few seconds.
  */
 const SETTLE_MS_MAX = 30_000;
-const SETTLE_PAUSE_MS = 100;
+const SETTLE_POLL_MS = 100;
 
 export async function recover(
   folder: string,
@@ -84,7 +84,7 @@ export async function recover(
   const options = { dataDir: survey.path, create: false };
   const isRecovered = await withCluster(options, terminal, async (opened) => {
     warnOfSharedDisks(opened, output);
-    const isComplete = await makeCopies(opened, signal);
+    const isComplete = await rebuildReplicas(opened, signal);
     if (!isComplete) explainDownNodes(opened, output);
     return isComplete;
   });
@@ -220,7 +220,7 @@ function explainDownNodes(cluster: Cluster, output: Output): void {
  * Rebuilds the lost replicas by running a repair.
  * @returns true if every node now has all of its replicas that survived elsewhere
  */
-async function makeCopies(cluster: Cluster, signal: AbortSignal): Promise<boolean> {
+async function rebuildReplicas(cluster: Cluster, signal: AbortSignal): Promise<boolean> {
   // Committing an empty ring plan assigns moved nodes to the racks of their new disks.
   const { folders } = await cluster.disks();
   if (hasMoved(cluster.ring().members, folders)) await cluster.plan().commit();
@@ -235,7 +235,7 @@ async function makeCopies(cluster: Cluster, signal: AbortSignal): Promise<boolea
   });
   const endMs = performance.now() + SETTLE_MS_MAX;
   while (isComplete && (await cluster.disks()).sinceMs !== null && performance.now() < endMs) {
-    await sleep(SETTLE_PAUSE_MS, null, { signal });
+    await sleep(SETTLE_POLL_MS, null, { signal });
   }
   return isComplete;
 }

@@ -68,7 +68,7 @@ interface FaultEvent {
 }
 
 /** The result of adding all lines. */
-interface Replayed {
+interface ReplayResult {
   readonly lines: number;
   readonly brokenLines: number;
   readonly seconds: number;
@@ -102,7 +102,7 @@ export async function replayCarts(
     const { check, checkSeconds } = await checkCarts(replay);
     const outcome = { replay, replayed, repair, check, checkSeconds, events };
     report(cluster.config, given, outcome, output);
-    return isSound(outcome) ? ExitStatus.Ok : ExitStatus.Failed;
+    return hasPassed(outcome) ? ExitStatus.Ok : ExitStatus.Failed;
   };
   return withCluster(optionsOf(given), terminal, work, given.chaos);
 }
@@ -115,7 +115,7 @@ function optionsOf(given: ReplayArguments): ClusterOptions {
   };
 }
 
-function isSound({ replay, replayed, repair, check }: Outcome): boolean {
+function hasPassed({ replay, replayed, repair, check }: Outcome): boolean {
   const hasAllLines = check.missing === 0 && check.invented === 0 && replay.failures.length === 0;
   return hasAllLines && replayed.lines > 0 && isRepaired(repair.report) && replayed.isComplete;
 }
@@ -141,7 +141,7 @@ async function addLines(
   cluster: Cluster,
   events: FaultEvent[],
   { output, signal }: Terminal,
-): Promise<Replayed> {
+): Promise<ReplayResult> {
   const { lineCount } = survey;
   const startMs = performance.now();
   const onEvent = (what: string) => {
@@ -248,7 +248,7 @@ function onBrokenLine(
 
 interface Outcome {
   readonly replay: CartReplay;
-  readonly replayed: Replayed;
+  readonly replayed: ReplayResult;
   /** The state of the replicas after the last fault was cleared and the repair finished. */
   readonly repair: Repair;
   readonly check: CartCheck;

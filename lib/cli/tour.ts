@@ -20,8 +20,8 @@ import { formatCount, formatMs, formatTable, type Output, plural } from '../term
 import { showProgress } from '../terminal/progress.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import { FaultInjector, minoritySplit } from './chaos/fault-injector.ts';
-import { Ledger } from './workload/ledger.ts';
 import { CountedStore, type WorkloadStore } from './workload/store.ts';
+import { WriteLedger } from './workload/write-ledger.ts';
 
 /** The options of `ringlet tour`, as parsed by Commander. */
 export interface TourArguments extends ClusterArguments {
@@ -260,7 +260,7 @@ export class Shoppers {
   /** The latencies of the current phase. */
   latencies = new Latencies();
   /** The items whose writes were acknowledged, by basket. */
-  private readonly ledger = new Ledger();
+  private readonly ledger = new WriteLedger();
   readonly store: CountedStore<Basket>;
   private readonly random: Prng;
   private readonly signal: AbortSignal;

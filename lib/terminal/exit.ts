@@ -14,7 +14,7 @@ import {
   messageOf,
   problemOf,
 } from '../core/errors.ts';
-import { watchStarter } from './npm-parent.ts';
+import { watchNpmParent } from './npm-parent.ts';
 
 export const ExitStatus = { Ok: 0, Failed: 1, BadInput: 2, Interrupted: 130 } as const;
 export type ExitStatus = (typeof ExitStatus)[keyof typeof ExitStatus];
@@ -123,7 +123,7 @@ export function listenForInterrupts(): AbortSignal {
   // Errors on stderr are ignored, because it carries only warnings and progress, and they cannot be
   // reported anywhere.
   process.stderr.on('error', () => {});
-  watchStarter(process.env, () => controller.abort(new InterruptedError()));
+  watchNpmParent(process.env, () => controller.abort(new InterruptedError()));
   return controller.signal;
 }
 
@@ -155,6 +155,6 @@ function reportLostOutput(error: Error): void {
  * Removes the signal handlers, so that Ctrl-C kills the process immediately. Call this before long
  * synchronous work, during which handlers cannot run.
  */
-export function endAtInterrupts(): void {
+export function restoreDefaultSignalHandling(): void {
   for (const name of stopSignals) process.removeAllListeners(name);
 }

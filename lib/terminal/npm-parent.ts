@@ -29,7 +29,7 @@ export function isStartedByNpm({ npm_lifecycle_script: script = '' }: NodeJS.Pro
 /**
  * Calls `onGone` once when npm, or the shell through which npm started this process, has exited.
  */
-export function watchStarter(env: NodeJS.ProcessEnv, onGone: () => void): void {
+export function watchNpmParent(env: NodeJS.ProcessEnv, onGone: () => void): void {
   if (!isStartedByNpm(env)) return;
   const { ppid } = process;
   // npm runs scripts in a shell, which survives if npm is killed abruptly. The shell's parent is

@@ -45,12 +45,12 @@ export function addClusterOptionsWithoutData(
     .option(
       '--nodes <count>',
       'number of nodes in a new cluster; for an existing data directory, omit it (default: 5)',
-      whole(1, NODE_COUNT_MAX),
+      integer(1, NODE_COUNT_MAX),
     )
     .option(
       '--threads <count>',
       `number of worker threads that run the nodes (default: ${threadsDefault})`,
-      whole(1, THREAD_COUNT_MAX),
+      integer(1, THREAD_COUNT_MAX),
     )
     .option(
       '--replication <n,r,w>',
@@ -68,7 +68,7 @@ export function addClusterOptionsWithoutData(
     .option(
       '--seed <number>',
       'seed for all random choices (default: random)',
-      whole(0, Number.MAX_SAFE_INTEGER),
+      integer(0, Number.MAX_SAFE_INTEGER),
     );
 }
 
@@ -119,7 +119,7 @@ export function replicationText({ n, r, w }: Pick<Replication, 'n' | 'r' | 'w'>)
 }
 
 /** Returns a parser for integers from `min` to `max`. */
-export function whole(min: number, max: number): (text: string) => number {
+export function integer(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = Number(text);
     if (text.trim() !== '' && isInteger(value, min, max)) return value;
@@ -160,7 +160,7 @@ export function splitList(text: string): readonly string[] {
  * it opens.
  */
 export function parseReplication(text: string): Replication {
-  const [n, r, w, ...rest] = text.split(',').map(whole(1, REPLICATION_FACTOR_MAX));
+  const [n, r, w, ...rest] = text.split(',').map(integer(1, REPLICATION_FACTOR_MAX));
   if (n === undefined || r === undefined || w === undefined || rest.length > 0) {
     throw new InvalidArgumentError('Expected three numbers for N, R and W, such as 3,2,2.');
   }

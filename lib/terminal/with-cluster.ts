@@ -34,8 +34,8 @@ export async function withCluster<T>(
   const { dataDir, shared = false } = options;
   // If an application hosts the shared directory, the command joins only as a client process. It
   // never takes over the nodes, even if the application exits first.
-  const isGuest = shared && dataDir !== undefined && (await hasProgram(dataDir));
-  const cluster = await Cluster.open(isGuest ? { ...options, host: false } : options);
+  const isClientProcess = shared && dataDir !== undefined && (await hasHostProcess(dataDir));
+  const cluster = await Cluster.open(isClientProcess ? { ...options, host: false } : options);
   remarkOnLostData(cluster, output);
   const close = () =>
     cluster.close().catch((error: unknown) => {
@@ -53,7 +53,7 @@ export async function withCluster<T>(
   return result;
 }
 
-async function hasProgram(dataDir: string): Promise<boolean> {
+async function hasHostProcess(dataDir: string): Promise<boolean> {
   const { isServed } = await import('../../workers/internal.ts');
   return isServed(dataDir);
 }

@@ -10,7 +10,7 @@ import { experiments } from '../../lib/cli/paper/experiments.ts';
 import { fig5 } from '../../lib/cli/paper/fig5.ts';
 import { fig6 } from '../../lib/cli/paper/fig6.ts';
 import { fig8 } from '../../lib/cli/paper/fig8.ts';
-import { judgeLimit, latency } from '../../lib/cli/paper/latency.ts';
+import { checkLatencyLimit, latency } from '../../lib/cli/paper/latency.ts';
 import { table2 } from '../../lib/cli/paper/table2.ts';
 import { versions } from '../../lib/cli/paper/versions.ts';
 import { paper } from '../../lib/cli/paper.ts';
@@ -196,7 +196,7 @@ test('latency: writes take longer than reads, and both follow the load', async (
 test("latency: what exceeds the paper's limit is reported as missed [slow]", async (t) => {
   const latencyOf = (p999Ms: number) => ({ meanMs: 1, p999Ms });
   const judge = (readMs: number, writeMs: number) =>
-    judgeLimit({ read: latencyOf(readMs), write: latencyOf(writeMs) });
+    checkLatencyLimit({ read: latencyOf(readMs), write: latencyOf(writeMs) });
   t.like(judge(100, 150), { isKept: true, p999Ms: 150, slowerOperation: 'write', factor: 2 });
   t.true(judge(300, 300).isKept);
   t.like(judge(300.01, 20), { isKept: false, slowerOperation: 'read' });

@@ -91,7 +91,7 @@ export async function runPhase(
   { signal }: Pick<Terminal, 'signal'>,
 ): Promise<PhaseReport> {
   const latencies = new Latencies();
-  const performer = new Performer(store, plan.isVersioned);
+  const executor = new OperationExecutor(store, plan.isVersioned);
   const startMs = performance.now();
   const endMs = startMs + (phase.secondsMax ?? Number.POSITIVE_INFINITY) * 1000;
   let doneCount = 0;
@@ -101,7 +101,7 @@ export async function runPhase(
     clients: plan.clients,
     targetPerSecond: plan.targetPerSecond,
     next: () => phase.next(),
-    perform: (operation) => performer.perform(operation),
+    perform: (operation) => executor.perform(operation),
     finish: (operation, latencyMs, error) => {
       doneCount += 1;
       latencies.record(operation.kind, latencyMs, error);
@@ -113,14 +113,14 @@ export async function runPhase(
   return {
     seconds: round(seconds, 3),
     ...latencies.total(seconds),
-    notFound: performer.notFoundCount,
+    notFound: executor.notFoundCount,
     byOperation: latencies.byKind(seconds),
     errorsByCode: latencies.errorsByCode(),
   };
 }
 
 /** Executes the operations of a workload as requests to a bucket. */
-class Performer {
+class OperationExecutor {
   notFoundCount = 0;
   private readonly store: RecordStore;
   private readonly isVersioned: boolean;

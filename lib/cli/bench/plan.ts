@@ -10,7 +10,7 @@ import type { ClusterConfig, Replication } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { type ClusterArguments, clusterSettings } from '../../terminal/options.ts';
 import { formatCount, type Output, round } from '../../terminal/output.ts';
-import { readText, type TextForm } from '../text/text-input.ts';
+import { readText, type TextFormat } from '../text/text-input.ts';
 import { type Properties, parseOverride, parseProperties } from '../workload/properties.ts';
 import {
   operationKinds,
@@ -127,9 +127,9 @@ function mergeProperties(
   ]);
 }
 
-const FORM: TextForm = {
+const FORM: TextFormat = {
   what: 'the workload file',
-  remedy: 'Pass a YCSB property file in plain text.',
+  advice: 'Pass a YCSB property file in plain text.',
   lineBytesMax: 2 ** 20,
 };
 

@@ -56,7 +56,7 @@ ${new Markup(REPORT_MARK)}
 <body>
 <header>
 <p>${title}</p>
-<h1>${answer(report)}</h1>
+<h1>${headline(report)}</h1>
 </header>
 <main>
 ${drawMeasure(report)}
@@ -85,7 +85,7 @@ ${conditionsOf(report).map(([name, text]) => markup`<div><dt>${name}</dt><dd>${t
  * Returns the report's headline: the largest significant difference, or the throughput if there is
  * only one setting.
  */
-function answer({ settings, measure }: Report): string {
+function headline({ settings, measure }: Report): string {
   const [first, ...others] = settings;
   if (others.length === 0) {
     return `Throughput: ${formats.opsPerSecond(first!.opsPerSecond.median)} ops/s`;

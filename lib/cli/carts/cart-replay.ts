@@ -22,8 +22,8 @@ import { KeyQueue } from '../../core/base/key-queue.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import { Runner } from '../../core/base/runner.ts';
 import { isRingletError, messageOf } from '../../core/errors.ts';
-import { Ledger } from '../workload/ledger.ts';
 import { CountedStore, type WorkloadStore } from '../workload/store.ts';
+import { WriteLedger } from '../workload/write-ledger.ts';
 import { type Cart, cartOf, idOf, linesOf } from './cart.ts';
 import type { InvoiceLine } from './invoices.ts';
 
@@ -79,18 +79,18 @@ export class CartReplay {
   /** Descriptions of the lines that could not be added. */
   readonly failures: string[] = [];
   /** The IDs of the lines that each cart must contain. */
-  readonly ledger = new Ledger();
+  readonly ledger = new WriteLedger();
   /** The checksum of each line, indexed by line ID. */
   private readonly checksums: number[] = [];
   /** Each client's cache of carts, ordered from least to most recently written. */
   private readonly views: readonly Map<string, View>[];
   private readonly signal: AbortSignal;
-  private readonly turns = new KeyQueue({ time: hostTime });
+  private readonly keyQueue = new KeyQueue({ time: hostTime });
   private readonly runner = new Runner<Addition>({
     clock: hostTime,
     clients: WINDOW_LINES,
     perform: (addition) =>
-      this.turns.run([`${addition.client} ${addition.invoice}`], { operation: 'add' }, () =>
+      this.keyQueue.run([`${addition.client} ${addition.invoice}`], { operation: 'add' }, () =>
         this.retry(() => this.write(addition)),
       ),
     finish: ({ line }, _, error) => {

@@ -7,7 +7,7 @@ import { show } from '../../core/base/check.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { type CsvItem, CsvParser, type CsvProblem } from '../text/csv.ts';
 import { type DecimalMark, decimalMarkOf, type NoDecimal, readDecimal } from '../text/decimals.ts';
-import { openText, type TextForm, textOf } from '../text/text-input.ts';
+import { openText, type TextFormat, textOf } from '../text/text-input.ts';
 import type { CartLine } from './cart.ts';
 import {
   type Column,
@@ -29,7 +29,7 @@ export interface InvoiceSurvey {
   readonly decimalMark: DecimalMark | null;
 }
 
-const FORM: TextForm = { what: 'the file', remedy: 'Save it as CSV.', lineBytesMax: 2 ** 20 };
+const FORM: TextFormat = { what: 'the file', advice: 'Save it as CSV.', lineBytesMax: 2 ** 20 };
 
 /** The number of non-blank lines at the start of the file that are searched for the header. */
 const HEADER_LINES_MAX = 100;
@@ -116,11 +116,11 @@ async function* readRecords(file: string): AsyncGenerator<Records> {
     for await (const lines of input.lines) {
       const items = lines.flatMap((line) => table.push(textOf(line)));
       if (table.columns !== null) yield { columns: table.columns, items };
-      else if (table.isHopeless) break;
+      else if (table.hasGivenUp) break;
     }
     if (table.columns === null)
       throw new InputError(
-        `Cannot find a header in ${file}: ${table.whyNone()}. Pass a CSV file with the columns InvoiceNo, StockCode, Quantity and UnitPrice.`,
+        `Cannot find a header in ${file}: ${table.explainMissingHeader()}. Pass a CSV file with the columns InvoiceNo, StockCode, Quantity and UnitPrice.`,
       );
     yield { columns: table.columns, items: table.end() };
   } finally {
@@ -137,15 +137,15 @@ class InvoiceTable {
   private readonly above: { readonly line: number; readonly text: string }[] = [];
 
   /** True if the first {@link HEADER_LINES_MAX} lines had no header. */
-  get isHopeless(): boolean {
+  get hasGivenUp(): boolean {
     return this.above.length >= HEADER_LINES_MAX;
   }
 
   push(text: string): CsvItem[] {
     this.lineCount += 1;
     if (this.parser !== null) return this.parser.push(text);
-    if (this.isHopeless || text.trim() === '') return [];
-    this.columns = findColumns(text) ?? this.findBroken(text);
+    if (this.hasGivenUp || text.trim() === '') return [];
+    this.columns = findColumns(text) ?? this.findMultilineHeader(text);
     if (this.columns === null) {
       this.above.push({ line: this.lineCount, text });
     } else {
@@ -159,7 +159,7 @@ class InvoiceTable {
    * Looks for a header that ends with this line but began on an earlier one. Quoted column names
    * can contain line breaks, so such a header begins at a line with an unclosed quote.
    */
-  private findBroken(text: string): InvoiceColumns | null {
+  private findMultilineHeader(text: string): InvoiceColumns | null {
     const lines = this.above.slice(-HEADER_BREAKS_MAX).map((line) => line.text);
     for (const [index, first] of lines.entries()) {
       if (first.split('"').length % 2 === 1) continue;
@@ -174,7 +174,7 @@ class InvoiceTable {
   }
 
   /** Returns the reason why no header was found, for an error message. */
-  whyNone(): string {
+  explainMissingHeader(): string {
     return this.above.length === 0 ? 'the file is empty' : missingColumns(this.above);
   }
 }

@@ -81,7 +81,7 @@ export class Chaos {
   private readonly steps: ChaosStep[];
   private readonly random: Prng;
   /** Settles when the most recently started step has finished. */
-  private underWay = Promise.resolve();
+  private inFlight = Promise.resolve();
   /** True unless the last repair step timed out before all replicas were repaired. */
   private isRepaired = true;
 
@@ -109,12 +109,12 @@ export class Chaos {
    */
   async beforeLine(count: number): Promise<void> {
     while (this.steps.length > 0 && count >= this.steps[0]!.fraction * this.options.lineCount) {
-      await this.underWay;
+      await this.inFlight;
       const { action } = this.steps.shift()!;
-      this.underWay = this.perform(action);
+      this.inFlight = this.perform(action);
       // The error is not lost here, because the next step awaits this promise.
-      this.underWay.catch(() => {});
-      if (action.type === 'repair') await this.underWay;
+      this.inFlight.catch(() => {});
+      if (action.type === 'repair') await this.inFlight;
     }
   }
 
@@ -124,7 +124,7 @@ export class Chaos {
    */
   async end(): Promise<void> {
     await this.beforeLine(Number.POSITIVE_INFINITY);
-    await this.underWay;
+    await this.inFlight;
   }
 
   private async perform(action: ChaosAction): Promise<void> {

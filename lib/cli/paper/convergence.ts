@@ -18,7 +18,7 @@ import type { ClusterOptions } from '../../index.ts';
 import type { ProposedChange } from '../../sim/internal.ts';
 import { resolveCommand, World } from '../../sim/internal.ts';
 import type { Series } from '../charts/line-chart.ts';
-import { type ExperimentOptions, type ExperimentReport, pause } from './experiment.ts';
+import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
 
 /** The delay of a message between any two nodes. */
 const LATENCY_MS = 5;
@@ -96,7 +96,7 @@ export async function convergence(
     for (let index = 0; index < runs; index++) {
       for (const steward of ['off', 'auto'] as const) {
         results[steward].push(await run({ count, steward, seed: options.seed + index }));
-        await pause(options, ++doneCount / total);
+        await reportProgress(options, ++doneCount / total);
       }
     }
     const medianOf = (steward: Run['steward'], name: Name) =>

@@ -12,12 +12,12 @@ import { assert } from '../../core/base/assert.ts';
 import { Prng } from '../../core/base/prng.ts';
 import type { NodeOptions } from '../../index.ts';
 import type { Series } from '../charts/line-chart.ts';
-import { type ExperimentOptions, type ExperimentReport, pause } from './experiment.ts';
+import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
 import {
   cellsOf,
   distribution,
   type Latency,
-  rarityAxis,
+  percentileAxis,
   round,
   summarize,
 } from './measure/distribution.ts';
@@ -75,7 +75,7 @@ export async function durable(
     ],
     chart: {
       title: `Write latency by number of replicas that fsync, ${NODE_COUNT} nodes, N=3 W=2`,
-      x: rarityAxis,
+      x: percentileAxis,
       y: { label: 'Latency (ms)', scale: 'logarithmic' },
       series,
     },
@@ -118,7 +118,7 @@ async function measure(
     load.request('write', random, WRITE_MS, (ms) => durationsMs.push(ms), chooseWriter);
     if (count % BATCH_COUNT > 0) continue;
     load.run();
-    await pause(options, count / writeCount);
+    await reportProgress(options, count / writeCount);
   }
   load.finish();
   return durationsMs;

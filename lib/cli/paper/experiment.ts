@@ -16,7 +16,7 @@ export interface ExperimentOptions {
  * handled. Long synchronous work must call this periodically.
  * @throws the signal's reason if the signal has aborted
  */
-export async function pause(
+export async function reportProgress(
   { signal, onProgress }: ExperimentOptions,
   fraction: number,
 ): Promise<void> {

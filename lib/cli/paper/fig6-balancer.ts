@@ -85,10 +85,10 @@ export function sumByOwner(
   { owners, partitionCount, replicationFactor }: Ring,
   amountOf: (owner: ActorAddress, partition: PartitionId) => number,
 ): Float64Array {
-  const copyCount = Math.min(replicationFactor, partitionCount);
+  const replicaCount = Math.min(replicationFactor, partitionCount);
   return Float64Array.from(owners, (owner, partition) => {
     let sum = 0;
-    for (let step = 0; step < copyCount; step++) {
+    for (let step = 0; step < replicaCount; step++) {
       const copied = (partition - step + partitionCount) % partitionCount;
       sum += amountOf(owner as ActorAddress, copied as PartitionId);
     }

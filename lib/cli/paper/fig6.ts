@@ -8,7 +8,7 @@
  */
 import type { Steward } from '../../index.ts';
 import { stewardOf } from '../../sim/internal.ts';
-import { type ExperimentOptions, type ExperimentReport, pause } from './experiment.ts';
+import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
 import {
   ClusterModel,
   createDayLoad,
@@ -165,7 +165,7 @@ async function simulateDay(
   const balances: Balance[] = [];
   for (const interval of intervals) {
     balances.push(balanceOf(cluster.runInterval(interval)));
-    await pause(options, balances.length / intervals.length);
+    await reportProgress(options, balances.length / intervals.length);
   }
   const { exchanges, extraTraffic } = cluster;
   return { intervals: balances, exchanges, extraTraffic: round(extraTraffic, 4) };

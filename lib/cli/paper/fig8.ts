@@ -8,7 +8,7 @@
 import { Prng } from '../../core/base/prng.ts';
 import { placePartitions } from '../../sim/internal.ts';
 import type { Point, Series } from '../charts/line-chart.ts';
-import { type ExperimentOptions, type ExperimentReport, pause } from './experiment.ts';
+import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
 import {
   drawOwners,
   type Partitioning,
@@ -148,7 +148,7 @@ async function measure(options: ExperimentOptions, ringCountMin: number): Promis
       const efficiency = meanEfficiency(strategy, metadata, ringCount, random);
       points.push({ metadata, efficiency, paper: strategy.paper?.[index] ?? null });
       const doneCount = curves.length + points.length / metadataSizes.length;
-      await pause(options, doneCount / strategies.length);
+      await reportProgress(options, doneCount / strategies.length);
     }
     curves.push({ strategy: strategy.strategy, name: strategy.name, points });
   }

@@ -7,7 +7,7 @@
  */
 import { Prng } from '../../core/base/prng.ts';
 import { drawExponential } from '../../sim/internal.ts';
-import { type ExperimentOptions, type ExperimentReport, pause } from './experiment.ts';
+import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
 import { loadFractionAt } from './measure/day.ts';
 import { cellsOf, type Latency, round, summarize } from './measure/distribution.ts';
 import {
@@ -86,7 +86,7 @@ export async function latency(
   }));
   // The latency limit is checked for the hours whose load is at least the paper's request rate.
   const busyHours = hours.filter(({ requestsPerSecond }) => requestsPerSecond >= LIMIT_PER_SECOND);
-  const limit = judgeLimit(latenciesOf(busyHours));
+  const limit = checkLatencyLimit(latenciesOf(busyHours));
   const lines = [
     ['Writes, p99.9', 'write', 'p999Ms'],
     ['Reads, p99.9', 'read', 'p999Ms'],
@@ -143,14 +143,14 @@ async function runDay(options: ExperimentOptions, hourMs: number, syncMs: number
     }
     load.run();
     hours.push({ hour, requestsPerSecond, durationsMs });
-    await pause(options, hours.length / HOUR_COUNT);
+    await reportProgress(options, hours.length / HOUR_COUNT);
   }
   load.finish();
   return hours;
 }
 
 /** Checks the p99.9 latency against the paper's limit, which both reads and writes must meet. */
-export function judgeLimit({ read, write }: LatencyByOperation) {
+export function checkLatencyLimit({ read, write }: LatencyByOperation) {
   const slowerOperation: LoadOperation = write.p999Ms >= read.p999Ms ? 'write' : 'read';
   const p999Ms = Math.max(read.p999Ms, write.p999Ms);
   return {
@@ -172,7 +172,7 @@ function describeLimit({
   slowerOperation,
   factor,
   isKept,
-}: ReturnType<typeof judgeLimit>): string {
+}: ReturnType<typeof checkLatencyLimit>): string {
   const measured = `At ${LIMIT_PER_SECOND} requests/s and above, p99.9 ${slowerOperation} latency is ${p999Ms.toFixed(1)} ms`;
   const limit = `the paper's limit of ${LIMIT_MS} ms`;
   return isKept

@@ -14,12 +14,12 @@ import { Prng } from '../../core/base/prng.ts';
 import type { ObservedEnvelope } from '../../sim/internal.ts';
 import { clientGet, MessageKind } from '../../sim/internal.ts';
 import type { Series } from '../charts/line-chart.ts';
-import { type ExperimentOptions, type ExperimentReport, pause } from './experiment.ts';
+import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
 import {
   cellsOf,
   distribution,
   type Latency,
-  rarityAxis,
+  percentileAxis,
   round,
   summarize,
 } from './measure/distribution.ts';
@@ -33,7 +33,7 @@ import { drawDelayMs } from './measure/slow-links.ts';
 
 const NODE_COUNT = 30;
 /** The replication factor N. */
-const COPY_COUNT = 3;
+const REPLICATION_FACTOR = 3;
 /**
  * The time between two requests. Its value does not affect the result, because simulated nodes take
  * no CPU time.
@@ -55,7 +55,7 @@ const tasks = ['read', 'write', 'read anywhere'] as const;
 type Task = (typeof tasks)[number];
 
 /** A combination of routing method and operation, which gives one row of the table. */
-interface Way {
+interface Scenario {
   readonly coordination: 'server-driven' | 'any node reads' | 'client-driven';
   readonly operation: LoadOperation;
   readonly task: Task;
@@ -63,7 +63,7 @@ interface Way {
   readonly paper: Latency | null;
 }
 
-const ways: readonly Way[] = [
+const ways: readonly Scenario[] = [
   {
     coordination: 'server-driven',
     operation: 'read',
@@ -101,7 +101,7 @@ const ways: readonly Way[] = [
   },
 ];
 
-type Row = Pick<Way, 'coordination' | 'operation' | 'paper'> & Latency;
+type Row = Pick<Scenario, 'coordination' | 'operation' | 'paper'> & Latency;
 
 /** The server-driven latency divided by the client-driven latency. */
 interface Ratio {
@@ -135,7 +135,7 @@ export async function table2(
     table: tableOf(rows),
     chart: {
       title: `Client-driven and server-driven coordination, ${NODE_COUNT} nodes, N=3 R=2 W=2`,
-      x: rarityAxis,
+      x: percentileAxis,
       y: { label: 'Latency (ms)', scale: 'logarithmic' },
       series,
       referenceName: 'The Dynamo paper (p99.9 from Table 2)',
@@ -146,9 +146,10 @@ export async function table2(
 }
 
 /** Samples the round-trip network delay between the application and the coordinator. */
-function drawTravelMs({ coordination }: Way, random: Prng): number {
+function drawTravelMs({ coordination }: Scenario, random: Prng): number {
   const isBalanced = coordination !== 'client-driven';
-  const isHandedOn = coordination === 'server-driven' && !random.chance(COPY_COUNT / NODE_COUNT);
+  const isHandedOn =
+    coordination === 'server-driven' && !random.chance(REPLICATION_FACTOR / NODE_COUNT);
   let journeyMs = isBalanced ? 2 * BALANCER_MS : 0;
   const linkCount = 1 + (isBalanced ? 1 : 0) + (isHandedOn ? 1 : 0);
   for (let link = 0; link < 2 * linkCount; link++) journeyMs += drawDelayMs(random);
@@ -166,7 +167,7 @@ async function measure(
     cluster.request(random.pick(tasks), random);
     if (count % BATCH_COUNT > 0) continue;
     cluster.run();
-    await pause(options, count / requestCount);
+    await reportProgress(options, count / requestCount);
   }
   return cluster.finish();
 }
@@ -251,7 +252,7 @@ class MeasuredCluster {
 }
 
 function ratioOf(rows: readonly Row[], operation: LoadOperation): Ratio {
-  const latencyOf = (coordination: Way['coordination']) =>
+  const latencyOf = (coordination: Scenario['coordination']) =>
     rows.find((row) => row.coordination === coordination && row.operation === operation)!;
   const server = latencyOf('server-driven');
   const client = latencyOf('client-driven');

@@ -9,7 +9,7 @@ import { bucketPrefix, recordKey } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { Prng } from '../../core/base/prng.ts';
 import { decodeVersionSet, partitionOf, siblingCount, vectorOf } from '../../sim/internal.ts';
-import { type ExperimentOptions, type ExperimentReport, pause } from './experiment.ts';
+import { type ExperimentOptions, type ExperimentReport, reportProgress } from './experiment.ts';
 import { SimulatedLoad } from './measure/simulated-load.ts';
 import { drawDelayMs } from './measure/slow-links.ts';
 
@@ -54,10 +54,10 @@ export async function versions(
   const shop = new Shop(options.seed);
   const random = new Prng(options.seed).split('changes');
   for (let count = 0; count < changeCount; count++) {
-    shop.change(random.int(CART_COUNT), random.chance(robotShare) ? drawProgramCount(random) : 1);
+    shop.change(random.int(CART_COUNT), random.chance(robotShare) ? drawWriterCount(random) : 1);
     if (count % BATCH_COUNT > 0) continue;
     shop.run();
-    await pause(options, count / changeCount);
+    await reportProgress(options, count / changeCount);
   }
   const rows = rowsOf(shop.finish());
   return {
@@ -86,7 +86,7 @@ export async function versions(
   };
 }
 
-function drawProgramCount(random: Prng): number {
+function drawWriterCount(random: Prng): number {
   let count = 2;
   while (random.chance(EXTRA_WRITER_PROBABILITY)) count++;
   return count;
@@ -108,10 +108,10 @@ class Shop {
    * Schedules an update in which the writers read the cart concurrently and each writes its own
    * version.
    */
-  change(cart: number, programCount: number): void {
+  change(cart: number, writerCount: number): void {
     const { world, nextMs } = this.load;
     const key = recordKey(bucketPrefix('carts'), `${cart}`);
-    for (let count = 0; count < programCount; count++) {
+    for (let count = 0; count < writerCount; count++) {
       world.at(nextMs + drawDelayMs(this.random), () => this.readAndWrite(key));
     }
     this.load.nextMs += CHANGE_MS;

@@ -18,7 +18,7 @@ import {
   shrinking,
 } from '../../sim/internal.ts';
 import type { Plan, SeedReport, World } from '../../simulator.ts';
-import { ExitStatus, endAtInterrupts } from '../../terminal/exit.ts';
+import { ExitStatus, restoreDefaultSignalHandling } from '../../terminal/exit.ts';
 import { formatCount, formatTable, type Output, plural } from '../../terminal/output.ts';
 import { showProgress } from '../../terminal/progress.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
@@ -49,7 +49,7 @@ export async function replay(
   signal.throwIfAborted();
   // Shrinking yields between runs, so it can handle Ctrl-C gracefully. A single run is synchronous,
   // so Ctrl-C must kill the process.
-  if (!shrink) endAtInterrupts();
+  if (!shrink) restoreDefaultSignalHandling();
   output.say(`seed ${plan.seed}`);
   for (const line of wrapWords(settingsOf(plan), '  ')) output.say(line);
   output.say();

@@ -12,7 +12,7 @@ import type { RunResult } from './worker.ts';
 /**
  * The maximum number of timeline lines that are printed for a failure. The newest lines are kept.
  */
-const STORY_LINES_MAX = 60;
+const TIMELINE_LINES_MAX = 60;
 
 /** The label of the row in {@link RunTotals.rows} for writes that were lost to last-writer-wins. */
 export const LOST_TO_LATER_WRITER = 'lost to last-writer-wins';
@@ -41,7 +41,7 @@ export function remarkFailure(
   remark(`FAIL  ${checker}  seed ${seed}  step ${step}  ${timeMs.toFixed(3)} ms`);
   for (const line of message.split('\n')) remark(`      ${line}`);
   const lines = story.flatMap((entry) => entry.split('\n'));
-  const newest = lines.slice(-STORY_LINES_MAX);
+  const newest = lines.slice(-TIMELINE_LINES_MAX);
   if (newest.length < lines.length)
     remark(`      | … ${lines.length - newest.length} earlier lines omitted`);
   for (const line of newest) remark(`      | ${line}`);

@@ -235,7 +235,7 @@ function report(outcome: SweepOutcome, wallSeconds: number, output: Output): voi
   output.say();
   sayFaults(main, output);
   output.say();
-  tellNeverSeen(outcome, output);
+  reportNeverSeen(outcome, output);
   if (failureCount === 0) {
     output.say(
       'Every guarantee held: no write covered by a guarantee was lost, and all replicas converged.',
@@ -281,7 +281,7 @@ function rowsOf({ main, lastWriterWins, failureCount }: SweepOutcome, wallSecond
   ];
 }
 
-function tellNeverSeen({ neverSeen, isFull }: SweepOutcome, output: Output): void {
+function reportNeverSeen({ neverSeen, isFull }: SweepOutcome, output: Output): void {
   if (neverSeen.length === 0) return;
   if (!isFull) {
     output.say(

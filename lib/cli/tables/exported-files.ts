@@ -170,7 +170,10 @@ function describe(
  * Compares the data files with the MD5 checksums in their manifest.
  * @throws {InputError} if a checksum does not match
  */
-export async function checkSums({ files }: ExportedTable, signal: AbortSignal): Promise<void> {
+export async function verifyChecksums(
+  { files }: ExportedTable,
+  signal: AbortSignal,
+): Promise<void> {
   for (const { path: file, md5 } of files) {
     if (md5 === null) continue;
     const hash = createHash('md5');

@@ -7,11 +7,11 @@
 import { findJsonLoss } from '../../core/base/json-loss.ts';
 import type { Item } from '../../move/items.ts';
 import type { Write } from '../../move/table-access.ts';
-import { openText, type TextForm, textOf, textProblemOf } from '../text/text-input.ts';
+import { openText, type TextFormat, textOf, textProblemOf } from '../text/text-input.ts';
 
-const FORM: TextForm = {
+const FORM: TextFormat = {
   what: 'the file',
-  remedy: 'Pass a DynamoDB export in the DYNAMODB_JSON format.',
+  advice: 'Pass a DynamoDB export in the DYNAMODB_JSON format.',
   // An item has at most 400 KB, and JSON escapes can expand each of its bytes to six.
   lineBytesMax: 4 * 2 ** 20,
 };
@@ -53,7 +53,7 @@ export async function* readItems(
 }
 
 /** True if the files belong to incremental exports, judging by their first non-blank line. */
-export async function haveChanges(files: readonly string[]): Promise<boolean> {
+export async function areIncremental(files: readonly string[]): Promise<boolean> {
   for (const file of files) {
     const input = await openText(file, FORM);
     try {

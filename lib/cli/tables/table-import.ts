@@ -26,8 +26,8 @@ import { showProgress } from '../../terminal/progress.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
 import { BadLines } from '../text/bad-lines.ts';
 import type { ExportedTable } from './exported-files.ts';
-import { checkSums, findTables } from './exported-files.ts';
-import { type ExportedLine, haveChanges, readItems } from './exported-items.ts';
+import { findTables, verifyChecksums } from './exported-files.ts';
+import { areIncremental, type ExportedLine, readItems } from './exported-items.ts';
 import { ServiceCaller } from './service-caller.ts';
 
 export interface TableImportOptions {
@@ -58,7 +58,7 @@ export async function importTables(
 ): Promise<ExitStatus> {
   const bad = new BadLines(output, given.skipBad ?? false);
   const tables = findTables(exportPath);
-  for (const table of tables) await untilAborted(checkSums(table, signal), signal);
+  for (const table of tables) await untilAborted(verifyChecksums(table, signal), signal);
   const planned = await untilAborted(plan(tables, given, bad), signal);
   for (const remark of planned.flatMap(({ remarks }) => remarks)) output.remark(remark);
   const isThere = fs.existsSync(directory) && surveyDirectory(directory) !== null;
@@ -137,7 +137,7 @@ async function plan(
     const sample = await firstItem(table, bad);
     const isListed = table.files.every((file) => file.itemCount !== null);
     const paths = table.files.map((file) => file.path);
-    if (!isListed && paths.length > 1 && (await haveChanges(paths))) {
+    if (!isListed && paths.length > 1 && (await areIncremental(paths))) {
       throw new InputError(
         `${dirname(paths[0]!)} contains files of incremental exports, which cannot be ordered without their manifests. Pass the parent directory that also contains the manifests.`,
       );
@@ -166,7 +166,7 @@ async function firstItem({ files }: ExportedTable, bad: BadLines): Promise<Item 
         return itemOf(content);
       }
       // A skipped line is not counted here, because the import reads it again later.
-      if (!bad.areLeftOut) throw problemOfLine(line, content);
+      if (!bad.areSkipped) throw problemOfLine(line, content);
     }
   }
   return null;

@@ -11,12 +11,12 @@ const NAMED_COUNT_MAX = 20;
 export class BadLines {
   count = 0;
   /** True if invalid lines are skipped. Otherwise, the first one aborts the import. */
-  readonly areLeftOut: boolean;
+  readonly areSkipped: boolean;
   private readonly output: Output;
 
-  constructor(output: Output, areLeftOut: boolean) {
+  constructor(output: Output, areSkipped: boolean) {
     this.output = output;
-    this.areLeftOut = areLeftOut;
+    this.areSkipped = areSkipped;
   }
 
   /**
@@ -24,7 +24,7 @@ export class BadLines {
    * @param error An error whose message identifies the line.
    */
   add(error: Error): void {
-    if (!this.areLeftOut) throw error;
+    if (!this.areSkipped) throw error;
     if (++this.count <= NAMED_COUNT_MAX) this.output.remark(problemOf(error));
   }
 }

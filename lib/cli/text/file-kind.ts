@@ -8,7 +8,7 @@ export type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be';
 type FileKind =
   | { readonly type: 'text'; readonly encoding: Encoding }
   | { readonly type: 'gzip' }
-  | { readonly type: 'other'; readonly what: string; readonly remedy: Remedy };
+  | { readonly type: 'other'; readonly what: string; readonly advice: Remedy };
 
 /**
  * The advice for an unsupported file: save it in the expected format, unpack it, or the custom
@@ -90,9 +90,9 @@ export function kindOf(head: Buffer, name: string): FileKind {
   const start = head.toString('latin1').replace(/^\xef\xbb\xbf/, '');
   if (/^PK(?:\x03\x04|\x05\x06)/.test(start)) return zipKind(start, name);
   const found = SIGNATURES.find(([pattern]) => pattern.test(start));
-  if (found !== undefined) return { type: 'other', what: found[1], remedy: found[2] };
+  if (found !== undefined) return { type: 'other', what: found[1], advice: found[2] };
   const encoding = encodingOf(head);
-  if (encoding === null) return { type: 'other', what: 'not a text file', remedy: 'save' };
+  if (encoding === null) return { type: 'other', what: 'not a text file', advice: 'save' };
   return { type: 'text', encoding };
 }
 
@@ -100,9 +100,9 @@ function zipKind(start: string, name: string): FileKind {
   const found =
     ZIPPED.find(([pattern]) => pattern.test(name)) ??
     ZIPPED.find(([, entry]) => start.includes(entry));
-  if (found !== undefined) return { type: 'other', what: found[2], remedy: 'save' };
-  if (/\.zip$/i.test(name)) return { type: 'other', what: 'a zip archive', remedy: 'unpack' };
-  return { type: 'other', what: 'a zip archive or an Excel workbook', remedy: 'save' };
+  if (found !== undefined) return { type: 'other', what: found[2], advice: 'save' };
+  if (/\.zip$/i.test(name)) return { type: 'other', what: 'a zip archive', advice: 'unpack' };
+  return { type: 'other', what: 'a zip archive or an Excel workbook', advice: 'save' };
 }
 
 /**

@@ -3,7 +3,7 @@
  * begin with `#` are skipped.
  */
 import { InputError } from '../../terminal/exit.ts';
-import { openText, type TextForm, type TextInput, textOf, textProblemOf } from './text-input.ts';
+import { openText, type TextFormat, type TextInput, textOf, textProblemOf } from './text-input.ts';
 
 interface ScriptLine {
   readonly text: string;
@@ -17,9 +17,9 @@ export interface Script {
   close(): void;
 }
 
-const FORM: TextForm = {
+const FORM: TextFormat = {
   what: 'the script',
-  remedy: 'Save the script as plain text.',
+  advice: 'Save the script as plain text.',
   // The limit allows a `put` of a value of the maximum size.
   lineBytesMax: 16 * 2 ** 20,
 };

@@ -19,11 +19,11 @@ import { InputError, inputErrorOf } from '../../terminal/exit.ts';
 import { type Encoding, KIND_BYTES_MIN, kindOf, type Remedy } from './file-kind.ts';
 
 /** Describes the input that a command expects, for error messages and size limits. */
-export interface TextForm {
+export interface TextFormat {
   /** The name of the input in error messages, such as `the file`. */
   readonly what: string;
   /** The advice for a file of the wrong type, as a sentence such as `Save it as CSV.` */
-  readonly remedy: string;
+  readonly advice: string;
   /** The maximum length of a line in bytes, including its line ending. */
   readonly lineBytesMax: number;
 }
@@ -70,7 +70,7 @@ const RETURNS_MAX = 8;
  * @param file The path of the file, or `undefined` for stdin.
  * @throws {InputError} if the input cannot be read or is not text
  */
-export async function openText(file: string | undefined, form: TextForm): Promise<TextInput> {
+export async function openText(file: string | undefined, form: TextFormat): Promise<TextInput> {
   const handle = file === undefined ? null : await openFile(file, form.what);
   const source = handle?.createReadStream({ highWaterMark: CHUNK_BYTES }) ?? process.stdin;
   const name = file ?? 'stdin';
@@ -97,7 +97,7 @@ export async function openText(file: string | undefined, form: TextForm): Promis
  * U+FFFD.
  * @throws {InputError} if the file cannot be read, is not text, or has more than `bytesMax` bytes
  */
-export async function readText(file: string, form: TextForm, bytesMax: number): Promise<string> {
+export async function readText(file: string, form: TextFormat, bytesMax: number): Promise<string> {
   const input = await openText(file, form);
   try {
     const texts: string[] = [];
@@ -167,25 +167,25 @@ async function* readChunks(source: Chunks, name: string): AsyncGenerator<Buffer>
 }
 
 /** Decompresses the input if it is gzipped, and converts it to UTF-8. */
-async function decode(source: Chunks, name: string, form: TextForm): Promise<Chunks> {
+async function decode(source: Chunks, name: string, form: TextFormat): Promise<Chunks> {
   const { head, chunks } = await peek(source);
   const kind = kindOf(head, name);
-  if (kind.type === 'other') throw refusal(name, kind.what, kind.remedy, form);
+  if (kind.type === 'other') throw refusal(name, kind.what, kind.advice, form);
   if (kind.type === 'text') return toUtf8(chunks, kind.encoding);
   const unpacked = await peek(unpack(chunks, name));
   const packed = kindOf(unpacked.head, name.replace(/\.gz$/i, ''));
   if (packed.type === 'gzip') throw refusal(name, 'gzipped twice', 'unpack', form);
-  if (packed.type === 'other') throw refusal(name, packed.what, packed.remedy, form);
+  if (packed.type === 'other') throw refusal(name, packed.what, packed.advice, form);
   return toUtf8(unpacked.chunks, packed.encoding);
 }
 
-function refusal(name: string, what: string, remedy: Remedy, form: TextForm): InputError {
+function refusal(name: string, what: string, advice: Remedy, form: TextFormat): InputError {
   const say =
-    remedy === 'save'
-      ? form.remedy
-      : remedy === 'unpack'
+    advice === 'save'
+      ? form.advice
+      : advice === 'unpack'
         ? `${what.endsWith('archive') ? 'Extract' : 'Decompress'} it first.`
-        : remedy.say;
+        : advice.say;
   return new InputError(`${name} is ${what}. ${say}`);
 }
 

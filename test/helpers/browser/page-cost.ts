@@ -8,7 +8,7 @@ import { readArguments } from '../../../bench/harness/command.ts';
 import { median } from '../../../bench/harness/measurement.ts';
 import { Cluster, string } from '../../../lib/index.ts';
 import { openPage } from '../../../lib/page/entry.ts';
-import { whole } from '../../../lib/terminal/options.ts';
+import { integer } from '../../../lib/terminal/options.ts';
 import { findBrowser, TestBrowser } from './browser.ts';
 
 /** The goal for the throughput with the web UI open, as a fraction of the throughput without it. */
@@ -26,12 +26,12 @@ interface PageOptions {
 
 const command = new Command('npm run bench -- page')
   .description("Measure the web UI's effect on throughput, and its longest frame time.")
-  .option('--nodes <number>', 'number of nodes', whole(1, 1000), 50)
-  .option('--rate <number>', 'requests per second', whole(1, 1_000_000), 5000)
+  .option('--nodes <number>', 'number of nodes', integer(1, 1000), 50)
+  .option('--rate <number>', 'requests per second', integer(1, 1_000_000), 5000)
   .option(
     '--rounds <number>',
     'number of rounds, each with and without the web UI',
-    whole(1, 100),
+    integer(1, 100),
     5,
   );
 const { nodes, rate, rounds } = readArguments<PageOptions>(command);

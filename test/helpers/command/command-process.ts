@@ -4,7 +4,7 @@
  */
 import { Readable } from 'node:stream';
 import { runCommandLine } from '../../../lib/cli/program.ts';
-import { endAtInterrupts } from '../../../lib/terminal/exit.ts';
+import { restoreDefaultSignalHandling } from '../../../lib/terminal/exit.ts';
 import type { CommandResult, SentCommand } from './command.ts';
 
 process.on('message', async ({ args, input }: SentCommand) => {
@@ -19,7 +19,7 @@ process.on('message', async ({ args, input }: SentCommand) => {
   }
   await runCommandLine(args);
   // Each command adds listeners for signals and output errors, which would otherwise accumulate.
-  endAtInterrupts();
+  restoreDefaultSignalHandling();
   process.stdout.removeAllListeners('error');
   process.stderr.removeAllListeners('error');
   process.send!({ status: Number(process.exitCode), ...printed } satisfies CommandResult);

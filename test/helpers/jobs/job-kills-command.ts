@@ -9,18 +9,18 @@ import path from 'node:path';
 import { Command } from 'commander';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { messageOf } from '../../../lib/core/errors.ts';
-import { whole } from '../../../lib/terminal/options.ts';
+import { integer } from '../../../lib/terminal/options.ts';
 import { blows, JobKills } from './job-kills.ts';
 
 const SHOWN_COUNT_MAX = 5;
 
 const { rounds, seed, built, keep } = new Command('npm run verify -- job-kills')
   .description('Kill the worker processes of a job queue, and check what becomes of the jobs.')
-  .option('--rounds <count>', 'how often', whole(1, 100_000), 50)
+  .option('--rounds <count>', 'how often', integer(1, 100_000), 50)
   .option(
     '--seed <number>',
     'decides when, and which jobs',
-    whole(0, 2 ** 32 - 1),
+    integer(0, 2 ** 32 - 1),
     Date.now() % 1e9,
   )
   .option('--built', 'with the package that `npm run build` has made, as applications load it')

@@ -11,7 +11,7 @@ import {
   InterruptedError,
 } from '../../../lib/terminal/exit.ts';
 import { Latencies } from '../../../lib/terminal/latencies.ts';
-import { parsePercent, parseReplication, whole } from '../../../lib/terminal/options.ts';
+import { integer, parsePercent, parseReplication } from '../../../lib/terminal/options.ts';
 import { formatTable } from '../../../lib/terminal/output.ts';
 
 const never = new AbortController().signal;
@@ -43,8 +43,8 @@ test('work is left behind when the signal aborts', async (t) => {
 });
 
 test('option values', (t) => {
-  t.is(whole(1, 5)('5'), 5);
-  for (const text of ['', ' ', '0', '6', '1.5', 'x']) t.throws(() => whole(1, 5)(text));
+  t.is(integer(1, 5)('5'), 5);
+  for (const text of ['', ' ', '0', '6', '1.5', 'x']) t.throws(() => integer(1, 5)(text));
   t.like(parseReplication('3,2,1'), { n: 3, r: 2, w: 1 });
   for (const text of ['3', '3,2', '3,2,2,2', '3,2,x']) t.throws(() => parseReplication(text));
   t.is(parsePercent('50%'), 0.5);

@@ -8,13 +8,13 @@ import fc from 'fast-check';
 import {
   openText,
   readText,
-  type TextForm,
+  type TextFormat,
   textOf,
   textProblemOf,
 } from '../../../lib/cli/text/text-input.ts';
 import '../../helpers/runner/same-cases.ts';
 
-const form: TextForm = { what: 'the file', remedy: 'Save it as CSV.', lineBytesMax: 2 ** 20 };
+const form: TextFormat = { what: 'the file', advice: 'Save it as CSV.', lineBytesMax: 2 ** 20 };
 
 async function withFile<T>(
   content: Uint8Array,

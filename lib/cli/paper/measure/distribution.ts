@@ -12,7 +12,7 @@ export interface Latency {
 /**
  * The x axis of a {@link distribution}. A value of N means "1 in N requests", so p99.9 is at 1000.
  */
-export const rarityAxis: Axis = {
+export const percentileAxis: Axis = {
   label: 'Percentile, as 1 in N requests (100 = p99, 1000 = p99.9)',
   scale: 'logarithmic',
 };

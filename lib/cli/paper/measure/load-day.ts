@@ -110,18 +110,18 @@ class LoadedCluster {
     signal: AbortSignal,
   ): Promise<Pick<DayPart, 'reads' | 'writes'>> {
     const latencies = { reads: [] as number[], writes: [] as number[] };
-    const underWay: Promise<void>[] = [];
+    const inFlight: Promise<void>[] = [];
     const startMs = performance.now();
     const failures: unknown[] = [];
     for (let dueMs = 0; dueMs < durationMs && !signal.aborted; dueMs += TICK_MS) {
       const aheadMs = startMs + dueMs - performance.now();
       if (aheadMs > 0) await hostTime.sleep(aheadMs);
       const dueCount = Math.ceil(((dueMs + TICK_MS) * requestsPerSecond) / 1000);
-      while (underWay.length < dueCount) {
+      while (inFlight.length < dueCount) {
         const index = random.int(this.recordCount);
-        const kind = underWay.length % 2 === 0 ? 'writes' : 'reads';
+        const kind = inFlight.length % 2 === 0 ? 'writes' : 'reads';
         const request = kind === 'reads' ? this.read(index) : this.write(index);
-        underWay.push(
+        inFlight.push(
           request.then(
             () => void latencies[kind].push(performance.now() - startMs - dueMs),
             (error: unknown) => void failures.push(error),
@@ -129,7 +129,7 @@ class LoadedCluster {
         );
       }
     }
-    await Promise.all(underWay);
+    await Promise.all(inFlight);
     signal.throwIfAborted();
     if (failures.length > 0) throw failures[0];
     return latencies;

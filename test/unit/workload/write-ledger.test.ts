@@ -1,9 +1,9 @@
 /** The ledger that finds lost writes. */
 import test from 'ava';
-import { Ledger } from '../../../lib/cli/workload/ledger.ts';
+import { WriteLedger } from '../../../lib/cli/workload/write-ledger.ts';
 
 test('a write is lost if neither it nor one that replaced it is found', (t) => {
-  const ledger = new Ledger();
+  const ledger = new WriteLedger();
   ledger.add('k', 0);
   // This one replaces write 0 and is never acknowledged.
   ledger.replace([0], 1);

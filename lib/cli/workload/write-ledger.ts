@@ -6,7 +6,7 @@
  * contains. `ringlet tour`, `ringlet replay carts` and `npm run bench -- ring` use the ledger to
  * verify that no acknowledged write is lost.
  */
-export class Ledger {
+export class WriteLedger {
   /** The number of writes in the ledger. */
   writeCount = 0;
   /** The numbers of the recorded writes for each key, in the order in which they were added. */
