@@ -12,6 +12,7 @@ import { createRing, type Ring } from '../../../lib/core/ring/ring.ts';
 import { applyChanges } from '../../../lib/core/ring/ring-change.ts';
 import { countCrowded } from '../../../lib/core/ring/spacing.ts';
 import { equalMembers } from '../../helpers/protocol/ring-members.ts';
+import '../../helpers/runner/same-cases.ts';
 
 function ringOf(nodeCount: number, partitionCount: number, replicationFactor = 3): Ring {
   const members = equalMembers(nodeCount);
