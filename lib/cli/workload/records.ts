@@ -8,13 +8,8 @@
 
 import { ByteWriter } from '../../core/base/bytes.ts';
 import type { Prng } from '../../core/base/prng.ts';
-import {
-  fnv64,
-  fnvDecimal,
-  type NumberGenerator,
-  uniform,
-  ZipfianGenerator,
-} from './generators.ts';
+import { fnv64, fnvDecimal } from './fnv-hash.ts';
+import { type NumberGenerator, uniform, ZipfianGenerator } from './generators.ts';
 import type { WorkloadSettings } from './settings.ts';
 
 /**

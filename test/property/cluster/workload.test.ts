@@ -1,11 +1,9 @@
 /** Distributions of the workload generators against theory, and laws of their arithmetic. Seeds are fixed: the bounds hold for them. */
 import test from 'ava';
 import fc from 'fast-check';
+import { fnv64, fnvDecimal, fnvModulo } from '../../../lib/cli/workload/fnv-hash.ts';
 import {
   exponential,
-  fnv64,
-  fnvDecimal,
-  fnvModulo,
   hotspot,
   latest,
   type NumberGenerator,
