@@ -179,18 +179,18 @@ function toStdout(text: string): Promise<void> {
  * deleted.
  */
 async function withFile(file: string, work: (write: WriteText) => Promise<void>): Promise<void> {
-  const refuse = (error: unknown) => {
+  const fail = (error: unknown) => {
     const advice =
       codeOf(error) === 'EEXIST'
         ? 'An export never overwrites a file, so delete it or choose another name.'
         : 'Check that the directory exists, is writable and has free space.';
     throw inputErrorOf('Cannot write the export', error, advice);
   };
-  const handle = await open(file, 'wx').catch(refuse);
+  const handle = await open(file, 'wx').catch(fail);
   try {
-    await work((text) => handle.appendFile(text).catch(refuse));
-    await handle.sync().catch(refuse);
-    await handle.close().catch(refuse);
+    await work((text) => handle.appendFile(text).catch(fail));
+    await handle.sync().catch(fail);
+    await handle.close().catch(fail);
   } catch (error) {
     // A failed cleanup must not hide the reason for which the export failed.
     await handle.close().catch(() => {});

@@ -98,12 +98,13 @@ function contentLines({ nodes, cluster }: DirectoryReport): string[] {
       'bucket',
       buckets.map(({ bucket, count }) => [bucket, count]),
       // The key count is only an estimate, because a bucket can have its own replication factor.
-      (copies) => `about ${plural(Math.ceil(copies / n), 'key')}`,
+      (replicas) => `about ${plural(Math.ceil(replicas / n), 'key')}`,
     ),
     ...nameLines(
       'map',
       maps.map(({ map, count }) => [map, count]),
-      (copies) => `${copies % n === 0 ? '' : 'about '}${plural(Math.ceil(copies / n), 'item')}`,
+      (replicas) =>
+        `${replicas % n === 0 ? '' : 'about '}${plural(Math.ceil(replicas / n), 'item')}`,
     ),
     ...(openCount === 0 ? [] : [`transactions in flight: about ${Math.ceil(openCount / n)}`]),
   ];
@@ -118,9 +119,9 @@ function nameLines(
   counts: readonly [name: string, count: number][],
   describe: (replicaCount: number) => string,
 ): string[] {
-  const copies = new Map<string, number>();
-  for (const [name, count] of counts) copies.set(name, (copies.get(name) ?? 0) + count);
-  const lines = [...copies].map(
+  const replicas = new Map<string, number>();
+  for (const [name, count] of counts) replicas.set(name, (replicas.get(name) ?? 0) + count);
+  const lines = [...replicas].map(
     ([name, count]) =>
       `${kind.padEnd(9)}${quote(name)}, ${describe(count)} (${plural(count, 'replica')})`,
   );

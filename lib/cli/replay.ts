@@ -218,15 +218,15 @@ function faultScript(
   lineCount: number,
 ) {
   const script = [
-    { share: partitionAt, run: () => faults.partition(PARTITION_MS_MAX) },
-    { share: partitionAt + PARTITION_FRACTION, run: () => faults.heal() },
-    { share: killAt, run: () => faults.kill(DOWN_MS_MAX) },
-    { share: (killAt + 1) / 2, run: () => faults.restart() },
+    { fraction: partitionAt, run: () => faults.partition(PARTITION_MS_MAX) },
+    { fraction: partitionAt + PARTITION_FRACTION, run: () => faults.heal() },
+    { fraction: killAt, run: () => faults.kill(DOWN_MS_MAX) },
+    { fraction: (killAt + 1) / 2, run: () => faults.restart() },
   ];
   return script
-    .filter(({ share }) => share <= 1)
-    .sort((a, b) => a.share - b.share)
-    .map(({ share, run }) => ({ line: share * lineCount, run }));
+    .filter(({ fraction }) => fraction <= 1)
+    .sort((a, b) => a.fraction - b.fraction)
+    .map(({ fraction, run }) => ({ line: fraction * lineCount, run }));
 }
 
 function onBrokenLine(

@@ -33,7 +33,7 @@ export async function sim(given: SimArguments, terminal: Terminal): Promise<Exit
   const changes = parseChanges(given.off, given.set);
   if (given.seed !== undefined) {
     if (given.seeds !== undefined) throw new InputError('Pass either --seed or --seeds, not both.');
-    refuse(given, sweepOptions, '--seeds');
+    rejectOptions(given, sweepOptions, '--seeds');
     const { replay } = await import('./sim/replay.ts');
     const { trace, breakAtStep, shrink } = given;
     const options = {
@@ -49,7 +49,7 @@ export async function sim(given: SimArguments, terminal: Terminal): Promise<Exit
       'Pass --seeds <count> to run many simulations, or --seed <number> to run one.',
     );
   }
-  refuse(given, replayOptions, '--seed');
+  rejectOptions(given, replayOptions, '--seed');
   const { seeds, from = 0, jobs = availableParallelism(), lastWriterWins = false } = given;
   if (seeds - 1 > Number.MAX_SAFE_INTEGER - from) {
     throw new InputError(
@@ -64,7 +64,7 @@ export async function sim(given: SimArguments, terminal: Terminal): Promise<Exit
  * @throws {InputError} if any option in `names` was given, because these require the option
  * `needed`
  */
-function refuse(given: SimArguments, names: readonly OptionName[], needed: string): void {
+function rejectOptions(given: SimArguments, names: readonly OptionName[], needed: string): void {
   const name = names.find((candidate) => given[candidate] !== undefined);
   if (name === undefined) return;
   const option = name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);

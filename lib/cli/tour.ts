@@ -45,7 +45,7 @@ interface Phase {
   /** A headline and an explanation, which are printed when the phase begins. */
   readonly narration: readonly string[];
   /** The phase's fraction of the tour's duration. */
-  readonly share: number;
+  readonly fraction: number;
   /** Injects or clears a fault at the start of the phase. */
   readonly enter?: (faults: FaultInjector, forMs: number) => Promise<void>;
 }
@@ -59,7 +59,7 @@ function phasesOf(nodeIds: readonly string[]): readonly Phase[] {
       name: 'all is well',
       title: 'healthy',
       narration: ['All nodes are healthy.'],
-      share: 0.2,
+      fraction: 0.2,
     },
     {
       name: 'links cut',
@@ -72,7 +72,7 @@ function phasesOf(nodeIds: readonly string[]): readonly Phase[] {
               'Clients still reach both sides, and both sides accept writes. A cart',
               'that changes on both sides now has two versions, called siblings.',
             ],
-      share: 0.2,
+      fraction: 0.2,
       enter: (faults, forMs) => faults.partition(forMs, cut),
     },
     {
@@ -86,7 +86,7 @@ function phasesOf(nodeIds: readonly string[]): readonly Phase[] {
               'The two sides exchange the writes that they missed. A client that',
               'reads a cart with siblings merges them, so that no item is dropped.',
             ],
-      share: 0.15,
+      fraction: 0.15,
       enter: (faults) => faults.heal(),
     },
     {
@@ -101,7 +101,7 @@ function phasesOf(nodeIds: readonly string[]): readonly Phase[] {
               'as hints (hinted handoff).',
             ]),
       ],
-      share: 0.25,
+      fraction: 0.25,
       enter: (faults, forMs) => faults.kill(forMs, { node, damage: null }),
     },
     {
@@ -111,7 +111,7 @@ function phasesOf(nodeIds: readonly string[]): readonly Phase[] {
         `Node ${node} is restarted.`,
         ...(sides === null ? [] : ['The other nodes deliver their hints, and it catches up.']),
       ],
-      share: 0.2,
+      fraction: 0.2,
       enter: (faults) => faults.restart(),
     },
   ];
@@ -195,7 +195,7 @@ async function runPhases(
   );
   const shopping = shoppers.shop(given.clients);
   try {
-    for (const { name, title, narration, share, enter } of phases) {
+    for (const { name, title, narration, fraction, enter } of phases) {
       await enter?.(faults, totalMs);
       const startMs = performance.now();
       const time = `${((startMs - started) / 1000).toFixed(1)} s`;
@@ -204,7 +204,7 @@ async function runPhases(
       }
       const latencies = new Latencies();
       shoppers.latencies = latencies;
-      await Promise.race([hostTime.sleep(totalMs * share), shopping]);
+      await Promise.race([hostTime.sleep(totalMs * fraction), shopping]);
       const total = latencies.total((performance.now() - startMs) / 1000);
       results.push({ name, title, total, errorsByCode: latencies.errorsByCode() });
     }

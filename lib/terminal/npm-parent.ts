@@ -39,8 +39,8 @@ export function watchNpmParent(env: NodeJS.ProcessEnv, onGone: () => void): void
   const timer = setInterval(() => {
     // Windows does not change the parent PID of an orphan, so the parent must also be checked
     // directly.
-    const isThere = process.ppid === ppid && isRunning(ppid);
-    if (isThere && (npm === null || statusOf(ppid)?.parent === npm)) return;
+    const isParentAlive = process.ppid === ppid && isRunning(ppid);
+    if (isParentAlive && (npm === null || statusOf(ppid)?.parent === npm)) return;
     clearInterval(timer);
     onGone();
   }, WATCH_INTERVAL_MS);

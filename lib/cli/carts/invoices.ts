@@ -200,7 +200,7 @@ function invoiceLineOf(
 ): InvoiceLine | CsvProblem {
   if ('problem' in item) return item;
   const { line, fields } = item;
-  const refuse = (column: Column, problem: string): CsvProblem => {
+  const reject = (column: Column, problem: string): CsvProblem => {
     return {
       line,
       problem: `${COLUMN_LABELS[column]} ${show(fields[indexes[column]])} ${problem}`,
@@ -210,16 +210,16 @@ function invoiceLineOf(
   // the same are equal.
   const invoice = fields[indexes.invoice]!.trim().normalize();
   const invoiceProblem = nameProblemOf(invoice);
-  if (invoiceProblem !== null) return refuse('invoice', invoiceProblem);
+  if (invoiceProblem !== null) return reject('invoice', invoiceProblem);
   const stockCode = fields[indexes.stockCode]!.trim().normalize();
   const codeProblem = nameProblemOf(stockCode);
-  if (codeProblem !== null) return refuse('stockCode', codeProblem);
+  if (codeProblem !== null) return reject('stockCode', codeProblem);
   const quantity = readDecimal(fields[indexes.quantity]!, 0, mark);
-  if (quantity === 'too precise') return refuse('quantity', 'is not an integer');
-  if (typeof quantity === 'string') return refuse('quantity', NUMBER_PROBLEMS[quantity]);
+  if (quantity === 'too precise') return reject('quantity', 'is not an integer');
+  if (typeof quantity === 'string') return reject('quantity', NUMBER_PROBLEMS[quantity]);
   const priceThousandths = readDecimal(fields[indexes.price]!, 3, mark);
   if (typeof priceThousandths === 'string') {
-    return refuse('price', NUMBER_PROBLEMS[priceThousandths]);
+    return reject('price', NUMBER_PROBLEMS[priceThousandths]);
   }
   return { invoice, cartLine: { id: line, stockCode, quantity, priceThousandths } };
 }

@@ -33,12 +33,12 @@ const WRITE_MS = 5;
 /** The experiment yields to the event loop after this many writes, so that Ctrl-C works. */
 const BATCH_COUNT = 500;
 
-const ways = [
+const variants = [
   { durable: 'all', name: 'All three replicas fsync' },
   { durable: 'one', name: 'One replica fsyncs, and the write need not wait for it' },
   { durable: 'none', name: 'No replica fsyncs' },
 ] as const;
-type Durable = (typeof ways)[number]['durable'];
+type Durable = (typeof variants)[number]['durable'];
 
 interface Row extends Latency {
   /** The replicas that fsync before they respond. */
@@ -55,8 +55,9 @@ export async function durable(
 ): Promise<ExperimentReport> {
   const rows: Row[] = [];
   const series: Series[] = [];
-  for (const [index, { durable, name }] of ways.entries()) {
-    const onProgress = (fraction: number) => options.onProgress((index + fraction) / ways.length);
+  for (const [index, { durable, name }] of variants.entries()) {
+    const onProgress = (fraction: number) =>
+      options.onProgress((index + fraction) / variants.length);
     const durationsMs = await measure(durable, writeCount, { ...options, onProgress });
     // All three configurations get the same link delays, so that they differ only in their fsyncs.
     const latenciesMs = withLinkDelays(durationsMs, new Prng(options.seed).split('journeys'));

@@ -118,7 +118,7 @@ export async function fig6(
       }
     }
   }
-  const shares = workload.intervals.map(({ fraction }) => fraction);
+  const fractions = workload.intervals.map(({ fraction }) => fraction);
   return {
     table: tableOf(results),
     notes: [
@@ -129,7 +129,7 @@ export async function fig6(
       "p90 dev %: 90th percentile of the nodes' deviation from the mean load",
       'swaps, traffic %: partition swaps by the steward, and the extra messages they cause',
     ],
-    csv: csvOf(shares, curves),
+    csv: csvOf(fractions, curves),
     chart: {
       title: `Nodes more than 15% from the mean load, over a day, ${NODE_COUNT} nodes, N=3`,
       x: { label: 'Time of day (hours)', scale: 'linear' },
@@ -144,7 +144,7 @@ export async function fig6(
         })),
         {
           name: 'Load (% of peak)',
-          points: shares.map(
+          points: fractions.map(
             (fraction, index) => [index * HOURS_PER_INTERVAL, 100 * fraction] as const,
           ),
           hasMarks: false,
@@ -220,7 +220,7 @@ function tableOf(results: readonly PolicyResult[]): string[][] {
 }
 
 function csvOf(
-  shares: readonly number[],
+  fractions: readonly number[],
   curves: ReadonlyMap<string, readonly Balance[]>,
 ): string[][] {
   return [
@@ -229,7 +229,7 @@ function csvOf(
       'load',
       ...[...curves.keys()].flatMap((name) => [`${name}: out`, `${name}: max/mean`]),
     ],
-    ...shares.map((fraction, index) => [
+    ...fractions.map((fraction, index) => [
       `${index * HOURS_PER_INTERVAL}`,
       fraction.toFixed(3),
       ...[...curves.values()].flatMap((intervals) => {

@@ -63,7 +63,7 @@ interface Scenario {
   readonly paper: Latency | null;
 }
 
-const ways: readonly Scenario[] = [
+const scenarios: readonly Scenario[] = [
   {
     coordination: 'server-driven',
     operation: 'read',
@@ -122,10 +122,10 @@ export async function table2(
   const random = new Prng(options.seed).split('journeys');
   const rows: Row[] = [];
   const series: Series[] = [];
-  for (const way of ways) {
-    const drawMs = () => drawTravelMs(way, random);
-    const latenciesMs = withLinkDelays(coordinationMs[way.task], random, drawMs);
-    const { coordination, operation, name, paper } = way;
+  for (const scenario of scenarios) {
+    const drawMs = () => drawTravelMs(scenario, random);
+    const latenciesMs = withLinkDelays(coordinationMs[scenario.task], random, drawMs);
+    const { coordination, operation, name, paper } = scenario;
     rows.push({ coordination, operation, ...summarize(latenciesMs), paper });
     const reference = paper === null ? [] : ([[1000, paper.p999Ms]] as const);
     series.push({ name, points: distribution(latenciesMs), hasMarks: true, reference });
@@ -150,10 +150,10 @@ function drawTravelMs({ coordination }: Scenario, random: Prng): number {
   const isBalanced = coordination !== 'client-driven';
   const isHandedOn =
     coordination === 'server-driven' && !random.chance(REPLICATION_FACTOR / NODE_COUNT);
-  let journeyMs = isBalanced ? 2 * BALANCER_MS : 0;
+  let travelMs = isBalanced ? 2 * BALANCER_MS : 0;
   const linkCount = 1 + (isBalanced ? 1 : 0) + (isHandedOn ? 1 : 0);
-  for (let link = 0; link < 2 * linkCount; link++) journeyMs += drawDelayMs(random);
-  return journeyMs;
+  for (let link = 0; link < 2 * linkCount; link++) travelMs += drawDelayMs(random);
+  return travelMs;
 }
 
 /** Measures how long coordinators take for each task. */

@@ -61,13 +61,13 @@ export async function importTables(
   for (const table of tables) await untilAborted(verifyChecksums(table, signal), signal);
   const planned = await untilAborted(plan(tables, given, bad), signal);
   for (const remark of planned.flatMap(({ remarks }) => remarks)) output.remark(remark);
-  const isThere = fs.existsSync(directory) && surveyDirectory(directory) !== null;
+  const hasCluster = fs.existsSync(directory) && surveyDirectory(directory) !== null;
   // A new data directory has no tables, so every key schema must come from the export or from the
   // user.
   const requests = new Map<PlannedTable, object>();
   const define = async (table: PlannedTable) =>
     requests.set(table, await untilAborted(creationOf(table, given.keys), signal));
-  if (!isThere) for (const table of planned) await define(table);
+  if (!hasCluster) for (const table of planned) await define(table);
 
   await using cluster = await openOwnCluster({ dataDir: directory, seed: 1 });
   remarkOnLostData(cluster, output);

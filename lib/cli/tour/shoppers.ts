@@ -40,7 +40,7 @@ const ITEMS_PER_BASKET = 24;
 /** The maximum number of times that the final check reads a basket with missing items. */
 const CHECK_ATTEMPTS = 20;
 const CHECK_CLIENTS = 64;
-const PAUSE_MS = 50;
+const RETRY_DELAY_MS = 50;
 
 /** The tour's workload: concurrent clients that read baskets and add items to them. */
 export class Shoppers {
@@ -68,7 +68,7 @@ export class Shoppers {
     return runOperations({
       clock: hostTime,
       clients,
-      errorDelayMs: PAUSE_MS,
+      errorDelayMs: RETRY_DELAY_MS,
       next: () => (this.random.chance(0.5) ? 'READ' : 'UPDATE'),
       perform: (kind) =>
         kind === 'READ'
@@ -131,7 +131,7 @@ export class Shoppers {
       } catch (error) {
         if (!isRingletError(error) || isLast) throw error;
       }
-      await hostTime.sleep(PAUSE_MS * attempt);
+      await hostTime.sleep(RETRY_DELAY_MS * attempt);
     }
   }
 }

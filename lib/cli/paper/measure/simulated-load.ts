@@ -78,17 +78,17 @@ export class SimulatedLoad {
     this.nextMs += pauseMs;
     const { key, partition } = this.drawKey(random);
     const client = random.pick(world.clients);
-    const onAnswer = () => onDone(world.nowMs - startMs);
+    const onResponse = () => onDone(world.nowMs - startMs);
     const onFailed = (error: Error) => assert(false, error.message);
     world.at(startMs, () => {
       if (operation === 'read') {
-        client.startGet(partition, key, 'quorum', settings, onAnswer, onFailed);
+        client.startGet(partition, key, 'quorum', settings, onResponse, onFailed);
         return;
       }
       const owners = world.preferenceLists.of(partition, settings.replication.n);
       const preferred = chooseWriter?.(owners) ?? null;
       const write = { value: VALUE, context: [], preferred, lastWriterWins: true };
-      client.startPut(partition, key, write, settings, onAnswer, onFailed);
+      client.startPut(partition, key, write, settings, onResponse, onFailed);
     });
   }
 
