@@ -109,8 +109,8 @@ function parseJson(body: Buffer): FaultOptions {
   }
 }
 
-function send(response: ServerResponse, status: number, answer: object): void {
-  const body = Buffer.from(`${JSON.stringify(answer)}\n`);
+function send(response: ServerResponse, status: number, result: object): void {
+  const body = Buffer.from(`${JSON.stringify(result)}\n`);
   response.writeHead(status, { 'content-type': 'application/json', 'content-length': body.length });
   response.end(body);
 }

@@ -126,8 +126,8 @@ function eventsOf({ suspect, tests }: Finding, events: readonly RequestEvent[]):
   const start = own.findIndex(({ faults }) => faults.includes(suspect.fault));
   if (start === -1) return [];
   const from = Math.max(0, start - BEFORE_COUNT_MAX);
-  const told = own.slice(from, start + AFTER_COUNT_MAX);
-  return told.map((event, index) => `${index + 1}. ${lineOf(event)}`);
+  const shown = own.slice(from, start + AFTER_COUNT_MAX);
+  return shown.map((event, index) => `${index + 1}. ${lineOf(event)}`);
 }
 
 const outcomes: Readonly<Partial<Record<string, string>>> = {

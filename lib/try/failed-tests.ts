@@ -139,11 +139,11 @@ function errorIn(lines: readonly string[]): string {
   if (!first.endsWith(':')) return first;
   // A message that ends with a colon continues with a diff, up to the stack trace.
   const end = rest.findIndex((line) => TRACE_LINE.test(line));
-  const told = rest
+  const shown = rest
     .slice(0, Math.max(end, 0))
     .filter((line) => !/^\s*(?:\+ actual - expected.*)?$/.test(line));
   const [name] = first.split(':', 1);
-  return told.length === 0 ? first : `${name}: ${told.join(' ').replace(/\s+/g, ' ').trim()}`;
+  return shown.length === 0 ? first : `${name}: ${told.join(' ').replace(/\s+/g, ' ').trim()}`;
 }
 
 function firstMatch(candidates: readonly RegExp[], line: string): string | undefined {

@@ -128,9 +128,9 @@ function linesOfInjected(
   const old = untested
     .map(({ name }) => name)
     .filter((name) => recorded.some(({ request }) => staleReadFaults[name]?.test(request)));
-  const told = met.map(({ name, count }) => `${name} (${formatCount(count)})`).join(', ');
+  const shown = met.map(({ name, count }) => `${name} (${formatCount(count)})`).join(', ');
   return [
-    ...(met.length > 0 ? [`Faults injected (number of requests): ${told}.`] : []),
+    ...(met.length > 0 ? [`Faults injected (number of requests): ${shown}.`] : []),
     ...(untested.length > 0
       ? [
           `Faults not tested, because they applied to no request: ${untested.map(({ name }) => name).join(', ')}.`,
