@@ -21,9 +21,9 @@ import { diskFullError } from '../store/store-errors.ts';
 import { readBootId } from '../system/boot-id.ts';
 import { openPrivateFile } from '../system/sync-files.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
-import { seedOf } from '../wal/commit-log.ts';
 import { blocksSuffix, logSuffixes, tableSuffixes } from '../wal/file-names.ts';
 import { drawSalt } from '../wal/log-file.ts';
+import { seedOf } from '../wal/write-ahead-log.ts';
 import type { CopiedNode } from './copy-manifest.ts';
 
 export class CopiedStore {

@@ -22,8 +22,8 @@ import { isRemoval } from '../../lib/core/store/layers.ts';
 import { ObjectBuffer } from '../../lib/core/store/object-buffer.ts';
 import { OrderedTables } from '../store/ordered-tables.ts';
 import { checkPages } from '../store/store-file.ts';
-import type { JournalRow } from '../wal/commit-log.ts';
-import { type JournalContent, replay } from '../wal/read-journal.ts';
+import { replay, type WalContent } from '../wal/wal-replay.ts';
+import type { WalRow } from '../wal/write-ahead-log.ts';
 
 /** The number of rows to read between checks of the abort signal. */
 const SLICE_COUNT = 4096;
@@ -73,7 +73,7 @@ interface MapContent {
 
 export interface StoreContent {
   /** A summary of the rows in the write-ahead log that are not in the sorted tables yet. */
-  readonly journal: Omit<JournalContent, 'lastNumber'> & { readonly lastSeq: number };
+  readonly journal: Omit<WalContent, 'lastNumber'> & { readonly lastSeq: number };
   readonly spaces: Readonly<Record<SpaceName, SpaceContent>>;
   /** The number of partitions that have records in the store. */
   readonly partitionCount: number;
@@ -103,7 +103,7 @@ export interface StoreContent {
 export async function readContent(
   database: Database.Database,
   writtenNumber: number,
-  journalRows: Iterable<JournalRow>,
+  journalRows: Iterable<WalRow>,
   signal: AbortSignal,
 ): Promise<StoreContent> {
   checkPages(database);

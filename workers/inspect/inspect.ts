@@ -50,8 +50,8 @@ import { copyStore, type StoreCopy } from '../store/store-copy.ts';
 import { DamagedFileError, isDamage } from '../store/store-errors.ts';
 import { checkHeader, hasCompanion, openStoreFile, type StoreMeta } from '../store/store-file.ts';
 import { readBootId } from '../system/boot-id.ts';
-import { CommitLog } from '../wal/commit-log.ts';
-import { readJournal } from '../wal/read-journal.ts';
+import { readWal } from '../wal/wal-replay.ts';
+import { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { readContent, type StoreContent } from './inspect-store.ts';
 
 /** The facts that a directory's file names and `cluster.json` provide, before any store is read. */
@@ -273,9 +273,9 @@ async function inspectStore(
     checkHeader(source);
     const { database, meta } = openStoreFile(copy.file, copy.copiedLog, readBootId());
     try {
-      const log = new CommitLog(copy.file, meta.clusterId, meta.nodeId);
+      const log = new WriteAheadLog(copy.file, meta.clusterId, meta.nodeId);
       const mark = copy.markOf(meta.incarnation);
-      const journal = readJournal(database, log, meta, mark, readBootId());
+      const journal = readWal(database, log, meta, mark, readBootId());
       const content = await readContent(database, meta.writtenNumber, journal, signal);
       const session = sessionOf(meta, content);
       const foreign = checkForeignFile(meta, survey, node);

@@ -19,9 +19,9 @@ import { assert } from '../../lib/core/base/assert.ts';
 import { quote } from '../../lib/core/errors.ts';
 import { OpenFiles } from '../system/lost-files.ts';
 import { openPrivateFile, syncDirectory } from '../system/sync-files.ts';
-import { syncFailure } from '../wal/commit-log.ts';
 import { blocksSuffix } from '../wal/file-names.ts';
 import { drawSalt } from '../wal/log-file.ts';
+import { syncFailure } from '../wal/write-ahead-log.ts';
 import { DamagedBlockError, diskFullError } from './store-errors.ts';
 
 /** The size of a page, and of a block unless one row is longer. */

@@ -7,7 +7,7 @@
  *   put → the record is in the current buffer, and in the row that is being put together there
  *   commit → the row is appended to the log file, and a sync begins if a request waits for it; if the
  *     old buffer is written out too slowly, slices of it go to a run here too
- *   sync ended → `LogSync` tells `CommitLog`, which tells this store, which calls `onDurable`: the
+ *   sync ended → `LogSync` tells `WriteAheadLog`, which tells this store, which calls `onDurable`: the
  *     messages that have waited for the commit leave
  *   buffer full → it becomes the old buffer, a new one opens, and the other log file goes on
  *   maintain → slices of the old buffer go to a run, and runs are merged
@@ -44,8 +44,8 @@ import {
 } from '../../lib/core/store/partition-store.ts';
 import { performance } from '../system/host-time.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
-import type { CommitLog } from '../wal/commit-log.ts';
 import { JournalBuffer } from '../wal/journal-buffer.ts';
+import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import type { NodeStore, NodeStoreOptions } from './node-store.ts';
 import type { OrderedTables } from './ordered-tables.ts';
 import { StoreBackup } from './store-backup.ts';
@@ -62,7 +62,7 @@ const PROBE_REST_MS = 200;
 interface StoreParts {
   readonly database: StoreDatabase;
   readonly session: StoreSession;
-  readonly log: CommitLog;
+  readonly log: WriteAheadLog;
   readonly tables: OrderedTables;
   /** The records that are in the journal and not in the tables yet. */
   readonly buffer: JournalBuffer;
@@ -80,7 +80,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
   private readonly waitsForSyncs: boolean;
   private readonly database: StoreDatabase;
   private readonly session: StoreSession;
-  private readonly log: CommitLog;
+  private readonly log: WriteAheadLog;
   private readonly tables: OrderedTables;
   private state: 'open' | 'failed' | 'closed' = 'open';
   private isReadOnly = false;
@@ -198,8 +198,8 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
     }
     // The records stay in the buffer, where reads find them. It is bounded, and so is the old one.
     const { bufferCountMax, bufferBytesMax } = options.limits;
-    const { count, journalBytes } = this.current;
-    const isFull = count >= bufferCountMax || journalBytes >= bufferBytesMax;
+    const { count, walBytes } = this.current;
+    const isFull = count >= bufferCountMax || walBytes >= bufferBytesMax;
     if (options.writesDirectly === true) this.writeDirectly();
     else if (isFull || this.writer.old !== null) this.makeRoom();
   }
@@ -328,8 +328,8 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
   /** Keeps memory bounded after a commit. */
   private makeRoom(): void {
     const { bufferCountMax, bufferBytesMax } = this.options.limits;
-    const { count, journalBytes } = this.current;
-    const used = Math.max(count / bufferCountMax, journalBytes / bufferBytesMax);
+    const { count, walBytes } = this.current;
+    const used = Math.max(count / bufferCountMax, walBytes / bufferBytesMax);
     this.writeOut(() => this.writer.keepUp(used));
     if (used < 1 || this.writer.old !== null) return;
     // Only logs whose records are durable in the tables can be used again.
@@ -444,7 +444,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
       getCount: this.getCount,
       bufferedCount: this.current.count + (old?.buffer.count ?? 0),
       bufferedBytes: this.current.bytes + (old?.buffer.bytes ?? 0),
-      journalBytes: this.current.journalBytes + (old?.buffer.journalBytes ?? 0),
+      journalBytes: this.current.walBytes + (old?.buffer.walBytes ?? 0),
       corruptCount: this.damagedCount + this.corruptCount,
       isReadOnly: this.isReadOnly,
     };

@@ -13,9 +13,9 @@ import {
   type OpenReport,
 } from '../../lib/core/store/opening.ts';
 import { performance } from '../system/host-time.ts';
-import { CommitLog } from '../wal/commit-log.ts';
 import { JournalBuffer } from '../wal/journal-buffer.ts';
-import { readJournal, replay } from '../wal/read-journal.ts';
+import { readWal, replay } from '../wal/wal-replay.ts';
+import { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import type { CopiedLog } from './copied-log.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import { JournaledStore } from './journaled-store.ts';
@@ -98,7 +98,7 @@ function openJournaled(
   mark: HighWaterMarkFile,
 ): NodeStore {
   const { database: connection, meta } = file;
-  const log = new CommitLog(
+  const log = new WriteAheadLog(
     options.path,
     options.clusterId,
     options.nodeId,
@@ -112,7 +112,7 @@ function openJournaled(
     const tables = new OrderedTables(connection);
     runs = tables.runs;
     const buffer = new JournalBuffer();
-    const rows = readJournal(connection, log, meta, session.mark, options.bootId);
+    const rows = readWal(connection, log, meta, session.mark, options.bootId);
     const { lastNumber, damagedCount } = replay(rows, meta.writtenNumber, buffer, () => {
       buffer.endRow();
       tellProgress();

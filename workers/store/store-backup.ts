@@ -18,8 +18,8 @@ import { messageOf, quote, RingletError } from '../../lib/core/errors.ts';
 import { inheritOwner } from '../system/file-owner.ts';
 import { setImmediate } from '../system/host-time.ts';
 import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts';
-import type { CommitLog } from '../wal/commit-log.ts';
 import { blocksSuffix, logSuffixes } from '../wal/file-names.ts';
+import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { BLOCK_BYTES, BlockFile } from './block-file.ts';
 import { removeCutLog } from './copied-log.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
@@ -32,7 +32,7 @@ import { MetaWriter, PAGE_SIZE, readMeta } from './store-file.ts';
 /** The part of the store that a backup uses. */
 interface BackupSource {
   readonly database: Database.Database;
-  readonly log: CommitLog;
+  readonly log: WriteAheadLog;
   readonly runs: RunTables;
 }
 

@@ -9,7 +9,7 @@ import { dirname } from 'node:path';
 import type Database from 'better-sqlite3';
 import { assert } from '../../lib/core/base/assert.ts';
 import { syncDirectory, syncFile } from '../system/sync-files.ts';
-import { syncFailure } from '../wal/commit-log.ts';
+import { syncFailure } from '../wal/write-ahead-log.ts';
 import { type CopiedLog, readLogName } from './copied-log.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
 import { untilRefused } from './store-errors.ts';

@@ -33,24 +33,25 @@ const firstTables = [
  * The first step migrates format 1 to format 2, and so on. Each step must also work if a part of it
  * was done before.
  */
-const steps: readonly ((database: Database.Database, journal: readonly LogRecord[]) => void)[] = [
-  // Long records get a table of their own. Those that are in an ordered table are moved when they
-  // are read.
-  (database) => database.exec(createLargeTableSql),
-  // The journal is in files of its own.
-  (database, journal) => {
-    // A new file has none, and the tables would prepare all their statements.
-    if (journal.length > 0) {
-      const tables = new OrderedTables(database);
-      for (const record of journal) tables.write(record);
-    }
-    database.exec('DROP TABLE journal');
-  },
-  // Full buffers become runs.
-  (database) => database.exec(createRunTablesSql),
-  // The blocks of new runs are in a file of their own. Those of older runs stay where they are.
-  (database) => database.exec(createListTableSql),
-];
+const steps: readonly ((database: Database.Database, walRecords: readonly LogRecord[]) => void)[] =
+  [
+    // Long records get a table of their own. Those that are in an ordered table are moved when they
+    // are read.
+    (database) => database.exec(createLargeTableSql),
+    // The journal is in files of its own.
+    (database, walRecords) => {
+      // A new file has none, and the tables would prepare all their statements.
+      if (walRecords.length > 0) {
+        const tables = new OrderedTables(database);
+        for (const record of walRecords) tables.write(record);
+      }
+      database.exec('DROP TABLE journal');
+    },
+    // Full buffers become runs.
+    (database) => database.exec(createRunTablesSql),
+    // The blocks of new runs are in a file of their own. Those of older runs stay where they are.
+    (database) => database.exec(createListTableSql),
+  ];
 
 /**
  * The present format. It is stored in SQLite's `user_version`. A file of a newer format is refused.
@@ -68,15 +69,15 @@ export function createTables(database: Database.Database, version = STORE_FORMAT
  * Takes all steps that a file still lacks. The caller must have begun a transaction, so that either
  * all of them take effect or none.
  *
- * @param journal What an old journal holds, in the order of places and keys.
+ * @param walRecords What an old journal holds, in the order of places and keys.
  */
 export function migrate(
   database: Database.Database,
-  journal: readonly LogRecord[] = [],
+  walRecords: readonly LogRecord[] = [],
   target = STORE_FORMAT_VERSION,
 ): void {
   for (let version = formatOf(database); version < target; version++) {
-    steps[version - 1]!(database, journal);
+    steps[version - 1]!(database, walRecords);
     database.pragma(`user_version = ${version + 1}`);
   }
 }

@@ -19,10 +19,10 @@ import {
   type OpenReport,
 } from '../../lib/core/store/opening.ts';
 import { syncDirectory } from '../system/sync-files.ts';
-import type { CommitLog } from '../wal/commit-log.ts';
 import { JournalBuffer } from '../wal/journal-buffer.ts';
 import { OldBuffer } from '../wal/old-buffer.ts';
-import { hasOldJournal } from '../wal/read-journal.ts';
+import { hasLegacyWal } from '../wal/wal-replay.ts';
+import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import type { StoreDatabase } from './store-database.ts';
@@ -34,7 +34,7 @@ export class StoreSession {
   meta: StoreMeta;
   private readonly options: NodeStoreOptions;
   private readonly database: StoreDatabase;
-  private readonly log: CommitLog;
+  private readonly log: WriteAheadLog;
   private readonly markFile: HighWaterMarkFile;
   private readonly metaWriter: MetaWriter;
   /** The incarnation of the last session until this one can write. */
@@ -49,7 +49,7 @@ export class StoreSession {
   constructor(
     options: NodeStoreOptions,
     database: StoreDatabase,
-    log: CommitLog,
+    log: WriteAheadLog,
     meta: StoreMeta,
     markFile: HighWaterMarkFile,
   ) {
@@ -148,12 +148,12 @@ export class StoreSession {
       this.syncMark(commitNumber);
       return buffer;
     }
-    const isOld = hasOldJournal(connection);
-    const journal = isOld ? new OldBuffer(buffer, 0).all() : [];
+    const isOld = hasLegacyWal(connection);
+    const walRecords = isOld ? new OldBuffer(buffer, 0).all() : [];
     const meta = isOld ? { ...this.meta, writtenNumber: commitNumber } : this.meta;
     this.markFile.announce(meta.incarnation, this.incarnationInFile);
     this.database.syncedTransaction(() => {
-      migrate(connection, journal);
+      migrate(connection, walRecords);
       this.metaWriter.write(meta);
     });
     this.meta = meta;

@@ -10,10 +10,10 @@
  * 2. `settledNumber` is never ahead of what is durable in the tables.
  */
 import { isRemoval } from '../../lib/core/store/layers.ts';
-import type { CommitLog } from '../wal/commit-log.ts';
 import type { JournalBuffer } from '../wal/journal-buffer.ts';
 import type { LogRecord } from '../wal/log-file.ts';
 import { OldBuffer, SLICE_BYTES_MAX } from '../wal/old-buffer.ts';
+import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { BlockMoves } from './block-moves.ts';
 import { RunMerges } from './compaction-scheduler.ts';
 import type { NodeStoreOptions } from './node-store.ts';
@@ -73,7 +73,7 @@ const BUSY_MAX = 40;
 
 /** The parts of a store that the writer uses. */
 interface WriterParts {
-  readonly log: CommitLog;
+  readonly log: WriteAheadLog;
   readonly database: StoreDatabase;
   readonly tables: OrderedTables;
   readonly session: StoreSession;
@@ -104,7 +104,7 @@ export class TableWriter {
   private seenUseCount = 0;
   /** The part of the present buffer that was in use when writing could begin; `null` before. */
   private usedAtStart: number | null = null;
-  private readonly log: CommitLog;
+  private readonly log: WriteAheadLog;
   private readonly database: StoreDatabase;
   private readonly tables: OrderedTables;
   private readonly session: StoreSession;

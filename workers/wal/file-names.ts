@@ -1,6 +1,6 @@
 /** The names of a store's files. Each has the name of the store and one of these ends. */
 
-/** The journal: see `commit-log.ts`. */
+/** The journal: see `write-ahead-log.ts`. */
 export const logSuffixes = ['-log0', '-log1'] as const;
 
 /** The blocks of runs: see `workers/store/block-file.ts`. */

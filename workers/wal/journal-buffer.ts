@@ -56,7 +56,7 @@ export class JournalBuffer implements Layer {
   /** Bytes of the keys and records held. */
   bytes = 0;
   /** Bytes of all rows that have ended. */
-  journalBytes = 0;
+  walBytes = 0;
 
   private readonly blockBytesMax: number;
   private readonly blocks: (Uint8Array | null)[] = [];
@@ -220,7 +220,7 @@ export class JournalBuffer implements Layer {
     const row = this.block.subarray(this.rowStart, this.rowEnd);
     this.rowStart = this.rowEnd;
     this.rowEnd += ROW_HEAD_BYTES;
-    this.journalBytes += row.length;
+    this.walBytes += row.length;
     return row;
   }
 

@@ -11,9 +11,9 @@ import type {
   StoredRecord,
 } from '../../../lib/core/store/partition-store.ts';
 import type { NodeStoreOptions } from '../../../workers/store/open-store.ts';
-import { seedOf } from '../../../workers/wal/commit-log.ts';
 import { blocksSuffix, contentSuffixes, logSuffixes } from '../../../workers/wal/file-names.ts';
 import { LogFile } from '../../../workers/wal/log-file.ts';
+import { seedOf } from '../../../workers/wal/write-ahead-log.ts';
 import { smallLimits } from './small-limits.ts';
 
 export const clusterId = 'c'.repeat(32);

@@ -15,7 +15,7 @@ const versionVector = 'lib/core/clock/version-vector.ts';
 const turn = 'lib/core/runtime/turn.ts';
 const opening = 'lib/core/store/opening.ts';
 const disk = 'lib/sim/disk/disk.ts';
-const commitLog = 'workers/wal/commit-log.ts';
+const writeAheadLog = 'workers/wal/write-ahead-log.ts';
 const fsyncScheduler = 'workers/wal/fsync-scheduler.ts';
 const tableWriter = 'workers/store/table-writer.ts';
 
@@ -384,7 +384,7 @@ export const storeMutants: readonly Mutant[] = [
         replace: 'return row.salt === before.salt && row.commitNumber > before.commitNumber;',
         by: 'return row.commitNumber !== before.commitNumber;',
       },
-      { file: commitLog, replace: 'if (row.commitNumber <= lastNumber) continue;', by: '' },
+      { file: writeAheadLog, replace: 'if (row.commitNumber <= lastNumber) continue;', by: '' },
     ],
     powerCuts: 'full',
     seedCountMax: 10,
@@ -395,7 +395,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['power-cut'],
     changes: [
       {
-        file: commitLog,
+        file: writeAheadLog,
         replace: 'this.isHeldForBackup || other.lastNumber > settledNumber',
         by: 'this.isHeldForBackup',
       },

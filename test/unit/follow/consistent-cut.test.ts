@@ -10,7 +10,7 @@ import { CopiedStore } from '../../../workers/follow/copied-store.ts';
 import { LogAppender } from '../../../workers/follow/log-appender.ts';
 import { LogTail, type TailPosition } from '../../../workers/follow/log-tail.ts';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
-import { CommitLog, seedOf } from '../../../workers/wal/commit-log.ts';
+import { seedOf, WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
 const start: TailPosition = { commitNumber: 0, incarnation: 1, row: null };
@@ -20,7 +20,7 @@ function openJournal(t: ExecutionContext) {
   const folder = quickFolder(t);
   const files = { storePath: path.join(folder, 'source'), markPath: path.join(folder, 'mark') };
   fs.writeFileSync(files.storePath, '');
-  const log = new CommitLog(files.storePath, 'c', 'a');
+  const log = new WriteAheadLog(files.storePath, 'c', 'a');
   const mark = new HighWaterMarkFile(files.markPath);
   log.begin(false);
   t.teardown(() => [log, mark].forEach((file) => void file.close()));

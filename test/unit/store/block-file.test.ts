@@ -8,8 +8,8 @@ import { BlockList } from '../../../workers/store/block-list.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { copyStore } from '../../../workers/store/store-copy.ts';
 import { copyChangingFile } from '../../../workers/system/copy-file.ts';
-import { CommitLog } from '../../../workers/wal/commit-log.ts';
 import { ThreadSyncs } from '../../../workers/wal/fsync-scheduler.ts';
+import { WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
 import { churn, createRunFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
 import { p0, putAndCommit, randomBytes, textAt } from '../../helpers/store/filled-store.ts';
 import {
@@ -307,16 +307,16 @@ test.serial('pages are freed although the disk has no room for another one', (t)
 test.serial('pages that are kept for a follower count towards its limit', (t) => {
   const { file, open, blockBytes } = createRunFile(t);
   const store = open();
-  const { isFileCopied } = CommitLog.prototype;
+  const { isFileCopied } = WriteAheadLog.prototype;
   let keptBytes = 0;
-  CommitLog.prototype.isFileCopied = (bytes) => {
+  WriteAheadLog.prototype.isFileCopied = (bytes) => {
     keptBytes = bytes;
     return true;
   };
   try {
     churn(store, 6 * ROUND_COMMITS);
   } finally {
-    CommitLog.prototype.isFileCopied = isFileCopied;
+    WriteAheadLog.prototype.isFileCopied = isFileCopied;
   }
   const walBytes = fs.statSync(`${file}-wal`).size;
   t.true(keptBytes > walBytes + blockBytes() / 2, `${[keptBytes, walBytes, blockBytes()]}`);

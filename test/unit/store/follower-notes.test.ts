@@ -7,7 +7,6 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { readLogName } from '../../../workers/store/copied-log.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
-import { CommitLog } from '../../../workers/wal/commit-log.ts';
 import { logSuffixes } from '../../../workers/wal/file-names.ts';
 import {
   COPYING_MS_MAX,
@@ -15,6 +14,7 @@ import {
   NOTE_MS_MAX,
 } from '../../../workers/wal/follower-notes.ts';
 import { ROW_HEAD_BYTES } from '../../../workers/wal/log-file.ts';
+import { WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
 import { putAndCommit, textAt } from '../../helpers/store/filled-store.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 import { storeOptions } from '../../helpers/store/store-fixture.ts';
@@ -37,7 +37,7 @@ function prepareStore(t: ExecutionContext) {
     fs.utimesSync(notePath, time, time);
   };
   const rows = () =>
-    [...new CommitLog(file, options.clusterId, 'a').read(0, Number.POSITIVE_INFINITY)].map(
+    [...new WriteAheadLog(file, options.clusterId, 'a').read(0, Number.POSITIVE_INFINITY)].map(
       (row) => row.commitNumber,
     );
   const hasLogs = () => logSuffixes.some((suffix) => fs.existsSync(file + suffix));
@@ -89,7 +89,7 @@ test('a replication slot retains nothing if it has expired, or if its next rows 
 test('a log that is retained for a follower is reset once it has grown too long', (t) => {
   const { file, markPath, leaveNote } = prepareStore(t);
   leaveNote(0);
-  const log = Object.assign(new CommitLog(file, 'c', 'a'), { markPath, keptBytesMax: 1000 });
+  const log = Object.assign(new WriteAheadLog(file, 'c', 'a'), { markPath, keptBytesMax: 1000 });
   log.begin(false);
   let endMax = 0;
   for (let count = 0; count < 100; count++) {

@@ -7,8 +7,8 @@ import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { checkSqliteVersion } from '../../../workers/store/store-file.ts';
 import { STORE_FORMAT_VERSION } from '../../../workers/store/store-format.ts';
-import { seedOf } from '../../../workers/wal/commit-log.ts';
 import { LogFile } from '../../../workers/wal/log-file.ts';
+import { seedOf } from '../../../workers/wal/write-ahead-log.ts';
 import {
   createFile,
   fill,

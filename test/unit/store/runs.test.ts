@@ -13,9 +13,9 @@ import { KeyFilter } from '../../../workers/store/key-filter.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { OrderedTables } from '../../../workers/store/ordered-tables.ts';
 import { openStoreFile } from '../../../workers/store/store-file.ts';
-import { CommitLog } from '../../../workers/wal/commit-log.ts';
 import { ThreadSyncs } from '../../../workers/wal/fsync-scheduler.ts';
-import { readJournal } from '../../../workers/wal/read-journal.ts';
+import { readWal } from '../../../workers/wal/wal-replay.ts';
+import { WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
 import { WAIT_MS_MAX } from '../../helpers/runner/ask-until.ts';
 import { smallLimits } from '../../helpers/store/small-limits.ts';
 import {
@@ -207,8 +207,8 @@ test('long records that a buffer replaces do not count as damaged while it is wr
 /** What `ringlet inspect` says of the files that a killed process has left. */
 async function inspect(file: string) {
   const { database, meta } = openStoreFile(file, null, '');
-  const log = new CommitLog(file, meta.clusterId, meta.nodeId);
-  const journal = readJournal(database, log, meta, null, bootId);
+  const log = new WriteAheadLog(file, meta.clusterId, meta.nodeId);
+  const journal = readWal(database, log, meta, null, bootId);
   const { signal } = new AbortController();
   const { spaces } = await readContent(database, meta.writtenNumber, journal, signal);
   const isHalf = [...new OrderedTables(database).rows('notes')].some(

@@ -6,6 +6,7 @@
  * `workers/wal/log-file.ts`. When such a file is opened its records go to the ordered tables,
  * and the table is dropped.
  */
+
 import { crc32 } from 'node:zlib';
 import type Database from 'better-sqlite3';
 import type { RecordKey } from '../../lib/core/base/address.ts';
@@ -15,8 +16,8 @@ import {
   knownDurableNumber,
   type SessionMeta,
 } from '../../lib/core/store/opening.ts';
-import type { CommitLog, JournalRow } from './commit-log.ts';
 import { readRecords } from './log-file.ts';
+import type { WalRow, WriteAheadLog } from './write-ahead-log.ts';
 
 const CHECKSUM_SIZE = 4;
 
@@ -24,7 +25,7 @@ const CHECKSUM_SIZE = 4;
 const LISTED_COUNT_MAX = 20;
 
 /** The content of a journal. */
-export interface JournalContent {
+export interface WalContent {
   readonly rowCount: number;
   readonly bytes: number;
   /** The number of the last commit. */
@@ -42,11 +43,11 @@ export interface JournalContent {
  * @param onRow Called after each row.
  */
 export function replay(
-  rows: Iterable<JournalRow>,
+  rows: Iterable<WalRow>,
   writtenNumber: number,
   buffer: { put(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array): void },
   onRow: () => void = () => {},
-): JournalContent {
+): WalContent {
   const damaged: number[] = [];
   let [rowCount, bytes, lastNumber, damagedCount] = [0, 0, writtenNumber, 0];
   for (const row of rows) {
@@ -71,23 +72,23 @@ export function replay(
 }
 
 /** True for a file whose journal is a table: up to format 2, which SQLite's `user_version` tells. */
-export function hasOldJournal(database: Database.Database): boolean {
+export function hasLegacyWal(database: Database.Database): boolean {
   return (database.pragma('user_version', { simple: true }) as number) < 3;
 }
 
 /** @param bootId The present boot of the machine. */
-export function readJournal(
+export function readWal(
   database: Database.Database,
-  log: CommitLog,
+  log: WriteAheadLog,
   meta: SessionMeta & { readonly writtenNumber: number },
   mark: HighWaterMark | null,
   bootId: string,
-): Generator<JournalRow> {
-  if (hasOldJournal(database)) return readOldJournal(database, meta.writtenNumber);
+): Generator<WalRow> {
+  if (hasLegacyWal(database)) return readLegacyWal(database, meta.writtenNumber);
   return log.read(meta.writtenNumber, knownDurableNumber(meta, mark, bootId));
 }
 
-function* readOldJournal(database: Database.Database, after: number): Generator<JournalRow> {
+function* readLegacyWal(database: Database.Database, after: number): Generator<WalRow> {
   // One at a time, because a connection does nothing else while a statement has rows left.
   const next = database
     .prepare<[number], [number, unknown]>(

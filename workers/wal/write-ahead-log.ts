@@ -32,7 +32,7 @@ const LOOK_MS = 100;
 const KEPT_BYTES_MAX = 256 * 1024 * 1024;
 
 /** A commit, as it is read from a journal. */
-export interface JournalRow {
+export interface WalRow {
   readonly commitNumber: number;
   readonly bytes: number;
   /** `null` if the row is damaged. */
@@ -44,7 +44,7 @@ export function seedOf(clusterId: string, nodeId: string): number {
   return crc32(JSON.stringify([clusterId, nodeId]));
 }
 
-export class CommitLog implements LogSyncListener {
+export class WriteAheadLog implements LogSyncListener {
   /** The last commit. */
   commitNumber = 0;
   /** The last commit that is synced. */
@@ -112,7 +112,7 @@ export class CommitLog implements LogSyncListener {
    * @param syncedNumber The last commit that is known to have been synced. More may be known from the
    * rows themselves.
    */
-  *read(after: number, syncedNumber: number): Generator<JournalRow> {
+  *read(after: number, syncedNumber: number): Generator<WalRow> {
     const contents = this.files
       .map((file) => ({ file, ...file.read() }))
       .filter(({ rows }) => rows.length > 0)

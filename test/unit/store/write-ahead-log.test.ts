@@ -6,14 +6,14 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
-import { CommitLog } from '../../../workers/wal/commit-log.ts';
 import { logSuffixes } from '../../../workers/wal/file-names.ts';
 import { JournalBuffer } from '../../../workers/wal/journal-buffer.ts';
+import { WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
 import { bytesOf, flipByte, keyOf, temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const { POSITIVE_INFINITY: all } = Number;
 
-function createLog(t: ExecutionContext): { store: string; log: CommitLog } {
+function createLog(t: ExecutionContext): { store: string; log: WriteAheadLog } {
   const store = path.join(temporaryFolder(t), 'a.db');
   const log = openLog(store);
   log.begin(false);
@@ -21,12 +21,12 @@ function createLog(t: ExecutionContext): { store: string; log: CommitLog } {
   return { store, log };
 }
 
-function openLog(store: string): CommitLog {
-  return new CommitLog(store, 'cluster', 'a');
+function openLog(store: string): WriteAheadLog {
+  return new WriteAheadLog(store, 'cluster', 'a');
 }
 
 /** Appends commits, each longer than the one before. @returns where each ends in its file */
-function append(log: CommitLog, count: number): number[] {
+function append(log: WriteAheadLog, count: number): number[] {
   const buffer = new JournalBuffer();
   return Array.from({ length: count }, () => {
     const commitNumber = log.commitNumber + 1;
@@ -170,5 +170,5 @@ test('a log that is kept for a backup grows to its limit and no further', (t) =>
 test('the log of another store is not read', (t) => {
   const { store, log } = createLog(t);
   append(log, 3);
-  t.deepEqual([...new CommitLog(store, 'cluster', 'b').read(0, all)], []);
+  t.deepEqual([...new WriteAheadLog(store, 'cluster', 'b').read(0, all)], []);
 });
