@@ -187,7 +187,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
       if (!this.waitsForSyncs) {
         // The commit counts as durable. If it is missing when the store is opened again, the mark tells.
         this.session.writeMark(log.commitNumber);
-        log.lookAtFiles();
+        log.checkFilesPeriodically();
       } else if (this.isUrgent) {
         // The sync ends with `onSynced`. Messages that rest on the commit wait for it.
         log.requestFsync();
@@ -337,7 +337,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
     this.retireBuffer();
     // The old buffer may go to the tables once its rows are synced.
     this.log.requestFsync();
-    this.changeFiles();
+    this.rotateLog();
   }
 
   private retireBuffer(): void {
@@ -345,10 +345,10 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
     this.current = new JournalBuffer();
   }
 
-  private changeFiles(): void {
+  private rotateLog(): void {
     // Where there is no space for another file, the present one goes on.
     this.attempt('write to', () =>
-      untilRefused(() => this.log.changeFiles(this.writer.settledNumber)),
+      untilRefused(() => this.log.rotate(this.writer.checkpointedNumber)),
     );
   }
 
@@ -356,7 +356,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
     // Later syncs are of the other file alone.
     this.requestFsync();
     this.writeOutAll();
-    this.changeFiles();
+    this.rotateLog();
   }
 
   private writeOutAll(): void {
@@ -392,7 +392,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
       this.session.writeMark(this.log.commitNumber);
     } else {
       this.writer.begin();
-      untilRefused(() => this.log.leaveKeptFile(this.writer.settledNumber));
+      untilRefused(() => this.log.rotateRetainedFile(this.writer.checkpointedNumber));
     }
   }
 

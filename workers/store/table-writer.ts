@@ -7,7 +7,7 @@
  * 1. The buffer's rows in the log files are synced before the first of its records is written, unless
  *    one transaction writes them all. Otherwise a loss of power could leave a part of a commit in the
  *    tables and nothing of the rest.
- * 2. `settledNumber` is never ahead of what is durable in the tables.
+ * 2. `checkpointedNumber` is never ahead of what is durable in the tables.
  */
 import { isRemoval } from '../../lib/core/store/layers.ts';
 import type { JournalBuffer } from '../wal/journal-buffer.ts';
@@ -87,7 +87,7 @@ export class TableWriter {
   /** False if {@link work} has nothing to do, but for records that reads find misplaced. */
   hasWork = true;
   /** The last commit that is durable in the tables. Log files with no later ones can be used again. */
-  settledNumber = 0;
+  checkpointedNumber = 0;
   /** The disk has refused a write, and nothing of it was done. */
   isRefused = false;
   /** The last checkpoint did not copy all: the disk was full, or a backup or a follower reads an earlier state. */
@@ -125,7 +125,7 @@ export class TableWriter {
 
   /** Call this when the file takes writes. */
   begin(): void {
-    this.settledNumber = this.session.meta.writtenNumber;
+    this.checkpointedNumber = this.session.meta.writtenNumber;
     this.tables.begin();
     this.merges.plan(true);
     // Otherwise a short session would write behind the free pages that the last one has left.
@@ -159,8 +159,8 @@ export class TableWriter {
   }
 
   /** Everything that was written is durable. */
-  private get isSettled(): boolean {
-    return this.settledNumber === this.session.meta.writtenNumber;
+  private get isCheckpointed(): boolean {
+    return this.checkpointedNumber === this.session.meta.writtenNumber;
   }
 
   /**
@@ -225,10 +225,10 @@ export class TableWriter {
   }
 
   private findWork(): boolean {
-    const { old, isSettled, merges, tables } = this;
+    const { old, isCheckpointed, merges, tables } = this;
     const isMergeDue = (merges.due ?? merges.late ?? merges.halving) !== undefined;
     const isTidying = tables.hasMisplaced || this.isShrinkDue;
-    return old !== null || !isSettled || isMergeDue || isTidying;
+    return old !== null || !isCheckpointed || isMergeDue || isTidying;
   }
 
   /** A checkpoint would free pages of the file of blocks. */
@@ -263,7 +263,7 @@ export class TableWriter {
       if (this.old.sortNext()) return;
       if (this.run === null) this.writeSlice(this.old, recordCountMax);
       else if (this.mayWriteRun(recordCountMax)) this.writeSlice(this.old, RUN_SLICE_COUNT);
-    } else if (!this.isSettled || this.isReleaseDue) this.checkpoint(0);
+    } else if (!this.isCheckpointed || this.isReleaseDue) this.checkpoint(0);
     else if (late !== undefined) {
       if (this.mayWriteRun(recordCountMax)) this.stepMerge(late);
     } else if (this.tables.hasMisplaced) {
@@ -345,7 +345,7 @@ export class TableWriter {
     if (isLast && run !== null) {
       this.run = null;
       // The first run has created the file of blocks.
-      this.log.noteFiles();
+      this.log.trackFiles();
       this.merges.plan();
     }
     return records.length;
@@ -380,7 +380,7 @@ export class TableWriter {
 
   /** Makes durable what the tables have. */
   settle(): void {
-    if (!this.isSettled) this.checkpoint(0);
+    if (!this.isCheckpointed) this.checkpoint(0);
   }
 
   /** While the log is held, no page of the file of blocks is freed either. */
@@ -391,7 +391,7 @@ export class TableWriter {
   private checkpoint(pageCountMin: number): void {
     this.isRefused = !untilRefused(() => {
       if (!this.database.checkpoint(pageCountMin, this.isFileCopied)) return;
-      this.settledNumber = this.session.meta.writtenNumber;
+      this.checkpointedNumber = this.session.meta.writtenNumber;
       if (this.database.isCopied) this.tables.runs.space.release();
       this.isHeldUp = !this.database.isCopied;
     }, this.database.connection.name);

@@ -36,14 +36,18 @@ export interface FollowerWishes {
 
 export const NO_WISHES: FollowerWishes = { commitNumbers: [], isCopying: false };
 
-/** @param keptBytes The size of the log that would be kept. Without room for more, no wish counts. */
-export function readWishes(markPath: string, nodeId: string, keptBytes: number): FollowerWishes {
+/** @param retainedBytes The size of the log that would be kept. Without room for more, no wish counts. */
+export function readWishes(
+  markPath: string,
+  nodeId: string,
+  retainedBytes: number,
+): FollowerWishes {
   const folder = path.dirname(markPath);
   try {
     const names = fs.readdirSync(folder).filter((name) => name.startsWith(NOTE_PREFIX));
     if (names.length === 0) return NO_WISHES;
     const { bavail, bsize } = fs.statfsSync(folder);
-    if (bavail * bsize < ROOM_FACTOR * keptBytes) return NO_WISHES;
+    if (bavail * bsize < ROOM_FACTOR * retainedBytes) return NO_WISHES;
     const wishes = names.map((name) => readNote(path.join(folder, name), nodeId));
     return {
       commitNumbers: wishes.flatMap(({ commitNumbers }) => commitNumbers),

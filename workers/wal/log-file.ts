@@ -160,7 +160,7 @@ export class LogFile {
   }
 
   /** True if the open file has no name any more: it was deleted or replaced. */
-  get isGone(): boolean {
+  get isUnlinked(): boolean {
     return fs.fstatSync(this.descriptor).nlink === 0;
   }
 
@@ -211,7 +211,7 @@ export class LogFile {
   }
 
   /** Forgets all rows. @param numbers Of the last commit, which is in another file or in the tables. */
-  begin(numbers: RowNumbers): void {
+  reset(numbers: RowNumbers): void {
     this.salt = drawSalt();
     this.firstNumber = numbers.commitNumber;
     this.end = 0;

@@ -6,7 +6,7 @@
  * 1. A commit is one row of the current file. Rows have successive numbers.
  * 2. A file is begun anew only when all its rows are in the ordered tables, and durable there.
  * 3. Rows that a session does not accept when it begins are cut off before it writes any.
- * 4. Rows that a follower has yet to read stay, up to {@link KEPT_BYTES_MAX} in the current file.
+ * 4. Rows that a follower has yet to read stay, up to {@link RETAINED_BYTES_MAX} in the current file.
  * 5. A log has one sync at a time. A commit counts as synced only by a sync that began after it.
  * 6. Each sync that was asked for begins once, and ends once. One that failed is never tried again:
  *    the system may have dropped what it could not write.
@@ -23,13 +23,13 @@ import { copyRows, LogFile, type LogRecord, ROW_HEAD_BYTES, readRecords } from '
 import { LogSync, type LogSyncListener } from './wal-syncer.ts';
 
 /** Room that a session must find on the disk before it takes writes. */
-const ROOM_BYTES = 64 * 1024;
+const RESERVED_BYTES = 64 * 1024;
 
 /** Between two looks whether the files still have their names. A look takes longer than a commit. */
-const LOOK_MS = 100;
+const FILE_CHECK_INTERVAL_MS = 100;
 
 /** How long a file may get that is kept for a backup or a follower. A cluster that opens the copy has all of it in memory. */
-const KEPT_BYTES_MAX = 256 * 1024 * 1024;
+const RETAINED_BYTES_MAX = 256 * 1024 * 1024;
 
 /** A commit, as it is read from a journal. */
 export interface WalRow {
@@ -51,10 +51,10 @@ export class WriteAheadLog implements LogSyncListener {
   syncedNumber = 0;
   /** The last commit that a sync was asked for. */
   private requestedNumber = 0;
-  /** While true, no file is begun anew. Becomes false if the files grow beyond {@link keptBytesMax}. */
+  /** While true, no file is begun anew. Becomes false if the files grow beyond {@link retainedBytesMax}. */
   isHeldForBackup = false;
   /** How long a file may get that is kept. */
-  keptBytesMax = KEPT_BYTES_MAX;
+  retainedBytesMax = RETAINED_BYTES_MAX;
   /** The store's high-water mark, beside which followers leave their notes; `null`: none counts. */
   markPath: string | null = null;
   private readonly storePath: string;
@@ -64,7 +64,7 @@ export class WriteAheadLog implements LogSyncListener {
   private readonly background: LogSync;
   /** All files of the store, as they were when they were last noted. */
   private openFiles: OpenFiles | null = null;
-  private lookMs = 0;
+  private nextFileCheckMs = 0;
 
   /** Told how syncs end. */
   listener: LogSyncListener = { onSynced: () => {}, onFailed: () => {} };
@@ -89,8 +89,8 @@ export class WriteAheadLog implements LogSyncListener {
   onSynced(commitNumber: number): void {
     try {
       // Programs that delete a folder delete this file too. The others are looked at less often.
-      if (this.current.isGone) this.checkFiles();
-      this.lookAtFiles();
+      if (this.current.isUnlinked) this.checkFiles();
+      this.checkFilesPeriodically();
     } catch (error) {
       this.listener.onFailed(error);
       return;
@@ -150,13 +150,13 @@ export class WriteAheadLog implements LogSyncListener {
     // Records that are served must be durable, also if there is no room for more.
     for (const file of kept) fs.fdatasyncSync(file.descriptor);
     this.syncedNumber = this.commitNumber;
-    if (this.current.end === 0) this.beginFile(this.current);
-    this.current.reserve(ROOM_BYTES);
-    this.noteFiles();
+    if (this.current.end === 0) this.resetFile(this.current);
+    this.current.reserve(RESERVED_BYTES);
+    this.trackFiles();
   }
 
   /** Has {@link checkFiles} look at all files that the store has now. @throws as that */
-  noteFiles(): void {
+  trackFiles(): void {
     this.checkFiles();
     this.openFiles = new OpenFiles(contentSuffixes.map((suffix) => this.storePath + suffix));
   }
@@ -194,10 +194,10 @@ export class WriteAheadLog implements LogSyncListener {
   }
 
   /** {@link checkFiles}, if that was not done lately. */
-  lookAtFiles(): void {
+  checkFilesPeriodically(): void {
     const nowMs = performance.now();
-    if (nowMs < this.lookMs) return;
-    this.lookMs = nowMs + LOOK_MS;
+    if (nowMs < this.nextFileCheckMs) return;
+    this.nextFileCheckMs = nowMs + FILE_CHECK_INTERVAL_MS;
     this.checkFiles();
   }
 
@@ -209,21 +209,22 @@ export class WriteAheadLog implements LogSyncListener {
   /**
    * Goes on in the other file, unless that has rows that are still needed.
    *
-   * @param settledNumber The last commit that is durable in the ordered tables.
+   * @param checkpointedNumber The last commit that is durable in the ordered tables.
    */
-  changeFiles(settledNumber: number): void {
+  rotate(checkpointedNumber: number): void {
     const other = this.files[this.current === this.files[0] ? 1 : 0];
-    if (this.current.end > this.keptBytesMax) this.isHeldForBackup = false;
-    if (this.isHeldForBackup || other.lastNumber > settledNumber) return;
+    if (this.current.end > this.retainedBytesMax) this.isHeldForBackup = false;
+    if (this.isHeldForBackup || other.lastNumber > checkpointedNumber) return;
     if (other.lastNumber > this.followedNumber()) return;
-    this.beginFile(other);
+    this.resetFile(other);
     this.current = other;
   }
 
   /** Leaves a file that the last session has kept for a follower. Otherwise it would grow with each session. */
-  leaveKeptFile(settledNumber: number): void {
-    const isSettled = settledNumber === this.commitNumber && this.current.end > ROW_HEAD_BYTES;
-    if (isSettled) this.changeFiles(settledNumber);
+  rotateRetainedFile(checkpointedNumber: number): void {
+    const isCheckpointed =
+      checkpointedNumber === this.commitNumber && this.current.end > ROW_HEAD_BYTES;
+    if (isCheckpointed) this.rotate(checkpointedNumber);
   }
 
   /** The last commit that all followers have. One whose next rows are gone already does not count. */
@@ -235,18 +236,18 @@ export class WriteAheadLog implements LogSyncListener {
     return Math.min(...commitNumbers.filter((number) => number >= firstNumber));
   }
 
-  /** True while a follower copies the store's file. @param keptBytes What the store cannot free meanwhile. */
-  isFileCopied(keptBytes: number): boolean {
-    return this.wishes(keptBytes).isCopying;
+  /** True while a follower copies the store's file. @param retainedBytes What the store cannot free meanwhile. */
+  isFileCopied(retainedBytes: number): boolean {
+    return this.wishes(retainedBytes).isCopying;
   }
 
-  private wishes(keptBytes: number): FollowerWishes {
-    if (this.markPath === null || keptBytes > this.keptBytesMax) return NO_WISHES;
-    return readWishes(this.markPath, this.nodeId, keptBytes);
+  private wishes(retainedBytes: number): FollowerWishes {
+    if (this.markPath === null || retainedBytes > this.retainedBytesMax) return NO_WISHES;
+    return readWishes(this.markPath, this.nodeId, retainedBytes);
   }
 
-  private beginFile(file: LogFile): void {
-    file.begin({ commitNumber: this.commitNumber, syncedNumber: this.syncedNumber });
+  private resetFile(file: LogFile): void {
+    file.reset({ commitNumber: this.commitNumber, syncedNumber: this.syncedNumber });
   }
 
   /**

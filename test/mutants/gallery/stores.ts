@@ -396,10 +396,10 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: writeAheadLog,
-        replace: 'this.isHeldForBackup || other.lastNumber > settledNumber',
+        replace: 'this.isHeldForBackup || other.lastNumber > checkpointedNumber',
         by: 'this.isHeldForBackup',
       },
-      { file: tableWriter, replace: 'if (!this.isSettled) this.checkpoint(0);', by: '' },
+      { file: tableWriter, replace: 'if (!this.isCheckpointed) this.checkpoint(0);', by: '' },
     ],
     powerCuts: 'full',
     seedCountMax: 10,

@@ -40,7 +40,7 @@ function openJournal(t: ExecutionContext) {
     return readToConsistentCut([followed]).status === 'found' ? followed.tail.position : null;
   };
   commit();
-  return { files, log, commit, follow, readFrom, change: () => log.changeFiles(log.commitNumber) };
+  return { files, log, commit, follow, readFrom, change: () => log.rotate(log.commitNumber) };
 }
 
 test('a consistent cut that includes a commit also includes the earlier commits of other nodes', (t) => {

@@ -89,13 +89,16 @@ test('a replication slot retains nothing if it has expired, or if its next rows 
 test('a log that is retained for a follower is reset once it has grown too long', (t) => {
   const { file, markPath, leaveNote } = prepareStore(t);
   leaveNote(0);
-  const log = Object.assign(new WriteAheadLog(file, 'c', 'a'), { markPath, keptBytesMax: 1000 });
+  const log = Object.assign(new WriteAheadLog(file, 'c', 'a'), {
+    markPath,
+    retainedBytesMax: 1000,
+  });
   log.begin(false);
   let endMax = 0;
   for (let count = 0; count < 100; count++) {
     log.append(new Uint8Array(100));
     endMax = Math.max(endMax, log.end);
-    log.changeFiles(log.commitNumber);
+    log.rotate(log.commitNumber);
   }
   t.deepEqual([endMax, log.end], [1000 + ROW_HEAD_BYTES, ROW_HEAD_BYTES]);
   log.close();

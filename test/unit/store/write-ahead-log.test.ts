@@ -104,11 +104,11 @@ test('after a loss of power the log ends before a commit that was never synced',
 test('a file that is used again has none of its old commits', (t) => {
   const { store, log } = createLog(t);
   append(log, 20);
-  log.changeFiles(0);
+  log.rotate(0);
   append(log, 5);
-  log.changeFiles(19);
+  log.rotate(19);
   t.deepEqual(read(t, store), numbers(1, 25), 'the first file is still needed');
-  log.changeFiles(25);
+  log.rotate(25);
   t.deepEqual(read(t, store, 20), numbers(21, 25));
   append(log, 1);
   t.deepEqual(read(t, store, 20), numbers(21, 26));
@@ -152,13 +152,13 @@ test('rows that a session did not accept do not come back, however long they are
 
 test('a log that is kept for a backup grows to its limit and no further', (t) => {
   const { store, log } = createLog(t);
-  log.keptBytesMax = 10_000;
+  log.retainedBytesMax = 10_000;
   log.isHeldForBackup = true;
   const files = logSuffixes.map((suffix) => store + suffix);
   let lastEnd = log.end;
   while (log.isHeldForBackup && log.commitNumber < 10_000) {
     append(log, 1);
-    log.changeFiles(log.commitNumber);
+    log.rotate(log.commitNumber);
     if (log.isHeldForBackup) lastEnd = log.end;
   }
   t.true(lastEnd > 9000 && lastEnd <= 10_000, `${lastEnd} bytes`);
