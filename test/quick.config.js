@@ -61,7 +61,7 @@ const slowFiles = filesOf([
   'package/package',
   'paper/section-4-8-membership',
   'property/ring/ring-history',
-  'property/store/journal-buffer',
+  'property/store/write-buffer',
   'sim/browser',
   'sim/more-copies',
   'sim/set',

@@ -44,8 +44,8 @@ import {
 } from '../../lib/core/store/partition-store.ts';
 import { performance } from '../system/host-time.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
-import { JournalBuffer } from '../wal/journal-buffer.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
+import { WriteBuffer } from '../wal/write-buffer.ts';
 import type { NodeStore, NodeStoreOptions } from './node-store.ts';
 import type { OrderedTables } from './ordered-tables.ts';
 import { StoreBackup } from './store-backup.ts';
@@ -65,7 +65,7 @@ interface StoreParts {
   readonly log: WriteAheadLog;
   readonly tables: OrderedTables;
   /** The records that are in the journal and not in the tables yet. */
-  readonly buffer: JournalBuffer;
+  readonly buffer: WriteBuffer;
   /** Rows of the journal that are damaged or missing. */
   readonly damagedCount: number;
   readonly openReport: OpenReport;
@@ -86,7 +86,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
   private isReadOnly = false;
 
   /** Holds the rows of the journal after the old buffer's, and what was put since the last commit. */
-  private current: JournalBuffer;
+  private current: WriteBuffer;
   /** Has the old buffer, with the rows of the journal from `writtenNumber` to its own last one. */
   private readonly writer: TableWriter;
   hasUncommitted = false;
@@ -201,7 +201,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
     const { count, walBytes } = this.current;
     const isFull = count >= bufferCountMax || walBytes >= bufferBytesMax;
     if (options.writesDirectly === true) this.writeDirectly();
-    else if (isFull || this.writer.old !== null) this.makeRoom();
+    else if (isFull || this.writer.frozen !== null) this.makeRoom();
   }
 
   private onSynced(commitNumber: number): void {
@@ -261,7 +261,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
 
   private getBuffered(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
     return (
-      this.current.get(keyspaceId, key) ?? this.writer.old?.buffer.get(keyspaceId, key) ?? null
+      this.current.get(keyspaceId, key) ?? this.writer.frozen?.buffer.get(keyspaceId, key) ?? null
     );
   }
 
@@ -292,8 +292,8 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
 
   private layers(): Layer[] {
     const { current, tables } = this;
-    const { old } = this.writer;
-    return old === null ? [current, tables] : [current, old.buffer, tables];
+    const { frozen } = this.writer;
+    return frozen === null ? [current, tables] : [current, frozen.buffer, tables];
   }
 
   override checkRows(rowCountMax: number): boolean {
@@ -331,18 +331,18 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
     const { count, walBytes } = this.current;
     const used = Math.max(count / bufferCountMax, walBytes / bufferBytesMax);
     this.writeOut(() => this.writer.keepUp(used));
-    if (used < 1 || this.writer.old !== null) return;
+    if (used < 1 || this.writer.frozen !== null) return;
     // Only logs whose records are durable in the tables can be used again.
     this.writeOut(() => this.writer.settle());
-    this.retireBuffer();
+    this.freezeBuffer();
     // The old buffer may go to the tables once its rows are synced.
     this.log.requestFsync();
     this.rotateLog();
   }
 
-  private retireBuffer(): void {
+  private freezeBuffer(): void {
     this.writer.take(this.current, this.log.commitNumber);
-    this.current = new JournalBuffer();
+    this.current = new WriteBuffer();
   }
 
   private rotateLog(): void {
@@ -363,7 +363,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
     const { POSITIVE_INFINITY: all } = Number;
     this.writeOut(() => this.writer.writeUpTo(all));
     if (this.isReadOnly || this.log.commitNumber === this.session.meta.writtenNumber) return;
-    this.retireBuffer();
+    this.freezeBuffer();
     this.writeOut(() => this.writer.writeUpTo(all));
   }
 
@@ -437,14 +437,14 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
   }
 
   stats(): StoreStats {
-    const { old } = this.writer;
+    const { frozen } = this.writer;
     return {
       commitCount: this.commitCount,
       putCount: this.putCount,
       getCount: this.getCount,
-      bufferedCount: this.current.count + (old?.buffer.count ?? 0),
-      bufferedBytes: this.current.bytes + (old?.buffer.bytes ?? 0),
-      journalBytes: this.current.walBytes + (old?.buffer.walBytes ?? 0),
+      bufferedCount: this.current.count + (frozen?.buffer.count ?? 0),
+      bufferedBytes: this.current.bytes + (frozen?.buffer.bytes ?? 0),
+      journalBytes: this.current.walBytes + (frozen?.buffer.walBytes ?? 0),
       corruptCount: this.damagedCount + this.corruptCount,
       isReadOnly: this.isReadOnly,
     };

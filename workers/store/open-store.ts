@@ -13,9 +13,9 @@ import {
   type OpenReport,
 } from '../../lib/core/store/opening.ts';
 import { performance } from '../system/host-time.ts';
-import { JournalBuffer } from '../wal/journal-buffer.ts';
 import { readWal, replay } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
+import { WriteBuffer } from '../wal/write-buffer.ts';
 import type { CopiedLog } from './copied-log.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import { JournaledStore } from './journaled-store.ts';
@@ -111,7 +111,7 @@ function openJournaled(
     const session = new StoreSession(options, database, log, meta, mark);
     const tables = new OrderedTables(connection);
     runs = tables.runs;
-    const buffer = new JournalBuffer();
+    const buffer = new WriteBuffer();
     const rows = readWal(connection, log, meta, session.mark, options.bootId);
     const { lastNumber, damagedCount } = replay(rows, meta.writtenNumber, buffer, () => {
       buffer.endRow();

@@ -22,7 +22,7 @@ import type Database from 'better-sqlite3';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
 import type { CORRUPT } from '../../lib/core/store/partition-store.ts';
-import { hashOf, type JournalBuffer } from '../wal/journal-buffer.ts';
+import { hashOf, type WriteBuffer } from '../wal/write-buffer.ts';
 import { BlockFile } from './block-file.ts';
 import { BlockList } from './block-list.ts';
 import { OldBlocks } from './old-blocks.ts';
@@ -143,7 +143,7 @@ export class RunTables {
   }
 
   /** True if the ordered tables stay small when they take a buffer. */
-  areTablesSmall({ bytes }: JournalBuffer): boolean {
+  areTablesSmall({ bytes }: WriteBuffer): boolean {
     const pageCount = this.pragma('page_count') - this.pragma('freelist_count');
     return pageCount + bytes / this.pragma('page_size') <= SMALL_PAGES;
   }

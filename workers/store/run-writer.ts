@@ -4,8 +4,8 @@
  */
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
-import { hashOf } from '../wal/journal-buffer.ts';
 import { drawSalt } from '../wal/log-file.ts';
+import { hashOf } from '../wal/write-buffer.ts';
 import { BLOCK_BYTES } from './block-file.ts';
 import { BlockList } from './block-list.ts';
 import { KeyFilter } from './key-filter.ts';

@@ -16,7 +16,7 @@ import {
 } from '../../lib/core/store/keyspace-id.ts';
 import type { Layer } from '../../lib/core/store/layers.ts';
 import { CORRUPT, type StoreEntry } from '../../lib/core/store/partition-store.ts';
-import { hashOf } from '../wal/journal-buffer.ts';
+import { hashOf } from '../wal/write-buffer.ts';
 import { BLOCK_BYTES, type BlockFile } from './block-file.ts';
 import type { BlockList } from './block-list.ts';
 import { KeyFilter } from './key-filter.ts';

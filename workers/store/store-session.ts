@@ -19,10 +19,10 @@ import {
   type OpenReport,
 } from '../../lib/core/store/opening.ts';
 import { syncDirectory } from '../system/sync-files.ts';
-import { JournalBuffer } from '../wal/journal-buffer.ts';
-import { OldBuffer } from '../wal/old-buffer.ts';
+import { FrozenBuffer } from '../wal/frozen-buffer.ts';
 import { hasLegacyWal } from '../wal/wal-replay.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
+import { WriteBuffer } from '../wal/write-buffer.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import type { StoreDatabase } from './store-database.ts';
@@ -112,7 +112,7 @@ export class StoreSession {
    * @param buffer What the journal holds.
    * @returns the buffer that goes on
    */
-  startWriting(buffer: JournalBuffer): JournalBuffer {
+  startWriting(buffer: WriteBuffer): WriteBuffer {
     const { isSuspect = false } = this.options;
     try {
       this.log.begin(isSuspect);
@@ -137,7 +137,7 @@ export class StoreSession {
    * The claim is durable whatever the durability: were it lost, a lost end of the journal would look
    * like a clean close. The records of an old journal go to the tables, because its table goes.
    */
-  private claimFile(buffer: JournalBuffer): JournalBuffer {
+  private claimFile(buffer: WriteBuffer): WriteBuffer {
     const { connection } = this.database;
     const { commitNumber } = this.log;
     // A later claim probes a disk that was full. By then the tables may have changes that are not durable.
@@ -149,7 +149,7 @@ export class StoreSession {
       return buffer;
     }
     const isOld = hasLegacyWal(connection);
-    const walRecords = isOld ? new OldBuffer(buffer, 0).all() : [];
+    const walRecords = isOld ? new FrozenBuffer(buffer, 0).all() : [];
     const meta = isOld ? { ...this.meta, writtenNumber: commitNumber } : this.meta;
     this.markFile.announce(meta.incarnation, this.incarnationInFile);
     this.database.syncedTransaction(() => {
@@ -159,7 +159,7 @@ export class StoreSession {
     this.meta = meta;
     this.incarnationInFile = meta.incarnation;
     this.syncMark(commitNumber);
-    return isOld ? new JournalBuffer() : buffer;
+    return isOld ? new WriteBuffer() : buffer;
   }
 
   /** Call this in a transaction. If that fails, {@link meta} has to be set back. */

@@ -10,10 +10,10 @@
  * 2. `checkpointedNumber` is never ahead of what is durable in the tables.
  */
 import { isRemoval } from '../../lib/core/store/layers.ts';
-import type { JournalBuffer } from '../wal/journal-buffer.ts';
+import { FrozenBuffer, SLICE_BYTES_MAX } from '../wal/frozen-buffer.ts';
 import type { LogRecord } from '../wal/log-file.ts';
-import { OldBuffer, SLICE_BYTES_MAX } from '../wal/old-buffer.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
+import type { WriteBuffer } from '../wal/write-buffer.ts';
 import { BlockMoves } from './block-moves.ts';
 import { RunMerges } from './compaction-scheduler.ts';
 import type { NodeStoreOptions } from './node-store.ts';
@@ -83,7 +83,7 @@ type WriterOptions = Pick<NodeStoreOptions, 'limits' | 'writesDirectly' | 'write
 
 export class TableWriter {
   /** The old buffer, which is being written. */
-  old: OldBuffer | null = null;
+  frozen: FrozenBuffer | null = null;
   /** False if {@link work} has nothing to do, but for records that reads find misplaced. */
   hasWork = true;
   /** The last commit that is durable in the tables. Log files with no later ones can be used again. */
@@ -134,8 +134,8 @@ export class TableWriter {
   }
 
   /** Takes a buffer that is full. @param lastNumber The last commit that is in it. */
-  take(buffer: JournalBuffer, lastNumber: number): void {
-    this.old = new OldBuffer(buffer, lastNumber);
+  take(buffer: WriteBuffer, lastNumber: number): void {
+    this.frozen = new FrozenBuffer(buffer, lastNumber);
     this.run = this.takesDirectly(buffer)
       ? null
       : new RunWriter(this.tables.runs, lastNumber, buffer.count, []);
@@ -144,7 +144,7 @@ export class TableWriter {
   }
 
   /** True if a buffer goes to the ordered tables. A run would hide what is written there. */
-  private takesDirectly(buffer: JournalBuffer): boolean {
+  private takesDirectly(buffer: WriteBuffer): boolean {
     const { runs } = this.tables;
     const { writesDirectly = false, writesRuns = false } = this.options;
     if (buffer.count === 0) return true;
@@ -154,8 +154,8 @@ export class TableWriter {
 
   /** False until a sync has ended that covers the old buffer. */
   private get mayWrite(): boolean {
-    const { old } = this;
-    return old === null || old.lastNumber <= this.log.syncedNumber;
+    const { frozen } = this;
+    return frozen === null || frozen.lastNumber <= this.log.syncedNumber;
   }
 
   /** Everything that was written is durable. */
@@ -170,33 +170,33 @@ export class TableWriter {
    * @param used The part of the present buffer that is in use.
    */
   keepUp(used: number): void {
-    if (this.old === null || (used < WRITTEN_AT && !this.mayWrite)) return;
+    if (this.frozen === null || (used < WRITTEN_AT && !this.mayWrite)) return;
     this.usedAtStart ??= used;
     const rest = WRITTEN_AT - this.usedAtStart;
     const share = used >= WRITTEN_AT ? 1 : (used - this.usedAtStart) / rest;
-    const pacedCount = Math.ceil(share * this.old.buffer.count);
-    if (this.run === null || share === 1) this.writeUpTo(pacedCount - this.old.writtenCount);
+    const pacedCount = Math.ceil(share * this.frozen.buffer.count);
+    if (this.run === null || share === 1) this.writeUpTo(pacedCount - this.frozen.writtenCount);
     else this.stepTowards(pacedCount);
   }
 
   /** Takes a step for the run, and more of them if it has fewer records than this. */
   private stepTowards(pacedCount: number): void {
     let wantedCount = pacedCount + AHEAD_COUNT;
-    while (this.old !== null && !this.isRefused) {
-      const { buffer, writtenCount } = this.old;
+    while (this.frozen !== null && !this.isRefused) {
+      const { buffer, writtenCount } = this.frozen;
       const leastCount = Math.min(RUN_SLICE_COUNT, buffer.count - writtenCount);
       if (wantedCount - writtenCount < leastCount) return;
-      this.step(this.old);
+      this.step(this.frozen);
       wantedCount = pacedCount;
     }
   }
 
   /** Does the next part of what a run needs. */
-  private step(old: OldBuffer): void {
+  private step(frozen: FrozenBuffer): void {
     const { due } = this.merges;
     if (this.database.walPages >= this.walPagesMax) this.checkpoint(this.walPagesMax);
     else if (due !== undefined) this.stepMerge(due);
-    else if (!old.sortNext()) this.writeSlice(old, RUN_SLICE_COUNT);
+    else if (!frozen.sortNext()) this.writeSlice(frozen, RUN_SLICE_COUNT);
   }
 
   /**
@@ -225,10 +225,10 @@ export class TableWriter {
   }
 
   private findWork(): boolean {
-    const { old, isCheckpointed, merges, tables } = this;
+    const { frozen, isCheckpointed, merges, tables } = this;
     const isMergeDue = (merges.due ?? merges.late ?? merges.halving) !== undefined;
     const isTidying = tables.hasMisplaced || this.isShrinkDue;
-    return old !== null || !isCheckpointed || isMergeDue || isTidying;
+    return frozen !== null || !isCheckpointed || isMergeDue || isTidying;
   }
 
   /** A checkpoint would free pages of the file of blocks. */
@@ -259,10 +259,10 @@ export class TableWriter {
     if (this.database.walPages >= this.walPagesMax) this.checkpoint(this.walPagesMax);
     else if (due !== undefined) {
       if (this.mayWriteRun(recordCountMax)) this.stepMerge(due);
-    } else if (this.old !== null) {
-      if (this.old.sortNext()) return;
-      if (this.run === null) this.writeSlice(this.old, recordCountMax);
-      else if (this.mayWriteRun(recordCountMax)) this.writeSlice(this.old, RUN_SLICE_COUNT);
+    } else if (this.frozen !== null) {
+      if (this.frozen.sortNext()) return;
+      if (this.run === null) this.writeSlice(this.frozen, recordCountMax);
+      else if (this.mayWriteRun(recordCountMax)) this.writeSlice(this.frozen, RUN_SLICE_COUNT);
     } else if (!this.isCheckpointed || this.isReleaseDue) this.checkpoint(0);
     else if (late !== undefined) {
       if (this.mayWriteRun(recordCountMax)) this.stepMerge(late);
@@ -283,20 +283,20 @@ export class TableWriter {
 
   /** Writes this many records of the old buffer, or somewhat fewer if they go to a run. */
   writeUpTo(recordCount: number): void {
-    if (recordCount <= 0 || this.old === null) return;
+    if (recordCount <= 0 || this.frozen === null) return;
     if (!this.mayWrite && !this.fitsOneTransaction) this.log.sync();
-    for (let left = recordCount; left > 0 && this.old !== null && !this.isRefused; ) {
-      const { buffer, writtenCount } = this.old;
+    for (let left = recordCount; left > 0 && this.frozen !== null && !this.isRefused; ) {
+      const { buffer, writtenCount } = this.frozen;
       const leastCount = Math.min(RUN_SLICE_COUNT, buffer.count - writtenCount);
       if (this.run !== null && left < leastCount) return;
       this.doMerges();
       if (this.isRefused) return;
-      left -= this.writeSlice(this.old, Math.min(left, BIG_SLICE_COUNT));
+      left -= this.writeSlice(this.frozen, Math.min(left, BIG_SLICE_COUNT));
     }
   }
 
   private get fitsOneTransaction(): boolean {
-    const { count, bytes } = this.old!.buffer;
+    const { count, bytes } = this.frozen!.buffer;
     return count <= BIG_SLICE_COUNT && bytes <= SLICE_BYTES_MAX;
   }
 
@@ -322,10 +322,10 @@ export class TableWriter {
   }
 
   /** @returns how many records were written */
-  private writeSlice(old: OldBuffer, recordCountMax: number): number {
+  private writeSlice(frozen: FrozenBuffer, recordCountMax: number): number {
     const { run, tables } = this;
-    const slice = old.slice(recordCountMax);
-    const isEnd = old.writtenCount + slice.length === old.buffer.count;
+    const slice = frozen.slice(recordCountMax);
+    const isEnd = frozen.writtenCount + slice.length === frozen.buffer.count;
     const packed = run?.pack(slice, sealForRun, isEnd) ?? null;
     const records = packed === null ? slice : slice.slice(0, packed.rowCount);
     const isLast = isEnd && records.length === slice.length;
@@ -335,13 +335,13 @@ export class TableWriter {
         run.write(packed!, isLast);
         for (const record of records) tables.large.change(record);
       }
-      if (isLast) this.session.writeMeta({ writtenNumber: old.lastNumber });
+      if (isLast) this.session.writeMeta({ writtenNumber: frozen.lastNumber });
     });
     if (!isDone) return 0;
-    old.advance(records);
+    frozen.advance(records);
     run?.advance(packed!, isLast);
     if (run !== null) this.merges.pay(records.length);
-    if (isLast) this.old = null;
+    if (isLast) this.frozen = null;
     if (isLast && run !== null) {
       this.run = null;
       // The first run has created the file of blocks.

@@ -411,7 +411,7 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: tableWriter,
-        replace: 'return old === null || old.lastNumber <= this.log.syncedNumber;',
+        replace: 'return frozen === null || frozen.lastNumber <= this.log.syncedNumber;',
         by: 'return true;',
       },
     ],

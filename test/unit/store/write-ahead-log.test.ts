@@ -7,8 +7,8 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
 import { logSuffixes } from '../../../workers/wal/file-names.ts';
-import { JournalBuffer } from '../../../workers/wal/journal-buffer.ts';
 import { WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
+import { WriteBuffer } from '../../../workers/wal/write-buffer.ts';
 import { bytesOf, flipByte, keyOf, temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const { POSITIVE_INFINITY: all } = Number;
@@ -27,7 +27,7 @@ function openLog(store: string): WriteAheadLog {
 
 /** Appends commits, each longer than the one before. @returns where each ends in its file */
 function append(log: WriteAheadLog, count: number): number[] {
-  const buffer = new JournalBuffer();
+  const buffer = new WriteBuffer();
   return Array.from({ length: count }, () => {
     const commitNumber = log.commitNumber + 1;
     buffer.put(
@@ -134,7 +134,7 @@ test('a session goes on where the last one ended, and cuts off what it did not a
 
 test('rows that a session did not accept do not come back, however long they are', (t) => {
   const { store, log } = createLog(t);
-  const buffer = new JournalBuffer();
+  const buffer = new WriteBuffer();
   const [, second] = append(log, 3);
   for (let index = 0; index < 200; index++) {
     buffer.put(0 as KeyspaceId, keyOf('k'), bytesOf('x'.repeat(1000)));

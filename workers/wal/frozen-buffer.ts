@@ -6,8 +6,8 @@
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
 import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
-import type { JournalBuffer } from './journal-buffer.ts';
 import type { LogRecord } from './log-file.ts';
+import type { WriteBuffer } from './write-buffer.ts';
 
 /** A slice ends after this many bytes: the turn that writes it takes no longer where records are long. */
 export const SLICE_BYTES_MAX = 1024 * 1024;
@@ -18,8 +18,8 @@ const PART_COUNT_MIN = 1024;
 /** No place has more parts, since each key is compared with the next ones of all parts. */
 const PARTS_MAX = 64;
 
-export class OldBuffer {
-  readonly buffer: JournalBuffer;
+export class FrozenBuffer {
+  readonly buffer: WriteBuffer;
   /** The last row of the journal whose records are in the buffer. */
   readonly lastNumber: number;
   /** Records written. */
@@ -30,7 +30,7 @@ export class OldBuffer {
   /** Keys of places that are not written yet, by the numbers of the places. */
   private readonly keys = new Map<number, KeyspaceKeys>();
 
-  constructor(buffer: JournalBuffer, lastNumber: number) {
+  constructor(buffer: WriteBuffer, lastNumber: number) {
     this.buffer = buffer;
     this.lastNumber = lastNumber;
     this.keyspaceIds = buffer.keyspaceIds();
@@ -110,14 +110,14 @@ interface SortedPart {
  * as far as somebody reads: sorting the keys of a large place at once stops the thread for many milliseconds.
  */
 class KeyspaceKeys {
-  private readonly buffer: JournalBuffer;
+  private readonly buffer: WriteBuffer;
   private readonly partCount: number;
   private readonly parts: SortedPart[] = [];
   private readonly merged: RecordKey[] = [];
   /** The next entry of the buffer that is in no part; -1 if there is none. */
   private nextEntry: number;
 
-  constructor(buffer: JournalBuffer, keyspaceId: KeyspaceId) {
+  constructor(buffer: WriteBuffer, keyspaceId: KeyspaceId) {
     this.buffer = buffer;
     this.partCount = Math.max(PART_COUNT_MIN, Math.ceil(buffer.count / PARTS_MAX));
     this.nextEntry = buffer.lastEntryOf(keyspaceId);

@@ -1,8 +1,8 @@
 /** A full buffer gives its records in the order of places and keys, however much of it is sorted before. */
 import test from 'ava';
 import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
-import { JournalBuffer } from '../../../workers/wal/journal-buffer.ts';
-import { OldBuffer } from '../../../workers/wal/old-buffer.ts';
+import { FrozenBuffer } from '../../../workers/wal/frozen-buffer.ts';
+import { WriteBuffer } from '../../../workers/wal/write-buffer.ts';
 import { bytesOf, keyOf } from '../../helpers/store/store-fixture.ts';
 
 /** Places with more keys than are sorted at once, and with few. */
@@ -10,7 +10,7 @@ const keyCounts = [3000, 1, 2, 5000, 1025, 3];
 
 for (const sortsEvery of [0, 1, 3]) {
   test(`records are in order, and each comes once; sorted before every ${sortsEvery} slices`, (t) => {
-    const buffer = new JournalBuffer();
+    const buffer = new WriteBuffer();
     const expected: string[] = [];
     for (const [place, keyCount] of keyCounts.entries()) {
       const keys = Array.from({ length: keyCount }, (_, index) => `k${(index * 7919) % keyCount}`);
@@ -20,7 +20,7 @@ for (const sortsEvery of [0, 1, 3]) {
     }
     buffer.endRow();
 
-    const old = new OldBuffer(buffer, 1);
+    const old = new FrozenBuffer(buffer, 1);
     const found: string[] = [];
     for (let sliceCount = 0; old.writtenCount < buffer.count; sliceCount++) {
       if (sortsEvery > 0 && sliceCount % sortsEvery === 0) while (old.sortNext());

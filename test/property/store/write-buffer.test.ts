@@ -1,12 +1,13 @@
 /** The journal's buffer against the plain one, which keeps an object for each record. */
+
 import { isDeepStrictEqual } from 'node:util';
 import { fc, testProp } from '@fast-check/ava';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
 import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
 import { REMOVAL } from '../../../lib/core/store/layers.ts';
 import { ObjectBuffer } from '../../../lib/core/store/object-buffer.ts';
-import { JournalBuffer } from '../../../workers/wal/journal-buffer.ts';
 import { ROW_HEAD_BYTES, readRecords } from '../../../workers/wal/log-file.ts';
+import { WriteBuffer } from '../../../workers/wal/write-buffer.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const places = [0, 1, 65_537] as KeyspaceId[];
@@ -23,7 +24,7 @@ testProp(
   'it holds the newest record of each key, and its rows what was put, in order',
   [fc.array(step, { minLength: 1, maxLength: 600, size: 'max' }), fc.constantFrom(64, 4096)],
   (t, steps, blockBytes) => {
-    const [buffer, model] = [new JournalBuffer(blockBytes), new ObjectBuffer()];
+    const [buffer, model] = [new WriteBuffer(blockBytes), new ObjectBuffer()];
     const seen: { found: Uint8Array; copy: Uint8Array }[] = [];
     let row: { place: KeyspaceId; key: RecordKey; record: Uint8Array }[] = [];
     for (const { place, key, record, isLast } of steps) {

@@ -47,10 +47,10 @@ const RECORD_START = 6;
 const RECORD_LENGTH = 7;
 
 /** With more keys out of order between two lists of a place, its sorted keys are dropped, and read anew. */
-const LATE_COUNT_MAX = 256;
+const UNSORTED_COUNT_MAX = 256;
 
 /** The newest record of each key that was put; one that was removed is in as a `REMOVAL`. */
-export class JournalBuffer implements Layer {
+export class WriteBuffer implements Layer {
   /** Keys held. */
   count = 0;
   /** Bytes of the keys and records held. */
@@ -81,7 +81,7 @@ export class JournalBuffer implements Layer {
   /** The last entry of each place. */
   private readonly lastOf = new Map<KeyspaceId, number>();
   /** The keys of a place in order, since they were asked for, and those that have come out of order since then. */
-  private readonly sorted = new Map<KeyspaceId, { keys: RecordKey[]; late: RecordKey[] }>();
+  private readonly sorted = new Map<KeyspaceId, { keys: RecordKey[]; unsorted: RecordKey[] }>();
 
   /** Blocks with lower numbers are being emptied; 0: none. */
   private emptiedEnd = 0;
@@ -196,7 +196,7 @@ export class JournalBuffer implements Layer {
     if (sorted === undefined) return entry;
     // Transfers come in the order of keys, and look between two batches at what is there.
     if (sorted.keys.at(-1)! < key) sorted.keys.push(key);
-    else if (sorted.late.push(key) > LATE_COUNT_MAX) this.sorted.delete(keyspaceId);
+    else if (sorted.unsorted.push(key) > UNSORTED_COUNT_MAX) this.sorted.delete(keyspaceId);
     return entry;
   }
 
@@ -305,12 +305,12 @@ export class JournalBuffer implements Layer {
   sortedKeys(keyspaceId: KeyspaceId): readonly RecordKey[] {
     const known = this.sorted.get(keyspaceId);
     if (known !== undefined) {
-      for (const key of known.late.splice(0))
+      for (const key of known.unsorted.splice(0))
         known.keys.splice(upperBound(known.keys, key), 0, key);
       return known.keys;
     }
     const keys = this.keysOf(keyspaceId);
-    if (keys.length > 0) this.sorted.set(keyspaceId, { keys, late: [] });
+    if (keys.length > 0) this.sorted.set(keyspaceId, { keys, unsorted: [] });
     return keys;
   }
 
