@@ -7,7 +7,7 @@
  *   put → the record is in the current buffer, and in the row that is being put together there
  *   commit → the row is appended to the log file, and a sync begins if a request waits for it; if the
  *     old buffer is written out too slowly, slices of it go to a run here too
- *   sync ended → `LogSync` tells `WriteAheadLog`, which tells this store, which calls `onDurable`: the
+ *   sync ended → `WalSyncer` tells `WriteAheadLog`, which tells this store, which calls `onDurable`: the
  *     messages that have waited for the commit leave
  *   buffer full → it becomes the old buffer, a new one opens, and the other log file goes on
  *   maintain → slices of the old buffer go to a run, and runs are merged

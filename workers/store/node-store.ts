@@ -6,7 +6,7 @@ import type { MemoryImage } from '../../lib/core/store/memory-store.ts';
 import type { OpenReport, RecordedState } from '../../lib/core/store/opening.ts';
 import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
 import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts';
-import type { ThreadSyncs } from '../wal/fsync-scheduler.ts';
+import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 
 export interface NodeStoreOptions {
   /** The file. Files beside it have its name and a suffix. */
@@ -45,7 +45,7 @@ export interface NodeStoreOptions {
   /** Called at least twice a second while opening has long work left, so that a deadline can count from the last call. @default no calls */
   readonly onProgress?: () => void;
   /** Syncs the store's log, with those of other stores. @default its own, in the background */
-  readonly fsyncScheduler?: ThreadSyncs;
+  readonly fsyncScheduler?: FsyncScheduler;
   /**
    * Every commit writes its records to the tables, as a store without an object buffer has to: the paper's comparison, and a simpler
    * store that must hold the same. Not for a file that lost a part of its journal. @default false

@@ -1,6 +1,7 @@
 /**
  * A thread that runs nodes. This file runs the turns, and carries out the control calls of the host.
  */
+
 import type { MessagePort } from 'node:worker_threads';
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { copyBytes } from '../../lib/core/base/bytes.ts';
@@ -42,7 +43,7 @@ import {
   type ThreadStats,
   type ThreadTask,
 } from '../transport/thread-messages.ts';
-import { ThreadSyncs } from '../wal/fsync-scheduler.ts';
+import { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 import { MailboxRouter } from './mailbox-router.ts';
 import { stateOf, statsOf } from './node-reports.ts';
 import { nodeOf, openNode } from './open-node.ts';
@@ -85,7 +86,7 @@ export class NodeThread {
   private readonly lives = new Map<ActorAddress, number>();
   private readonly verdicts: VerdictCollector;
   private readonly backups = new StoreBackups();
-  private readonly fsyncScheduler = new ThreadSyncs();
+  private readonly fsyncScheduler = new FsyncScheduler();
   /** Set while a backup holds the turns. It lets them continue if the host does not. */
   private hold: HostTimer | null = null;
   private isTurnScheduled = false;
@@ -271,7 +272,7 @@ export class NodeThread {
       router.arrivalMs = null;
       if (nowMs >= ringNews.dueMs) ringNews.send(nowMs, runner.all());
       router.releaseDue(nowMs);
-      if (this.isLight) this.fsyncScheduler.isGathering = true;
+      if (this.isLight) this.fsyncScheduler.isBatching = true;
       runner.run(nowMs, hostTime.wallMs);
       router.flush();
       // A quiet network has no observers.

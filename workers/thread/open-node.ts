@@ -11,7 +11,7 @@ import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import { lossOf } from '../../lib/core/store/opening.ts';
 import { type NodeStore, type NodeStoreOptions, openNodeStore } from '../store/open-store.ts';
 import type { NodeStart, ThreadTask } from '../transport/thread-messages.ts';
-import type { ThreadSyncs } from '../wal/fsync-scheduler.ts';
+import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 
 /**
  * A node reads all that it has stored soon after its start, and the first requests would wait for that: after a kill, with
@@ -26,7 +26,7 @@ interface NodeSurroundings {
   /** True for a node on another thread. */
   readonly needsOtherThread: (other: ActorAddress) => boolean;
   /** Syncs the logs of all the thread's stores. */
-  readonly fsyncScheduler: ThreadSyncs;
+  readonly fsyncScheduler: FsyncScheduler;
   /** Called again and again while the store is opened or closed. */
   readonly onProgress: () => void;
   /** Changes to the options of the store, for tests. */

@@ -5,8 +5,8 @@ import { performance } from '../system/host-time.ts';
 /** The default limit for the time in which a thread stands still for its syncs. */
 const STALL_MS_MAX = 2;
 
-/** The share of the last sync in {@link ThreadSyncs.usualMs}. */
-const LAST_SHARE = 1 / 8;
+/** The share of the last sync in {@link FsyncScheduler.usualMs}. */
+const SMOOTHING_FACTOR = 1 / 8;
 
 /** A sync that takes longer counts as this long. A disk that hangs once is not slow for ever. */
 const COUNTED_MS_MAX = 5;
@@ -15,9 +15,9 @@ const COUNTED_MS_MAX = 5;
  * While the disk is too slow, each run takes this part off the estimate, until the thread tries again.
  * Syncs in the background tell nothing: they wait for each other, and for this thread.
  */
-const FADING = 1 / 256;
+const DECAY = 1 / 256;
 
-export interface AskedSync {
+export interface FsyncRequest {
   /** The sync begins. @returns the files to sync; none if that is no longer wanted */
   begin(): readonly number[];
   /** They are synced, or one of them has failed. Not called if there were none. */
@@ -37,13 +37,13 @@ export interface AskedSync {
  * So a thread with little to do has the syncs of its turns gathered. Once the messages of the turn have
  * left, and other threads work on them, it syncs itself if that is quick.
  */
-export class ThreadSyncs {
+export class FsyncScheduler {
   private readonly stallMsMax: number;
-  private gathered: AskedSync[] = [];
+  private batch: FsyncRequest[] = [];
   /** Syncs wait for the next {@link run}, which sets this back. */
-  isGathering = false;
+  isBatching = false;
   /** How long a store's sync has taken lately. */
-  private usualMs = 0;
+  private averageMs = 0;
 
   /** @param stallMsMax Syncs that usually take longer than this together run in the background. */
   constructor(stallMsMax = STALL_MS_MAX) {
@@ -51,8 +51,8 @@ export class ThreadSyncs {
   }
 
   /** Begins a sync, at once or with the next {@link run}. */
-  add(sync: AskedSync): void {
-    if (this.isGathering) this.gathered.push(sync);
+  add(sync: FsyncRequest): void {
+    if (this.isBatching) this.batch.push(sync);
     else this.syncInBackground(sync);
   }
 
@@ -63,20 +63,20 @@ export class ThreadSyncs {
    * @returns `true` if some have ended already
    */
   run(mayStall: boolean): boolean {
-    this.isGathering = false;
-    const { gathered } = this;
-    if (gathered.length === 0) return false;
-    this.gathered = [];
-    const isQuick = gathered.length * this.usualMs <= this.stallMsMax;
-    if (mayStall && !isQuick) this.usualMs *= 1 - FADING;
-    for (const sync of gathered) {
-      if (mayStall && isQuick) this.syncHere(sync);
+    this.isBatching = false;
+    const { batch } = this;
+    if (batch.length === 0) return false;
+    this.batch = [];
+    const isQuick = batch.length * this.averageMs <= this.stallMsMax;
+    if (mayStall && !isQuick) this.averageMs *= 1 - DECAY;
+    for (const sync of batch) {
+      if (mayStall && isQuick) this.syncInline(sync);
       else this.syncInBackground(sync);
     }
     return mayStall && isQuick;
   }
 
-  private syncHere(sync: AskedSync): void {
+  private syncInline(sync: FsyncRequest): void {
     const descriptors = sync.begin();
     if (descriptors.length === 0) return;
     const startMs = performance.now();
@@ -86,11 +86,11 @@ export class ThreadSyncs {
     } catch (error) {
       problem = error as Error;
     }
-    this.learn(startMs);
+    this.recordDuration(startMs);
     sync.end(problem);
   }
 
-  private syncInBackground(sync: AskedSync): void {
+  private syncInBackground(sync: FsyncRequest): void {
     const descriptors = sync.begin();
     if (descriptors.length === 0) return;
     const syncFrom = (index: number) => {
@@ -105,8 +105,8 @@ export class ThreadSyncs {
     syncFrom(0);
   }
 
-  private learn(startMs: number): void {
+  private recordDuration(startMs: number): void {
     const tookMs = Math.min(COUNTED_MS_MAX, performance.now() - startMs);
-    this.usualMs += (tookMs - this.usualMs) * LAST_SHARE;
+    this.averageMs += (tookMs - this.averageMs) * SMOOTHING_FACTOR;
   }
 }

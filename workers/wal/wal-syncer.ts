@@ -1,8 +1,8 @@
 /** Tracks the fsyncs of one write-ahead log. */
-import type { AskedSync, ThreadSyncs } from './fsync-scheduler.ts';
+import type { FsyncRequest, FsyncScheduler } from './fsync-scheduler.ts';
 
 /** Told how the syncs end. */
-export interface LogSyncListener {
+export interface FsyncListener {
   /** All commits up to this number are on the disk. */
   onSynced(commitNumber: number): void;
   /** The sync failed; there will be no other. */
@@ -11,22 +11,22 @@ export interface LogSyncListener {
 
 /**
  * Has a store's log synced to the disk. A sync costs more than a turn, and one covers all turns
- * that were committed before it began. {@link ThreadSyncs} decides when it begins, and on which
+ * that were committed before it began. {@link FsyncScheduler} decides when it begins, and on which
  * thread.
  */
-export class LogSync implements AskedSync {
-  private readonly fsyncScheduler: ThreadSyncs;
-  private readonly listener: LogSyncListener;
+export class WalSyncer implements FsyncRequest {
+  private readonly fsyncScheduler: FsyncScheduler;
+  private readonly listener: FsyncListener;
   /** Files with commits that no sync covers yet. */
   private descriptors: number[] = [];
   private wantedNumber = 0;
   /** The last commit that the present sync covers. */
   private coveredNumber = 0;
-  private state: 'idle' | 'asked' | 'syncing' | 'failed' = 'idle';
+  private state: 'idle' | 'requested' | 'syncing' | 'failed' = 'idle';
   /** Called once the files may be closed; `null` until {@link close}. */
   private onIdle: (() => void) | null = null;
 
-  constructor(fsyncScheduler: ThreadSyncs, listener: LogSyncListener) {
+  constructor(fsyncScheduler: FsyncScheduler, listener: FsyncListener) {
     this.fsyncScheduler = fsyncScheduler;
     this.listener = listener;
   }
@@ -35,7 +35,7 @@ export class LogSync implements AskedSync {
   request(descriptor: number, commitNumber: number): void {
     if (!this.descriptors.includes(descriptor)) this.descriptors.push(descriptor);
     this.wantedNumber = commitNumber;
-    if (this.state === 'idle') this.ask();
+    if (this.state === 'idle') this.submit();
   }
 
   /** Calls `onIdle` once no sync is under way. The listener does not hear how the last one ends. */
@@ -44,8 +44,8 @@ export class LogSync implements AskedSync {
     if (this.state !== 'syncing') onIdle();
   }
 
-  private ask(): void {
-    this.state = 'asked';
+  private submit(): void {
+    this.state = 'requested';
     this.fsyncScheduler.add(this);
   }
 
@@ -67,7 +67,7 @@ export class LogSync implements AskedSync {
       this.listener.onFailed(error);
     } else {
       const { coveredNumber } = this;
-      if (this.descriptors.length > 0) this.ask();
+      if (this.descriptors.length > 0) this.submit();
       this.listener.onSynced(coveredNumber);
     }
   }

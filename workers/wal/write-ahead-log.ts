@@ -18,9 +18,9 @@ import { performance } from '../system/host-time.ts';
 import { OpenFiles } from '../system/lost-files.ts';
 import { contentSuffixes, logSuffixes } from './file-names.ts';
 import { type FollowerWishes, NO_WISHES, readWishes } from './follower-notes.ts';
-import { ThreadSyncs } from './fsync-scheduler.ts';
+import { FsyncScheduler } from './fsync-scheduler.ts';
 import { copyRows, LogFile, type LogRecord, ROW_HEAD_BYTES, readRecords } from './log-file.ts';
-import { LogSync, type LogSyncListener } from './wal-syncer.ts';
+import { type FsyncListener, WalSyncer } from './wal-syncer.ts';
 
 /** Room that a session must find on the disk before it takes writes. */
 const RESERVED_BYTES = 64 * 1024;
@@ -44,7 +44,7 @@ export function seedOf(clusterId: string, nodeId: string): number {
   return crc32(JSON.stringify([clusterId, nodeId]));
 }
 
-export class WriteAheadLog implements LogSyncListener {
+export class WriteAheadLog implements FsyncListener {
   /** The last commit. */
   commitNumber = 0;
   /** The last commit that is synced. */
@@ -61,20 +61,20 @@ export class WriteAheadLog implements LogSyncListener {
   private readonly nodeId: string;
   private readonly files: readonly [LogFile, LogFile];
   private current: LogFile;
-  private readonly background: LogSync;
+  private readonly syncer: WalSyncer;
   /** All files of the store, as they were when they were last noted. */
   private openFiles: OpenFiles | null = null;
   private nextFileCheckMs = 0;
 
   /** Told how syncs end. */
-  listener: LogSyncListener = { onSynced: () => {}, onFailed: () => {} };
+  listener: FsyncListener = { onSynced: () => {}, onFailed: () => {} };
 
   /** Opens no file yet: {@link begin} does. */
   constructor(
     storePath: string,
     clusterId: string,
     nodeId: string,
-    fsyncScheduler: ThreadSyncs = new ThreadSyncs(),
+    fsyncScheduler: FsyncScheduler = new FsyncScheduler(),
   ) {
     this.storePath = storePath;
     this.nodeId = nodeId;
@@ -82,7 +82,7 @@ export class WriteAheadLog implements LogSyncListener {
     const [first, second] = logSuffixes.map((suffix) => new LogFile(storePath + suffix, seed));
     this.files = [first!, second!];
     this.current = this.files[0];
-    this.background = new LogSync(fsyncScheduler, this);
+    this.syncer = new WalSyncer(fsyncScheduler, this);
   }
 
   /** Called when a sync has ended. */
@@ -180,7 +180,7 @@ export class WriteAheadLog implements LogSyncListener {
     const isCovered = Math.max(this.requestedNumber, this.syncedNumber) >= this.commitNumber;
     if (isCovered) return;
     this.requestedNumber = this.commitNumber;
-    this.background.request(this.current.descriptor, this.commitNumber);
+    this.syncer.request(this.current.descriptor, this.commitNumber);
   }
 
   /** Syncs all commits, and waits for it. */
@@ -267,7 +267,7 @@ export class WriteAheadLog implements LogSyncListener {
   }
 
   close(): void {
-    this.background.close(() => {
+    this.syncer.close(() => {
       for (const file of this.files) file.close();
     });
   }

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import type { ExecutionContext } from 'ava';
 import type { NodeStore, NodeStoreOptions } from '../../../workers/store/open-store.ts';
 import { blocksSuffix } from '../../../workers/wal/file-names.ts';
-import { ThreadSyncs } from '../../../workers/wal/fsync-scheduler.ts';
+import { FsyncScheduler } from '../../../workers/wal/fsync-scheduler.ts';
 import { createFile, p0 } from './filled-store.ts';
 import { bytesOf, keyOf, textOf } from './store-fixture.ts';
 
@@ -14,7 +14,7 @@ const COMMIT_KEYS = 20;
 export const ROUND_COMMITS = KEY_COUNT / COMMIT_KEYS;
 
 /** Syncs of the log end before background work begins, so that a test does the same every time. */
-const syncs = new ThreadSyncs(Number.POSITIVE_INFINITY);
+const syncs = new FsyncScheduler(Number.POSITIVE_INFINITY);
 
 /** A store file in which every second commit leaves a run of some pages. */
 export function createRunFile(t: ExecutionContext, change: Partial<NodeStoreOptions> = {}) {
@@ -50,7 +50,7 @@ export function churn(store: NodeStore, commitCount: number, rests = true): void
   for (let left = commitCount; left > 0 && !store.stats().isReadOnly; left--) {
     const number = store.commitNumber + 1;
     for (const key of keysOf(number)) store.put(p0, keyOf(key), bytesOf(textIn(number)));
-    syncs.isGathering = true;
+    syncs.isBatching = true;
     try {
       store.commit();
     } finally {

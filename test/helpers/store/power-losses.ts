@@ -9,7 +9,7 @@ import { Prng } from '../../../lib/core/base/prng.ts';
 import type { Durability } from '../../../lib/core/config/durability.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { syncFile } from '../../../workers/system/sync-files.ts';
-import { ThreadSyncs } from '../../../workers/wal/fsync-scheduler.ts';
+import { FsyncScheduler } from '../../../workers/wal/fsync-scheduler.ts';
 import {
   bytesOf,
   keyOf,
@@ -72,7 +72,7 @@ class World {
   private endedIndex = 0;
   private isWriting = false;
   /** A slow disk changes nothing here, so that a seed always does the same. */
-  private readonly syncs = new ThreadSyncs(Number.POSITIVE_INFINITY);
+  private readonly syncs = new FsyncScheduler(Number.POSITIVE_INFINITY);
 
   constructor(t: Teardown, seed: number, durability: Durability, writesRuns: boolean) {
     this.t = t;
@@ -105,7 +105,7 @@ class World {
     } else {
       this.isWriting = true;
       // A thread with little to do syncs after its turns, in the background or itself.
-      if (random.chance(0.5)) this.syncs.isGathering = true;
+      if (random.chance(0.5)) this.syncs.isBatching = true;
       this.write(this.store);
       if (random.chance(0.3)) this.write(this.store);
       this.syncs.run(random.chance(0.7));

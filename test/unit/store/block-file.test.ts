@@ -8,7 +8,7 @@ import { BlockList } from '../../../workers/store/block-list.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { copyStore } from '../../../workers/store/store-copy.ts';
 import { copyChangingFile } from '../../../workers/system/copy-file.ts';
-import { ThreadSyncs } from '../../../workers/wal/fsync-scheduler.ts';
+import { FsyncScheduler } from '../../../workers/wal/fsync-scheduler.ts';
 import { WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
 import { churn, createRunFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
 import { p0, putAndCommit, randomBytes, textAt } from '../../helpers/store/filled-store.ts';
@@ -45,7 +45,7 @@ test('the file of blocks shrinks when the records do, and only its owner can rea
 
 /** Opens a store whose background work will merge two equal runs, and then shrink the block file. */
 function openRewritten(t: ExecutionContext, keyCount: number) {
-  const syncs = new ThreadSyncs(Number.POSITIVE_INFINITY);
+  const syncs = new FsyncScheduler(Number.POSITIVE_INFINITY);
   const limits = { bufferCountMax: keyCount, bufferBytesMax: 2 ** 22 };
   const created = createRunFile(t, { limits, fsyncScheduler: syncs });
   const keys = Array.from({ length: keyCount }, (_, index) => `k${index}`);
@@ -53,7 +53,7 @@ function openRewritten(t: ExecutionContext, keyCount: number) {
   const store = created.open();
   const writeAll = () => {
     for (const key of keys) store.put(p0, keyOf(key), bytesOf(textOf(key)));
-    syncs.isGathering = true;
+    syncs.isBatching = true;
     store.commit();
     syncs.run(true);
   };

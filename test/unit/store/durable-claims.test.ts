@@ -8,7 +8,7 @@ import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { syncFile } from '../../../workers/system/sync-files.ts';
-import { ThreadSyncs } from '../../../workers/wal/fsync-scheduler.ts';
+import { FsyncScheduler } from '../../../workers/wal/fsync-scheduler.ts';
 import { p0, putAndCommit } from '../../helpers/store/filled-store.ts';
 import { storeOptions, temporaryFolder } from '../../helpers/store/store-fixture.ts';
 import { SyncedFiles, writeImage } from '../../helpers/store/synced-files.ts';
@@ -20,14 +20,14 @@ function createDisk(t: ExecutionContext) {
   const folder = temporaryFolder(t);
   const file = path.join(folder, 'a.db');
   const files = new SyncedFiles(t, folder);
-  const syncs = new ThreadSyncs(Number.POSITIVE_INFINITY);
+  const syncs = new FsyncScheduler(Number.POSITIVE_INFINITY);
   const limits = { bufferCountMax: BUFFER_COUNT, bufferBytesMax: 2 ** 20 };
   const open = () => openNodeStore(storeOptions(file, { limits, fsyncScheduler: syncs }));
 
   /** Makes durable commits, each with a new key. */
   const write = (store: NodeStore, count: number) => {
     for (let left = count; left > 0; left--) {
-      syncs.isGathering = true;
+      syncs.isBatching = true;
       putAndCommit(store, `k${store.commitNumber}`, 'v');
       syncs.run(true);
     }

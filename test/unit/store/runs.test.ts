@@ -13,7 +13,7 @@ import { KeyFilter } from '../../../workers/store/key-filter.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { OrderedTables } from '../../../workers/store/ordered-tables.ts';
 import { openStoreFile } from '../../../workers/store/store-file.ts';
-import { ThreadSyncs } from '../../../workers/wal/fsync-scheduler.ts';
+import { FsyncScheduler } from '../../../workers/wal/fsync-scheduler.ts';
 import { readWal } from '../../../workers/wal/wal-replay.ts';
 import { WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
 import { WAIT_MS_MAX } from '../../helpers/runner/ask-until.ts';
@@ -276,13 +276,13 @@ for (const [what, keyCount, runCountMin, runCountMax] of [
 test('a store at rest gives back the space of what was removed, without further writes [slow]', (t) => {
   const file = path.join(temporaryFolder(t), 'a.db');
   const limits = { bufferCountMax: 5000, bufferBytesMax: 2 ** 21 };
-  const syncs = new ThreadSyncs(Number.POSITIVE_INFINITY);
+  const syncs = new FsyncScheduler(Number.POSITIVE_INFINITY);
   const store = openNodeStore(
     storeOptions(file, { limits, fsyncScheduler: syncs, writesRuns: true }),
   );
   const change = (count: number, work: (key: RecordKey) => void) => {
     for (let index = 0; index < count; index++) work(keyOf(`key ${index}`));
-    syncs.isGathering = true;
+    syncs.isBatching = true;
     store.commit();
     syncs.run(true);
     while (store.maintain(1000));

@@ -1,12 +1,12 @@
 /** Which thread syncs the log files of stores, and when. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { type AskedSync, ThreadSyncs } from '../../../workers/wal/fsync-scheduler.ts';
+import { type FsyncRequest, FsyncScheduler } from '../../../workers/wal/fsync-scheduler.ts';
 import test from '../../helpers/runner/serial.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 /** A sync of one file that notes what becomes of it. */
-class TestSync implements AskedSync {
+class TestSync implements FsyncRequest {
   readonly events: string[] = [];
   readonly ended: Promise<void>;
   isWanted = true;
@@ -52,7 +52,7 @@ function whileSyncsTake(ms: number, work: () => void): void {
 }
 
 test('a sync begins at once, in the background, unless the thread gathers them', async (t) => {
-  const syncs = new ThreadSyncs();
+  const syncs = new FsyncScheduler();
   const sync = new TestSync(openFile(t));
   syncs.add(sync);
   t.deepEqual(sync.events, ['begin']);
@@ -64,9 +64,9 @@ test('a sync begins at once, in the background, unless the thread gathers them',
 test('gathered syncs begin with the next run: in the thread if it may stand still', async (t) => {
   const descriptor = openFile(t);
   for (const mayStall of [true, false]) {
-    const syncs = new ThreadSyncs(Number.POSITIVE_INFINITY);
+    const syncs = new FsyncScheduler(Number.POSITIVE_INFINITY);
     const [one, other] = [new TestSync(descriptor), new TestSync(descriptor)];
-    syncs.isGathering = true;
+    syncs.isBatching = true;
     syncs.add(one);
     syncs.add(other);
     t.deepEqual([...one.events, ...other.events], []);
@@ -82,11 +82,11 @@ test('gathered syncs begin with the next run: in the thread if it may stand stil
 });
 
 test('a thread does not stand still for a slow disk', async (t) => {
-  const syncs = new ThreadSyncs();
+  const syncs = new FsyncScheduler();
   const descriptor = openFile(t);
   const runOne = () => {
     const sync = new TestSync(descriptor);
-    syncs.isGathering = true;
+    syncs.isBatching = true;
     syncs.add(sync);
     return { sync, isDone: syncs.run(true) };
   };
@@ -101,11 +101,11 @@ test('a thread does not stand still for a slow disk', async (t) => {
 });
 
 test('an error reaches who has asked, and what is no longer wanted is left out', (t) => {
-  const syncs = new ThreadSyncs();
+  const syncs = new FsyncScheduler();
   const failing = new TestSync(-1);
   const closed = new TestSync(-1);
   closed.isWanted = false;
-  syncs.isGathering = true;
+  syncs.isBatching = true;
   syncs.add(failing);
   syncs.add(closed);
   syncs.run(true);
