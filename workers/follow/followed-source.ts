@@ -19,13 +19,13 @@ import { hostTime } from '../system/host-time.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { sha256 } from '../system/sha256.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
-import { type FollowerNote, NOTE_MS_MAX, NOTE_PREFIX } from '../wal/follower-notes.ts';
+import { type ReplicationSlot, SLOT_AGE_MS_MAX, SLOT_PREFIX } from '../wal/replication-slots.ts';
 import { FatalBackupError } from './fatal-backup-error.ts';
 
 /**
  * The interval at which an unchanged replication slot is rewritten, long before it would expire.
  */
-const RENEWAL_MS = NOTE_MS_MAX / 4;
+const RENEWAL_MS = SLOT_AGE_MS_MAX / 4;
 
 /**
  * The follower's progress after its source was restored from a backup. A backup never includes the
@@ -42,7 +42,7 @@ export type RestoreStage = 'detected' | 'resumed' | null;
  * The content of the slot's file. The extra fields are for the follower itself, which uses `device`
  * to detect that the target's disk is not mounted.
  */
-interface StoredSlot extends FollowerNote {
+interface StoredSlot extends ReplicationSlot {
   readonly target: string;
   readonly device: number;
   readonly restore?: RestoreStage;
@@ -67,7 +67,7 @@ export class FollowedSource {
     this.path = directory;
     this.found = found;
     this.target = target;
-    this.slotName = `${NOTE_PREFIX}${sha256(target).toString('hex', 0, 8)}.json`;
+    this.slotName = `${SLOT_PREFIX}${sha256(target).toString('hex', 0, 8)}.json`;
     this.restoreStage = this.findSlot()?.restore ?? null;
   }
 
@@ -143,7 +143,7 @@ export class FollowedSource {
    * @param hasCopy Whether the target has a copy, so that a missing slot indicates a restore.
    * @returns why no directory has accepted the slot, or `null` if one has
    */
-  writeSlot(slot: FollowerNote, device: number, hasCopy: boolean): string | null {
+  writeSlot(slot: ReplicationSlot, device: number, hasCopy: boolean): string | null {
     const { slotPaths, target } = this;
     // A read-only source never has a slot, so a missing slot does not indicate a restore there.
     const isMissing = (file: string) => !fs.existsSync(file) && isWritable(path.dirname(file));

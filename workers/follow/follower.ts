@@ -37,7 +37,7 @@ import { isDiskFull } from '../store/store-errors.ts';
 import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { syncDirectory } from '../system/sync-files.ts';
-import { COPYING_MS_MAX } from '../wal/follower-notes.ts';
+import { COPYING_MS_MAX } from '../wal/replication-slots.ts';
 import type { BackupCopy } from './backup-copy.ts';
 import { type CopyManifest, describeContent } from './copy-manifest.ts';
 import { copySnapshot } from './copy-snapshot.ts';

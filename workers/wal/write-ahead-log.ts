@@ -17,9 +17,9 @@ import { messageOf } from '../../lib/core/errors.ts';
 import { performance } from '../system/host-time.ts';
 import { OpenFiles } from '../system/lost-files.ts';
 import { contentSuffixes, logSuffixes } from './file-names.ts';
-import { type FollowerWishes, NO_WISHES, readWishes } from './follower-notes.ts';
 import { FsyncScheduler } from './fsync-scheduler.ts';
 import { copyRows, LogFile, type LogRecord, ROW_HEAD_BYTES, readRecords } from './log-file.ts';
+import { NO_RETENTION, readRetention, type WalRetention } from './replication-slots.ts';
 import { type FsyncListener, WalSyncer } from './wal-syncer.ts';
 
 /** Room that a session must find on the disk before it takes writes. */
@@ -229,7 +229,7 @@ export class WriteAheadLog implements FsyncListener {
 
   /** The last commit that all followers have. One whose next rows are gone already does not count. */
   private followedNumber(): number {
-    const { commitNumbers, isCopying } = this.wishes(this.current.end);
+    const { commitNumbers, isCopying } = this.retention(this.current.end);
     const begun = this.files.filter(({ end }) => end > 0);
     const firstNumber = Math.min(...begun.map((file) => file.firstNumber));
     if (isCopying) return firstNumber;
@@ -238,12 +238,12 @@ export class WriteAheadLog implements FsyncListener {
 
   /** True while a follower copies the store's file. @param retainedBytes What the store cannot free meanwhile. */
   isFileCopied(retainedBytes: number): boolean {
-    return this.wishes(retainedBytes).isCopying;
+    return this.retention(retainedBytes).isCopying;
   }
 
-  private wishes(retainedBytes: number): FollowerWishes {
-    if (this.markPath === null || retainedBytes > this.retainedBytesMax) return NO_WISHES;
-    return readWishes(this.markPath, this.nodeId, retainedBytes);
+  private retention(retainedBytes: number): WalRetention {
+    if (this.markPath === null || retainedBytes > this.retainedBytesMax) return NO_RETENTION;
+    return readRetention(this.markPath, this.nodeId, retainedBytes);
   }
 
   private resetFile(file: LogFile): void {

@@ -8,12 +8,12 @@ import test, { type ExecutionContext } from 'ava';
 import { readLogName } from '../../../workers/store/copied-log.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { logSuffixes } from '../../../workers/wal/file-names.ts';
+import { ROW_HEAD_BYTES } from '../../../workers/wal/log-file.ts';
 import {
   COPYING_MS_MAX,
-  type FollowerNote,
-  NOTE_MS_MAX,
-} from '../../../workers/wal/follower-notes.ts';
-import { ROW_HEAD_BYTES } from '../../../workers/wal/log-file.ts';
+  type ReplicationSlot,
+  SLOT_AGE_MS_MAX,
+} from '../../../workers/wal/replication-slots.ts';
 import { WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
 import { putAndCommit, textAt } from '../../helpers/store/filled-store.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
@@ -25,7 +25,7 @@ function prepareStore(t: ExecutionContext) {
   const options = storeOptions(file, { markPath, durability: 'normal' });
   const leaveNote = (commitNumber: number, copying: string | null = null, ageMs = 0) => {
     const notePath = path.join(folder, 'follower-1.json');
-    const note: FollowerNote = {
+    const note: ReplicationSlot = {
       commits: [
         ['a', commitNumber],
         ['b', 0],
@@ -77,7 +77,7 @@ test('the retained log does not grow with each session while the follower is one
 
 test('a replication slot retains nothing if it has expired, or if its next rows are already gone', (t) => {
   const { open, leaveNote, hasLogs } = prepareStore(t);
-  for (const ageMs of [NOTE_MS_MAX + 1000, 0]) {
+  for (const ageMs of [SLOT_AGE_MS_MAX + 1000, 0]) {
     leaveNote(0, null, ageMs);
     const store = open();
     commitMany(store, 5);
