@@ -1,19 +1,20 @@
 /** Schedules the compactions of a store. */
+
+import { Compaction } from './compaction.ts';
 import type { OrderedTables } from './ordered-tables.ts';
 import type { Run } from './run.ts';
-import { RunMerge } from './run-merge.ts';
 
 /** Larger merges are left to a session that lasts longer: nobody should wait for them on close. */
-const LAST_MERGE_COUNT_MAX = 500_000;
+const ON_CLOSE_COUNT_MAX = 500_000;
 
 /**
  * The merges that are under way.
  *
- * A merge is due when enough was written elsewhere to pay for its next step: see {@link RunMerge}.
+ * A merge is due when enough was written elsewhere to pay for its next step: see {@link Compaction}.
  */
-export class RunMerges {
+export class CompactionScheduler {
   private readonly tables: OrderedTables;
-  private merges: readonly RunMerge[] = [];
+  private compactions: readonly Compaction[] = [];
   /** The disk has had no room for a merge. One that nobody waits for must not fill it again and again. */
   private wasRefused = false;
 
@@ -25,52 +26,54 @@ export class RunMerges {
    * Begins those that are wanted. Call this when the file takes writes, and when there is another
    * run.
    */
-  plan(isFirst = false): void {
+  plan(isOnOpen = false): void {
     // The disk takes writes again because a merge was given up. That one waits for the next run.
-    if (isFirst && this.wasRefused) return;
-    const isBusy = (run: Run) => this.merges.some(({ runs }) => runs.includes(run));
+    if (isOnOpen && this.wasRefused) return;
+    const isBusy = (run: Run) => this.compactions.some(({ runs }) => runs.includes(run));
     for (;;) {
-      const runs = this.tables.runs.findMergeable(isBusy);
+      const runs = this.tables.runs.findCompactable(isBusy);
       if (runs === null) return;
-      this.merges = [...this.merges, new RunMerge(this.tables, runs, isFirst)];
+      this.compactions = [...this.compactions, new Compaction(this.tables, runs, isOnOpen)];
     }
   }
 
   /** A merge whose next step must not wait; `undefined` if there is none. */
-  get due(): RunMerge | undefined {
-    return this.merges.find(({ isDue }) => isDue);
+  get due(): Compaction | undefined {
+    return this.compactions.find(({ isDue }) => isDue);
   }
 
   /** A merge that earlier sessions have left. It is done when there is nothing else to do. */
-  get late(): RunMerge | undefined {
-    return this.merges.find(({ isLate }) => isLate);
+  get overdue(): Compaction | undefined {
+    return this.compactions.find(({ isOverdue }) => isOverdue);
   }
 
   /** A merge that gives space back. It is done while the store is at rest. */
-  get halving(): RunMerge | undefined {
-    return this.wasRefused ? undefined : this.merges.find(({ isHalving }) => isHalving);
+  get reclaiming(): Compaction | undefined {
+    return this.wasRefused
+      ? undefined
+      : this.compactions.find(({ reclaimsSpace }) => reclaimsSpace);
   }
 
   /** Late ones that do not take long. A session does them before it ends. */
-  get short(): readonly RunMerge[] {
-    return this.merges.filter(
-      ({ isLate, restCount }) => isLate && restCount <= LAST_MERGE_COUNT_MAX,
+  get dueOnClose(): readonly Compaction[] {
+    return this.compactions.filter(
+      ({ isOverdue, remainingCount }) => isOverdue && remainingCount <= ON_CLOSE_COUNT_MAX,
     );
   }
 
-  has(merge: RunMerge): boolean {
-    return this.merges.includes(merge);
+  has(compaction: Compaction): boolean {
+    return this.compactions.includes(compaction);
   }
 
   /** Lets all go on, because this many rows were written elsewhere. */
-  pay(rowCount: number): void {
-    for (const merge of this.merges) merge.pay(rowCount);
+  addBudget(rowCount: number): void {
+    for (const compaction of this.compactions) compaction.addBudget(rowCount);
   }
 
   /** @param isDone The merged run is there. Otherwise the merge is given up. */
-  end(merge: RunMerge, isDone: boolean): void {
+  end(compaction: Compaction, isDone: boolean): void {
     this.wasRefused = !isDone;
-    if (!isDone) merge.giveUp();
-    this.merges = this.merges.filter((other) => other !== merge);
+    if (!isDone) compaction.abort();
+    this.compactions = this.compactions.filter((other) => other !== compaction);
   }
 }

@@ -404,7 +404,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
       if (!fs.existsSync(dirname(this.options.path))) return;
       if (!this.isReadOnly) this.writeOutAll();
       // Sessions may be so short that they do no other work.
-      if (!this.isReadOnly) this.writeOut(() => this.writer.endMerges());
+      if (!this.isReadOnly) this.writeOut(() => this.writer.compactOnClose());
       if (!this.isReadOnly) this.endWriting();
     } finally {
       this.discard();

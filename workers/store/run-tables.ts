@@ -45,7 +45,7 @@ export const createListTableSql =
  * Runs that are merged at once. With more of them a record is written less often, and reads look
  * into more runs.
  */
-const MERGED_COUNT = 8;
+const COMPACTION_FAN_IN = 8;
 
 /** Runs with fewer rows count as equal: most are those of short sessions. */
 export const SMALL_RUN_COUNT = 1024;
@@ -185,11 +185,11 @@ export class RunTables {
   }
 
   /** Runs that should become one, the newest first; `null` if there are none. */
-  findMergeable(isBusy: (run: Run) => boolean): readonly Run[] | null {
+  findCompactable(isBusy: (run: Run) => boolean): readonly Run[] | null {
     const old = this.runs.slice(this.runs.findLastIndex(isBusy) + 1);
     if (this.areWorn(old)) return old;
-    for (let start = 0; start + MERGED_COUNT <= this.runs.length; start++) {
-      const group = this.runs.slice(start, start + MERGED_COUNT);
+    for (let start = 0; start + COMPACTION_FAN_IN <= this.runs.length; start++) {
+      const group = this.runs.slice(start, start + COMPACTION_FAN_IN);
       const sum = group.reduce((total, { count }) => total + count, 0);
       const largest = Math.max(...group.map(({ count }) => count));
       const isEven = largest <= Math.max(SMALL_RUN_COUNT, sum - largest);

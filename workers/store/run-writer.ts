@@ -155,7 +155,7 @@ export class RunWriter {
   }
 
   /** Frees the pages of a run that will not be finished. */
-  giveUp(): void {
+  abort(): void {
     this.tables.space.giveBack(this.pages.splice(0));
   }
 }

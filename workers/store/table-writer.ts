@@ -15,10 +15,10 @@ import type { LogRecord } from '../wal/log-file.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import type { WriteBuffer } from '../wal/write-buffer.ts';
 import { BlockMoves } from './block-moves.ts';
-import { RunMerges } from './compaction-scheduler.ts';
+import type { Compaction } from './compaction.ts';
+import { CompactionScheduler } from './compaction-scheduler.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import type { OrderedTables } from './ordered-tables.ts';
-import type { RunMerge } from './run-merge.ts';
 import { RUN_SLICE_COUNT, RunWriter } from './run-writer.ts';
 import { isLarge, sealPointer, sealRecord, sealRemoval } from './sealed-record.ts';
 import type { StoreDatabase } from './store-database.ts';
@@ -94,7 +94,7 @@ export class TableWriter {
   private isHeldUp = false;
   /** Takes the old buffer; `null` if that goes to the ordered tables. */
   private run: RunWriter | null = null;
-  private readonly merges: RunMerges;
+  private readonly compactions: CompactionScheduler;
   private readonly moves: BlockMoves;
   /** Records that background work may write, and has not. */
   private savedCount = 0;
@@ -117,7 +117,7 @@ export class TableWriter {
     this.database = database;
     this.tables = tables;
     this.session = session;
-    this.merges = new RunMerges(tables);
+    this.compactions = new CompactionScheduler(tables);
     const pageCount = Math.floor((options.limits.bufferBytesMax * WAL_PART_MAX) / PAGE_SIZE);
     this.walPagesMax = Math.max(WAL_PAGES_MIN, pageCount);
     this.moves = new BlockMoves(tables.runs, this.walPagesMax);
@@ -127,7 +127,7 @@ export class TableWriter {
   begin(): void {
     this.checkpointedNumber = this.session.meta.writtenNumber;
     this.tables.begin();
-    this.merges.plan(true);
+    this.compactions.plan(true);
     // Otherwise a short session would write behind the free pages that the last one has left.
     if (this.tables.runs.space.isReleasable) this.checkpoint(0);
     this.hasWork = true;
@@ -193,9 +193,9 @@ export class TableWriter {
 
   /** Does the next part of what a run needs. */
   private step(frozen: FrozenBuffer): void {
-    const { due } = this.merges;
+    const { due } = this.compactions;
     if (this.database.walPages >= this.walPagesMax) this.checkpoint(this.walPagesMax);
-    else if (due !== undefined) this.stepMerge(due);
+    else if (due !== undefined) this.stepCompaction(due);
     else if (!frozen.sortNext()) this.writeSlice(frozen, RUN_SLICE_COUNT);
   }
 
@@ -225,10 +225,11 @@ export class TableWriter {
   }
 
   private findWork(): boolean {
-    const { frozen, isCheckpointed, merges, tables } = this;
-    const isMergeDue = (merges.due ?? merges.late ?? merges.halving) !== undefined;
+    const { frozen, isCheckpointed, compactions, tables } = this;
+    const isCompactionDue =
+      (compactions.due ?? compactions.overdue ?? compactions.reclaiming) !== undefined;
     const isTidying = tables.hasMisplaced || this.isShrinkDue;
-    return frozen !== null || !isCheckpointed || isMergeDue || isTidying;
+    return frozen !== null || !isCheckpointed || isCompactionDue || isTidying;
   }
 
   /** A checkpoint would free pages of the file of blocks. */
@@ -253,23 +254,23 @@ export class TableWriter {
   }
 
   private doPart(recordCountMax: number): void {
-    const { due, late, halving } = this.merges;
+    const { due, overdue, reclaiming } = this.compactions;
     // A store that is in use pays for its merges, and fills its free pages with the next runs.
     const isAtRest = this.busyCount === 0;
     if (this.database.walPages >= this.walPagesMax) this.checkpoint(this.walPagesMax);
     else if (due !== undefined) {
-      if (this.mayWriteRun(recordCountMax)) this.stepMerge(due);
+      if (this.mayWriteRun(recordCountMax)) this.stepCompaction(due);
     } else if (this.frozen !== null) {
       if (this.frozen.sortNext()) return;
       if (this.run === null) this.writeSlice(this.frozen, recordCountMax);
       else if (this.mayWriteRun(recordCountMax)) this.writeSlice(this.frozen, RUN_SLICE_COUNT);
     } else if (!this.isCheckpointed || this.isReleaseDue) this.checkpoint(0);
-    else if (late !== undefined) {
-      if (this.mayWriteRun(recordCountMax)) this.stepMerge(late);
+    else if (overdue !== undefined) {
+      if (this.mayWriteRun(recordCountMax)) this.stepCompaction(overdue);
     } else if (this.tables.hasMisplaced) {
       this.write(() => this.tables.moveMisplaced(recordCountMax));
-    } else if (isAtRest && halving !== undefined) {
-      if (this.mayWriteRun(recordCountMax)) this.stepMerge(halving);
+    } else if (isAtRest && reclaiming !== undefined) {
+      if (this.mayWriteRun(recordCountMax)) this.stepCompaction(reclaiming);
     } else if (this.hasUnusedBlocks || isAtRest) this.shrink();
   }
 
@@ -289,7 +290,7 @@ export class TableWriter {
       const { buffer, writtenCount } = this.frozen;
       const leastCount = Math.min(RUN_SLICE_COUNT, buffer.count - writtenCount);
       if (this.run !== null && left < leastCount) return;
-      this.doMerges();
+      this.runDueCompactions();
       if (this.isRefused) return;
       left -= this.writeSlice(this.frozen, Math.min(left, BIG_SLICE_COUNT));
     }
@@ -301,19 +302,19 @@ export class TableWriter {
   }
 
   /** Does all merging that is due. */
-  private doMerges(): void {
+  private runDueCompactions(): void {
     while (!this.isRefused) {
-      const { due } = this.merges;
+      const { due } = this.compactions;
       if (due === undefined) return;
-      this.stepMerge(due);
+      this.stepCompaction(due);
     }
   }
 
   /** Does what is left of merging and shrinking for a session that ends, unless that takes long. */
-  endMerges(): void {
-    this.doMerges();
-    for (const merge of this.merges.short) {
-      while (this.merges.has(merge) && !this.isRefused) this.stepMerge(merge);
+  compactOnClose(): void {
+    this.runDueCompactions();
+    for (const compaction of this.compactions.dueOnClose) {
+      while (this.compactions.has(compaction) && !this.isRefused) this.stepCompaction(compaction);
     }
     for (let left = LAST_STEP_COUNT; left > 0 && !this.isRefused && this.isShrinkDue; left--) {
       this.shrink();
@@ -340,23 +341,23 @@ export class TableWriter {
     if (!isDone) return 0;
     frozen.advance(records);
     run?.advance(packed!, isLast);
-    if (run !== null) this.merges.pay(records.length);
+    if (run !== null) this.compactions.addBudget(records.length);
     if (isLast) this.frozen = null;
     if (isLast && run !== null) {
       this.run = null;
       // The first run has created the file of blocks.
       this.log.trackFiles();
-      this.merges.plan();
+      this.compactions.plan();
     }
     return records.length;
   }
 
-  private stepMerge(merge: RunMerge): void {
-    const isDone = merge.step((work) => this.write(work));
+  private stepCompaction(compaction: Compaction): void {
+    const isDone = compaction.step((work) => this.write(work));
     // A refused merge begins anew: the disk is full, and nobody waits for the merge.
     if (!isDone && !this.isRefused) return;
-    this.merges.end(merge, isDone);
-    if (isDone) this.merges.plan();
+    this.compactions.end(compaction, isDone);
+    if (isDone) this.compactions.plan();
   }
 
   /** One transaction that nobody waits for. @returns `false` if it was refused */

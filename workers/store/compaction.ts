@@ -11,8 +11,8 @@ import { SMALL_RUN_COUNT } from './run-tables.ts';
 import { RUN_SLICE_COUNT, RunWriter } from './run-writer.ts';
 import { isRemovalSealed, SEAL_BYTES } from './sealed-record.ts';
 
-/** Merges of so few rows need not wait for writes: see {@link RunMerge.pay}. */
-const FREE_COUNT = 8 * SMALL_RUN_COUNT;
+/** Merges of so few rows need not wait for writes: see {@link Compaction.addBudget}. */
+const UNTHROTTLED_COUNT_MAX = 8 * SMALL_RUN_COUNT;
 
 /**
  * A merge reads this many rows for each that is written elsewhere. So no write waits for more than
@@ -21,16 +21,16 @@ const FREE_COUNT = 8 * SMALL_RUN_COUNT;
  */
 const ROWS_PER_WRITE = 2;
 
-export class RunMerge {
+export class Compaction {
   /** The newest first. */
   readonly runs: readonly Run[];
   /**
    * Earlier sessions have written enough to pay for it, and ended before it was done. Each begins
    * anew, so without this the runs of short sessions would never be merged.
    */
-  readonly isLate: boolean;
+  readonly isOverdue: boolean;
   /** It saves half of the rows, so a store at rest does it although no writes pay for it. */
-  readonly isHalving: boolean;
+  readonly reclaimsSpace: boolean;
   private readonly tables: OrderedTables;
   private readonly writer: RunWriter;
   private readonly cursors: readonly RunCursor[];
@@ -39,33 +39,33 @@ export class RunMerge {
   /** Rows that were read and are not written yet, because they do not fill a block. */
   private waiting: readonly SealedRow[] = [];
   /** Rows that are yet to be read, those that newer ones replace included. */
-  restCount: number;
+  remainingCount: number;
   /** Rows that may be read now. */
-  private paidCount: number;
+  private budget: number;
 
-  /** @param isFirst The session begins. */
-  constructor(tables: OrderedTables, runs: readonly Run[], isFirst: boolean) {
+  /** @param isOnOpen The session begins. */
+  constructor(tables: OrderedTables, runs: readonly Run[], isOnOpen: boolean) {
     this.tables = tables;
     this.runs = runs;
     this.isOldest = tables.runs.runs.at(-1) === runs.at(-1);
-    this.isHalving = tables.runs.areWorn(runs);
-    this.restCount = runs.reduce((sum, { count }) => sum + count, 0);
-    this.paidCount = this.restCount <= FREE_COUNT ? this.restCount : 0;
+    this.reclaimsSpace = tables.runs.areWorn(runs);
+    this.remainingCount = runs.reduce((sum, { count }) => sum + count, 0);
+    this.budget = this.remainingCount <= UNTHROTTLED_COUNT_MAX ? this.remainingCount : 0;
     const last = this.isOldest ? runs.at(-1)! : runs[0]!;
     const newer = tables.runs.runs.filter(({ number }) => number > last.number);
     const newerCount = newer.reduce((sum, { count }) => sum + count, 0);
-    this.isLate = isFirst && newerCount * ROWS_PER_WRITE >= this.restCount;
-    this.writer = new RunWriter(tables.runs, runs[0]!.number, this.restCount, runs);
+    this.isOverdue = isOnOpen && newerCount * ROWS_PER_WRITE >= this.remainingCount;
+    this.writer = new RunWriter(tables.runs, runs[0]!.number, this.remainingCount, runs);
     this.cursors = runs.map((run) => RunCursor.atStart(run));
   }
 
   /** Lets it go on, because this many rows were written elsewhere. */
-  pay(rowCount: number): void {
-    this.paidCount += rowCount * ROWS_PER_WRITE;
+  addBudget(rowCount: number): void {
+    this.budget += rowCount * ROWS_PER_WRITE;
   }
 
   get isDue(): boolean {
-    return this.paidCount >= Math.min(this.restCount, RUN_SLICE_COUNT);
+    return this.budget >= Math.min(this.remainingCount, RUN_SLICE_COUNT);
   }
 
   /**
@@ -105,15 +105,15 @@ export class RunMerge {
       for (const cursor of this.cursors) {
         if (cursor.row?.key !== first.key || cursor.row.keyspaceId !== first.keyspaceId) continue;
         cursor.next();
-        this.restCount--;
-        this.paidCount--;
+        this.remainingCount--;
+        this.budget--;
       }
     }
     return rows;
   }
 
-  giveUp(): void {
-    this.writer.giveUp();
+  abort(): void {
+    this.writer.abort();
   }
 }
 
