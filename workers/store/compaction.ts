@@ -48,7 +48,7 @@ export class Compaction {
     this.tables = tables;
     this.runs = runs;
     this.isOldest = tables.runs.runs.at(-1) === runs.at(-1);
-    this.reclaimsSpace = tables.runs.areWorn(runs);
+    this.reclaimsSpace = tables.runs.areHalfObsolete(runs);
     this.remainingCount = runs.reduce((sum, { count }) => sum + count, 0);
     this.budget = this.remainingCount <= UNTHROTTLED_COUNT_MAX ? this.remainingCount : 0;
     const last = this.isOldest ? runs.at(-1)! : runs[0]!;

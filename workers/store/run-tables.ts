@@ -187,7 +187,7 @@ export class RunTables {
   /** Runs that should become one, the newest first; `null` if there are none. */
   findCompactable(isBusy: (run: Run) => boolean): readonly Run[] | null {
     const old = this.runs.slice(this.runs.findLastIndex(isBusy) + 1);
-    if (this.areWorn(old)) return old;
+    if (this.areHalfObsolete(old)) return old;
     for (let start = 0; start + COMPACTION_FAN_IN <= this.runs.length; start++) {
       const group = this.runs.slice(start, start + COMPACTION_FAN_IN);
       const sum = group.reduce((total, { count }) => total + count, 0);
@@ -203,20 +203,22 @@ export class RunTables {
    * not pile up. Where keys are new, as in a first load, this merges nothing: doing so whenever the newer
    * runs had as many rows as the oldest took a third more bytes for a put.
    */
-  areWorn(runs: readonly Run[]): boolean {
+  areHalfObsolete(runs: readonly Run[]): boolean {
     const rowCount = runs.reduce((sum, { count }) => sum + count, 0);
-    const wornCount = runs.slice(0, -1).reduce((sum, run) => sum + this.wornCountOf(run), 0);
-    return runs.length > 1 && 2 * wornCount >= rowCount;
+    const obsoleteCount = runs
+      .slice(0, -1)
+      .reduce((sum, run) => sum + this.obsoleteCountOf(run), 0);
+    return runs.length > 1 && 2 * obsoleteCount >= rowCount;
   }
 
-  private wornCountOf(run: Run): number {
+  private obsoleteCountOf(run: Run): number {
     try {
-      run.wornCount ??= run.estimateWorn(this.runs.slice(this.runs.indexOf(run) + 1));
+      run.obsoleteCount ??= run.estimateObsolete(this.runs.slice(this.runs.indexOf(run) + 1));
     } catch {
       // A block is damaged. The next read or merge that needs it reports that.
-      run.wornCount = run.count;
+      run.obsoleteCount = run.count;
     }
-    return run.wornCount;
+    return run.obsoleteCount;
   }
 }
 

@@ -10,7 +10,7 @@ import { BLOCK_BYTES } from './block-file.ts';
 import { BlockList } from './block-list.ts';
 import { KeyFilter } from './key-filter.ts';
 import { RowPacker } from './packed-rows.ts';
-import { countWorn, Run, type RunRow, seedOfBlock, seedOfStarts } from './run.ts';
+import { countObsolete, Run, type RunRow, seedOfBlock, seedOfStarts } from './run.ts';
 import type { RunTables } from './run-tables.ts';
 
 /** Rows of a slice, unless fewer are left. */
@@ -33,8 +33,8 @@ interface PackedSlice {
   readonly blocks: readonly Buffer[];
   /** The first row of each. */
   readonly starts: readonly RowName[];
-  /** Rows that replace or remove others: see {@link RunWriter.wornCount}. */
-  readonly wornCount: number;
+  /** Rows that replace or remove others: see {@link RunWriter.obsoleteCount}. */
+  readonly obsoleteCount: number;
 }
 
 export class RunWriter {
@@ -52,7 +52,7 @@ export class RunWriter {
   private readonly starts: RowName[] = [];
   private rowCount = 0;
   /** Rows that a merge with the older runs would save: about as many as keys that these have too, and all removals. */
-  private wornCount = 0;
+  private obsoleteCount = 0;
   private readonly older: readonly Run[];
   private readonly replaced: readonly Run[];
 
@@ -82,13 +82,13 @@ export class RunWriter {
     const blocks: Buffer[] = [];
     const starts: RowName[] = [];
     let packer = new RowPacker(BLOCK_BYTES);
-    let [rowCount, wornCount, wornInBlock] = [0, 0, 0];
+    let [rowCount, obsoleteCount, obsoleteInBlock] = [0, 0, 0];
     const endBlock = () => {
       const { keyspaceId, key } = rows[rowCount]!;
       starts.push({ keyspaceId, key });
       rowCount += packer.count;
-      wornCount += wornInBlock;
-      wornInBlock = 0;
+      obsoleteCount += obsoleteInBlock;
+      obsoleteInBlock = 0;
       blocks.push(packer.finish(seedOfBlock(this.salt, this.starts.length + blocks.length)));
       packer = new RowPacker(BLOCK_BYTES);
     };
@@ -101,10 +101,10 @@ export class RunWriter {
         endBlock();
         packer.add(row.keyspaceId, keyBytes, sealed);
       }
-      wornInBlock += countWorn(row, sealed, hash, this.older);
+      obsoleteInBlock += countObsolete(row, sealed, hash, this.older);
     }
     if (packer.count > 0 && (isLast || blocks.length === 0)) endBlock();
-    return { rowCount, blocks, starts, wornCount };
+    return { rowCount, blocks, starts, obsoleteCount };
   }
 
   /** Call this in a transaction, and again if that has failed. @param isLast No slice follows. */
@@ -122,11 +122,11 @@ export class RunWriter {
   /** Call this when that transaction has committed. */
   advance(slice: PackedSlice, isLast: boolean): void {
     this.rowCount += slice.rowCount;
-    this.wornCount += slice.wornCount;
+    this.obsoleteCount += slice.obsoleteCount;
     this.starts.push(...slice.starts);
     this.ends.push(...this.endsOf(slice));
     if (!isLast) return;
-    if (this.run !== null) this.run.wornCount = this.wornCount;
+    if (this.run !== null) this.run.obsoleteCount = this.obsoleteCount;
     this.tables.adopt(this.replaced, this.run);
   }
 

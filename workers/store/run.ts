@@ -35,7 +35,7 @@ export type RunRow = [
   filter: unknown,
 ];
 
-/** Blocks that {@link Run.estimateWorn} reads. */
+/** Blocks that {@link Run.estimateObsolete} reads. */
 const SAMPLE_COUNT = 8;
 
 const NO_KEY = Buffer.alloc(0);
@@ -60,7 +60,7 @@ export function seedOfStarts(runNumber: number): number {
 }
 
 /** How many rows a merge with these runs would probably save for a row: an older one, and itself if it is a removal. */
-export function countWorn(
+export function countObsolete(
   { keyspaceId, key }: Pick<SealedRow, 'keyspaceId' | 'key'>,
   sealed: Uint8Array,
   hash: number,
@@ -80,7 +80,7 @@ export class Run implements Layer {
    * Rows that a merge with the older runs would save: removals, and older rows of its keys. `null` if that is
    * not known: the file does not tell.
    */
-  wornCount: number | null = null;
+  obsoleteCount: number | null = null;
   /** Where its blocks are; `null` if it was written in format 4. */
   list: BlockList | null;
   private readonly starts: PackedRows;
@@ -146,21 +146,26 @@ export class Run implements Layer {
   }
 
   /**
-   * Estimates {@link wornCount} by some of the blocks.
+   * Estimates {@link obsoleteCount} by some of the blocks.
    *
    * @param older The runs below it.
    */
-  estimateWorn(older: readonly Run[]): number {
-    let [seenCount, wornCount] = [0, 0];
+  estimateObsolete(older: readonly Run[]): number {
+    let [seenCount, obsoleteCount] = [0, 0];
     for (let sample = 0; sample < SAMPLE_COUNT; sample++) {
       const rows = this.readBlock(Math.floor(((sample + 0.5) * this.blockCount) / SAMPLE_COUNT));
       for (let index = 0; index < rows.count; index++) {
         const row = { keyspaceId: rows.keyspaceIdAt(index), key: rows.keyAt(index) };
-        wornCount += countWorn(row, rows.sealedAt(index), hashOf(row.keyspaceId, row.key), older);
+        obsoleteCount += countObsolete(
+          row,
+          rows.sealedAt(index),
+          hashOf(row.keyspaceId, row.key),
+          older,
+        );
       }
       seenCount += rows.count;
     }
-    return Math.round((wornCount / seenCount) * this.count);
+    return Math.round((obsoleteCount / seenCount) * this.count);
   }
 
   /**
