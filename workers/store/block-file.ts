@@ -9,7 +9,7 @@
  * Not done: mapping the file into memory. A disk that fails to read a page would end the process
  * instead of one store.
  *
- * Invariant: a page that a run has had is free again only after {@link BlockSpace.release}. Until
+ * Invariant: a page that a run has had is free again only after {@link PageAllocator.release}. Until
  * SQLite's file durably says that the run is gone, a loss of power or of the write-ahead log may bring
  * it back.
  */
@@ -53,13 +53,13 @@ export class BlockFile {
     return this.opened.descriptor;
   }
 
-  private get isThere(): boolean {
+  private get exists(): boolean {
     return this.opened !== null || fs.existsSync(this.path);
   }
 
   /** The number of whole pages; 0 if there is no file. */
   countPages(): number {
-    return this.isThere ? Math.floor(fs.fstatSync(this.descriptor).size / BLOCK_BYTES) : 0;
+    return this.exists ? Math.floor(fs.fstatSync(this.descriptor).size / BLOCK_BYTES) : 0;
   }
 
   /** Reads a page to `offset` in `bytes`. @throws {DamagedBlockError} if the file ends before it */
@@ -118,8 +118,8 @@ export class BlockFile {
   }
 
   /** Truncates the file to this many pages, if the file system allows it. */
-  cut(pageCount: number): void {
-    if (!this.isThere) return;
+  truncate(pageCount: number): void {
+    if (!this.exists) return;
     const size = pageCount * BLOCK_BYTES;
     const { descriptor } = this;
     try {

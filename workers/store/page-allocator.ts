@@ -8,16 +8,16 @@ const FIRST_PAGE = 1;
  * Decides which pages of the file are written to. The lowest free ones are taken first, and free
  * pages at the end are cut off.
  */
-export class BlockSpace {
+export class PageAllocator {
   /** The page behind the last one that is taken. */
   end: number;
   /** Pages that are not free, the first one of the file included. */
-  takenCount: number;
+  allocatedCount: number;
   /** Backups that are copying pages. None is released meanwhile. */
-  keeperCount = 0;
+  pinCount = 0;
   private readonly file: BlockFile;
   /** 1 for each page that is not free. */
-  private taken: Uint8Array;
+  private allocated: Uint8Array;
   /** No page before this one is free. */
   private firstFree = FIRST_PAGE;
   /** Pages that runs have had, and that are not free yet. */
@@ -26,55 +26,55 @@ export class BlockSpace {
   /** @param used The pages of each run. All others of the file count as retired, since nothing tells whose they were. */
   constructor(file: BlockFile, used: readonly Uint32Array[]) {
     this.file = file;
-    this.end = this.takenCount = Math.max(FIRST_PAGE, file.countPages());
-    this.taken = new Uint8Array(this.end);
-    for (const pages of used) for (const page of pages) this.taken[page] = 1;
+    this.end = this.allocatedCount = Math.max(FIRST_PAGE, file.countPages());
+    this.allocated = new Uint8Array(this.end);
+    for (const pages of used) for (const page of pages) this.allocated[page] = 1;
     for (let page = FIRST_PAGE; page < this.end; page++) {
-      if (this.taken[page] === 0) this.retired.push(page);
+      if (this.allocated[page] === 0) this.retired.push(page);
     }
-    this.taken.fill(1);
+    this.allocated.fill(1);
   }
 
   /** Writes blocks to free pages, which are taken then. If that fails, none is. */
   write(bytes: Buffer, pageCount: number): number[] {
     const isEmpty = this.end === FIRST_PAGE && pageCount > 0;
-    const pages = Array.from({ length: pageCount }, () => this.take());
+    const pages = Array.from({ length: pageCount }, () => this.allocate());
     try {
       // The first stamp needs room on the disk, and `release` must work when there is none.
       if (isEmpty) this.file.stamp();
       this.file.write(pages, bytes);
       return pages;
     } catch (error) {
-      this.giveBack(pages);
+      this.free(pages);
       throw error;
     }
   }
 
-  private take(): number {
-    const free = this.taken.indexOf(0, this.firstFree);
-    const page = free === -1 ? this.taken.length : free;
+  private allocate(): number {
+    const free = this.allocated.indexOf(0, this.firstFree);
+    const page = free === -1 ? this.allocated.length : free;
     if (free === -1) {
-      const taken = new Uint8Array(2 * page);
-      taken.set(this.taken);
-      this.taken = taken;
+      const allocated = new Uint8Array(2 * page);
+      allocated.set(this.allocated);
+      this.allocated = allocated;
     }
-    this.taken[page] = 1;
-    this.takenCount++;
+    this.allocated[page] = 1;
+    this.allocatedCount++;
     this.firstFree = page + 1;
     this.end = Math.max(this.end, page + 1);
     return page;
   }
 
   /** Frees pages that no run has had. */
-  giveBack(pages: readonly number[]): void {
+  free(pages: readonly number[]): void {
     if (pages.length === 0) return;
     for (const page of pages) {
-      this.taken[page] = 0;
+      this.allocated[page] = 0;
       this.firstFree = Math.min(this.firstFree, page);
     }
-    this.takenCount -= pages.length;
-    this.end = this.taken.lastIndexOf(1, this.end) + 1;
-    this.file.cut(this.end);
+    this.allocatedCount -= pages.length;
+    this.end = this.allocated.lastIndexOf(1, this.end) + 1;
+    this.file.truncate(this.end);
   }
 
   /** Takes pages that a run no longer has. Call this when the transaction that says so has committed. */
@@ -88,18 +88,18 @@ export class BlockSpace {
 
   /** True if {@link release} would free pages. */
   get isReleasable(): boolean {
-    return this.retired.length > 0 && this.keeperCount === 0;
+    return this.retired.length > 0 && this.pinCount === 0;
   }
 
   /** True if the file has pages that are neither free nor in use, or a backup copies it. */
-  get isUnsettled(): boolean {
-    return this.retired.length > 0 || this.keeperCount > 0;
+  get isReleasePending(): boolean {
+    return this.retired.length > 0 || this.pinCount > 0;
   }
 
   /** Frees the retired pages. Call this when SQLite's file durably has all of its write-ahead log. */
   release(): void {
     if (!this.isReleasable) return;
     this.file.stamp();
-    this.giveBack(this.retired.splice(0));
+    this.free(this.retired.splice(0));
   }
 }

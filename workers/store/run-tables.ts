@@ -26,7 +26,7 @@ import { hashOf, type WriteBuffer } from '../wal/write-buffer.ts';
 import { BlockFile } from './block-file.ts';
 import { BlockList } from './block-list.ts';
 import { OldBlocks } from './old-blocks.ts';
-import { BlockSpace } from './page-allocator.ts';
+import { PageAllocator } from './page-allocator.ts';
 import { Run, type RunRow } from './run.ts';
 import { DamagedBlockError } from './store-errors.ts';
 
@@ -60,7 +60,7 @@ export class RunTables {
   /** The newest first. */
   runs: readonly Run[] = [];
   readonly blocks: BlockFile;
-  readonly space: BlockSpace;
+  readonly allocator: PageAllocator;
   /** `null` if the file had a format without runs when it was opened. */
   readonly oldBlocks: OldBlocks | null;
   private readonly database: Database.Database;
@@ -75,7 +75,7 @@ export class RunTables {
     try {
       if (this.oldBlocks !== null) this.runs = this.readRuns();
       const used = this.runs.flatMap(({ list }) => (list === null ? [] : [list.pages]));
-      this.space = new BlockSpace(this.blocks, used);
+      this.allocator = new PageAllocator(this.blocks, used);
       for (const run of this.runs) this.checkBlocks(run);
     } catch (error) {
       this.close();
@@ -109,7 +109,7 @@ export class RunTables {
   /** Notices a file of blocks that is missing, cut off or of another time, by reading one block. */
   private checkBlocks(run: Run): void {
     if (run.list === null) return;
-    if (run.list.lastPage >= this.space.end) {
+    if (run.list.lastPage >= this.allocator.end) {
       throw new DamagedBlockError('is missing or truncated');
     }
     run.readBlock(run.list.newestBlock);
@@ -176,7 +176,7 @@ export class RunTables {
     this.runs = run === null ? runs : [...runs, run].sort((a, b) => b.number - a.number);
     for (const { list } of old) {
       if (list === null) this.oldBlocks!.mayHaveUnused = true;
-      else this.space.retire(list.pages);
+      else this.allocator.retire(list.pages);
     }
   }
 

@@ -109,10 +109,10 @@ export class RunWriter {
 
   /** Call this in a transaction, and again if that has failed. @param isLast No slice follows. */
   write(slice: PackedSlice, isLast: boolean): void {
-    const { space } = this.tables;
-    space.giveBack(this.pages.splice(this.ends.at(-1) ?? 0));
+    const { allocator } = this.tables;
+    allocator.free(this.pages.splice(this.ends.at(-1) ?? 0));
     const bytes = Buffer.concat(slice.blocks);
-    this.pages.push(...space.write(bytes, bytes.length / BLOCK_BYTES));
+    this.pages.push(...allocator.write(bytes, bytes.length / BLOCK_BYTES));
     if (!isLast) return;
     const run = this.finish(slice);
     this.tables.replace(this.replaced, run);
@@ -156,6 +156,6 @@ export class RunWriter {
 
   /** Frees the pages of a run that will not be finished. */
   abort(): void {
-    this.tables.space.giveBack(this.pages.splice(0));
+    this.tables.allocator.free(this.pages.splice(0));
   }
 }

@@ -96,9 +96,9 @@ export class StoreBackup implements RunningBackup {
     // The mode is set before SQLite opens the file.
     const file = await fs.promises.open(this.target.storePath, 'wx', 0o600);
     inheritOwner(file.fd, this.target.storePath);
-    const { space } = this.source.runs;
+    const { allocator } = this.source.runs;
     const syncs: Promise<void>[] = [];
-    space.keeperCount++;
+    allocator.pinCount++;
     try {
       // Most blocks are copied before the logs have to be kept, which is possible only up to a limit.
       await this.copyBlocks();
@@ -123,7 +123,7 @@ export class StoreBackup implements RunningBackup {
       await this.copyBlocks();
       await Promise.all(syncs);
     } finally {
-      space.keeperCount--;
+      allocator.pinCount--;
       await file.close();
     }
   }

@@ -14,9 +14,9 @@ import { FrozenBuffer, SLICE_BYTES_MAX } from '../wal/frozen-buffer.ts';
 import type { LogRecord } from '../wal/log-file.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import type { WriteBuffer } from '../wal/write-buffer.ts';
-import { BlockMoves } from './block-moves.ts';
 import type { Compaction } from './compaction.ts';
 import { CompactionScheduler } from './compaction-scheduler.ts';
+import { Defragmenter } from './defragmenter.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import type { OrderedTables } from './ordered-tables.ts';
 import { RUN_SLICE_COUNT, RunWriter } from './run-writer.ts';
@@ -95,7 +95,7 @@ export class TableWriter {
   /** Takes the old buffer; `null` if that goes to the ordered tables. */
   private run: RunWriter | null = null;
   private readonly compactions: CompactionScheduler;
-  private readonly moves: BlockMoves;
+  private readonly defragmenter: Defragmenter;
   /** Records that background work may write, and has not. */
   private savedCount = 0;
   /** How often the store was used between the last calls of {@link work}. */
@@ -120,7 +120,7 @@ export class TableWriter {
     this.compactions = new CompactionScheduler(tables);
     const pageCount = Math.floor((options.limits.bufferBytesMax * WAL_PART_MAX) / PAGE_SIZE);
     this.walPagesMax = Math.max(WAL_PAGES_MIN, pageCount);
-    this.moves = new BlockMoves(tables.runs, this.walPagesMax);
+    this.defragmenter = new Defragmenter(tables.runs, this.walPagesMax);
   }
 
   /** Call this when the file takes writes. */
@@ -129,7 +129,7 @@ export class TableWriter {
     this.tables.begin();
     this.compactions.plan(true);
     // Otherwise a short session would write behind the free pages that the last one has left.
-    if (this.tables.runs.space.isReleasable) this.checkpoint(0);
+    if (this.tables.runs.allocator.isReleasable) this.checkpoint(0);
     this.hasWork = true;
   }
 
@@ -234,7 +234,7 @@ export class TableWriter {
 
   /** A checkpoint would free pages of the file of blocks. */
   private get isReleaseDue(): boolean {
-    return !this.isHeldUp && this.tables.runs.space.isReleasable;
+    return !this.isHeldUp && this.tables.runs.allocator.isReleasable;
   }
 
   private get hasUnusedBlocks(): boolean {
@@ -242,7 +242,7 @@ export class TableWriter {
   }
 
   private get isShrinkDue(): boolean {
-    return this.isReleaseDue || this.hasUnusedBlocks || this.moves.isDue;
+    return this.isReleaseDue || this.hasUnusedBlocks || this.defragmenter.isDue;
   }
 
   /** Takes a step to give space back. Call this if that {@link isShrinkDue}. */
@@ -250,7 +250,7 @@ export class TableWriter {
     const { runs } = this.tables;
     if (this.isReleaseDue) this.checkpoint(0);
     else if (this.hasUnusedBlocks) this.write(() => runs.oldBlocks!.removeUnused(runs.runs));
-    else if (this.moves.isDue) this.moves.step((work) => this.write(work));
+    else if (this.defragmenter.isDue) this.defragmenter.step((work) => this.write(work));
   }
 
   private doPart(recordCountMax: number): void {
@@ -319,7 +319,7 @@ export class TableWriter {
     for (let left = LAST_STEP_COUNT; left > 0 && !this.isRefused && this.isShrinkDue; left--) {
       this.shrink();
     }
-    if (!this.isRefused) this.moves.finish((work) => this.write(work));
+    if (!this.isRefused) this.defragmenter.finish((work) => this.write(work));
   }
 
   /** @returns how many records were written */
@@ -386,14 +386,14 @@ export class TableWriter {
 
   /** While the log is held, no page of the file of blocks is freed either. */
   private readonly isFileCopied = (walPages: number): boolean =>
-    this.log.isFileCopied(walPages * PAGE_SIZE + this.tables.runs.space.retiredBytes);
+    this.log.isFileCopied(walPages * PAGE_SIZE + this.tables.runs.allocator.retiredBytes);
 
   /** Copies the write-ahead log into the file if it has this many pages. */
   private checkpoint(pageCountMin: number): void {
     this.isRefused = !untilRefused(() => {
       if (!this.database.checkpoint(pageCountMin, this.isFileCopied)) return;
       this.checkpointedNumber = this.session.meta.writtenNumber;
-      if (this.database.isCopied) this.tables.runs.space.release();
+      if (this.database.isCopied) this.tables.runs.allocator.release();
       this.isHeldUp = !this.database.isCopied;
     }, this.database.connection.name);
     this.isHeldUp ||= this.isRefused;

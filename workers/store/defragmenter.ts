@@ -26,7 +26,7 @@ interface Batch {
   readonly targets: number[];
 }
 
-export class BlockMoves {
+export class Defragmenter {
   private readonly tables: RunTables;
   private readonly stepPages: number;
   /** Once moves have started, they continue even though less than half of the file is free. */
@@ -40,8 +40,8 @@ export class BlockMoves {
   }
 
   get isDue(): boolean {
-    const { end, isUnsettled } = this.tables.space;
-    if (isUnsettled) return false;
+    const { end, isReleasePending } = this.tables.allocator;
+    if (isReleasePending) return false;
     if (this.batch !== null) return true;
     const { freeCount } = this;
     this.hasStarted &&= freeCount > this.stepPages;
@@ -50,14 +50,14 @@ export class BlockMoves {
   }
 
   private get freeCount(): number {
-    const { end, takenCount } = this.tables.space;
-    return end - takenCount;
+    const { end, allocatedCount } = this.tables.allocator;
+    return end - allocatedCount;
   }
 
   /** The run that has the last page, or `undefined` if a run that is still being written has it. */
   private get lastRun(): Run | undefined {
-    const { runs, space } = this.tables;
-    return runs.find(({ list }) => list?.lastPage === space.end - 1);
+    const { runs, allocator } = this.tables;
+    return runs.find(({ list }) => list?.lastPage === allocator.end - 1);
   }
 
   /** Copies some pages. Call this only if it {@link isDue}. */
@@ -72,12 +72,12 @@ export class BlockMoves {
   }
 
   private planBatch(): Batch {
-    const { takenCount, end } = this.tables.space;
+    const { allocatedCount, end } = this.tables.allocator;
     const run = this.lastRun!;
     const { pages } = run.list!;
     const batchPages = Math.max(this.stepPages, Math.ceil(pages.length * BATCH_FRACTION));
-    // There are as many free pages before `takenCount` as there are taken ones from there on.
-    const firstPage = Math.max(takenCount, end - batchPages);
+    // There are as many free pages before `allocatedCount` as there are taken ones from there on.
+    const firstPage = Math.max(allocatedCount, end - batchPages);
     const indexes: number[] = [];
     pages.forEach((page, index) => {
       if (page >= firstPage) indexes.push(index);
@@ -88,7 +88,7 @@ export class BlockMoves {
   /** Copies up to this many pages, and commits the batch if it is complete or no page was copied. */
   private advance(batch: Batch, pageCountMax: number, write: Write): void {
     const { tables } = this;
-    const { blocks, space } = tables;
+    const { blocks, allocator } = tables;
     const { run, indexes, targets } = batch;
     // A merge may have replaced the run since the last step.
     if (!tables.runs.includes(run)) {
@@ -104,7 +104,7 @@ export class BlockMoves {
     const movedIndexes = isLast ? indexes.slice(0, targets.length + count) : [];
     let moved = list;
     this.hasStarted = write(() => {
-      targets.push(...space.write(blocks.readAll(sources), count));
+      targets.push(...allocator.write(blocks.readAll(sources), count));
       if (!isLast) return;
       moved = list.moved(movedIndexes, targets);
       tables.writeList(run.number, moved);
@@ -113,12 +113,12 @@ export class BlockMoves {
     else if (isLast) {
       this.batch = null;
       run.list = moved;
-      space.retire(pagesAt(movedIndexes));
+      allocator.retire(pagesAt(movedIndexes));
     }
   }
 
   private abandon({ targets }: Batch): void {
     this.batch = null;
-    this.tables.space.giveBack(targets);
+    this.tables.allocator.free(targets);
   }
 }
