@@ -30,7 +30,7 @@ import { PageAllocator } from './page-allocator.ts';
 import { Run, type RunRow } from './run.ts';
 import { DamagedBlockError } from './store-errors.ts';
 
-/** `rows`, `starts` and `filter` are what `RowPacker` and `KeyFilter` give. */
+/** `rows`, `starts` and `filter` are what `RowPacker` and `BloomFilter` give. */
 export const createRunTablesSql = [
   'CREATE TABLE IF NOT EXISTS block (id INTEGER PRIMARY KEY, rows BLOB NOT NULL) STRICT',
   'CREATE TABLE IF NOT EXISTS run (number INTEGER PRIMARY KEY, first_block INTEGER NOT NULL, ' +

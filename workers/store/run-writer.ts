@@ -8,7 +8,7 @@ import { drawSalt } from '../wal/log-file.ts';
 import { hashOf } from '../wal/write-buffer.ts';
 import { BLOCK_BYTES } from './block-file.ts';
 import { BlockList } from './block-list.ts';
-import { KeyFilter } from './key-filter.ts';
+import { BloomFilter } from './bloom-filter.ts';
 import { RowPacker } from './packed-rows.ts';
 import { countObsolete, Run, type RunRow, seedOfBlock, seedOfStarts } from './run.ts';
 import type { RunTables } from './run-tables.ts';
@@ -47,7 +47,7 @@ export class RunWriter {
   private readonly ends: number[] = [];
   /** The run, once the last slice is written; `null` if it has no rows. */
   private run: Run | null = null;
-  private readonly filter: KeyFilter;
+  private readonly filter: BloomFilter;
   /** The first row of each block that was written. */
   private readonly starts: RowName[] = [];
   private rowCount = 0;
@@ -65,7 +65,7 @@ export class RunWriter {
     this.number = number;
     this.replaced = replaced;
     this.older = tables.runs.filter((run) => run.number < number && !replaced.includes(run));
-    this.filter = KeyFilter.forCount(rowCountMax);
+    this.filter = BloomFilter.forCount(rowCountMax);
   }
 
   /**

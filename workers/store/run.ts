@@ -19,7 +19,7 @@ import { CORRUPT, type StoreEntry } from '../../lib/core/store/partition-store.t
 import { hashOf } from '../wal/write-buffer.ts';
 import { BLOCK_BYTES, type BlockFile } from './block-file.ts';
 import type { BlockList } from './block-list.ts';
-import { KeyFilter } from './key-filter.ts';
+import { BloomFilter } from './bloom-filter.ts';
 import type { OldBlocks } from './old-blocks.ts';
 import { PackedRows, type SealedRow } from './packed-rows.ts';
 import { isRemovalSealed, SEAL_BYTES } from './sealed-record.ts';
@@ -85,7 +85,7 @@ export class Run implements Layer {
   list: BlockList | null;
   private readonly starts: PackedRows;
   /** `null` if it is damaged. */
-  private readonly filter: KeyFilter | null;
+  private readonly filter: BloomFilter | null;
   private readonly sources: BlockSources;
   /** The block that was read last: a listing reads it again for each of its pages. */
   private last: { readonly index: number; readonly rows: PackedRows } | null = null;
@@ -102,7 +102,7 @@ export class Run implements Layer {
     this.firstBlock = firstBlock;
     this.count = count;
     this.starts = rows;
-    this.filter = KeyFilter.read(filter);
+    this.filter = BloomFilter.read(filter);
     this.list = list;
     this.sources = sources;
   }

@@ -9,7 +9,7 @@ import Database from 'better-sqlite3';
 import { keyOrders, type RecordKey } from '../../../lib/core/base/address.ts';
 import { type SpaceName, spaceNames } from '../../../lib/core/store/keyspace-id.ts';
 import { readContent } from '../../../workers/inspect/inspect-store.ts';
-import { KeyFilter } from '../../../workers/store/key-filter.ts';
+import { BloomFilter } from '../../../workers/store/bloom-filter.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { OrderedTables } from '../../../workers/store/ordered-tables.ts';
 import { openStoreFile } from '../../../workers/store/store-file.ts';
@@ -358,10 +358,10 @@ test('a row of a run whose key is damaged can be removed', (t) => {
 });
 
 test('a filter denies no key that it has, and most others', (t) => {
-  const filter = KeyFilter.forCount(1000);
+  const filter = BloomFilter.forCount(1000);
   const hashAt = (index: number) => Math.imul(index + 1, 0x9e3779b1);
   for (let index = 0; index < 1000; index++) filter.add(hashAt(index));
-  const read = KeyFilter.read(filter.seal())!;
+  const read = BloomFilter.read(filter.seal())!;
   let wrongCount = 0;
   for (let index = 0; index < 11_000; index++) {
     const mayHave = read.mayHave(hashAt(index));
@@ -371,7 +371,7 @@ test('a filter denies no key that it has, and most others', (t) => {
   t.true(wrongCount < 300, `${wrongCount} of 10,000`);
   const bytes = filter.seal();
   bytes[10]! ^= 1;
-  t.is(KeyFilter.read(bytes), null);
+  t.is(BloomFilter.read(bytes), null);
 });
 
 test('a long record that is replaced or removed leaves nothing in the file', (t) => {

@@ -12,7 +12,7 @@ const PROBE_COUNT = 7;
 
 const CHECKSUM_BYTES = 4;
 
-export class KeyFilter {
+export class BloomFilter {
   /** A checksum, which {@link seal} sets, and the bits. */
   private readonly bytes: Uint8Array;
 
@@ -20,14 +20,16 @@ export class KeyFilter {
     this.bytes = bytes;
   }
 
-  static forCount(keyCount: number): KeyFilter {
-    return new KeyFilter(new Uint8Array(CHECKSUM_BYTES + Math.ceil((keyCount * BITS_PER_KEY) / 8)));
+  static forCount(keyCount: number): BloomFilter {
+    return new BloomFilter(
+      new Uint8Array(CHECKSUM_BYTES + Math.ceil((keyCount * BITS_PER_KEY) / 8)),
+    );
   }
 
   /** Reads the bytes that {@link seal} made; `null` if they are damaged. */
-  static read(bytes: unknown): KeyFilter | null {
+  static read(bytes: unknown): BloomFilter | null {
     if (!(bytes instanceof Uint8Array) || bytes.length <= CHECKSUM_BYTES) return null;
-    const filter = new KeyFilter(bytes);
+    const filter = new BloomFilter(bytes);
     return filter.view.getUint32(0) === filter.checksum ? filter : null;
   }
 
