@@ -25,7 +25,7 @@ import type { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import { hashOf, type WriteBuffer } from '../wal/write-buffer.ts';
 import { BlockFile } from './block-file.ts';
 import { BlockList } from './block-list.ts';
-import { OldBlocks } from './old-blocks.ts';
+import { LegacyBlocks } from './legacy-blocks.ts';
 import { PageAllocator } from './page-allocator.ts';
 import { Run, type RunRow } from './run.ts';
 import { DamagedBlockError } from './store-errors.ts';
@@ -62,7 +62,7 @@ export class RunTables {
   readonly blocks: BlockFile;
   readonly allocator: PageAllocator;
   /** `null` if the file had a format without runs when it was opened. */
-  readonly oldBlocks: OldBlocks | null;
+  readonly legacyBlocks: LegacyBlocks | null;
   private readonly database: Database.Database;
   /** `null` before the first change. Only then the file is sure to have the present format. */
   private prepared: ReturnType<typeof prepareStatements> | null = null;
@@ -71,9 +71,9 @@ export class RunTables {
   constructor(database: Database.Database) {
     this.database = database;
     this.blocks = new BlockFile(database.name);
-    this.oldBlocks = this.hasTable('run') ? new OldBlocks(database) : null;
+    this.legacyBlocks = this.hasTable('run') ? new LegacyBlocks(database) : null;
     try {
-      if (this.oldBlocks !== null) this.runs = this.readRuns();
+      if (this.legacyBlocks !== null) this.runs = this.readRuns();
       const used = this.runs.flatMap(({ list }) => (list === null ? [] : [list.pages]));
       this.allocator = new PageAllocator(this.blocks, used);
       for (const run of this.runs) this.checkBlocks(run);
@@ -175,7 +175,7 @@ export class RunTables {
     const runs = this.runs.filter((other) => !old.includes(other));
     this.runs = run === null ? runs : [...runs, run].sort((a, b) => b.number - a.number);
     for (const { list } of old) {
-      if (list === null) this.oldBlocks!.mayHaveUnused = true;
+      if (list === null) this.legacyBlocks!.mayHaveUnused = true;
       else this.allocator.retire(list.pages);
     }
   }

@@ -20,7 +20,7 @@ import { hashOf } from '../wal/write-buffer.ts';
 import { BLOCK_BYTES, type BlockFile } from './block-file.ts';
 import type { BlockList } from './block-list.ts';
 import { BloomFilter } from './bloom-filter.ts';
-import type { OldBlocks } from './old-blocks.ts';
+import type { LegacyBlocks } from './legacy-blocks.ts';
 import { PackedRows, type SealedRow } from './packed-rows.ts';
 import { isRemovalSealed, SEAL_BYTES } from './sealed-record.ts';
 import { DamagedBlockError, DisorderError } from './store-errors.ts';
@@ -46,7 +46,7 @@ const searchedPage = Buffer.alloc(BLOCK_BYTES);
 /** Where blocks are read from. */
 interface BlockSources {
   readonly blocks: BlockFile;
-  readonly oldBlocks: OldBlocks | null;
+  readonly legacyBlocks: LegacyBlocks | null;
 }
 
 /** Distinguishes a block from others that were in its place before. @param salt In format 4 the number of the run. */
@@ -123,7 +123,7 @@ export class Run implements Layer {
     const { list, sources } = this;
     const bytes =
       list === null
-        ? sources.oldBlocks!.read(this.firstBlock + index)
+        ? sources.legacyBlocks!.read(this.firstBlock + index)
         : sources.blocks.readAll(list.pagesOf(index));
     const rows = this.rowsIn(bytes, index);
     this.last = { index, rows };

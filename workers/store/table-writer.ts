@@ -238,7 +238,7 @@ export class TableWriter {
   }
 
   private get hasUnusedBlocks(): boolean {
-    return this.tables.runs.oldBlocks?.mayHaveUnused === true;
+    return this.tables.runs.legacyBlocks?.mayHaveUnused === true;
   }
 
   private get isShrinkDue(): boolean {
@@ -249,7 +249,7 @@ export class TableWriter {
   private shrink(): void {
     const { runs } = this.tables;
     if (this.isReleaseDue) this.checkpoint(0);
-    else if (this.hasUnusedBlocks) this.write(() => runs.oldBlocks!.removeUnused(runs.runs));
+    else if (this.hasUnusedBlocks) this.write(() => runs.legacyBlocks!.removeUnused(runs.runs));
     else if (this.defragmenter.isDue) this.defragmenter.step((work) => this.write(work));
   }
 

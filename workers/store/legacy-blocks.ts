@@ -13,7 +13,7 @@ interface BlockRange {
   readonly blockCount: number;
 }
 
-export class OldBlocks {
+export class LegacyBlocks {
   /** False if the table has no blocks of runs that are gone. */
   mayHaveUnused: boolean;
   private readonly select: Database.Statement<[id: number]>;
