@@ -12,9 +12,9 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { defaultLimits } from '../../lib/core/config/limits.ts';
 import { storeFiles, storeFilesIn } from '../directory/directory-names.ts';
-import { removeCutLog } from '../store/copied-log.ts';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
 import { openNodeStore } from '../store/open-store.ts';
+import { removeTruncatedWal } from '../store/sqlite-wal.ts';
 import { sealCopy } from '../store/store-backup.ts';
 import { copyStore } from '../store/store-copy.ts';
 import { diskFullError } from '../store/store-errors.ts';
@@ -67,7 +67,7 @@ export class CopiedStore {
     const { files } = this;
     const copied = await copyStore(source, files, undefined, tableSuffixes);
     if (!copied.isWhole || copied.fileBytes === null || copied.mark === null) return null;
-    removeCutLog(files.storePath, copied.copiedLog);
+    removeTruncatedWal(files.storePath, copied.walCheckpoint);
     fs.rmSync(files.markPath);
     const incarnation = await sealCopy(files, 0);
     // The checkpoint also upgrades a file from an earlier release to the format that has a WAL.

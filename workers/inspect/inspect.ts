@@ -271,7 +271,7 @@ async function inspectStore(
     // This checks the original and not the copy, so that an error about a newer format names the
     // original.
     checkHeader(source);
-    const { database, meta } = openStoreFile(copy.file, copy.copiedLog, readBootId());
+    const { database, meta } = openStoreFile(copy.file, copy.walCheckpoint, readBootId());
     try {
       const log = new WriteAheadLog(copy.file, meta.clusterId, meta.nodeId);
       const mark = copy.markOf(meta.incarnation);

@@ -10,14 +10,14 @@
  *
  * The file has two slots, which are written alternately. Each has a checksum and lies in a sector of
  * its own. If a write is torn, the other slot is still valid. A third sector says how far SQLite has
- * copied its write-ahead log: see `copied-log.ts`. The first releases do not read that.
+ * copied its write-ahead log: see `sqlite-wal.ts`. The first releases do not read that.
  */
 import fs from 'node:fs';
 import path from 'node:path';
 import { crc32 } from 'node:zlib';
 import type { HighWaterMark } from '../../lib/core/store/opening.ts';
 import { openPrivateFile, syncDirectory } from '../system/sync-files.ts';
-import type { CopiedLog } from './copied-log.ts';
+import type { WalCheckpoint } from './sqlite-wal.ts';
 
 const SLOT_SIZE = 32;
 /** Disks write sectors of up to 4 KiB as a whole, or tear them as a whole. */
@@ -28,7 +28,7 @@ const OLD_SLOT_DISTANCE = 512;
 const DAMAGED_FILE_OFFSET = 24;
 const CONTENT_SIZE = 28;
 /** Has the form of a slot. */
-const COPIED_LOG_OFFSET = 2 * SLOT_DISTANCE;
+const WAL_CHECKPOINT_OFFSET = 2 * SLOT_DISTANCE;
 
 /** An open mark. Writing it takes one `pwrite` and no sync: `bench/micro/store.bench.ts`. */
 export class HighWaterMarkFile {
@@ -55,7 +55,7 @@ export class HighWaterMarkFile {
    */
   readonly damagedFile: number = 0;
   /** `null` if nothing is known of it. */
-  readonly copiedLog: CopiedLog | null;
+  readonly walCheckpoint: WalCheckpoint | null;
 
   /** Reads a mark without keeping its file open. */
   static read(name: string): HighWaterMarkFile {
@@ -91,7 +91,7 @@ export class HighWaterMarkFile {
     this.stored = this.written = newest?.mark ?? null;
     this.writeCount = newest?.writeCount ?? 0;
     this.damagedFile = newest?.damagedFile ?? 0;
-    this.copiedLog = this.readCopiedLog();
+    this.walCheckpoint = this.readWalCheckpoint();
   }
 
   /**
@@ -158,8 +158,8 @@ export class HighWaterMarkFile {
     };
   }
 
-  private readCopiedLog(): CopiedLog | null {
-    if (!this.loadSlot(COPIED_LOG_OFFSET)) return null;
+  private readWalCheckpoint(): WalCheckpoint | null {
+    if (!this.loadSlot(WAL_CHECKPOINT_OFFSET)) return null;
     return {
       chain: this.slot.readUInt32LE(0),
       number: this.slot.readUInt32LE(4),
@@ -169,14 +169,14 @@ export class HighWaterMarkFile {
   }
 
   /** Survives the end of the process at once. A loss of power may leave an earlier one, or none. */
-  writeCopiedLog({ chain, number, pageCount, isDone }: CopiedLog): void {
+  writeWalCheckpoint({ chain, number, pageCount, isDone }: WalCheckpoint): void {
     this.slot.fill(0);
     this.slot.writeUInt32LE(chain, 0);
     this.slot.writeUInt32LE(number, 4);
     this.slot.writeUInt32LE(pageCount, 8);
     this.slot.writeUInt32LE(Number(isDone), 12);
     this.slot.writeUInt32LE(crc32(this.content), CONTENT_SIZE);
-    fs.writeSync(this.file, this.slot, 0, SLOT_SIZE, COPIED_LOG_OFFSET);
+    fs.writeSync(this.file, this.slot, 0, SLOT_SIZE, WAL_CHECKPOINT_OFFSET);
   }
 
   /**

@@ -16,12 +16,12 @@ import { performance } from '../system/host-time.ts';
 import { readWal, replay } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { WriteBuffer } from '../wal/write-buffer.ts';
-import type { CopiedLog } from './copied-log.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import { JournaledStore } from './journaled-store.ts';
 import type { NodeStore, NodeStoreOptions } from './node-store.ts';
 import { OrderedTables } from './ordered-tables.ts';
 import type { RunTables } from './run-tables.ts';
+import type { WalCheckpoint } from './sqlite-wal.ts';
 import { StoreDatabase } from './store-database.ts';
 import { DamagedFileError, isDamage, openingError } from './store-errors.ts';
 import {
@@ -157,7 +157,7 @@ function tellerOf(onProgress = () => {}): () => void {
 /** Opens the file. Creates an empty one if it is missing or damaged. */
 function openOrCreate(
   options: NodeStoreOptions,
-  { stored: mark, damagedFile, copiedLog }: HighWaterMarkFile,
+  { stored: mark, damagedFile, walCheckpoint }: HighWaterMarkFile,
 ): FoundFile {
   if (fs.existsSync(options.path)) {
     if (damagedFile !== 0 && damagedFile === fileStateOf(options.path))
@@ -167,7 +167,7 @@ function openOrCreate(
         'the file was found to be corrupt when it was last open',
       );
     try {
-      return { file: openOwnFile(options, copiedLog), report: null };
+      return { file: openOwnFile(options, walCheckpoint), report: null };
     } catch (error) {
       if (!(error instanceof DamagedFileError)) throw error;
       return replaceDamaged(options, mark, error.message);
@@ -207,8 +207,8 @@ function createOwnFile(options: NodeStoreOptions): OpenStoreFile {
   return openOwnFile(options, null);
 }
 
-function openOwnFile(options: NodeStoreOptions, copied: CopiedLog | null): OpenStoreFile {
-  const file = openStoreFile(options.path, copied, options.bootId);
+function openOwnFile(options: NodeStoreOptions, checkpoint: WalCheckpoint | null): OpenStoreFile {
+  const file = openStoreFile(options.path, checkpoint, options.bootId);
   const { clusterId, nodeId } = file.meta;
   if (clusterId === options.clusterId && nodeId === options.nodeId) return file;
   file.database.close();

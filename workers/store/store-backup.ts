@@ -21,10 +21,10 @@ import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts
 import { blocksSuffix, logSuffixes } from '../wal/file-names.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { BLOCK_BYTES, BlockFile } from './block-file.ts';
-import { removeCutLog } from './copied-log.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import type { RunningBackup } from './node-store.ts';
 import type { RunTables } from './run-tables.ts';
+import { removeTruncatedWal } from './sqlite-wal.ts';
 import { copyStore } from './store-copy.ts';
 import { DamagedFileError, fileError, isDamage, writeReason } from './store-errors.ts';
 import { MetaWriter, PAGE_SIZE, readMeta } from './store-file.ts';
@@ -187,8 +187,8 @@ export class StoreBackup implements RunningBackup {
  */
 export async function copyClosedStore(source: StoreFiles, target: StoreFiles): Promise<void> {
   try {
-    const { mark, fileBytes, copiedLog } = await copyStore(source, target);
-    removeCutLog(target.storePath, copiedLog);
+    const { mark, fileBytes, walCheckpoint } = await copyStore(source, target);
+    removeTruncatedWal(target.storePath, walCheckpoint);
     // The copy gets a mark of its own.
     fs.rmSync(target.markPath, { force: true });
     if (fileBytes !== null) await sealCopy(target, mark?.commitNumber ?? 0);

@@ -15,8 +15,8 @@ import type { StoreFiles } from '../transport/thread-messages.ts';
 import { blocksSuffix, contentSuffixes, logSuffixes } from '../wal/file-names.ts';
 import { ROW_HEAD_BYTES } from '../wal/log-file.ts';
 import { STAMP_BYTES } from './block-file.ts';
-import { type CopiedLog, readPart } from './copied-log.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
+import { readPart, type WalCheckpoint } from './sqlite-wal.ts';
 
 /** Attempts at copying a store that changes meanwhile. */
 const COPY_ATTEMPTS = 5;
@@ -33,7 +33,7 @@ export interface StoreCopy {
   /** The high-water mark that applies to a file of this incarnation. */
   readonly markOf: (incarnation: number) => HighWaterMark | null;
   /** The part of SQLite's write-ahead log that the file has already, by the mark. */
-  readonly copiedLog: CopiedLog | null;
+  readonly walCheckpoint: WalCheckpoint | null;
   /** The size of the store file with that of the blocks, and of all its logs together; `null` if there are none. */
   readonly fileBytes: number | null;
   readonly logBytes: number | null;
@@ -78,7 +78,7 @@ export async function copyStore(
     return {
       mark: mark?.stored ?? null,
       markOf: (incarnation) => mark?.markOf(incarnation) ?? null,
-      copiedLog: mark?.copiedLog ?? null,
+      walCheckpoint: mark?.walCheckpoint ?? null,
       fileBytes,
       logBytes: logs.length === 0 ? null : logs.reduce((sum, size) => sum + size, 0),
       isWhole,

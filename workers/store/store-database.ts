@@ -10,8 +10,8 @@ import type Database from 'better-sqlite3';
 import { assert } from '../../lib/core/base/assert.ts';
 import { syncDirectory, syncFile } from '../system/sync-files.ts';
 import { syncFailure } from '../wal/write-ahead-log.ts';
-import { type CopiedLog, readLogName } from './copied-log.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
+import { readSqliteWalId, type WalCheckpoint } from './sqlite-wal.ts';
 import { untilRefused } from './store-errors.ts';
 
 /** Fewer free pages are no reason to write the file anew. */
@@ -27,7 +27,7 @@ export class StoreDatabase {
   /** Pages of the log that were synced in the place of a checkpoint. */
   private heldPages = 0;
   /** The last checkpoint has copied all of the log. */
-  isCopied = false;
+  isFullyCheckpointed = false;
   private areNamesSynced = false;
   private readonly markFile: HighWaterMarkFile;
   private readonly statements: ReturnType<typeof prepareStatements>;
@@ -140,7 +140,7 @@ export class StoreDatabase {
     if (this.walPages < pageCountMin) return false;
     // SQLite begins a log anew that it has copied whole, so such a one cannot be held.
     if (copiedCount < pageCount && isHeld?.(pageCount) === true) this.holdLog(pageCount);
-    else this.copyLog(pageCount);
+    else this.checkpointLog(pageCount);
     this.walPages = 0;
     return true;
   }
@@ -148,27 +148,30 @@ export class StoreDatabase {
   private holdLog(pageCount: number): void {
     this.syncLog();
     this.heldPages = pageCount;
-    this.isCopied = false;
+    this.isFullyCheckpointed = false;
   }
 
-  /** Tells the next opening which pages the file has, or may have: see `copied-log.ts`. */
-  private copyLog(pageCount: number): void {
+  /** Tells the next opening which pages the file has, or may have: see `sqlite-wal.ts`. */
+  private checkpointLog(pageCount: number): void {
     this.heldPages = 0;
-    const log = readLogName(this.connection.name);
-    if (log !== null) this.note({ ...log, pageCount, isDone: false });
-    const [{ checkpointed }] = this.connection.pragma('wal_checkpoint(PASSIVE)') as [CopyResult];
-    this.isCopied = checkpointed === pageCount;
-    if (log !== null && this.isCopied) this.note({ ...log, pageCount, isDone: true });
+    const log = readSqliteWalId(this.connection.name);
+    if (log !== null) this.recordCheckpoint({ ...log, pageCount, isDone: false });
+    const [{ checkpointed }] = this.connection.pragma('wal_checkpoint(PASSIVE)') as [
+      CheckpointResult,
+    ];
+    this.isFullyCheckpointed = checkpointed === pageCount;
+    if (log !== null && this.isFullyCheckpointed)
+      this.recordCheckpoint({ ...log, pageCount, isDone: true });
   }
 
   /** On a full disk the former note stays. It accuses no sound log. */
-  private note(copied: CopiedLog): void {
-    untilRefused(() => this.markFile.writeCopiedLog(copied));
+  private recordCheckpoint(checkpoint: WalCheckpoint): void {
+    untilRefused(() => this.markFile.writeWalCheckpoint(checkpoint));
   }
 }
 
 /** SQLite's answer to a checkpoint. */
-interface CopyResult {
+interface CheckpointResult {
   /** How many pages of the log are in the file. */
   readonly checkpointed: number;
 }

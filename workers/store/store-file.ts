@@ -17,7 +17,7 @@ import type { SessionDurability } from '../../lib/core/store/opening.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { createPrivateFile, syncDirectory, syncFile } from '../system/sync-files.ts';
 import { companionSuffixes } from '../wal/file-names.ts';
-import { type CopiedLog, removeCutLog } from './copied-log.ts';
+import { removeTruncatedWal, type WalCheckpoint } from './sqlite-wal.ts';
 import { DamagedFileError, isDamage, openingError, sqliteCodeOf } from './store-errors.ts';
 import { createTables, findTableProblem, formatOf, STORE_FORMAT_VERSION } from './store-format.ts';
 
@@ -147,14 +147,14 @@ export interface OpenStoreFile {
  * Opens an existing file, and makes the checks whose duration does not depend on the file's size.
  * The connection is exclusive. Its durability is `synchronous = FULL` until the caller changes it.
  *
- * @param copied What its high-water mark tells of SQLite's write-ahead log.
+ * @param checkpoint What its high-water mark tells of SQLite's write-ahead log.
  * @param bootId The present boot of the machine.
  * @throws {DamagedFileError} if it is no SQLite file, not ours, or fails a check
  * @throws {RingletError} RINGLET_FORMAT_NEWER, RINGLET_DATADIR_LOCKED, RINGLET_STORE_FAILED
  */
 export function openStoreFile(
   file: string,
-  copied: CopiedLog | null,
+  checkpoint: WalCheckpoint | null,
   bootId: string,
 ): OpenStoreFile {
   // This check comes before SQLite opens the file, because opening another application's file would
@@ -162,7 +162,7 @@ export function openStoreFile(
   checkHeader(file);
   let database: Database.Database | null = null;
   try {
-    const lacksPages = removeCutLog(file, copied);
+    const lacksPages = removeTruncatedWal(file, checkpoint);
     database = new Database(file, { fileMustExist: true, timeout: BUSY_TIMEOUT_MS });
     // The lock must be exclusive before the first access. Only then SQLite keeps the index of the
     // write-ahead log in memory and not in a -shm file.

@@ -393,8 +393,8 @@ export class TableWriter {
     this.isRefused = !untilRefused(() => {
       if (!this.database.checkpoint(pageCountMin, this.isFileCopied)) return;
       this.checkpointedNumber = this.session.meta.writtenNumber;
-      if (this.database.isCopied) this.tables.runs.allocator.release();
-      this.isHeldUp = !this.database.isCopied;
+      if (this.database.isFullyCheckpointed) this.tables.runs.allocator.release();
+      this.isHeldUp = !this.database.isFullyCheckpointed;
     }, this.database.connection.name);
     this.isHeldUp ||= this.isRefused;
   }

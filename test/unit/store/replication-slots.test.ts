@@ -5,8 +5,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { readLogName } from '../../../workers/store/copied-log.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
+import { readSqliteWalId } from '../../../workers/store/sqlite-wal.ts';
 import { logSuffixes } from '../../../workers/wal/file-names.ts';
 import { ROW_HEAD_BYTES } from '../../../workers/wal/log-file.ts';
 import {
@@ -109,7 +109,7 @@ test("a store's file stays unchanged while a follower copies it, unless that fol
   const store = open();
   leaveNote(0, 'a');
   commitMany(store, 50);
-  const state = () => [fs.readFileSync(file).toString('base64'), readLogName(file)];
+  const state = () => [fs.readFileSync(file).toString('base64'), readSqliteWalId(file)];
   const [before, walBytes] = [state(), fs.statSync(`${file}-wal`).size];
   commitMany(store, 300);
   t.true(fs.statSync(`${file}-wal`).size > walBytes);

@@ -19,7 +19,7 @@ import fs from 'node:fs';
 import { ifThere } from '../system/lost-files.ts';
 
 /** The log from one beginning to the next, by its header. */
-interface LogName {
+interface SqliteWalId {
   /** Random. Logs that follow each other have the same one. */
   readonly chain: number;
   /** How often the log was begun anew. */
@@ -27,7 +27,7 @@ interface LogName {
 }
 
 /** A log that SQLite has copied into the file, or was copying. */
-export interface CopiedLog extends LogName {
+export interface WalCheckpoint extends SqliteWalId {
   /** How many of its pages. */
   readonly pageCount: number;
   readonly isDone: boolean;
@@ -65,12 +65,12 @@ function logOf(storePath: string): string {
 }
 
 /** @returns `null` if there is no log */
-export function readLogName(storePath: string): LogName | null {
+export function readSqliteWalId(storePath: string): SqliteWalId | null {
   const head = readPart(logOf(storePath), 0, HEAD_BYTES);
-  return head === null ? null : nameIn(head);
+  return head === null ? null : idIn(head);
 }
 
-function nameIn(head: Buffer): LogName {
+function idIn(head: Buffer): SqliteWalId {
   const number = head.readUInt32BE(12);
   // SQLite raises this half of the log's salt together with the number.
   return { chain: (head.readUInt32BE(16) - number) >>> 0, number };
@@ -81,23 +81,24 @@ function nameIn(head: Buffer): LogName {
  *
  * @returns `true` if pages are gone that SQLite was copying
  */
-export function removeCutLog(storePath: string, copied: CopiedLog | null): boolean {
-  if (copied === null) return false;
-  const isCut = readFrom(logOf(storePath), (read) => isCutLog(read, copied));
-  if (isCut !== true) return false;
-  if (copied.isDone) fs.rmSync(logOf(storePath));
-  return !copied.isDone;
+export function removeTruncatedWal(storePath: string, checkpoint: WalCheckpoint | null): boolean {
+  if (checkpoint === null) return false;
+  const isTruncated = readFrom(logOf(storePath), (read) => isTruncatedWal(read, checkpoint));
+  if (isTruncated !== true) return false;
+  if (checkpoint.isDone) fs.rmSync(logOf(storePath));
+  return !checkpoint.isDone;
 }
 
-function isCutLog(read: ReadPart, copied: CopiedLog): boolean {
+function isTruncatedWal(read: ReadPart, checkpoint: WalCheckpoint): boolean {
   const head = read(0, HEAD_BYTES);
   if (head === null) return false;
   const checksum = new LogChecksum(head);
   if (!checksum.isAt(head, HEAD_BYTES - CHECKSUM_BYTES)) return true;
-  const { chain, number } = nameIn(head);
-  if (chain !== copied.chain || number > copied.number) return false;
+  const { chain, number } = idIn(head);
+  if (chain !== checkpoint.chain || number > checkpoint.number) return false;
   return (
-    number < copied.number || !hasPages(read, copied.pageCount, head.readUInt32BE(8), checksum)
+    number < checkpoint.number ||
+    !hasPages(read, checkpoint.pageCount, head.readUInt32BE(8), checksum)
   );
 }
 

@@ -58,7 +58,7 @@ async function killedStore(t: ExecutionContext) {
     olderLog,
     log,
     /** Where the pages end that were written since the log was begun anew. */
-    logEnd: LOG_HEAD_BYTES + markOf(file).copiedLog!.pageCount * FRAME_BYTES,
+    logEnd: LOG_HEAD_BYTES + markOf(file).walCheckpoint!.pageCount * FRAME_BYTES,
     copy: () => {
       copyStoreFiles(file, image);
       return image;
@@ -112,7 +112,7 @@ test('a file is set aside if a part of the log is lost that was being copied int
   const copyUnfinished = () => {
     const image = copy();
     const mark = new HighWaterMarkFile(`${image}.mark`);
-    mark.writeCopiedLog({ ...mark.copiedLog!, isDone: false });
+    mark.writeWalCheckpoint({ ...mark.walCheckpoint!, isDone: false });
     mark.close();
     return image;
   };
