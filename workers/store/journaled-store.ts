@@ -46,6 +46,7 @@ import { performance } from '../system/host-time.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { WriteBuffer } from '../wal/write-buffer.ts';
+import { BackgroundWriter } from './background-writer.ts';
 import type { NodeStore, NodeStoreOptions } from './node-store.ts';
 import type { OrderedTables } from './ordered-tables.ts';
 import { StoreBackup } from './store-backup.ts';
@@ -53,7 +54,6 @@ import type { StoreDatabase } from './store-database.ts';
 import { diskFullError, isDamage, storeError, untilRefused } from './store-errors.ts';
 import { PAGE_SIZE } from './store-file.ts';
 import type { StoreSession } from './store-session.ts';
-import { TableWriter } from './table-writer.ts';
 
 /** Between two probes: each may wait for the disk, and reads wait with it. */
 const PROBE_REST_MS = 200;
@@ -88,7 +88,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
   /** Holds the rows of the journal after the old buffer's, and what was put since the last commit. */
   private current: WriteBuffer;
   /** Has the old buffer, with the rows of the journal from `writtenNumber` to its own last one. */
-  private readonly writer: TableWriter;
+  private readonly writer: BackgroundWriter;
   hasUncommitted = false;
   onDurable: PartitionStore['onDurable'] = null;
   defersFsync = false;
@@ -123,15 +123,15 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
     this.current = parts.buffer;
     this.damagedCount = parts.damagedCount;
     this.tellProgress = parts.tellProgress;
-    this.writer = new TableWriter(parts, options);
+    this.writer = new BackgroundWriter(parts, options);
     this.log.listener = {
       onSynced: (commitNumber) => this.onSynced(commitNumber),
       onFailed: (error) => this.onSyncFailed(error),
     };
     this.startWriting();
-    if (!this.isReadOnly) this.makeRoom();
+    if (!this.isReadOnly) this.boundBuffers();
     // Damaged rows go with the journal that they are in: the next opening must not find them again.
-    if (parts.damagedCount > 0 && !this.isReadOnly) this.writeOutAll();
+    if (parts.damagedCount > 0 && !this.isReadOnly) this.flushAll();
   }
 
   get incarnation(): number {
@@ -201,7 +201,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
     const { count, walBytes } = this.current;
     const isFull = count >= bufferCountMax || walBytes >= bufferBytesMax;
     if (options.writesDirectly === true) this.writeDirectly();
-    else if (isFull || this.writer.frozen !== null) this.makeRoom();
+    else if (isFull || this.writer.frozen !== null) this.boundBuffers();
   }
 
   private onSynced(commitNumber: number): void {
@@ -309,14 +309,14 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
     }
     if (this.isReadOnly) return false;
     if (!this.writer.hasWork && !this.tables.hasMisplaced) return false;
-    const hasMore = this.writeOut(() =>
+    const hasMore = this.runWriter(() =>
       this.writer.work(recordCountMax, this.getCount + this.commitCount),
     );
     return hasMore && !this.isReadOnly;
   }
 
   /** Writes to the tables. If the disk refuses that, the store is read-only. */
-  private writeOut<T>(work: () => T): T {
+  private runWriter<T>(work: () => T): T {
     return this.attempt('maintain', () => {
       this.writer.isRefused = false;
       const result = work();
@@ -326,14 +326,14 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
   }
 
   /** Keeps memory bounded after a commit. */
-  private makeRoom(): void {
+  private boundBuffers(): void {
     const { bufferCountMax, bufferBytesMax } = this.options.limits;
     const { count, walBytes } = this.current;
     const used = Math.max(count / bufferCountMax, walBytes / bufferBytesMax);
-    this.writeOut(() => this.writer.keepUp(used));
+    this.runWriter(() => this.writer.keepUp(used));
     if (used < 1 || this.writer.frozen !== null) return;
     // Only logs whose records are durable in the tables can be used again.
-    this.writeOut(() => this.writer.settle());
+    this.runWriter(() => this.writer.checkpointFlushed());
     this.freezeBuffer();
     // The old buffer may go to the tables once its rows are synced.
     this.log.requestFsync();
@@ -341,7 +341,7 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
   }
 
   private freezeBuffer(): void {
-    this.writer.take(this.current, this.log.commitNumber);
+    this.writer.startFlush(this.current, this.log.commitNumber);
     this.current = new WriteBuffer();
   }
 
@@ -355,16 +355,16 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
   private writeDirectly(): void {
     // Later syncs are of the other file alone.
     this.requestFsync();
-    this.writeOutAll();
+    this.flushAll();
     this.rotateLog();
   }
 
-  private writeOutAll(): void {
+  private flushAll(): void {
     const { POSITIVE_INFINITY: all } = Number;
-    this.writeOut(() => this.writer.writeUpTo(all));
+    this.runWriter(() => this.writer.flushUpTo(all));
     if (this.isReadOnly || this.log.commitNumber === this.session.meta.writtenNumber) return;
     this.freezeBuffer();
-    this.writeOut(() => this.writer.writeUpTo(all));
+    this.runWriter(() => this.writer.flushUpTo(all));
   }
 
   backUp(target: StoreFiles, slicePages: number): StoreBackup {
@@ -402,9 +402,9 @@ export class JournaledStore extends KeyspaceStore implements NodeStore {
       this.commit();
       // A program may delete its folder before it closes the cluster. Nothing is left to be written then.
       if (!fs.existsSync(dirname(this.options.path))) return;
-      if (!this.isReadOnly) this.writeOutAll();
+      if (!this.isReadOnly) this.flushAll();
       // Sessions may be so short that they do no other work.
-      if (!this.isReadOnly) this.writeOut(() => this.writer.compactOnClose());
+      if (!this.isReadOnly) this.runWriter(() => this.writer.compactOnClose());
       if (!this.isReadOnly) this.endWriting();
     } finally {
       this.discard();

@@ -17,7 +17,7 @@ const opening = 'lib/core/store/opening.ts';
 const disk = 'lib/sim/disk/disk.ts';
 const writeAheadLog = 'workers/wal/write-ahead-log.ts';
 const fsyncScheduler = 'workers/wal/fsync-scheduler.ts';
-const tableWriter = 'workers/store/table-writer.ts';
+const backgroundWriter = 'workers/store/background-writer.ts';
 
 export const storeMutants: readonly Mutant[] = [
   // ------------------------------------------------------------------------------- data loss
@@ -399,7 +399,7 @@ export const storeMutants: readonly Mutant[] = [
         replace: 'this.isHeldForBackup || other.lastNumber > checkpointedNumber',
         by: 'this.isHeldForBackup',
       },
-      { file: tableWriter, replace: 'if (!this.isCheckpointed) this.checkpoint(0);', by: '' },
+      { file: backgroundWriter, replace: 'if (!this.isCheckpointed) this.checkpoint(0);', by: '' },
     ],
     powerCuts: 'full',
     seedCountMax: 10,
@@ -410,7 +410,7 @@ export const storeMutants: readonly Mutant[] = [
     checkers: ['power-cut'],
     changes: [
       {
-        file: tableWriter,
+        file: backgroundWriter,
         replace: 'return frozen === null || frozen.lastNumber <= this.log.syncedNumber;',
         by: 'return true;',
       },

@@ -57,14 +57,14 @@ const WRITTEN_AT = 1 / 2;
 const AHEAD_COUNT = 4 * RUN_SLICE_COUNT;
 
 /**
- * While a store is in use, background work is this many times slower: {@link TableWriter.keepUp} does the
+ * While a store is in use, background work is this many times slower: {@link BackgroundWriter.keepUp} does the
  * rest at the pace of the puts, and gets need none of it. At full speed each turn of some seconds wrote a slice for each node of the thread, and
  * requests queued up behind them.
  */
 const BUSY_FACTOR = 16;
 
 /**
- * A store counts as in use when there were gets or commits between most calls of {@link TableWriter.work}: a call after some
+ * A store counts as in use when there were gets or commits between most calls of {@link BackgroundWriter.work}: a call after some
  * adds this much to a count, up to a limit, and any other call takes one off.
  */
 const BUSY_STEP = 4;
@@ -81,7 +81,7 @@ interface WriterParts {
 
 type WriterOptions = Pick<NodeStoreOptions, 'limits' | 'writesDirectly' | 'writesRuns'>;
 
-export class TableWriter {
+export class BackgroundWriter {
   /** The old buffer, which is being written. */
   frozen: FrozenBuffer | null = null;
   /** False if {@link work} has nothing to do, but for records that reads find misplaced. */
@@ -91,13 +91,13 @@ export class TableWriter {
   /** The disk has refused a write, and nothing of it was done. */
   isRefused = false;
   /** The last checkpoint did not copy all: the disk was full, or a backup or a follower reads an earlier state. */
-  private isHeldUp = false;
+  private isCheckpointBlocked = false;
   /** Takes the old buffer; `null` if that goes to the ordered tables. */
   private run: RunWriter | null = null;
   private readonly compactions: CompactionScheduler;
   private readonly defragmenter: Defragmenter;
   /** Records that background work may write, and has not. */
-  private savedCount = 0;
+  private creditCount = 0;
   /** How often the store was used between the last calls of {@link work}. */
   private busyCount = 0;
   /** The gets and commits of this session at the last call of {@link work}. */
@@ -134,9 +134,9 @@ export class TableWriter {
   }
 
   /** Takes a buffer that is full. @param lastNumber The last commit that is in it. */
-  take(buffer: WriteBuffer, lastNumber: number): void {
+  startFlush(buffer: WriteBuffer, lastNumber: number): void {
     this.frozen = new FrozenBuffer(buffer, lastNumber);
-    this.run = this.takesDirectly(buffer)
+    this.run = this.flushesToTables(buffer)
       ? null
       : new RunWriter(this.tables.runs, lastNumber, buffer.count, []);
     this.usedAtStart = null;
@@ -144,7 +144,7 @@ export class TableWriter {
   }
 
   /** True if a buffer goes to the ordered tables. A run would hide what is written there. */
-  private takesDirectly(buffer: WriteBuffer): boolean {
+  private flushesToTables(buffer: WriteBuffer): boolean {
     const { runs } = this.tables;
     const { writesDirectly = false, writesRuns = false } = this.options;
     if (buffer.count === 0) return true;
@@ -173,9 +173,9 @@ export class TableWriter {
     if (this.frozen === null || (used < WRITTEN_AT && !this.mayWrite)) return;
     this.usedAtStart ??= used;
     const rest = WRITTEN_AT - this.usedAtStart;
-    const share = used >= WRITTEN_AT ? 1 : (used - this.usedAtStart) / rest;
-    const pacedCount = Math.ceil(share * this.frozen.buffer.count);
-    if (this.run === null || share === 1) this.writeUpTo(pacedCount - this.frozen.writtenCount);
+    const fraction = used >= WRITTEN_AT ? 1 : (used - this.usedAtStart) / rest;
+    const pacedCount = Math.ceil(fraction * this.frozen.buffer.count);
+    if (this.run === null || fraction === 1) this.flushUpTo(pacedCount - this.frozen.writtenCount);
     else this.stepTowards(pacedCount);
   }
 
@@ -196,7 +196,7 @@ export class TableWriter {
     const { due } = this.compactions;
     if (this.database.walPages >= this.walPagesMax) this.checkpoint(this.walPagesMax);
     else if (due !== undefined) this.stepCompaction(due);
-    else if (!frozen.sortNext()) this.writeSlice(frozen, RUN_SLICE_COUNT);
+    else if (!frozen.sortNext()) this.flushSlice(frozen, RUN_SLICE_COUNT);
   }
 
   /**
@@ -207,13 +207,13 @@ export class TableWriter {
    */
   work(recordCountMax: number, useCount: number): boolean {
     if (!this.mayWrite) return false;
-    this.noteUse(useCount);
+    this.recordUse(useCount);
     if (this.findWork()) this.doPart(recordCountMax);
     this.hasWork = this.findWork();
     return this.hasWork && this.mayWrite && !this.isBusy;
   }
 
-  private noteUse(useCount: number): void {
+  private recordUse(useCount: number): void {
     const change = useCount === this.seenUseCount ? -1 : BUSY_STEP;
     this.busyCount = Math.max(0, Math.min(BUSY_MAX, this.busyCount + change));
     this.seenUseCount = useCount;
@@ -228,13 +228,13 @@ export class TableWriter {
     const { frozen, isCheckpointed, compactions, tables } = this;
     const isCompactionDue =
       (compactions.due ?? compactions.overdue ?? compactions.reclaiming) !== undefined;
-    const isTidying = tables.hasMisplaced || this.isShrinkDue;
-    return frozen !== null || !isCheckpointed || isCompactionDue || isTidying;
+    const isCleanupDue = tables.hasMisplaced || this.isShrinkDue;
+    return frozen !== null || !isCheckpointed || isCompactionDue || isCleanupDue;
   }
 
   /** A checkpoint would free pages of the file of blocks. */
   private get isReleaseDue(): boolean {
-    return !this.isHeldUp && this.tables.runs.allocator.isReleasable;
+    return !this.isCheckpointBlocked && this.tables.runs.allocator.isReleasable;
   }
 
   private get hasUnusedBlocks(): boolean {
@@ -256,34 +256,34 @@ export class TableWriter {
   private doPart(recordCountMax: number): void {
     const { due, overdue, reclaiming } = this.compactions;
     // A store that is in use pays for its merges, and fills its free pages with the next runs.
-    const isAtRest = this.busyCount === 0;
+    const isIdle = this.busyCount === 0;
     if (this.database.walPages >= this.walPagesMax) this.checkpoint(this.walPagesMax);
     else if (due !== undefined) {
       if (this.mayWriteRun(recordCountMax)) this.stepCompaction(due);
     } else if (this.frozen !== null) {
       if (this.frozen.sortNext()) return;
-      if (this.run === null) this.writeSlice(this.frozen, recordCountMax);
-      else if (this.mayWriteRun(recordCountMax)) this.writeSlice(this.frozen, RUN_SLICE_COUNT);
+      if (this.run === null) this.flushSlice(this.frozen, recordCountMax);
+      else if (this.mayWriteRun(recordCountMax)) this.flushSlice(this.frozen, RUN_SLICE_COUNT);
     } else if (!this.isCheckpointed || this.isReleaseDue) this.checkpoint(0);
     else if (overdue !== undefined) {
       if (this.mayWriteRun(recordCountMax)) this.stepCompaction(overdue);
     } else if (this.tables.hasMisplaced) {
       this.write(() => this.tables.moveMisplaced(recordCountMax));
-    } else if (isAtRest && reclaiming !== undefined) {
+    } else if (isIdle && reclaiming !== undefined) {
       if (this.mayWriteRun(recordCountMax)) this.stepCompaction(reclaiming);
-    } else if (this.hasUnusedBlocks || isAtRest) this.shrink();
+    } else if (this.hasUnusedBlocks || isIdle) this.shrink();
   }
 
   /** Gathers small slices until they are worth a transaction of a run. */
   private mayWriteRun(recordCountMax: number): boolean {
-    this.savedCount += (recordCountMax * RUN_DISCOUNT) / (this.isBusy ? BUSY_FACTOR : 1);
-    if (this.savedCount < RUN_SLICE_COUNT) return false;
-    this.savedCount = 0;
+    this.creditCount += (recordCountMax * RUN_DISCOUNT) / (this.isBusy ? BUSY_FACTOR : 1);
+    if (this.creditCount < RUN_SLICE_COUNT) return false;
+    this.creditCount = 0;
     return true;
   }
 
   /** Writes this many records of the old buffer, or somewhat fewer if they go to a run. */
-  writeUpTo(recordCount: number): void {
+  flushUpTo(recordCount: number): void {
     if (recordCount <= 0 || this.frozen === null) return;
     if (!this.mayWrite && !this.fitsOneTransaction) this.log.sync();
     for (let left = recordCount; left > 0 && this.frozen !== null && !this.isRefused; ) {
@@ -292,7 +292,7 @@ export class TableWriter {
       if (this.run !== null && left < leastCount) return;
       this.runDueCompactions();
       if (this.isRefused) return;
-      left -= this.writeSlice(this.frozen, Math.min(left, BIG_SLICE_COUNT));
+      left -= this.flushSlice(this.frozen, Math.min(left, BIG_SLICE_COUNT));
     }
   }
 
@@ -323,7 +323,7 @@ export class TableWriter {
   }
 
   /** @returns how many records were written */
-  private writeSlice(frozen: FrozenBuffer, recordCountMax: number): number {
+  private flushSlice(frozen: FrozenBuffer, recordCountMax: number): number {
     const { run, tables } = this;
     const slice = frozen.slice(recordCountMax);
     const isEnd = frozen.writtenCount + slice.length === frozen.buffer.count;
@@ -380,7 +380,7 @@ export class TableWriter {
   }
 
   /** Makes durable what the tables have. */
-  settle(): void {
+  checkpointFlushed(): void {
     if (!this.isCheckpointed) this.checkpoint(0);
   }
 
@@ -394,9 +394,9 @@ export class TableWriter {
       if (!this.database.checkpoint(pageCountMin, this.isFileCopied)) return;
       this.checkpointedNumber = this.session.meta.writtenNumber;
       if (this.database.isFullyCheckpointed) this.tables.runs.allocator.release();
-      this.isHeldUp = !this.database.isFullyCheckpointed;
+      this.isCheckpointBlocked = !this.database.isFullyCheckpointed;
     }, this.database.connection.name);
-    this.isHeldUp ||= this.isRefused;
+    this.isCheckpointBlocked ||= this.isRefused;
   }
 }
 
