@@ -17,7 +17,7 @@ import { readWal, replay } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { WriteBuffer } from '../wal/write-buffer.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
-import { JournaledStore } from './journaled-store.ts';
+import { LogStructuredStore } from './log-structured-store.ts';
 import type { NodeStore, NodeStoreOptions } from './node-store.ts';
 import { OrderedTables } from './ordered-tables.ts';
 import type { RunTables } from './run-tables.ts';
@@ -72,12 +72,12 @@ export function openNodeStore(options: NodeStoreOptions): NodeStore {
     mark = new HighWaterMarkFile(options.markPath ?? `${options.path}.mark`);
     const found = openOrCreate(options, mark);
     try {
-      return openJournaled(options, found, mark);
+      return recoverStore(options, found, mark);
     } catch (error) {
       // Some damage shows only where the runs and the rows of the journal are read, or written out.
       const cause = isRingletError(error) ? error.cause : error;
       if (found.report !== null || !isDamage(cause)) throw error;
-      return openJournaled(options, replaceDamaged(options, mark.stored, messageOf(cause)), mark);
+      return recoverStore(options, replaceDamaged(options, mark.stored, messageOf(cause)), mark);
     }
   } catch (error) {
     mark?.close();
@@ -92,7 +92,7 @@ interface FoundFile {
 }
 
 /** Reads the journal, judges the last session and begins another one. Closes the file if that fails. */
-function openJournaled(
+function recoverStore(
   options: NodeStoreOptions,
   { file, report }: FoundFile,
   mark: HighWaterMarkFile,
@@ -134,7 +134,7 @@ function openJournaled(
       openReport,
       tellProgress,
     };
-    return new JournaledStore(parts, options);
+    return new LogStructuredStore(parts, options);
   } catch (error) {
     log.close();
     runs?.close();

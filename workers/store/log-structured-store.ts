@@ -73,7 +73,7 @@ interface StoreParts {
   readonly tellProgress: () => void;
 }
 
-export class JournaledStore extends KeyspaceStore implements NodeStore {
+export class LogStructuredStore extends KeyspaceStore implements NodeStore {
   readonly openReport: OpenReport;
   private readonly options: NodeStoreOptions;
   /** A commit is durable when it is synced. Otherwise it is at once. */
