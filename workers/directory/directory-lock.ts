@@ -22,7 +22,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import Database from 'better-sqlite3';
 import { codeOf, isRingletError, type RingletError } from '../../lib/core/errors.ts';
-import { isDamage, sqliteCodeOf } from '../store/store-errors.ts';
+import { isCorruption, sqliteCodeOf } from '../store/store-errors.ts';
 import { clearTimeout, setTimeout } from '../system/host-time.ts';
 import { type FileIdentity, hasOpen } from '../system/processes.ts';
 import { createPrivateFile } from '../system/sync-files.ts';
@@ -252,7 +252,7 @@ function openRepaired(file: string, open: () => Database.Database): Database.Dat
   try {
     return open();
   } catch (error) {
-    if (!isDamage(error)) throw error;
+    if (!isCorruption(error)) throw error;
     fs.truncateSync(file);
     return open();
   }

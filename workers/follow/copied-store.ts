@@ -66,7 +66,7 @@ export class CopiedStore {
     this.remove();
     const { files } = this;
     const copied = await copyStore(source, files, undefined, tableSuffixes);
-    if (!copied.isWhole || copied.fileBytes === null || copied.mark === null) return null;
+    if (!copied.isConsistent || copied.fileBytes === null || copied.mark === null) return null;
     removeTruncatedWal(files.storePath, copied.walCheckpoint);
     fs.rmSync(files.markPath);
     const incarnation = await sealCopy(files, 0);

@@ -81,7 +81,7 @@ async function copyNode(
   signal: AbortSignal,
 ): Promise<void> {
   const files = storeFilesIn(source, nodeId);
-  const { isWhole } = await copyStore(files, storeFilesIn(target, nodeId), signal);
+  const { isConsistent: isWhole } = await copyStore(files, storeFilesIn(target, nodeId), signal);
   if (isWhole) return;
   const problem = 'the store is changing faster than it can be copied';
   const advice =

@@ -47,7 +47,7 @@ import { openTemporaryDirectory } from '../directory/held-directory.ts';
 import { locateNode } from '../directory/node-location.ts';
 import { beginsEmpty, canOpenWith } from '../host/first-start.ts';
 import { copyStore, type StoreCopy } from '../store/store-copy.ts';
-import { DamagedFileError, isDamage } from '../store/store-errors.ts';
+import { CorruptFileError, isCorruption } from '../store/store-errors.ts';
 import { checkHeader, hasCompanion, openStoreFile, type StoreMeta } from '../store/store-file.ts';
 import { readBootId } from '../system/boot-id.ts';
 import { readWal } from '../wal/wal-replay.ts';
@@ -200,7 +200,7 @@ function isOwnFile(file: string): boolean {
     checkHeader(file);
     return true;
   } catch (error) {
-    if (error instanceof DamagedFileError) return false;
+    if (error instanceof CorruptFileError) return false;
     throw error;
   }
 }
@@ -223,7 +223,7 @@ export async function inspectNode(
     const file = path.join(temporary.path, 'store.db');
     const copy = await copyStore(source, { storePath: file, markPath: `${file}.mark` }, signal);
     const store = await inspectStore(source.storePath, { ...copy, file }, survey, node, signal);
-    const { mark, fileBytes, logBytes, isWhole } = copy;
+    const { mark, fileBytes, logBytes, isConsistent: isWhole } = copy;
     return {
       ...node,
       // The field is called `seq` because scripts parse this report.
@@ -233,7 +233,7 @@ export async function inspectNode(
       isWhole,
       ...store,
       setAside: findSetAside(directory, node.id),
-      problems: copy.isWhole ? problemsOf(store) : [],
+      problems: copy.isConsistent ? problemsOf(store) : [],
     };
   } finally {
     temporary.close();
@@ -285,7 +285,7 @@ async function inspectStore(
       database.close();
     }
   } catch (error) {
-    if (!(error instanceof DamagedFileError || isDamage(error))) throw error;
+    if (!(error instanceof CorruptFileError || isCorruption(error))) throw error;
     const detail = messageOf(error);
     const opening = predict({ status: 'quarantined', detail });
     return { opening, fileCheck: detail, session: null, content: null };

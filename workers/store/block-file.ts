@@ -22,7 +22,7 @@ import { openPrivateFile, syncDirectory } from '../system/sync-files.ts';
 import { blocksSuffix } from '../wal/file-names.ts';
 import { drawSalt } from '../wal/log-file.ts';
 import { syncFailure } from '../wal/write-ahead-log.ts';
-import { DamagedBlockError, diskFullError } from './store-errors.ts';
+import { CorruptBlockError, diskFullError } from './store-errors.ts';
 
 /** The size of a page, and of a block unless one row is longer. */
 export const BLOCK_BYTES = 8192;
@@ -62,10 +62,10 @@ export class BlockFile {
     return this.exists ? Math.floor(fs.fstatSync(this.descriptor).size / BLOCK_BYTES) : 0;
   }
 
-  /** Reads a page to `offset` in `bytes`. @throws {DamagedBlockError} if the file ends before it */
+  /** Reads a page to `offset` in `bytes`. @throws {CorruptBlockError} if the file ends before it */
   read(page: number, bytes: Buffer, offset = 0): void {
     const count = fs.readSync(this.descriptor, bytes, offset, BLOCK_BYTES, page * BLOCK_BYTES);
-    if (count < BLOCK_BYTES) throw new DamagedBlockError('is truncated');
+    if (count < BLOCK_BYTES) throw new CorruptBlockError('is truncated');
   }
 
   /** Returns these pages, one after the other. @throws as {@link read} */

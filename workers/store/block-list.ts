@@ -12,7 +12,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { firstIndexWhere } from '../../lib/core/base/search.ts';
-import { DamagedBlockError } from './store-errors.ts';
+import { CorruptBlockError } from './store-errors.ts';
 
 const NUMBER_BYTES = 4;
 
@@ -39,13 +39,13 @@ export class BlockList {
     this.newestBlock = newestBlock;
   }
 
-  /** Reads what {@link seal} made. @throws {DamagedBlockError} if it is missing or damaged */
+  /** Reads what {@link seal} made. @throws {CorruptBlockError} if it is missing or damaged */
   static read(bytes: unknown, runNumber: number): BlockList {
-    const isWhole =
+    const isIntact =
       Buffer.isBuffer(bytes) &&
       bytes.length > HEAD_COUNT * NUMBER_BYTES &&
       bytes.readUInt32LE() === checksumOf(bytes, runNumber);
-    if (!isWhole) throw new DamagedBlockError('has a corrupt block list');
+    if (!isIntact) throw new CorruptBlockError('has a corrupt block list');
     const numbers = new Uint32Array(bytes.length / NUMBER_BYTES - 1).map((_, index) =>
       bytes.readUInt32LE((index + 1) * NUMBER_BYTES),
     );

@@ -25,7 +25,7 @@ const SLOT_DISTANCE = 4096;
 /** Where the first releases have the second slot: in the sector of the first one, with most disks. */
 const OLD_SLOT_DISTANCE = 512;
 /** Marks that were written by the first releases have 0 here. */
-const DAMAGED_FILE_OFFSET = 24;
+const CORRUPT_FILE_OFFSET = 24;
 const CONTENT_SIZE = 28;
 /** Has the form of a slot. */
 const WAL_CHECKPOINT_OFFSET = 2 * SLOT_DISTANCE;
@@ -53,7 +53,7 @@ export class HighWaterMarkFile {
    * The state of a store file that was found damaged, as `fileStateOf` gives it; 0 if there was
    * none.
    */
-  readonly damagedFile: number = 0;
+  readonly corruptFileState: number = 0;
   /** `null` if nothing is known of it. */
   readonly walCheckpoint: WalCheckpoint | null;
 
@@ -90,7 +90,7 @@ export class HighWaterMarkFile {
     this.before = last === undefined ? null : before!.mark;
     this.stored = this.written = newest?.mark ?? null;
     this.writeCount = newest?.writeCount ?? 0;
-    this.damagedFile = newest?.damagedFile ?? 0;
+    this.corruptFileState = newest?.corruptFileState ?? 0;
     this.walCheckpoint = this.readWalCheckpoint();
   }
 
@@ -154,7 +154,7 @@ export class HighWaterMarkFile {
     return {
       writeCount: this.slot.readDoubleLE(0),
       mark: { commitNumber: this.slot.readDoubleLE(8), incarnation: this.slot.readDoubleLE(16) },
-      damagedFile: this.slot.readUInt32LE(DAMAGED_FILE_OFFSET),
+      corruptFileState: this.slot.readUInt32LE(CORRUPT_FILE_OFFSET),
     };
   }
 
@@ -183,17 +183,17 @@ export class HighWaterMarkFile {
    * Writes the mark. It survives the end of the process at once, and a power failure only after
    * {@link sync}.
    *
-   * @param damagedFile The state of the store file if it is damaged. The next process sets that
+   * @param corruptFileState The state of the store file if it is damaged. The next process sets that
    * file aside, but not another one that somebody has put there since.
    */
-  write(mark: HighWaterMark, damagedFile = 0): void {
+  write(mark: HighWaterMark, corruptFileState = 0): void {
     if (this.hasOldSlot) this.moveOldSlot();
     this.writeCount++;
     this.written = mark;
     this.slot.writeDoubleLE(this.writeCount, 0);
     this.slot.writeDoubleLE(mark.commitNumber, 8);
     this.slot.writeDoubleLE(mark.incarnation, 16);
-    this.slot.writeUInt32LE(damagedFile, DAMAGED_FILE_OFFSET);
+    this.slot.writeUInt32LE(corruptFileState, CORRUPT_FILE_OFFSET);
     this.slot.writeUInt32LE(crc32(this.content), CONTENT_SIZE);
     const isFirst = this.writeCount % 2 === 0;
     const bytes = isFirst ? this.firstSector : this.slot;

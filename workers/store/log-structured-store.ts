@@ -51,7 +51,7 @@ import type { NodeStore, NodeStoreOptions } from './node-store.ts';
 import type { OrderedTables } from './ordered-tables.ts';
 import { StoreBackup } from './store-backup.ts';
 import type { StoreDatabase } from './store-database.ts';
-import { diskFullError, isDamage, storeError, untilRefused } from './store-errors.ts';
+import { diskFullError, isCorruption, storeError, untilRefused } from './store-errors.ts';
 import { PAGE_SIZE } from './store-file.ts';
 import type { StoreSession } from './store-session.ts';
 
@@ -104,7 +104,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
   /** When the disk may be asked again whether it takes writes. */
   private probeMs = 0;
   /** The file cannot be relied on. */
-  private isDamaged = false;
+  private isCorrupt = false;
   /** True before the node's first turn, while it reads what it needs of the store. */
   private isStarting = true;
   private readonly tellProgress: () => void;
@@ -432,7 +432,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     this.log.close();
     this.database.connection.close();
     this.tables.runs.close();
-    if (this.isDamaged) this.session.condemnFile(this.durableNumber);
+    if (this.isCorrupt) this.session.markFileCorrupt(this.durableNumber);
     this.session.close();
   }
 
@@ -465,7 +465,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
    */
   private failed(action: string, error: unknown): RingletError {
     this.state = 'failed';
-    this.isDamaged ||= isDamage(error);
+    this.isCorrupt ||= isCorruption(error);
     return storeError(error, action, this.options.path);
   }
 }

@@ -23,7 +23,7 @@ import { OrderedTables } from './ordered-tables.ts';
 import type { RunTables } from './run-tables.ts';
 import type { WalCheckpoint } from './sqlite-wal.ts';
 import { StoreDatabase } from './store-database.ts';
-import { DamagedFileError, isDamage, openingError } from './store-errors.ts';
+import { CorruptFileError, isCorruption, openingError } from './store-errors.ts';
 import {
   checkSqliteVersion,
   createStoreFile,
@@ -76,8 +76,8 @@ export function openNodeStore(options: NodeStoreOptions): NodeStore {
     } catch (error) {
       // Some damage shows only where the runs and the rows of the journal are read, or written out.
       const cause = isRingletError(error) ? error.cause : error;
-      if (found.report !== null || !isDamage(cause)) throw error;
-      return recoverStore(options, replaceDamaged(options, mark.stored, messageOf(cause)), mark);
+      if (found.report !== null || !isCorruption(cause)) throw error;
+      return recoverStore(options, replaceCorrupt(options, mark.stored, messageOf(cause)), mark);
     }
   } catch (error) {
     mark?.close();
@@ -157,11 +157,11 @@ function tellerOf(onProgress = () => {}): () => void {
 /** Opens the file. Creates an empty one if it is missing or damaged. */
 function openOrCreate(
   options: NodeStoreOptions,
-  { stored: mark, damagedFile, walCheckpoint }: HighWaterMarkFile,
+  { stored: mark, corruptFileState, walCheckpoint }: HighWaterMarkFile,
 ): FoundFile {
   if (fs.existsSync(options.path)) {
-    if (damagedFile !== 0 && damagedFile === fileStateOf(options.path))
-      return replaceDamaged(
+    if (corruptFileState !== 0 && corruptFileState === fileStateOf(options.path))
+      return replaceCorrupt(
         options,
         mark,
         'the file was found to be corrupt when it was last open',
@@ -169,8 +169,8 @@ function openOrCreate(
     try {
       return { file: openOwnFile(options, walCheckpoint), report: null };
     } catch (error) {
-      if (!(error instanceof DamagedFileError)) throw error;
-      return replaceDamaged(options, mark, error.message);
+      if (!(error instanceof CorruptFileError)) throw error;
+      return replaceCorrupt(options, mark, error.message);
     }
   }
   const hasRemains = hasCompanion(options.path);
@@ -182,7 +182,7 @@ function openOrCreate(
 }
 
 /** Sets the file aside and creates an empty one. Refuses that if no other node has what is lost. @param problem What is wrong with it */
-function replaceDamaged(
+function replaceCorrupt(
   options: NodeStoreOptions,
   mark: HighWaterMark | null,
   problem: string,

@@ -40,7 +40,7 @@ import {
   sealRecord,
   unsealRecord,
 } from './sealed-record.ts';
-import { DisorderError } from './store-errors.ts';
+import { RowOrderError } from './store-errors.ts';
 
 /**
  * The statement that creates a table, as it stands in the file's schema. `sealed` is the result of
@@ -87,7 +87,7 @@ export class OrderedTables implements Layer {
    * A listing had a damaged record. Its key may be damaged too, and must be found by {@link has} so that
    * it can be removed.
    */
-  private hasListedDamage = false;
+  private hasListedCorruption = false;
   /** Long records are known that are still in an ordered table. */
   hasMisplaced = false;
   /**
@@ -130,7 +130,7 @@ export class OrderedTables implements Layer {
     const sealed = this.statements[space].select.get(partitionOfKeyspace(keyspaceId), keyBytes);
     if (sealed !== undefined) return this.unseal(keyspaceId, keyBytes, sealed as Buffer);
     // Where all rows are in order, nothing can have misled the search.
-    return this.order.sound.has(space) ? null : this.absent(keyspaceId, keyBytes);
+    return this.order.verified.has(space) ? null : this.absent(keyspaceId, keyBytes);
   }
 
   /**
@@ -158,7 +158,7 @@ export class OrderedTables implements Layer {
     if (recent !== null)
       return recent === CORRUPT || !isRemovalSealed(keyspaceId, keyBytes, recent);
     if (
-      this.hasListedDamage &&
+      this.hasListedCorruption &&
       this.runs.runs.some((run) => run.search(keyspaceId, keyBytes) !== null)
     )
       return true;
@@ -180,7 +180,7 @@ export class OrderedTables implements Layer {
         : mergedPage(layers, keyspaceId, after, countMax, order ?? 'ascending');
     return entries.map(({ key, record: sealed }) => {
       const record = this.unseal(keyspaceId, Buffer.from(key, 'latin1'), sealed as Buffer);
-      if (record === CORRUPT) this.hasListedDamage = true;
+      if (record === CORRUPT) this.hasListedCorruption = true;
       return { key, record };
     });
   }
@@ -200,7 +200,7 @@ export class OrderedTables implements Layer {
         : selectAfter.all(partitionOfKeyspace(keyspaceId), afterBytes, countMax)
     ) as Row[];
     checkOrder(order === 'ascending' ? rows : rows.toReversed());
-    if (!this.order.sound.has(space)) {
+    if (!this.order.verified.has(space)) {
       // A damaged row may have made the listing begin or end too early, so the rows at both ends
       // are checked.
       for (const key of [afterBytes ?? NO_KEY, rows.at(-1)?.[0] ?? NO_KEY]) {
@@ -344,7 +344,7 @@ function checkOrder(rows: readonly Row[]): void {
   for (const [index, [key]] of rows.entries()) {
     const isKey = key instanceof Uint8Array;
     if (!isKey || (index > 0 && Buffer.compare(rows[index - 1]![0], key) >= 0)) {
-      throw new DisorderError();
+      throw new RowOrderError();
     }
   }
 }

@@ -12,6 +12,7 @@
  * Invariant: damage within a row costs that row alone. It has a checksum of its own, which covers
  * place, key and record.
  */
+
 import { crc32 } from 'node:zlib';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { firstIndexWhere } from '../../lib/core/base/search.ts';
@@ -94,10 +95,10 @@ export class PackedRows {
   static read(bytes: unknown, seed: number): PackedRows | null {
     if (!Buffer.isBuffer(bytes) || bytes.length < HEAD_BYTES) return null;
     const count = bytes.readUInt32LE(COUNT);
-    const isWhole =
+    const isIntact =
       HEAD_BYTES + END_BYTES * count <= bytes.length &&
       bytes.readUInt32LE() === checksumOf(bytes, count, seed);
-    return isWhole ? new PackedRows(bytes, count) : null;
+    return isIntact ? new PackedRows(bytes, count) : null;
   }
 
   /** The first row that does not come before this position; `count` if there is none. */
@@ -110,12 +111,12 @@ export class PackedRows {
    * it has compared: the two beside the result are among them, and no row is between these.
    */
   hasMisled(keyspaceId: KeyspaceId, key: Uint8Array): boolean {
-    let hasDamage = false;
+    let hasCorruption = false;
     firstIndexWhere(this.count, (index) => {
-      hasDamage ||= this.isDamaged(index);
+      hasCorruption ||= this.isCorrupt(index);
       return this.compare(index, keyspaceId, key) >= 0;
     });
-    return hasDamage;
+    return hasCorruption;
   }
 
   /** Negative if the row comes before this position, 0 if it is there. */
@@ -148,7 +149,7 @@ export class PackedRows {
     return this.bytes.subarray(this.keyEnd(index), this.endOf(index));
   }
 
-  private isDamaged(index: number): boolean {
+  private isCorrupt(index: number): boolean {
     const keyspaceId = this.keyspaceIdAt(index);
     const key = this.bytes.subarray(this.startOf(index) + ROW_HEAD_BYTES, this.keyEnd(index));
     const sealed = this.sealedAt(index);

@@ -11,7 +11,7 @@
  */
 import type Database from 'better-sqlite3';
 import { bySpace, type SpaceName, spaceNames } from '../../lib/core/store/keyspace-id.ts';
-import { DisorderError } from './store-errors.ts';
+import { RowOrderError } from './store-errors.ts';
 
 /** The names of the ordered tables in a store's file. */
 export const tableNames = {
@@ -28,7 +28,7 @@ type Neighbour = [partition: number, key: Buffer, sealed: Buffer | null];
 export class RowOrder {
   private readonly statements: Readonly<Record<SpaceName, ReturnType<typeof prepareStatements>>>;
   /** Tables whose rows were all found in order. */
-  readonly sound = new Set<SpaceName>();
+  readonly verified = new Set<SpaceName>();
   /**
    * The table that is being checked, and the last row that was checked; `null` before the first.
    */
@@ -38,7 +38,7 @@ export class RowOrder {
   constructor(database: Database.Database) {
     this.statements = bySpace((space) => prepareStatements(database, space));
     for (const space of spaceNames) {
-      if (this.statements[space].first.get(1) === undefined) this.sound.add(space);
+      if (this.statements[space].first.get(1) === undefined) this.verified.add(space);
     }
   }
 
@@ -46,7 +46,7 @@ export class RowOrder {
    * Checks the next slice of rows, table after table.
    *
    * @returns `false` after the last slice of all tables
-   * @throws {DisorderError}
+   * @throws {RowOrderError}
    */
   checkNext(rowCountMax: number): boolean {
     const space = spaceNames[this.spaceIndex]!;
@@ -58,10 +58,10 @@ export class RowOrder {
     ) as RowName[];
     checkOrder(rows);
     const isFound = last === null || (rows.length > 0 && compareRows(last, rows[0]!) === 0);
-    if (!isFound) throw new DisorderError();
+    if (!isFound) throw new RowOrderError();
     this.last = rows.at(-1) ?? null;
     if (rows.length === wantedCount) return true;
-    this.sound.add(space);
+    this.verified.add(space);
     this.last = null;
     this.spaceIndex = (this.spaceIndex + 1) % spaceNames.length;
     return this.spaceIndex > 0;
@@ -82,7 +82,7 @@ export class RowOrder {
   /**
    * The rows beside the position of a key. If the key itself has a row, that is one of them.
    *
-   * @throws {DisorderError} if they are not in order
+   * @throws {RowOrderError} if they are not in order
    */
   around(space: SpaceName, partition: number, key: Buffer): Neighbour[] {
     const { below, above } = this.statements[space];
@@ -97,7 +97,7 @@ function checkOrder(rows: readonly (RowName | Neighbour)[]): void {
   for (const [index, row] of rows.entries()) {
     // In a damaged row the values may have any type.
     const isRow = typeof row[0] === 'number' && row[1] instanceof Uint8Array;
-    if (!isRow || (index > 0 && compareRows(rows[index - 1]!, row) >= 0)) throw new DisorderError();
+    if (!isRow || (index > 0 && compareRows(rows[index - 1]!, row) >= 0)) throw new RowOrderError();
   }
 }
 

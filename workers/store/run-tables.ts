@@ -28,7 +28,7 @@ import { BlockList } from './block-list.ts';
 import { LegacyBlocks } from './legacy-blocks.ts';
 import { PageAllocator } from './page-allocator.ts';
 import { Run, type RunRow } from './run.ts';
-import { DamagedBlockError } from './store-errors.ts';
+import { CorruptBlockError } from './store-errors.ts';
 
 /** `rows`, `starts` and `filter` are what `RowPacker` and `BloomFilter` give. */
 export const createRunTablesSql = [
@@ -67,7 +67,7 @@ export class RunTables {
   /** `null` before the first change. Only then the file is sure to have the present format. */
   private prepared: ReturnType<typeof prepareStatements> | null = null;
 
-  /** Call {@link close} afterwards. @throws {DisorderError | DamagedBlockError} if a run is damaged */
+  /** Call {@link close} afterwards. @throws {RowOrderError | CorruptBlockError} if a run is damaged */
   constructor(database: Database.Database) {
     this.database = database;
     this.blocks = new BlockFile(database.name);
@@ -94,7 +94,7 @@ export class RunTables {
     const listed = this.hasTable('block_list') ? all('SELECT number, list FROM block_list') : [];
     const lists = new Map(listed as [number: number, list: unknown][]);
     if (lists.size !== rows.filter(([, firstBlock]) => firstBlock === 0).length) {
-      throw new DamagedBlockError('has block lists that do not match the sorted runs in the store');
+      throw new CorruptBlockError('has block lists that do not match the sorted runs in the store');
     }
     return rows.map((row) => {
       const [number, firstBlock] = row;
@@ -110,7 +110,7 @@ export class RunTables {
   private checkBlocks(run: Run): void {
     if (run.list === null) return;
     if (run.list.lastPage >= this.allocator.end) {
-      throw new DamagedBlockError('is missing or truncated');
+      throw new CorruptBlockError('is missing or truncated');
     }
     run.readBlock(run.list.newestBlock);
   }

@@ -4,7 +4,7 @@
  *
  * Invariants:
  * 1. `starts` has the place and key of the first row of each block.
- * 2. A block that is damaged, missing or of another run is not read: {@link DamagedBlockError}.
+ * 2. A block that is damaged, missing or of another run is not read: {@link CorruptBlockError}.
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import {
@@ -23,7 +23,7 @@ import { BloomFilter } from './bloom-filter.ts';
 import type { LegacyBlocks } from './legacy-blocks.ts';
 import { PackedRows, type SealedRow } from './packed-rows.ts';
 import { isRemovalSealed, SEAL_BYTES } from './sealed-record.ts';
-import { DamagedBlockError, DisorderError } from './store-errors.ts';
+import { CorruptBlockError, RowOrderError } from './store-errors.ts';
 
 /** A row of the table `run`. */
 export type RunRow = [
@@ -90,14 +90,14 @@ export class Run implements Layer {
   /** The block that was read last: a listing reads it again for each of its pages. */
   private last: { readonly index: number; readonly rows: PackedRows } | null = null;
 
-  /** @throws {DisorderError} if `starts` is damaged */
+  /** @throws {RowOrderError} if `starts` is damaged */
   constructor(
     [number, firstBlock, count, starts, filter]: RunRow,
     list: BlockList | null,
     sources: BlockSources,
   ) {
     const rows = PackedRows.read(starts, seedOfStarts(number));
-    if (rows === null) throw new DisorderError();
+    if (rows === null) throw new RowOrderError();
     this.number = number;
     this.firstBlock = firstBlock;
     this.count = count;
@@ -141,7 +141,7 @@ export class Run implements Layer {
   private rowsIn(bytes: unknown, index: number): PackedRows {
     const rows = PackedRows.read(bytes, seedOfBlock(this.list?.salt ?? this.number, index));
     if (rows === null)
-      throw new DamagedBlockError('is corrupt, or is older or newer than the store file');
+      throw new CorruptBlockError('is corrupt, or is older or newer than the store file');
     return rows;
   }
 
@@ -216,7 +216,7 @@ export class Run implements Layer {
       const { row } = cursor;
       if (row === null || row.keyspaceId !== keyspaceId) break;
       if (last !== null && (isAscending ? row.key <= last : row.key >= last)) {
-        throw new DisorderError();
+        throw new RowOrderError();
       }
       last = row.key;
       found.push({ key: row.key, record: row.sealed });

@@ -26,7 +26,7 @@ import type { RunningBackup } from './node-store.ts';
 import type { RunTables } from './run-tables.ts';
 import { removeTruncatedWal } from './sqlite-wal.ts';
 import { copyStore } from './store-copy.ts';
-import { DamagedFileError, fileError, isDamage, writeReason } from './store-errors.ts';
+import { CorruptFileError, fileError, isCorruption, writeReason } from './store-errors.ts';
 import { MetaWriter, PAGE_SIZE, readMeta } from './store-file.ts';
 
 /** The part of the store that a backup uses. */
@@ -242,10 +242,10 @@ function openCopy(file: string): Database.Database {
 }
 
 function copyError(error: unknown, file: string): RingletError {
-  const isDamaged = error instanceof DamagedFileError || isDamage(error);
+  const isCorrupt = error instanceof CorruptFileError || isCorruption(error);
   const reason = writeReason(error, file);
   const problem = `Cannot back up a store to ${quote(file)}: ${messageOf(reason)}`;
-  if (!isDamaged) return fileError(reason, 'RINGLET_DATADIR', problem);
+  if (!isCorrupt) return fileError(reason, 'RINGLET_DATADIR', problem);
   const advice =
     'Run `ringlet inspect` on the data directory to find the corrupt store, and see docs/troubleshooting.md.';
   return fileError(error, 'RINGLET_STORE_CORRUPT', problem, { advice });

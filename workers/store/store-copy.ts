@@ -41,7 +41,7 @@ export interface StoreCopy {
    * False if the store changed during every attempt. Then the file and the log may not fit
    * together.
    */
-  readonly isWhole: boolean;
+  readonly isConsistent: boolean;
 }
 
 /**
@@ -70,8 +70,8 @@ export async function copyStore(
       const size = await copyFile(source.storePath + suffix, target.storePath + suffix);
       if (size !== null) sizes.set(suffix, size);
     }
-    const isWhole = stateOf(source.storePath) === state;
-    if (!isWhole && attempt < COPY_ATTEMPTS) continue;
+    const isConsistent = stateOf(source.storePath) === state;
+    if (!isConsistent && attempt < COPY_ATTEMPTS) continue;
     const fileBytes = sizes.has('') ? sizes.get('')! + (sizes.get(blocksSuffix) ?? 0) : null;
     const logs = ['-wal', ...logSuffixes].flatMap((suffix) => sizes.get(suffix) ?? []);
     const mark = hasMark ? HighWaterMarkFile.read(target.markPath) : null;
@@ -81,7 +81,7 @@ export async function copyStore(
       walCheckpoint: mark?.walCheckpoint ?? null,
       fileBytes,
       logBytes: logs.length === 0 ? null : logs.reduce((sum, size) => sum + size, 0),
-      isWhole,
+      isConsistent,
     };
   }
 }

@@ -16,13 +16,13 @@ import {
 } from '../../lib/core/errors.ts';
 
 /** The content of a store file is damaged. The caller sets the file aside. */
-export class DamagedFileError extends Error {
-  override readonly name = 'DamagedFileError';
+export class CorruptFileError extends Error {
+  override readonly name = 'CorruptFileError';
 }
 
 /** Rows are not in the order of their keys, so the file is damaged. */
-export class DisorderError extends Error {
-  override readonly name = 'DisorderError';
+export class RowOrderError extends Error {
+  override readonly name = 'RowOrderError';
 
   constructor() {
     super('the rows of the store are out of order');
@@ -30,8 +30,8 @@ export class DisorderError extends Error {
 }
 
 /** The file of blocks does not have what SQLite's file says it has. */
-export class DamagedBlockError extends Error {
-  override readonly name = 'DamagedBlockError';
+export class CorruptBlockError extends Error {
+  override readonly name = 'CorruptBlockError';
 
   constructor(problem: string) {
     super(`the block file (.db-blocks) ${problem}`);
@@ -42,14 +42,14 @@ export class DamagedBlockError extends Error {
  * True if an error means that the file is damaged. SQLite reports a file that ends within a page as
  * an I/O error.
  */
-export function isDamage(error: unknown): boolean {
+export function isCorruption(error: unknown): boolean {
   const code = sqliteCodeOf(error);
   return (
     code.startsWith('SQLITE_CORRUPT') ||
     code === 'SQLITE_NOTADB' ||
     code === 'SQLITE_IOERR_SHORT_READ' ||
-    error instanceof DisorderError ||
-    error instanceof DamagedBlockError
+    error instanceof RowOrderError ||
+    error instanceof CorruptBlockError
   );
 }
 

@@ -18,7 +18,7 @@ import { renameFile } from '../system/rename-file.ts';
 import { createPrivateFile, syncDirectory, syncFile } from '../system/sync-files.ts';
 import { companionSuffixes } from '../wal/file-names.ts';
 import { removeTruncatedWal, type WalCheckpoint } from './sqlite-wal.ts';
-import { DamagedFileError, isDamage, openingError, sqliteCodeOf } from './store-errors.ts';
+import { CorruptFileError, isCorruption, openingError, sqliteCodeOf } from './store-errors.ts';
 import { createTables, findTableProblem, formatOf, STORE_FORMAT_VERSION } from './store-format.ts';
 
 /**
@@ -149,7 +149,7 @@ export interface OpenStoreFile {
  *
  * @param checkpoint What its high-water mark tells of SQLite's write-ahead log.
  * @param bootId The present boot of the machine.
- * @throws {DamagedFileError} if it is no SQLite file, not ours, or fails a check
+ * @throws {CorruptFileError} if it is no SQLite file, not ours, or fails a check
  * @throws {RingletError} RINGLET_FORMAT_NEWER, RINGLET_DATADIR_LOCKED, RINGLET_STORE_FAILED
  */
 export function openStoreFile(
@@ -183,12 +183,12 @@ export function openStoreFile(
     // After a loss of power the pages may never have been there. SQLite syncs the log before it copies
     // anything.
     if (lacksPages && isSameBoot(meta.bootId, bootId)) {
-      throw new DamagedFileError('the write-ahead log was truncated during a checkpoint');
+      throw new CorruptFileError('the write-ahead log was truncated during a checkpoint');
     }
     return { database, meta };
   } catch (error) {
     database?.close();
-    if (isDamage(error)) throw new DamagedFileError(messageOf(error), { cause: error });
+    if (isCorruption(error)) throw new CorruptFileError(messageOf(error), { cause: error });
     if (sqliteCodeOf(error) === 'SQLITE_BUSY') {
       throw new RingletError(
         'RINGLET_DATADIR_LOCKED',
@@ -199,7 +199,7 @@ export function openStoreFile(
         },
       );
     }
-    throw error instanceof DamagedFileError ? error : openingError(error, 'open', file);
+    throw error instanceof CorruptFileError ? error : openingError(error, 'open', file);
   }
 }
 
@@ -213,7 +213,7 @@ const SCHEMA_FORMAT_MAX = 4;
  * Checks the header, the first 100 bytes of every SQLite file. The offsets are those of SQLite's
  * file format.
  *
- * @throws {DamagedFileError} if it is no SQLite file or not ours
+ * @throws {CorruptFileError} if it is no SQLite file or not ours
  * @throws {RingletError} RINGLET_FORMAT_NEWER
  */
 export function checkHeader(file: string): void {
@@ -221,19 +221,19 @@ export function checkHeader(file: string): void {
   const descriptor = fs.openSync(file, 'r');
   try {
     if (fs.readSync(descriptor, header) < header.length)
-      throw new DamagedFileError('the file is truncated');
+      throw new CorruptFileError('the file is truncated');
   } finally {
     fs.closeSync(descriptor);
   }
   if (header.toString('latin1', 0, 16) !== 'SQLite format 3\0') {
-    throw new DamagedFileError('the file is not a SQLite database');
+    throw new CorruptFileError('the file is not a SQLite database');
   }
   // SQLite would open the file for reading only, or not at all, and call neither damage.
   if (header[18]! > SQLITE_FORMAT_MAX || header.readUInt32BE(44) > SCHEMA_FORMAT_MAX) {
-    throw new DamagedFileError('the file header is corrupt');
+    throw new CorruptFileError('the file header is corrupt');
   }
   if (header.readUInt32BE(68) !== APPLICATION_ID) {
-    throw new DamagedFileError('the file belongs to another application');
+    throw new CorruptFileError('the file belongs to another application');
   }
   refuseNewerFormat(header.readUInt32BE(60), file);
 }
@@ -248,25 +248,25 @@ function refuseNewerFormat(version: number, file: string): void {
 }
 
 /**
- * @throws {DamagedFileError} if the tables are not those of the file's format
+ * @throws {CorruptFileError} if the tables are not those of the file's format
  * @throws {RingletError} RINGLET_FORMAT_NEWER
  */
 function checkTables(database: Database.Database, file: string): void {
   // The header of the file may be older than the log, which SQLite has read by now.
   refuseNewerFormat(formatOf(database), file);
   const problem = findTableProblem(database);
-  if (problem !== null) throw new DamagedFileError(problem);
+  if (problem !== null) throw new CorruptFileError(problem);
 }
 
 /**
  * Runs SQLite's full check. The quick one takes as long, and does not notice rows that are out of
  * order. Such rows would not be found by their keys.
  *
- * @throws {DamagedFileError} if SQLite finds damage
+ * @throws {CorruptFileError} if SQLite finds damage
  */
 export function checkPages(database: Database.Database): void {
   const result = database.pragma('integrity_check(1)', { simple: true });
-  if (result !== 'ok') throw new DamagedFileError(String(result));
+  if (result !== 'ok') throw new CorruptFileError(String(result));
 }
 
 interface MetaRow {
@@ -280,10 +280,10 @@ interface MetaRow {
   readonly checksum: number;
 }
 
-/** Reads the row of meta data. @throws {DamagedFileError} if it is missing or damaged */
+/** Reads the row of meta data. @throws {CorruptFileError} if it is missing or damaged */
 export function readMeta(database: Database.Database): StoreMeta {
   const row = database.prepare<[], MetaRow>('SELECT * FROM meta').get();
-  if (row === undefined) throw new DamagedFileError('the metadata row is missing');
+  if (row === undefined) throw new CorruptFileError('the metadata row is missing');
   const meta: StoreMeta = {
     clusterId: row.cluster,
     nodeId: row.node,
@@ -294,7 +294,7 @@ export function readMeta(database: Database.Database): StoreMeta {
     writtenNumber: row.written_seq,
   };
   if (row.checksum !== checksumOf(meta)) {
-    throw new DamagedFileError('the metadata row fails its checksum');
+    throw new CorruptFileError('the metadata row fails its checksum');
   }
   return meta;
 }

@@ -95,8 +95,8 @@ export function findTableProblem(database: Database.Database): string | null {
   const version = formatOf(database);
   if (version < 1) return 'the file has no format version';
   const found = new Set(columnsOf(database));
-  const isWhole = neededColumns(version).every((column) => found.has(column));
-  if (!isWhole) return 'the file does not have the tables of a Ringlet store';
+  const isIntact = neededColumns(version).every((column) => found.has(column));
+  if (!isIntact) return 'the file does not have the tables of a Ringlet store';
   const foreign = database.prepare<[], string>(SELECT_INTERFERING).pluck().get();
   return foreign === undefined
     ? null

@@ -219,7 +219,7 @@ export class StoreSession {
   }
 
   /** Call this after the last change of a damaged file. The next opening sets it aside. */
-  condemnFile(commitNumber: number): void {
+  markFileCorrupt(commitNumber: number): void {
     const mark = this.markAt(commitNumber);
     try {
       this.markFile.write(mark, fileStateOf(this.options.path));

@@ -98,14 +98,14 @@ function* readLegacyWal(database: Database.Database, after: number): Generator<W
   for (let row = next.get(after); row !== undefined; row = next.get(row[0])) {
     const [commitNumber, batch] = row;
     const bytes = batch instanceof Uint8Array ? batch : new Uint8Array(0);
-    const records = isSound(commitNumber, bytes)
+    const records = isIntact(commitNumber, bytes)
       ? readRecords(bytes.subarray(CHECKSUM_SIZE))
       : null;
     yield { commitNumber, bytes: bytes.length, records };
   }
 }
 
-function isSound(commitNumber: number, batch: Uint8Array): boolean {
+function isIntact(commitNumber: number, batch: Uint8Array): boolean {
   if (batch.length < CHECKSUM_SIZE) return false;
   const checksum = new DataView(batch.buffer, batch.byteOffset).getUint32(0, true);
   return checksum === crc32(batch.subarray(CHECKSUM_SIZE), commitNumber >>> 0);

@@ -434,7 +434,10 @@ test.serial('a copy is made again if pages were freed before its blocks were cop
     const other = createRunFile(t);
     const running = other.open();
     churn(running, 3 * ROUND_COMMITS);
-    const { fileBytes, isWhole } = await copyStore(filesOf(other.file), filesOf(image));
+    const { fileBytes, isConsistent: isWhole } = await copyStore(
+      filesOf(other.file),
+      filesOf(image),
+    );
     t.true(isWhole);
     t.is(fileBytes, fs.statSync(other.file).size + other.blockBytes());
     running.discard();
