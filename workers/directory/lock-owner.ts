@@ -3,7 +3,7 @@
  * last. The record is valid as long as that same process is running and has the file open.
  */
 import Database from 'better-sqlite3';
-import { isWriteRefused, sqliteCodeOf } from '../store/store-errors.ts';
+import { isOutOfSpace, sqliteCodeOf } from '../store/store-errors.ts';
 import { systemBootId } from '../system/boot-id.ts';
 import { containerName, type FileIdentity, hasOpen, startOf } from '../system/processes.ts';
 import { sha256 } from '../system/sha256.ts';
@@ -41,7 +41,7 @@ export function writeOwner(
     database.exec('COMMIT');
   } catch (error) {
     // SQLite reports a full quota as a write error. The lock does not depend on this write.
-    if (!isWriteRefused(error) && sqliteCodeOf(error) !== 'SQLITE_IOERR_WRITE') throw error;
+    if (!isOutOfSpace(error) && sqliteCodeOf(error) !== 'SQLITE_IOERR_WRITE') throw error;
     if (database.inTransaction) database.exec('ROLLBACK');
   }
 }

@@ -17,7 +17,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { codeOf, problemOf } from '../../lib/core/errors.ts';
 import type { DirectoryProblem } from '../../lib/core/runtime/host.ts';
-import { isWriteRefused } from '../store/store-errors.ts';
+import { isOutOfSpace } from '../store/store-errors.ts';
 import { publishInBackground } from '../system/sync-files.ts';
 import { type ClusterFile, type DirectoryInfo, textOfCluster } from './cluster-file.ts';
 import { examineDirectory, hasDiverged, MISSING, troubleOf } from './cluster-search.ts';
@@ -228,7 +228,7 @@ async function isFull(directory: string): Promise<boolean> {
 /** Classifies a file system error as a status of the directory. */
 export function troubleBy(error: unknown): DirectoryProblem {
   const reason = error instanceof Error && error.cause !== undefined ? error.cause : error;
-  if (isWriteRefused(reason)) return FULL;
+  if (isOutOfSpace(reason)) return FULL;
   const code = codeOf(reason) ?? '';
   if (['ENOENT', 'ENOTDIR'].includes(code)) return MISSING;
   const isReadOnly = ['EROFS', 'EACCES', 'EPERM', 'SQLITE_READONLY'].includes(code);

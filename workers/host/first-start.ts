@@ -22,7 +22,7 @@ import type { Ring } from '../../lib/core/ring/ring.ts';
 import type { RedundancyState } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { OpenReport } from '../../lib/core/store/opening.ts';
 import { type ClusterFile, ringOf } from '../directory/cluster-file.ts';
-import { tellsOfFileLimit } from '../store/store-errors.ts';
+import { reportsFileLimit } from '../store/store-errors.ts';
 import type { Peers } from '../transport/thread-messages.ts';
 
 export interface StartedNode {
@@ -90,7 +90,7 @@ function errorsOf(outcomes: readonly FirstOutcome[]): unknown[] {
  * not count, because it affects the whole process.
  */
 function isTransientDiskError(error: unknown): boolean {
-  return (isDiskError(error) && !tellsOfFileLimit(error)) || isDirectoryError(error);
+  return (isDiskError(error) && !reportsFileLimit(error)) || isDirectoryError(error);
 }
 
 /** True for errors that are, or may be, caused by the disk. */

@@ -22,7 +22,7 @@ import type { OrderedTables } from './ordered-tables.ts';
 import { RUN_SLICE_COUNT, RunWriter } from './run-writer.ts';
 import { isLarge, sealPointer, sealRecord, sealRemoval } from './sealed-record.ts';
 import type { StoreDatabase } from './store-database.ts';
-import { untilRefused } from './store-errors.ts';
+import { tryWrite } from './store-errors.ts';
 import { PAGE_SIZE } from './store-file.ts';
 import type { StoreSession } from './store-session.ts';
 
@@ -89,7 +89,7 @@ export class BackgroundWriter {
   /** The last commit that is durable in the tables. Log files with no later ones can be used again. */
   checkpointedNumber = 0;
   /** The disk has refused a write, and nothing of it was done. */
-  isRefused = false;
+  hitDiskFull = false;
   /** The last checkpoint did not copy all: the disk was full, or a backup or a follower reads an earlier state. */
   private isCheckpointBlocked = false;
   /** Takes the old buffer; `null` if that goes to the ordered tables. */
@@ -182,7 +182,7 @@ export class BackgroundWriter {
   /** Takes a step for the run, and more of them if it has fewer records than this. */
   private stepTowards(pacedCount: number): void {
     let wantedCount = pacedCount + AHEAD_COUNT;
-    while (this.frozen !== null && !this.isRefused) {
+    while (this.frozen !== null && !this.hitDiskFull) {
       const { buffer, writtenCount } = this.frozen;
       const leastCount = Math.min(RUN_SLICE_COUNT, buffer.count - writtenCount);
       if (wantedCount - writtenCount < leastCount) return;
@@ -286,12 +286,12 @@ export class BackgroundWriter {
   flushUpTo(recordCount: number): void {
     if (recordCount <= 0 || this.frozen === null) return;
     if (!this.mayWrite && !this.fitsOneTransaction) this.log.sync();
-    for (let left = recordCount; left > 0 && this.frozen !== null && !this.isRefused; ) {
+    for (let left = recordCount; left > 0 && this.frozen !== null && !this.hitDiskFull; ) {
       const { buffer, writtenCount } = this.frozen;
       const leastCount = Math.min(RUN_SLICE_COUNT, buffer.count - writtenCount);
       if (this.run !== null && left < leastCount) return;
       this.runDueCompactions();
-      if (this.isRefused) return;
+      if (this.hitDiskFull) return;
       left -= this.flushSlice(this.frozen, Math.min(left, BIG_SLICE_COUNT));
     }
   }
@@ -303,7 +303,7 @@ export class BackgroundWriter {
 
   /** Does all merging that is due. */
   private runDueCompactions(): void {
-    while (!this.isRefused) {
+    while (!this.hitDiskFull) {
       const { due } = this.compactions;
       if (due === undefined) return;
       this.stepCompaction(due);
@@ -314,12 +314,12 @@ export class BackgroundWriter {
   compactOnClose(): void {
     this.runDueCompactions();
     for (const compaction of this.compactions.dueOnClose) {
-      while (this.compactions.has(compaction) && !this.isRefused) this.stepCompaction(compaction);
+      while (this.compactions.has(compaction) && !this.hitDiskFull) this.stepCompaction(compaction);
     }
-    for (let left = LAST_STEP_COUNT; left > 0 && !this.isRefused && this.isShrinkDue; left--) {
+    for (let left = LAST_STEP_COUNT; left > 0 && !this.hitDiskFull && this.isShrinkDue; left--) {
       this.shrink();
     }
-    if (!this.isRefused) this.defragmenter.finish((work) => this.write(work));
+    if (!this.hitDiskFull) this.defragmenter.finish((work) => this.write(work));
   }
 
   /** @returns how many records were written */
@@ -355,7 +355,7 @@ export class BackgroundWriter {
   private stepCompaction(compaction: Compaction): void {
     const isDone = compaction.step((work) => this.write(work));
     // A refused merge begins anew: the disk is full, and nobody waits for the merge.
-    if (!isDone && !this.isRefused) return;
+    if (!isDone && !this.hitDiskFull) return;
     this.compactions.end(compaction, isDone);
     if (isDone) this.compactions.plan();
   }
@@ -364,11 +364,11 @@ export class BackgroundWriter {
   private write(work: () => void): boolean {
     this.hasWork = true;
     const { meta } = this.session;
-    this.isRefused = !untilRefused(
+    this.hitDiskFull = !tryWrite(
       () => this.database.transaction(work),
       this.database.connection.name,
     );
-    if (this.isRefused) {
+    if (this.hitDiskFull) {
       // Otherwise the next probe of the disk would store a `writtenNumber` whose records are not in the tables.
       this.session.meta = meta;
       return false;
@@ -390,13 +390,13 @@ export class BackgroundWriter {
 
   /** Copies the write-ahead log into the file if it has this many pages. */
   private checkpoint(pageCountMin: number): void {
-    this.isRefused = !untilRefused(() => {
+    this.hitDiskFull = !tryWrite(() => {
       if (!this.database.checkpoint(pageCountMin, this.isFileCopied)) return;
       this.checkpointedNumber = this.session.meta.writtenNumber;
       if (this.database.isFullyCheckpointed) this.tables.runs.allocator.release();
       this.isCheckpointBlocked = !this.database.isFullyCheckpointed;
     }, this.database.connection.name);
-    this.isCheckpointBlocked ||= this.isRefused;
+    this.isCheckpointBlocked ||= this.hitDiskFull;
   }
 }
 

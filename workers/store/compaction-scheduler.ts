@@ -16,7 +16,7 @@ export class CompactionScheduler {
   private readonly tables: OrderedTables;
   private compactions: readonly Compaction[] = [];
   /** The disk has had no room for a merge. One that nobody waits for must not fill it again and again. */
-  private wasRefused = false;
+  private hitDiskFull = false;
 
   constructor(tables: OrderedTables) {
     this.tables = tables;
@@ -28,7 +28,7 @@ export class CompactionScheduler {
    */
   plan(isOnOpen = false): void {
     // The disk takes writes again because a merge was given up. That one waits for the next run.
-    if (isOnOpen && this.wasRefused) return;
+    if (isOnOpen && this.hitDiskFull) return;
     const isBusy = (run: Run) => this.compactions.some(({ runs }) => runs.includes(run));
     for (;;) {
       const runs = this.tables.runs.findCompactable(isBusy);
@@ -49,7 +49,7 @@ export class CompactionScheduler {
 
   /** A merge that gives space back. It is done while the store is at rest. */
   get reclaiming(): Compaction | undefined {
-    return this.wasRefused
+    return this.hitDiskFull
       ? undefined
       : this.compactions.find(({ reclaimsSpace }) => reclaimsSpace);
   }
@@ -72,7 +72,7 @@ export class CompactionScheduler {
 
   /** @param isDone The merged run is there. Otherwise the merge is given up. */
   end(compaction: Compaction, isDone: boolean): void {
-    this.wasRefused = !isDone;
+    this.hitDiskFull = !isDone;
     if (!isDone) compaction.abort();
     this.compactions = this.compactions.filter((other) => other !== compaction);
   }

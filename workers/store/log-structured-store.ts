@@ -51,12 +51,12 @@ import type { NodeStore, NodeStoreOptions } from './node-store.ts';
 import type { OrderedTables } from './ordered-tables.ts';
 import { StoreBackup } from './store-backup.ts';
 import type { StoreDatabase } from './store-database.ts';
-import { diskFullError, isCorruption, storeError, untilRefused } from './store-errors.ts';
+import { diskFullError, isCorruption, storeError, tryWrite } from './store-errors.ts';
 import { PAGE_SIZE } from './store-file.ts';
 import type { StoreSession } from './store-session.ts';
 
 /** Between two probes: each may wait for the disk, and reads wait with it. */
-const PROBE_REST_MS = 200;
+const PROBE_INTERVAL_MS = 200;
 
 /** The parts of a store whose journal was read. */
 interface StoreParts {
@@ -230,7 +230,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     if (this.session.meta.durability !== 'full') return true;
     if (this.isReadOnly) return false;
     return this.attempt('write to', () =>
-      untilRefused(() => this.session.allowLoss(), this.options.path),
+      tryWrite(() => this.session.allowLoss(), this.options.path),
     );
   }
 
@@ -318,9 +318,9 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
   /** Writes to the tables. If the disk refuses that, the store is read-only. */
   private runWriter<T>(work: () => T): T {
     return this.attempt('maintain', () => {
-      this.writer.isRefused = false;
+      this.writer.hitDiskFull = false;
       const result = work();
-      this.isReadOnly = this.writer.isRefused;
+      this.isReadOnly = this.writer.hitDiskFull;
       return result;
     });
   }
@@ -347,9 +347,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
 
   private rotateLog(): void {
     // Where there is no space for another file, the present one goes on.
-    this.attempt('write to', () =>
-      untilRefused(() => this.log.rotate(this.writer.checkpointedNumber)),
-    );
+    this.attempt('write to', () => tryWrite(() => this.log.rotate(this.writer.checkpointedNumber)));
   }
 
   private writeDirectly(): void {
@@ -383,16 +381,16 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
       this.tables.runs.blocks.pageCountMax = pageCount;
       this.log.bytesMax = pageCount * PAGE_SIZE;
     }
-    this.isReadOnly = !untilRefused(() => {
+    this.isReadOnly = !tryWrite(() => {
       this.current = this.session.startWriting(this.current);
     }, this.options.path);
     if (this.isReadOnly) {
-      this.probeMs = performance.now() + PROBE_REST_MS;
+      this.probeMs = performance.now() + PROBE_INTERVAL_MS;
       // Records that are served are durable either way.
       this.session.writeMark(this.log.commitNumber);
     } else {
       this.writer.begin();
-      untilRefused(() => this.log.rotateRetainedFile(this.writer.checkpointedNumber));
+      tryWrite(() => this.log.rotateRetainedFile(this.writer.checkpointedNumber));
     }
   }
 
@@ -415,8 +413,8 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
   private endWriting(): void {
     this.attempt('close', () => {
       this.log.checkFiles();
-      untilRefused(() => this.database.dropFreePages(), this.options.path);
-      untilRefused(() => {
+      tryWrite(() => this.database.dropFreePages(), this.options.path);
+      tryWrite(() => {
         this.session.end(this.log.commitNumber);
         // This copies the log and notes that. Then there is nothing left but to cut it off.
         this.database.checkpoint(0);

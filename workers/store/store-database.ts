@@ -12,7 +12,7 @@ import { syncDirectory, syncFile } from '../system/sync-files.ts';
 import { syncFailure } from '../wal/write-ahead-log.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
 import { readSqliteWalId, type WalCheckpoint } from './sqlite-wal.ts';
-import { untilRefused } from './store-errors.ts';
+import { tryWrite } from './store-errors.ts';
 
 /** Fewer free pages are no reason to write the file anew. */
 const FREE_PAGES_MIN = 1024;
@@ -166,7 +166,7 @@ export class StoreDatabase {
 
   /** On a full disk the former note stays. It accuses no sound log. */
   private recordCheckpoint(checkpoint: WalCheckpoint): void {
-    untilRefused(() => this.markFile.writeWalCheckpoint(checkpoint));
+    tryWrite(() => this.markFile.writeWalCheckpoint(checkpoint));
   }
 }
 

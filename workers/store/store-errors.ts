@@ -54,26 +54,26 @@ export function isCorruption(error: unknown): boolean {
 }
 
 /** The codes of SQLite and the system for a write that failed because of a full disk or quota. */
-const refusedWrites = ['SQLITE_FULL', 'ENOSPC', 'EDQUOT'];
+const outOfSpaceCodes = ['SQLITE_FULL', 'ENOSPC', 'EDQUOT'];
 
 /** A probe writes enough not to fit into the few blocks that a full quota may still allow. */
 const PROBE_BYTES = 256 * 1024;
 
 /** True if a write was refused, and the existing content is sound. */
-export function isWriteRefused(error: unknown): boolean {
-  return refusedWrites.includes(String(codeOf(error)));
+export function isOutOfSpace(error: unknown): boolean {
+  return outOfSpaceCodes.includes(String(codeOf(error)));
 }
 
-/** As {@link isWriteRefused}, also for an error that was converted already. */
+/** As {@link isOutOfSpace}, also for an error that was converted already. */
 export function isDiskFull(error: unknown): boolean {
-  return isWriteRefused(error) || isRingletError(error, 'RINGLET_DISK_FULL');
+  return isOutOfSpace(error) || isRingletError(error, 'RINGLET_DISK_FULL');
 }
 
 /**
  * @param database The SQLite file that `work` writes to, if any. It is needed to recognize a full quota.
  * @returns `false` if the disk takes no writes for now.
  */
-export function untilRefused(work: () => void, database?: string): boolean {
+export function tryWrite(work: () => void, database?: string): boolean {
   try {
     work();
     return true;
@@ -121,7 +121,7 @@ export function sqliteCodeOf(error: unknown): string {
 }
 
 /** The advice for common file system errors, by their code. */
-const cures: Readonly<Record<string, string>> = {
+const adviceByCode: Readonly<Record<string, string>> = {
   EMFILE: "Raise the process's open file limit with `ulimit -n`, or use fewer nodes.",
   ENFILE: "Close other applications, or raise the system's open file limit.",
   EACCES:
@@ -134,10 +134,11 @@ const cures: Readonly<Record<string, string>> = {
 export const DISK_FULL_ADVICE = 'Free up space on that disk, then retry.';
 
 /** The advice for an error of SQLite or the file system. */
-export function cureFor(error: unknown): string {
-  if (isWriteRefused(error)) return DISK_FULL_ADVICE;
+export function adviceFor(error: unknown): string {
+  if (isOutOfSpace(error)) return DISK_FULL_ADVICE;
   return (
-    cures[codeOf(error) ?? ''] ?? 'Check that the disk is mounted, writable and free of errors.'
+    adviceByCode[codeOf(error) ?? ''] ??
+    'Check that the disk is mounted, writable and free of errors.'
   );
 }
 
@@ -153,15 +154,15 @@ export function isFileLimit(error: unknown): boolean {
 }
 
 /** As {@link isFileLimit}, for an error that has come from another thread without its cause. */
-export function tellsOfFileLimit(error: unknown): boolean {
-  return [cures.EMFILE!, cures.ENFILE!].includes(adviceOf(error) ?? '');
+export function reportsFileLimit(error: unknown): boolean {
+  return [adviceByCode.EMFILE!, adviceByCode.ENFILE!].includes(adviceOf(error) ?? '');
 }
 
 /**
  * Converts an error of SQLite or the file system to a RingletError.
  *
  * @param code Unless the disk is full.
- * @param options `definite` defaults to what the code says, and `advice` to {@link cureFor}.
+ * @param options `definite` defaults to what the code says, and `advice` to {@link adviceFor}.
  */
 export function fileError(
   error: unknown,
@@ -170,8 +171,8 @@ export function fileError(
   options: { readonly definite?: boolean; readonly advice?: string } = {},
 ): RingletError {
   if (error instanceof RingletError) return error;
-  const actual = isWriteRefused(error) ? 'RINGLET_DISK_FULL' : code;
-  return new RingletError(actual, problem, { cause: error, advice: cureFor(error), ...options });
+  const actual = isOutOfSpace(error) ? 'RINGLET_DISK_FULL' : code;
+  return new RingletError(actual, problem, { cause: error, advice: adviceFor(error), ...options });
 }
 
 /** The error of a store that cannot do something with its file. */
@@ -192,7 +193,7 @@ export function openingError(
   const problem = `Cannot ${action} ${quote(file)}: ${messageOf(reason)}`;
   return fileError(failure, 'RINGLET_STORE_FAILED', problem, {
     definite: true,
-    advice: cureFor(reason),
+    advice: adviceFor(reason),
   });
 }
 

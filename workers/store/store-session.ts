@@ -26,7 +26,7 @@ import { WriteBuffer } from '../wal/write-buffer.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import type { StoreDatabase } from './store-database.ts';
-import { isSyncFailure, isWriteRefused } from './store-errors.ts';
+import { isOutOfSpace, isSyncFailure } from './store-errors.ts';
 import { fileStateOf, MetaWriter, type StoreMeta } from './store-file.ts';
 import { migrate } from './store-format.ts';
 
@@ -207,7 +207,7 @@ export class StoreSession {
     try {
       this.markFile.write({ commitNumber: Math.max(commitNumber, this.leastMark), incarnation });
     } catch (error) {
-      if (!isWriteRefused(error)) throw error;
+      if (!isOutOfSpace(error)) throw error;
     }
   }
 

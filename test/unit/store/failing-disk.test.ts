@@ -5,7 +5,7 @@ import test from 'ava';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import type { NodeStore } from '../../../workers/store/open-store.ts';
-import { storeError, untilRefused } from '../../../workers/store/store-errors.ts';
+import { storeError, tryWrite } from '../../../workers/store/store-errors.ts';
 import { churn, createRunFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
 import { createFile, p0, putAndCommit, textAt } from '../../helpers/store/filled-store.ts';
 import { smallLimits } from '../../helpers/store/small-limits.ts';
@@ -222,11 +222,11 @@ test.serial('a write error of SQLite is a full disk only if the system confirms 
   };
   const probe = '.probe (deleted)';
   await whileFailing('writeSync', probe, 'EDQUOT', () => {
-    t.false(untilRefused(write, file));
+    t.false(tryWrite(write, file));
     t.is(storeError(cause, 'write to', file).code, 'RINGLET_DISK_FULL');
   });
   await whileFailing('writeSync', probe, 'EIO', () => {
-    t.throws(() => untilRefused(write, file));
+    t.throws(() => tryWrite(write, file));
     const { code, message } = storeError(cause, 'write to', file);
     t.is(code, 'RINGLET_STORE_FAILED');
     t.regex(message, /EIO.*free of errors/);
