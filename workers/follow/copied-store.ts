@@ -15,7 +15,7 @@ import { storeFiles, storeFilesIn } from '../directory/directory-names.ts';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
 import { openNodeStore } from '../store/open-store.ts';
 import { removeTruncatedWal } from '../store/sqlite-wal.ts';
-import { sealCopy } from '../store/store-backup.ts';
+import { finalizeCopy } from '../store/store-backup.ts';
 import { copyStore } from '../store/store-copy.ts';
 import { diskFullError } from '../store/store-errors.ts';
 import { readBootId } from '../system/boot-id.ts';
@@ -69,7 +69,7 @@ export class CopiedStore {
     if (!copied.isConsistent || copied.fileBytes === null || copied.mark === null) return null;
     removeTruncatedWal(files.storePath, copied.walCheckpoint);
     fs.rmSync(files.markPath);
-    const incarnation = await sealCopy(files, 0);
+    const incarnation = await finalizeCopy(files, 0);
     // The checkpoint also upgrades a file from an earlier release to the format that has a WAL.
     const commitNumber = await this.checkpoint(incarnation);
     const position = { commitNumber, incarnation, row: null };
@@ -108,7 +108,7 @@ export class CopiedStore {
     store.close();
     // On a full disk, a store closes without an error but keeps its WAL.
     if (fs.existsSync(this.logPath)) throw diskFullError(storePath);
-    await sealCopy(this.files, commitNumber);
+    await finalizeCopy(this.files, commitNumber);
     return commitNumber;
   }
 

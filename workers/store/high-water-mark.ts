@@ -43,7 +43,7 @@ export class HighWaterMarkFile {
   /** True if the second slot of the file is where the first releases put it. */
   private hasOldSlot = false;
   /** The folder whose entry of a new file is yet to be synced; `null` if there is none. */
-  private unsyncedFolder: string | null;
+  private unsyncedDirectory: string | null;
   /** The mark when the file was opened; `null` if the file was missing or damaged. */
   readonly stored: HighWaterMark | null = null;
   /** The mark before {@link stored}, if the other slot still has it. */
@@ -80,7 +80,7 @@ export class HighWaterMarkFile {
   /** Opens the file, or creates it. */
   constructor(name: string, file = openPrivateFile(name)) {
     this.file = file;
-    this.unsyncedFolder = fs.fstatSync(this.file).size === 0 ? path.dirname(name) : null;
+    this.unsyncedDirectory = fs.fstatSync(this.file).size === 0 ? path.dirname(name) : null;
     const slots = [this.readSlot(0), this.readSecondSlot()];
     const [before, last] = slots
       .filter((slot) => slot !== null)
@@ -98,13 +98,13 @@ export class HighWaterMarkFile {
    * True if the store had announced a new incarnation, but its file still has the given one, to
    * which the mark before belongs.
    */
-  isRenewalOpen(incarnation: number): boolean {
+  isRenewalPending(incarnation: number): boolean {
     return this.stored?.incarnation !== incarnation && this.before?.incarnation === incarnation;
   }
 
   /** The mark with which a store file of this incarnation has to be compared. */
   markOf(incarnation: number): HighWaterMark | null {
-    return this.isRenewalOpen(incarnation) ? this.before : this.stored;
+    return this.isRenewalPending(incarnation) ? this.before : this.stored;
   }
 
   /**
@@ -119,7 +119,7 @@ export class HighWaterMarkFile {
     if (this.written.incarnation === incarnation) return;
     // Overwrites the slot of an earlier announcement that was never completed, not the slot with
     // the file's own mark.
-    if (this.isRenewalOpen(present) && this.written === this.stored) this.writeCount++;
+    if (this.isRenewalPending(present) && this.written === this.stored) this.writeCount++;
     this.write({ commitNumber: this.written.commitNumber, incarnation });
     this.sync();
   }
@@ -202,8 +202,8 @@ export class HighWaterMarkFile {
 
   sync(): void {
     fs.fsyncSync(this.file);
-    if (this.unsyncedFolder !== null) syncDirectory(this.unsyncedFolder);
-    this.unsyncedFolder = null;
+    if (this.unsyncedDirectory !== null) syncDirectory(this.unsyncedDirectory);
+    this.unsyncedDirectory = null;
   }
 
   close(): void {

@@ -70,7 +70,7 @@ interface StoreParts {
   readonly damagedCount: number;
   readonly openReport: OpenReport;
   /** Called while the node reads what it needs to start, which may take long. */
-  readonly tellProgress: () => void;
+  readonly reportProgress: () => void;
 }
 
 export class LogStructuredStore extends KeyspaceStore implements NodeStore {
@@ -107,7 +107,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
   private isCorrupt = false;
   /** True before the node's first turn, while it reads what it needs of the store. */
   private isStarting = true;
-  private readonly tellProgress: () => void;
+  private readonly reportProgress: () => void;
 
   constructor(parts: StoreParts, options: NodeStoreOptions) {
     super();
@@ -122,7 +122,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     this.tables = parts.tables;
     this.current = parts.buffer;
     this.damagedCount = parts.damagedCount;
-    this.tellProgress = parts.tellProgress;
+    this.reportProgress = parts.reportProgress;
     this.writer = new BackgroundWriter(parts, options);
     this.log.listener = {
       onSynced: (commitNumber) => this.onSynced(commitNumber),
@@ -277,7 +277,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     countMax: number,
     order?: KeyOrder,
   ): StoreEntry[] {
-    if (this.isStarting) this.tellProgress();
+    if (this.isStarting) this.reportProgress();
     const found = this.attempt('read', () =>
       layeredEntries(this.layers(), keyspaceId, after, countMax, order),
     );

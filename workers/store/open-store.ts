@@ -104,7 +104,7 @@ function recoverStore(
     options.nodeId,
     options.fsyncScheduler,
   );
-  const tellProgress = tellerOf(options.onProgress);
+  const reportProgress = throttleProgress(options.onProgress);
   let runs: RunTables | undefined;
   try {
     const database = new StoreDatabase(connection, mark);
@@ -115,13 +115,13 @@ function recoverStore(
     const rows = readWal(connection, log, meta, session.mark, options.bootId);
     const { lastNumber, damagedCount } = replay(rows, meta.writtenNumber, buffer, () => {
       buffer.endRow();
-      tellProgress();
+      reportProgress();
     });
     // The mark would tell of damage that an earlier session met. Without one all rows are checked.
     if (report === null && mark.stored === null) {
-      while (tables.order.checkNext(CHECK_COUNT)) tellProgress();
+      while (tables.order.checkNext(CHECK_COUNT)) reportProgress();
     }
-    const openReport = report ?? session.judge({ lastNumber, damagedCount });
+    const openReport = report ?? session.checkLastSession({ lastNumber, damagedCount });
     session.begin(openReport, report !== null, lastNumber);
     log.commitNumber = log.syncedNumber = lastNumber;
     const parts = {
@@ -132,7 +132,7 @@ function recoverStore(
       buffer,
       damagedCount,
       openReport,
-      tellProgress,
+      reportProgress,
     };
     return new LogStructuredStore(parts, options);
   } catch (error) {
@@ -144,7 +144,7 @@ function recoverStore(
 }
 
 /** @returns a function that may be called often, and tells of progress now and then */
-function tellerOf(onProgress = () => {}): () => void {
+function throttleProgress(onProgress = () => {}): () => void {
   let lastMs = performance.now();
   return () => {
     const nowMs = performance.now();
@@ -173,11 +173,11 @@ function openOrCreate(
       return replaceCorrupt(options, mark, error.message);
     }
   }
-  const hasRemains = hasCompanion(options.path);
+  const hasLeftoverFiles = hasCompanion(options.path);
   const { note = null } = options;
-  const report = classifyMissingStore(mark, hasRemains, note);
+  const report = classifyMissingStore(mark, hasLeftoverFiles, note);
   checkLossIsRecoverable(report, mark ?? note, options.hasPeers ?? true, quote(options.path));
-  if (hasRemains) setAside(options.path);
+  if (hasLeftoverFiles) setAside(options.path);
   return { file: createOwnFile(options), report };
 }
 

@@ -307,7 +307,7 @@ export class OrderedTables implements Layer {
       sealed.length === record.length + SEAL_BYTES &&
       isLarge(key, record)
     ) {
-      this.noteMisplaced(keyspaceId, key);
+      this.recordMisplaced(keyspaceId, key);
     }
     return record;
   }
@@ -322,7 +322,7 @@ export class OrderedTables implements Layer {
     return found === null || isRemoval(found) ? null : found;
   }
 
-  private noteMisplaced(keyspaceId: KeyspaceId, keyBytes: Buffer): void {
+  private recordMisplaced(keyspaceId: KeyspaceId, keyBytes: Buffer): void {
     if (this.misplaced.size >= MISPLACED_COUNT_MAX) return;
     this.hasMisplaced = true;
     const key = keyBytes.toString('latin1') as RecordKey;

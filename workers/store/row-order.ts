@@ -20,9 +20,9 @@ export const tableNames = {
   notes: 'note',
 } as const satisfies Record<SpaceName, string>;
 
-type RowName = [partition: number, key: Buffer];
+type RowKey = [partition: number, key: Buffer];
 /** `sealed` is `null` for a long row. */
-type Neighbour = [partition: number, key: Buffer, sealed: Buffer | null];
+type Neighbor = [partition: number, key: Buffer, sealed: Buffer | null];
 
 /** Checks the rows of an open file. Methods throw what SQLite throws. */
 export class RowOrder {
@@ -33,7 +33,7 @@ export class RowOrder {
    * The table that is being checked, and the last row that was checked; `null` before the first.
    */
   private spaceIndex = 0;
-  private last: RowName | null = null;
+  private last: RowKey | null = null;
 
   constructor(database: Database.Database) {
     this.statements = bySpace((space) => prepareStatements(database, space));
@@ -55,7 +55,7 @@ export class RowOrder {
     const wantedCount = last === null ? rowCountMax : rowCountMax + 1;
     const rows = (
       last === null ? first.all(wantedCount) : from.all(...last, wantedCount)
-    ) as RowName[];
+    ) as RowKey[];
     checkOrder(rows);
     const isFound = last === null || (rows.length > 0 && compareRows(last, rows[0]!) === 0);
     if (!isFound) throw new RowOrderError();
@@ -75,7 +75,7 @@ export class RowOrder {
     const { last } = this;
     if (last === null || spaceNames[this.spaceIndex] !== space) return;
     if (compareRows(last, [partition, key]) !== 0) return;
-    const [, before] = this.statements[space].below.all(partition, key) as Neighbour[];
+    const [, before] = this.statements[space].below.all(partition, key) as Neighbor[];
     this.last = before === undefined ? null : [before[0], before[1]];
   }
 
@@ -84,16 +84,16 @@ export class RowOrder {
    *
    * @throws {RowOrderError} if they are not in order
    */
-  around(space: SpaceName, partition: number, key: Buffer): Neighbour[] {
+  around(space: SpaceName, partition: number, key: Buffer): Neighbor[] {
     const { below, above } = this.statements[space];
-    const before = (below.all(partition, key) as Neighbour[]).reverse();
-    const after = above.all(partition, key) as Neighbour[];
+    const before = (below.all(partition, key) as Neighbor[]).reverse();
+    const after = above.all(partition, key) as Neighbor[];
     checkOrder([...before, ...after]);
     return [...before.slice(-1), ...after.slice(0, 1)];
   }
 }
 
-function checkOrder(rows: readonly (RowName | Neighbour)[]): void {
+function checkOrder(rows: readonly (RowKey | Neighbor)[]): void {
   for (const [index, row] of rows.entries()) {
     // In a damaged row the values may have any type.
     const isRow = typeof row[0] === 'number' && row[1] instanceof Uint8Array;
@@ -101,7 +101,7 @@ function checkOrder(rows: readonly (RowName | Neighbour)[]): void {
   }
 }
 
-function compareRows(a: RowName | Neighbour, b: RowName | Neighbour): number {
+function compareRows(a: RowKey | Neighbor, b: RowKey | Neighbor): number {
   return a[0] - b[0] || Buffer.compare(a[1], b[1]);
 }
 
@@ -109,7 +109,7 @@ function prepareStatements(database: Database.Database, space: SpaceName) {
   const table = tableNames[space];
   const name = `SELECT partition, key FROM ${table}`;
   // Rows of format 1 may have many megabytes, so long ones are not read.
-  const neighbour = `SELECT partition, key, iif(length(sealed) < 4096, sealed, NULL) FROM ${table}`;
+  const neighbor = `SELECT partition, key, iif(length(sealed) < 4096, sealed, NULL) FROM ${table}`;
   return {
     first: database.prepare(`${name} ORDER BY partition, key LIMIT ?`).raw(),
     from: database
@@ -117,11 +117,11 @@ function prepareStatements(database: Database.Database, space: SpaceName) {
       .raw(),
     below: database
       .prepare(
-        `${neighbour} WHERE (partition, key) <= (?, ?) ORDER BY partition DESC, key DESC LIMIT 2`,
+        `${neighbor} WHERE (partition, key) <= (?, ?) ORDER BY partition DESC, key DESC LIMIT 2`,
       )
       .raw(),
     above: database
-      .prepare(`${neighbour} WHERE (partition, key) > (?, ?) ORDER BY partition, key LIMIT 2`)
+      .prepare(`${neighbor} WHERE (partition, key) > (?, ?) ORDER BY partition, key LIMIT 2`)
       .raw(),
   };
 }

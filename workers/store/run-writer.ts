@@ -21,7 +21,7 @@ const START_BYTES = 16;
 
 const NOTHING = new Uint8Array(0);
 
-interface RowName {
+interface RowKey {
   readonly keyspaceId: KeyspaceId;
   readonly key: RecordKey;
 }
@@ -32,7 +32,7 @@ interface PackedSlice {
   readonly rowCount: number;
   readonly blocks: readonly Buffer[];
   /** The first row of each. */
-  readonly starts: readonly RowName[];
+  readonly starts: readonly RowKey[];
   /** Rows that replace or remove others: see {@link RunWriter.obsoleteCount}. */
   readonly obsoleteCount: number;
 }
@@ -49,7 +49,7 @@ export class RunWriter {
   private run: Run | null = null;
   private readonly filter: BloomFilter;
   /** The first row of each block that was written. */
-  private readonly starts: RowName[] = [];
+  private readonly starts: RowKey[] = [];
   private rowCount = 0;
   /** Rows that a merge with the older runs would save: about as many as keys that these have too, and all removals. */
   private obsoleteCount = 0;
@@ -74,13 +74,13 @@ export class RunWriter {
    * @param seal Gives the sealed record of a row, which may be overwritten by the next call.
    * @param isLast No rows follow, so that the last block need not be full.
    */
-  pack<Row extends RowName>(
+  pack<Row extends RowKey>(
     rows: readonly Row[],
     seal: (row: Row, keyBytes: Buffer) => Uint8Array,
     isLast: boolean,
   ): PackedSlice {
     const blocks: Buffer[] = [];
-    const starts: RowName[] = [];
+    const starts: RowKey[] = [];
     let packer = new RowPacker(BLOCK_BYTES);
     let [rowCount, obsoleteCount, obsoleteInBlock] = [0, 0, 0];
     const endBlock = () => {

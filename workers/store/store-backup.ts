@@ -149,7 +149,7 @@ export class StoreBackup implements RunningBackup {
     }
   }
 
-  /** The thread does not wait for this sync. {@link sealCopy} does the last one. */
+  /** The thread does not wait for this sync. {@link finalizeCopy} does the last one. */
   private async syncBlocks(target: BlockFile): Promise<void> {
     target.unsyncedCount = 0;
     await using file = await fs.promises.open(this.target.storePath + blocksSuffix, 'r+');
@@ -168,7 +168,7 @@ export class StoreBackup implements RunningBackup {
       );
     });
     log.isHeldForBackup = false;
-    await sealCopy(this.target, commitNumber);
+    await finalizeCopy(this.target, commitNumber);
   }
 
   private checkEnded(): void {
@@ -191,7 +191,7 @@ export async function copyClosedStore(source: StoreFiles, target: StoreFiles): P
     removeTruncatedWal(target.storePath, walCheckpoint);
     // The copy gets a mark of its own.
     fs.rmSync(target.markPath, { force: true });
-    if (fileBytes !== null) await sealCopy(target, mark?.commitNumber ?? 0);
+    if (fileBytes !== null) await finalizeCopy(target, mark?.commitNumber ?? 0);
   } catch (error) {
     throw copyError(error, target.storePath);
   }
@@ -204,7 +204,7 @@ export async function copyClosedStore(source: StoreFiles, target: StoreFiles): P
  * @param lastNumber The last commit that the copy must have.
  * @returns the incarnation of the copy
  */
-export async function sealCopy(
+export async function finalizeCopy(
   { storePath, markPath }: StoreFiles,
   lastNumber: number,
 ): Promise<number> {

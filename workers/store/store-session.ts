@@ -72,7 +72,7 @@ export class StoreSession {
    *
    * @throws {RingletError} RINGLET_STORE_ROLLED_BACK
    */
-  judge(found: Pick<FoundStore, 'lastNumber' | 'damagedCount'>): OpenReport {
+  checkLastSession(found: Pick<FoundStore, 'lastNumber' | 'damagedCount'>): OpenReport {
     const { path, bootId, isSuspect = false, note = null } = this.options;
     const { hasPeers = true, acceptsPowerLoss = false } = this.options;
     const { meta, mark } = this;
@@ -100,7 +100,8 @@ export class StoreSession {
     this.leastMark = minHighWaterMark(report, witness, lastNumber);
     const isRetired =
       !isNew &&
-      (mustRenewIncarnation(report, meta, bootId) || this.markFile.isRenewalOpen(meta.incarnation));
+      (mustRenewIncarnation(report, meta, bootId) ||
+        this.markFile.isRenewalPending(meta.incarnation));
     const incarnation = isRetired ? createIncarnation() : meta.incarnation;
     this.meta = { ...meta, incarnation, durability, isClean: false, bootId };
   }

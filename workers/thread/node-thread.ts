@@ -144,7 +144,7 @@ export class NodeThread {
       rings: this.rings,
       needsOtherThread: (other) => !this.router.isLocal(other),
       fsyncScheduler: this.fsyncScheduler,
-      onProgress: this.tellProgress,
+      onProgress: this.reportProgress,
       storeOptions: {
         ...(this.task.config.threads === 0 && { image: this.imageOf(address) }),
         ...this.storeOptionsOf(address),
@@ -451,7 +451,7 @@ export class NodeThread {
    * Call this during long synchronous work. A posted message leaves even while the thread is
    * busy, and keeps the host from taking the thread for dead.
    */
-  private readonly tellProgress = (): void => this.task.noticePort.postMessage(PROGRESS);
+  private readonly reportProgress = (): void => this.task.noticePort.postMessage(PROGRESS);
 
   private notify(notice: ThreadNotice): void {
     this.task.noticePort.postMessage(notice);
@@ -482,7 +482,7 @@ export class NodeThread {
     const errors: unknown[] = [];
     for (const cell of [...this.runner.all()]) {
       this.runner.remove(cell.self);
-      this.tellProgress();
+      this.reportProgress();
       try {
         nodeOf(cell).close();
         cell.store.close();
