@@ -48,7 +48,7 @@ import { MailboxRouter } from './mailbox-router.ts';
 import { stateOf, statsOf } from './node-reports.ts';
 import { nodeOf, openNode } from './open-node.ts';
 import { listCopies } from './replica-listing.ts';
-import { RingNews } from './ring-notifier.ts';
+import { RingNotifier } from './ring-notifier.ts';
 import { StoreBackups } from './store-backups.ts';
 import { VerdictCollector } from './verdict-collector.ts';
 
@@ -74,7 +74,7 @@ export type ThreadApi = Omit<NodeThread, never>;
 export class NodeThread {
   private readonly task: ThreadTask;
   private readonly storeOptionsOf: (address: ActorAddress) => Partial<NodeStoreOptions>;
-  private readonly ringNews: RingNews;
+  private readonly ringNotifier: RingNotifier;
   private readonly rings = new RingCache();
   protected readonly runner: TurnRunner;
   private readonly router: MailboxRouter;
@@ -117,7 +117,7 @@ export class NodeThread {
     });
     this.router.attachMailboxes(this.runner);
     this.verdicts = new VerdictCollector(this.router.network);
-    this.ringNews = new RingNews((address, state, isAtRest) =>
+    this.ringNotifier = new RingNotifier((address, state, isAtRest) =>
       this.notify({ type: 'ring', address, life: this.lives.get(address)!, state, isAtRest }),
     );
     for (const command of task.networkCommands) this.applyNetwork(command);
@@ -154,7 +154,7 @@ export class NodeThread {
     const { limits } = this.task.config;
     this.runner.add(new NodeCell({ address, actor, store, random, limits }));
     this.lives.set(address, start.life);
-    this.ringNews.forget(address);
+    this.ringNotifier.forget(address);
     this.scheduleTurn();
     // So far the node has only been told who is down, and those may be starting together with it.
     const state = { ...stateOf(this.cell(address), start.life), downPeers: [] };
@@ -264,19 +264,19 @@ export class NodeThread {
       this.isTurnScheduled = false;
       return;
     }
-    const { runner, router, ringNews } = this;
+    const { runner, router, ringNotifier } = this;
     let nowMs = 0;
     for (let count = 0; count < TURN_COUNT_MAX; count++) {
       const { messageCount } = runner;
       nowMs = performance.now();
       router.arrivalMs = null;
-      if (nowMs >= ringNews.dueMs) ringNews.send(nowMs, runner.all());
+      if (nowMs >= ringNotifier.dueMs) ringNotifier.send(nowMs, runner.all());
       router.releaseDue(nowMs);
       if (this.isLight) this.fsyncScheduler.isBatching = true;
       runner.run(nowMs, hostTime.wallMs);
       router.flush();
       // A quiet network has no observers.
-      if (!router.network.canBypass) this.verdicts.send(this.tellVerdicts);
+      if (!router.network.canBypass) this.verdicts.send(this.notifyVerdicts);
       this.isLight = runner.messageCount - messageCount <= LIGHT_TURN_COUNT;
       if (!this.isLight) break;
       // Otherwise what the next turn stores is synced with this one's changes.
@@ -444,7 +444,7 @@ export class NodeThread {
     this.scheduleTurn();
   }
 
-  private readonly tellVerdicts = (id: number, events: readonly VerdictEvent[]): void =>
+  private readonly notifyVerdicts = (id: number, events: readonly VerdictEvent[]): void =>
     this.notify({ type: 'verdicts', id, events });
 
   /**

@@ -8,7 +8,7 @@ import { nodeOf } from './open-node.ts';
 const CHECK_INTERVAL_MS = 50;
 
 /** The last news of a node that the host was told. */
-interface ToldNews {
+interface RingNotice {
   readonly view: MembershipView;
   readonly isAtRest: boolean;
 }
@@ -17,14 +17,18 @@ interface ToldNews {
  * Tells the host when a node of this thread has learned something about the ring, or has completed
  * a ring change. The host needs this to save the membership and to retire nodes that have left.
  */
-export class RingNews {
-  private readonly tell: (address: ActorAddress, state: MembershipState, isAtRest: boolean) => void;
-  private readonly told = new Map<ActorAddress, ToldNews>();
+export class RingNotifier {
+  private readonly notify: (
+    address: ActorAddress,
+    state: MembershipState,
+    isAtRest: boolean,
+  ) => void;
+  private readonly notified = new Map<ActorAddress, RingNotice>();
   /** When {@link send} is to be called next. */
   dueMs = 0;
 
-  constructor(tell: RingNews['tell']) {
-    this.tell = tell;
+  constructor(notify: RingNotifier['notify']) {
+    this.notify = notify;
   }
 
   /** Call this before a turn. Nodes with a commit that is not synced yet are left for the next time. */
@@ -35,18 +39,18 @@ export class RingNews {
       if (store.durableNumber < store.commitNumber || !hasStarted) continue;
       const actor = nodeOf(cell);
       const view = actor.ring.current;
-      const told = this.told.get(address);
+      const notified = this.notified.get(address);
       // A node at rest stays so until its view changes, so the slow check below is not needed.
-      if (told?.view === view && told.isAtRest) continue;
+      if (notified?.view === view && notified.isAtRest) continue;
       const isAtRest = actor.isRingAtRest;
-      if (told?.view === view && !isAtRest) continue;
-      this.told.set(address, { view, isAtRest });
-      this.tell(address, actor.gossip.record.state, isAtRest);
+      if (notified?.view === view && !isAtRest) continue;
+      this.notified.set(address, { view, isAtRest });
+      this.notify(address, actor.gossip.record.state, isAtRest);
     }
   }
 
   /** Call this when a node starts: the host then knows nothing of its new life. */
   forget(address: ActorAddress): void {
-    this.told.delete(address);
+    this.notified.delete(address);
   }
 }

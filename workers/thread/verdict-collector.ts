@@ -39,9 +39,9 @@ export class VerdictCollector {
   }
 
   /** Hands out what was collected since the last call. */
-  send(tell: (id: number, events: readonly VerdictEvent[]) => void): void {
+  send(notify: (id: number, events: readonly VerdictEvent[]) => void): void {
     for (const [id, { events }] of this.observers) {
-      if (events.length > 0) tell(id, events.splice(0));
+      if (events.length > 0) notify(id, events.splice(0));
     }
   }
 }
