@@ -45,9 +45,9 @@ import {
 } from '../transport/thread-messages.ts';
 import { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 import { MailboxRouter } from './mailbox-router.ts';
-import { stateOf, statsOf } from './node-reports.ts';
+import { stateOf, statsOf } from './node-stats.ts';
 import { nodeOf, openNode } from './open-node.ts';
-import { listCopies } from './replica-listing.ts';
+import { listReplicas } from './replica-listing.ts';
 import { RingNotifier } from './ring-notifier.ts';
 import { StoreBackups } from './store-backups.ts';
 import { VerdictCollector } from './verdict-collector.ts';
@@ -367,7 +367,7 @@ export class NodeThread {
     partition: PartitionId,
     after: RecordKey | null,
   ): ReplicaPage {
-    return this.readStore(address, (store) => listCopies(store, space, partition, after));
+    return this.readStore(address, (store) => listReplicas(store, space, partition, after));
   }
 
   /** Reads a record of a node's store. */

@@ -20,7 +20,7 @@ import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 const SCRUB_DELAY_MS = 1000;
 
 /** The parts that a node gets from its thread. */
-interface NodeSurroundings {
+interface NodeEnvironment {
   readonly task: ThreadTask;
   readonly rings: RingCache;
   /** True for a node on another thread. */
@@ -41,13 +41,13 @@ interface NodeSurroundings {
 export function openNode(
   start: NodeStart,
   random: Prng,
-  surroundings: NodeSurroundings,
+  environment: NodeEnvironment,
   isSecond = false,
 ): { store: NodeStore; actor: Node } {
   const { down, isFounding, membership } = start;
   const { address } = start.node;
-  const { task, rings, needsOtherThread } = surroundings;
-  const store = openStore(start, random, surroundings);
+  const { task, rings, needsOtherThread } = environment;
+  const store = openStore(start, random, environment);
   const ownLoss = lossOf(store.openReport, isFounding);
   const loss = ownLoss === 'nothing' && start.isBehind ? 'copies' : ownLoss;
   const found = { down, isFounding, loss };
@@ -61,14 +61,14 @@ export function openNode(
     const isDone =
       isSecond || ownLoss !== 'nothing' || !isRingletError(error, 'RINGLET_STORE_FAILED');
     if (isDone) throw error;
-    return openNode({ ...start, isSuspect: true }, random, surroundings, true);
+    return openNode({ ...start, isSuspect: true }, random, environment, true);
   }
 }
 
 function openStore(
   { node, peers, isSuspect }: NodeStart,
   random: Prng,
-  { task, fsyncScheduler, onProgress, storeOptions }: NodeSurroundings,
+  { task, fsyncScheduler, onProgress, storeOptions }: NodeEnvironment,
 ): NodeStore {
   const { config, clusterId, bootId } = task;
   return openNodeStore({

@@ -16,7 +16,7 @@ const PAGE_COUNT_MAX = 64;
 /**
  * Reads a page of a store's records or hints, so that the copies of several nodes can be compared.
  */
-export function listCopies(
+export function listReplicas(
   store: PartitionStore,
   space: ListedSpace,
   partition: PartitionId,
@@ -25,13 +25,13 @@ export function listCopies(
   const rows = space === 'hints' ? store.hints : store;
   const entries = rows.entries(partition, after, PAGE_COUNT_MAX);
   return {
-    copies: entries.map((entry) => copyOf(entry, space)),
+    copies: entries.map((entry) => replicaOf(entry, space)),
     hasMore: entries.length === PAGE_COUNT_MAX,
     nextPartition: rows.nextPartition(partition),
   };
 }
 
-function copyOf({ key, record: row }: StoreEntry, space: ListedSpace): StoredReplica {
+function replicaOf({ key, record: row }: StoreEntry, space: ListedSpace): StoredReplica {
   if (row === CORRUPT) return { key, content: null };
   const record = space === 'hints' ? decodeHint(row).record : row;
   const content = {
