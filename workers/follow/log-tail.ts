@@ -9,7 +9,7 @@
  */
 import fs from 'node:fs';
 import { HighWaterMarkFile } from '../store/high-water-mark.ts';
-import { ifThere } from '../system/lost-files.ts';
+import { ifExists } from '../system/lost-files.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
 import { logSuffixes } from '../wal/file-names.ts';
 import { type LogRow, lengthAt, ROW_HEAD_BYTES, rowAt, SALT } from '../wal/log-file.ts';
@@ -219,7 +219,7 @@ export class LogTail {
     const descriptors: number[] = [];
     try {
       for (const suffix of logSuffixes) {
-        const descriptor = ifThere(() => fs.openSync(this.files.storePath + suffix, 'r'));
+        const descriptor = ifExists(() => fs.openSync(this.files.storePath + suffix, 'r'));
         if (descriptor !== null) descriptors.push(descriptor);
       }
       const logs = descriptors.flatMap((descriptor) => readLog(descriptor, this.seed) ?? []);

@@ -22,7 +22,7 @@ import {
   RingletError,
 } from '../../lib/core/errors.ts';
 import { clearTimeout, performance, setTimeout } from '../system/host-time.ts';
-import { processorMs } from '../system/processes.ts';
+import { cpuTimeMs } from '../system/processes.ts';
 import { explainMissingFile } from '../thread/assert-unbundled.ts';
 import type { ThreadApi } from '../thread/node-thread.ts';
 import { Control } from '../transport/control.ts';
@@ -120,7 +120,7 @@ export class ThreadFleet {
     // Calls to an inline thread have no timeout, because the caller is blocked whenever that thread
     // is.
     const timeoutMs = isOwn ? TIMER_MS_MAX : config.controlTimeoutMs;
-    const calls = new Control<ThreadApi>(control.port1, timeoutMs, end, processorMs);
+    const calls = new Control<ThreadApi>(control.port1, timeoutMs, end, cpuTimeMs);
     notice.port1.on('message', (message: ThreadNotice | typeof PROGRESS) => {
       if (message === PROGRESS) calls.noteProgress();
       else onNotice(message);

@@ -16,7 +16,7 @@
  * tables that each transaction raises would not help: it is cut off with the pages that have it.
  */
 import fs from 'node:fs';
-import { ifThere } from '../system/lost-files.ts';
+import { ifExists } from '../system/lost-files.ts';
 
 /** The log from one beginning to the next, by its header. */
 interface SqliteWalId {
@@ -43,7 +43,7 @@ type ReadPart = (offset: number, size: number) => Buffer | null;
 
 /** Opens a file while `work` reads from it. @returns `null` if it is missing */
 function readFrom<Result>(file: string, work: (read: ReadPart) => Result): Result | null {
-  const descriptor = ifThere(() => fs.openSync(file, 'r'));
+  const descriptor = ifExists(() => fs.openSync(file, 'r'));
   if (descriptor === null) return null;
   try {
     return work((offset, size) => {

@@ -35,7 +35,7 @@ export class OpenFiles {
 }
 
 /** Opens or reads a file that may be missing. @returns `null` if it is */
-export function ifThere<Result>(use: () => Result): Result | null {
+export function ifExists<Result>(use: () => Result): Result | null {
   try {
     return use();
   } catch (error) {

@@ -23,7 +23,7 @@ export function isRunning(pid: number): boolean {
 }
 
 /** The processor time in milliseconds that this process has used, all its threads together. */
-export function processorMs(): number {
+export function cpuTimeMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1000;
 }
@@ -45,8 +45,8 @@ export function statusOf(pid: number): ProcessStatus | null {
   try {
     // In a container that sees the /proc of another one, the own pid belongs to a different process
     // there.
-    const folder = pid === process.pid ? 'self' : String(pid);
-    const status = fs.readFileSync(`/proc/${folder}/stat`, 'utf8');
+    const directory = pid === process.pid ? 'self' : String(pid);
+    const status = fs.readFileSync(`/proc/${directory}/stat`, 'utf8');
     // The second field is the program's name in parentheses, which may contain spaces. What follows
     // starts with the third field, and the start time is the 22nd.
     const end = status.lastIndexOf(')');
@@ -149,11 +149,11 @@ export interface FileIdentity {
 export function hasOpen(pid: number, { dev, ino }: FileIdentity): boolean | null {
   if (isWindows()) return null;
   const isOwn = pid === process.pid;
-  const folder =
+  const directory =
     isOwn && process.platform !== 'linux' ? '/dev/fd' : `/proc/${isOwn ? 'self' : pid}/fd`;
   let names: string[];
   try {
-    names = fs.readdirSync(folder);
+    names = fs.readdirSync(directory);
   } catch {
     return null;
   }
@@ -161,7 +161,7 @@ export function hasOpen(pid: number, { dev, ino }: FileIdentity): boolean | null
     try {
       const status = isOwn
         ? fs.fstatSync(Number(name), { bigint: true })
-        : fs.statSync(`${folder}/${name}`, { bigint: true });
+        : fs.statSync(`${directory}/${name}`, { bigint: true });
       return status.dev === dev && status.ino === ino;
     } catch {
       // The descriptor was closed meanwhile.

@@ -75,16 +75,16 @@ export function syncFile(file: string): void {
  * Replaces a file, atomically and durably, without making this thread wait for the disk.
  *
  * @param unfinished The name of the new file until it is complete, on the same disk.
- * @param mayGoOn Asked of the folder before anything is made in it, and of the new file before it gets the name.
- * @returns the new file; `null` if `mayGoOn` has said no
+ * @param mayContinue Asked of the folder before anything is made in it, and of the new file before it gets the name.
+ * @returns the new file; `null` if `mayContinue` has said no
  */
 export async function publishInBackground(
   { name, unfinished }: { readonly name: string; readonly unfinished: string },
   text: string,
-  mayGoOn: (status: fs.Stats) => boolean,
+  mayContinue: (status: fs.Stats) => boolean,
 ): Promise<fs.Stats | null> {
-  const folder = path.dirname(name);
-  if (!mayGoOn(await fs.promises.stat(folder))) return null;
+  const parent = path.dirname(name);
+  if (!mayContinue(await fs.promises.stat(parent))) return null;
   await fs.promises.rm(unfinished, { force: true });
   const file = await fs.promises.open(unfinished, 'wx', 0o600);
   inheritOwner(file.fd, unfinished);
@@ -93,13 +93,13 @@ export async function publishInBackground(
     .then(() => file.datasync())
     .then(() => file.stat())
     .finally(() => file.close());
-  if (!mayGoOn(status)) return null;
+  if (!mayContinue(status)) return null;
   await renameFileAsync(unfinished, name);
   if (process.platform === 'win32') return status;
-  const directory = await fs.promises.open(folder, 'r');
-  await directory
+  const handle = await fs.promises.open(parent, 'r');
+  await handle
     .sync()
     .catch(ignoreUnsupported)
-    .finally(() => directory.close());
+    .finally(() => handle.close());
   return status;
 }

@@ -12,10 +12,10 @@ import { codeOf, messageOf, RingletError } from '../../lib/core/errors.ts';
  * @throws {RingletError} RINGLET_BUNDLED, RINGLET_FILES_MISSING
  */
 export function assertUnbundled(moduleUrl: string | null = import.meta.url ?? null): void {
-  const isThere = (name: string) => moduleUrl !== null && fs.existsSync(new URL(name, moduleUrl));
-  if (isThere('thread-entry.js') || isThere('thread-entry.ts')) return;
+  const exists = (name: string) => moduleUrl !== null && fs.existsSync(new URL(name, moduleUrl));
+  if (exists('thread-entry.js') || exists('thread-entry.ts')) return;
   // A module of a bundle may have the address that it had before, but the package is not there then.
-  const isPackage = PACKAGE_ADDRESS.test(moduleUrl ?? '') && isThere('../../../package.json');
+  const isPackage = PACKAGE_ADDRESS.test(moduleUrl ?? '') && exists('../../../package.json');
   throw isPackage ? filesMissingError() : bundledError();
 }
 

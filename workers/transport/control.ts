@@ -77,19 +77,19 @@ export class Control<Api extends ControlMethods<Api>> {
   private readonly pending: PendingCalls;
   private isClosed = false;
   /** The processor time that the process has used, while the thread loads; then `null`. */
-  private processorMs: (() => number) | null;
+  private cpuTimeMs: (() => number) | null;
 
   /**
    * @param onTimeout Called when a call has reached its deadline.
-   * @param processorMs The processor time that the process has used, if the thread is still to load.
+   * @param cpuTimeMs The processor time that the process has used, if the thread is still to load.
    */
   constructor(
     port: MessagePort,
     timeoutMs: number,
     onTimeout: (error: RingletError) => void,
-    processorMs: (() => number) | null = null,
+    cpuTimeMs: (() => number) | null = null,
   ) {
-    this.processorMs = processorMs;
+    this.cpuTimeMs = cpuTimeMs;
     this.port = port;
     this.timeoutMs = timeoutMs;
     this.pending = new PendingCalls((_, error) => {
@@ -136,7 +136,7 @@ export class Control<Api extends ControlMethods<Api>> {
                 'Check `cluster.events.recent` for the reason, and wait until its nodes are up again.',
             },
           );
-    const usedMs = this.processorMs?.() ?? 0;
+    const usedMs = this.cpuTimeMs?.() ?? 0;
     const leftMs = (waitedMs: number) => this.leftMs(waitedMs, usedMs);
     const wait = { timeoutMs: this.timeoutMs, signal: null, errorOf, leftMs };
     return this.pending.make(wait, (id) => {
@@ -156,16 +156,16 @@ export class Control<Api extends ControlMethods<Api>> {
 
   /** @param usedMs The processor time that the process had used when the call was made. */
   private leftMs(waitedMs: number, usedMs: number): number {
-    const { timeoutMs, processorMs } = this;
-    const isPatient = processorMs !== null && waitedMs < LOADING_FACTOR * timeoutMs;
+    const { timeoutMs, cpuTimeMs } = this;
+    const isPatient = cpuTimeMs !== null && waitedMs < LOADING_FACTOR * timeoutMs;
     if (!isPatient || waitedMs < timeoutMs) return timeoutMs - waitedMs;
-    const leftMs = timeoutMs - (processorMs() - usedMs);
+    const leftMs = timeoutMs - (cpuTimeMs() - usedMs);
     return leftMs <= 0 ? leftMs : Math.max(LOOK_MS_MIN, leftMs);
   }
 
   /** See {@link PendingCalls.noteProgress}. */
   noteProgress(answeredId?: number): void {
-    this.processorMs = null;
+    this.cpuTimeMs = null;
     this.pending.noteProgress(answeredId);
   }
 

@@ -28,7 +28,7 @@ import { codeOf, messageOf, RingletError } from '../../lib/core/errors.ts';
 import { KEYSPACE_COUNT, type KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
 import { inheritOwner } from '../system/file-owner.ts';
 import { hostTime, performance } from '../system/host-time.ts';
-import { ifThere } from '../system/lost-files.ts';
+import { ifExists } from '../system/lost-files.ts';
 import { openPrivateFile } from '../system/sync-files.ts';
 
 const LENGTH = 4;
@@ -166,7 +166,7 @@ export class LogFile {
 
   /** All sound rows, the first one included. */
   read(): { readonly bytes: Buffer; readonly rows: readonly LogRow[] } {
-    const bytes = ifThere(() => fs.readFileSync(this.path)) ?? Buffer.alloc(0);
+    const bytes = ifExists(() => fs.readFileSync(this.path)) ?? Buffer.alloc(0);
     const first = rowAt(bytes, 0, this.seed);
     const rows: LogRow[] = [];
     for (let row = first; row !== null; row = this.rowAfter(bytes, row)) rows.push(row);
