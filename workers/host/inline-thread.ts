@@ -3,7 +3,7 @@
  */
 import { type ActorAddress, nodeAddress } from '../../lib/core/base/address.ts';
 import type { NodeThread } from '../thread/node-thread.ts';
-import { createNearLink, type MessageLink } from '../transport/message-link.ts';
+import { createLocalLink, type MessageLink } from '../transport/message-link.ts';
 import type { ThreadTask } from '../transport/thread-messages.ts';
 import type { ThreadRunner } from './thread-worker.ts';
 
@@ -44,7 +44,7 @@ export class InlineThread implements ThreadRunner {
   }
 
   linkClient(client: ActorAddress): MessageLink {
-    const [near, far] = createNearLink();
+    const [near, far] = createLocalLink();
     void this.running.then((thread) => thread?.attachClient(client, far));
     return near;
   }

@@ -6,7 +6,7 @@
  * | --- | --- |
  * | two threads | a `MessagePort` |
  * | two processes | a channel of a socket: see `workers/shared/wire.ts` |
- * | two parts of one thread | {@link createNearLink} |
+ * | two parts of one thread | {@link createLocalLink} |
  *
  * Invariant: a message arrives after the code that has sent it. Within one thread it arrives before
  * the event loop goes on.
@@ -27,9 +27,9 @@ export interface MessageLink {
  * An end of a link within one thread. A port of Node.js would copy each message, and wake the event
  * loop for it.
  */
-class NearEnd implements MessageLink {
-  /** Set at once by {@link createNearLink}. */
-  other!: NearEnd;
+class LocalPort implements MessageLink {
+  /** Set at once by {@link createLocalLink}. */
+  other!: LocalPort;
   private listener: ((message: unknown) => void) | null = null;
   private readonly closeListeners: (() => void)[] = [];
   private waiting: unknown[] = [];
@@ -71,8 +71,8 @@ class NearEnd implements MessageLink {
   unref(): void {}
 }
 
-export function createNearLink(): readonly [MessageLink, MessageLink] {
-  const [one, other] = [new NearEnd(), new NearEnd()];
+export function createLocalLink(): readonly [MessageLink, MessageLink] {
+  const [one, other] = [new LocalPort(), new LocalPort()];
   one.other = other;
   other.other = one;
   return [one, other];

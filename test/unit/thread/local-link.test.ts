@@ -1,9 +1,9 @@
 /** Links within a thread: messages come in order, after their sender has gone on, and none after the end. */
 import test from 'ava';
-import { createNearLink } from '../../../workers/transport/message-link.ts';
+import { createLocalLink } from '../../../workers/transport/message-link.ts';
 
 test('messages wait for a listener and for their sender, and keep their order', async (t) => {
-  const [one, other] = createNearLink();
+  const [one, other] = createLocalLink();
   const got: unknown[] = [];
   one.postMessage('a');
   other.on('message', (message: unknown) => got.push(message));
@@ -14,7 +14,7 @@ test('messages wait for a listener and for their sender, and keep their order', 
 });
 
 test('both ends are closed together, and get nothing more', async (t) => {
-  const [one, other] = createNearLink();
+  const [one, other] = createLocalLink();
   const got: unknown[] = [];
   const closed: string[] = [];
   one.once('close', () => closed.push('one'));
