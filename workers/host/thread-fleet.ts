@@ -122,7 +122,7 @@ export class ThreadFleet {
     const timeoutMs = isOwn ? TIMER_MS_MAX : config.controlTimeoutMs;
     const calls = new Control<ThreadApi>(control.port1, timeoutMs, end, cpuTimeMs);
     notice.port1.on('message', (message: ThreadNotice | typeof PROGRESS) => {
-      if (message === PROGRESS) calls.noteProgress();
+      if (message === PROGRESS) calls.recordProgress();
       else onNotice(message);
     });
     return { index, control: calls, noticePort: notice.port1, runner };

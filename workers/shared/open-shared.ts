@@ -591,7 +591,7 @@ class SharedDirectory implements ItemSource {
     this.backend = null;
     this.outage = { problem: 'the host process is shutting down', advice: AWAIT_FAILOVER };
     endpoint.client.prepareToLeave();
-    while (items.askedCount > 0 || endpoint.client.sentCount > 0)
+    while (items.inFlightCount > 0 || endpoint.client.sentCount > 0)
       await hostTime.sleep(DRAIN_POLL_MS);
     client.close();
   }

@@ -15,7 +15,7 @@ import { randomNumber } from '../system/random.ts';
 import { readVersion } from '../system/version.ts';
 import { type CallMessage, CallPort } from '../transport/call-port.ts';
 import type { MessageLink } from '../transport/message-link.ts';
-import type { CallEnd, Wait } from '../transport/pending-calls.ts';
+import type { AbandonReason, CallWait } from '../transport/pending-calls.ts';
 import {
   type BackupProgress,
   type ClientNotice,
@@ -58,7 +58,7 @@ export class ProcessClient implements CurrentHost {
   private readonly wire: Wire;
   private readonly calls: CallPort<Record<never, never>, HostMethods>;
   /** The default timeout and abort signal for calls to the host. */
-  private readonly wait: Pick<Wait, 'timeoutMs' | 'signal'>;
+  private readonly wait: Pick<CallWait, 'timeoutMs' | 'signal'>;
   /** The following fields are set by the time {@link join} returns. */
   open!: OpenNotice;
   nodes!: HostView['nodes'];
@@ -156,9 +156,9 @@ export class ProcessClient implements CurrentHost {
   private call<Method extends keyof HostMethods>(
     method: Method,
     request: Parameters<HostMethods[Method]>[0],
-    { timeoutMs, signal }: Pick<Wait, 'timeoutMs' | 'signal'> = this.wait,
+    { timeoutMs, signal }: Pick<CallWait, 'timeoutMs' | 'signal'> = this.wait,
   ): Promise<Awaited<ReturnType<HostMethods[Method]>>> {
-    const errorOf = (end: CallEnd) => {
+    const errorOf = (end: AbandonReason) => {
       if (end === 'aborted')
         return abortError(method === 'backUp' ? 'backup()' : 'Cluster.open()', signal!, false);
       return end === 'closed'

@@ -8,12 +8,12 @@
  * 1. Every call ends once: with its answer, at its deadline, when its signal is aborted, or when
  *    the link closes.
  * 2. A deadline counts from the call, or from the last sign that the other end is working: see
- *    {@link PendingCalls.noteProgress}.
+ *    {@link PendingCalls.recordProgress}.
  * 3. A method learns by its signal that nobody waits for it any more.
  */
 import { decodeError, type ErrorData, encodeError } from '../../lib/core/error-serialization.ts';
 import type { MessageLink } from './message-link.ts';
-import { PendingCalls, type Wait } from './pending-calls.ts';
+import { type CallWait, PendingCalls } from './pending-calls.ts';
 
 /** The messages of both ends. */
 export type CallMessage =
@@ -63,7 +63,7 @@ export class CallPort<Offered extends Methods<Offered>, Called extends Methods<C
   call<Method extends keyof Called & string>(
     method: Method,
     request: Parameters<Called[Method]>[0],
-    wait: Wait,
+    wait: CallWait,
   ): Promise<Awaited<ReturnType<Called[Method]>>> {
     return this.pending.make(wait, (id) => this.post({ type: 'call', id, method, request }));
   }
@@ -81,18 +81,18 @@ export class CallPort<Offered extends Methods<Offered>, Called extends Methods<C
   private async serve(id: number, method: keyof Offered, request: unknown): Promise<void> {
     const aborter = new AbortController();
     this.served.set(id, aborter);
-    let answer: CallMessage;
+    let response: CallMessage;
     try {
       // Messages are also read in the middle of other work, where no code of an application may run.
       await null;
       if (!Object.hasOwn(this.methods, method))
         throw new Error(`Unknown remote method ${String(method)}`);
-      answer = { type: 'answer', id, value: await this.methods[method](request, aborter.signal) };
+      response = { type: 'answer', id, value: await this.methods[method](request, aborter.signal) };
     } catch (error) {
-      answer = { type: 'failure', id, error: encodeError(error) };
+      response = { type: 'failure', id, error: encodeError(error) };
     }
     this.served.delete(id);
-    this.post(answer);
+    this.post(response);
   }
 
   private post(message: CallMessage): void {

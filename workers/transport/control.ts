@@ -13,7 +13,7 @@ import type { MessagePort } from 'node:worker_threads';
 import { type Endpoint, expose, type Remote, releaseProxy, transfer, wrap } from 'comlink';
 import { decodeError, type ErrorData, encodeError } from '../../lib/core/error-serialization.ts';
 import { isRingletError, RingletError } from '../../lib/core/errors.ts';
-import { type CallEnd, PendingCalls } from './pending-calls.ts';
+import { type AbandonReason, PendingCalls } from './pending-calls.ts';
 
 /** The methods that a thread offers to its host. They take and return plain data. */
 // biome-ignore lint/suspicious/noExplicitAny: the parameters of an arbitrary method; callers see the exact types.
@@ -66,7 +66,7 @@ function endpointOf(port: MessagePort): Endpoint {
  */
 const LOADING_FACTOR = 10;
 /** The pause until a thread that loads is looked at again. */
-const LOOK_MS_MIN = 50;
+const POLL_MS_MIN = 50;
 
 /** Calls the methods that a thread offers with {@link exposeControl}. */
 export class Control<Api extends ControlMethods<Api>> {
@@ -118,7 +118,7 @@ export class Control<Api extends ControlMethods<Api>> {
     ports: readonly MessagePort[],
     ...parameters: Parameters<Api[Name]>
   ): Promise<Awaited<ReturnType<Api[Name]>>> {
-    const errorOf = (end: CallEnd) =>
+    const errorOf = (end: AbandonReason) =>
       end === 'late'
         ? new RingletError(
             'RINGLET_TIMEOUT',
@@ -149,7 +149,7 @@ export class Control<Api extends ControlMethods<Api>> {
   }
 
   private end(id: number, outcome: CallOutcome): void {
-    this.noteProgress(id);
+    this.recordProgress(id);
     if ('error' in outcome) this.pending.reject(id, decodeError(outcome.error));
     else this.pending.resolve(id, outcome.value);
   }
@@ -160,13 +160,13 @@ export class Control<Api extends ControlMethods<Api>> {
     const isPatient = cpuTimeMs !== null && waitedMs < LOADING_FACTOR * timeoutMs;
     if (!isPatient || waitedMs < timeoutMs) return timeoutMs - waitedMs;
     const leftMs = timeoutMs - (cpuTimeMs() - usedMs);
-    return leftMs <= 0 ? leftMs : Math.max(LOOK_MS_MIN, leftMs);
+    return leftMs <= 0 ? leftMs : Math.max(POLL_MS_MIN, leftMs);
   }
 
-  /** See {@link PendingCalls.noteProgress}. */
-  noteProgress(answeredId?: number): void {
+  /** See {@link PendingCalls.recordProgress}. */
+  recordProgress(completedId?: number): void {
     this.cpuTimeMs = null;
-    this.pending.noteProgress(answeredId);
+    this.pending.recordProgress(completedId);
   }
 
   close(): void {

@@ -29,7 +29,7 @@ export interface FramePortLimits {
 }
 
 /** A peer that has received this share of the credit gives it back at once. */
-const ACKNOWLEDGE_SHARE = 0.25;
+const ACKNOWLEDGE_FRACTION = 0.25;
 
 /** Messages that may wait leave with the next that may not, or after this time: each frame wakes its receiver. */
 const WAIT_MS_MAX = 4;
@@ -48,15 +48,15 @@ export class FramePort {
   /** Bytes that may still leave. The last frame may go beyond them. */
   private creditBytes: number;
   /** Bytes of frames that have arrived and were not acknowledged yet. */
-  private owedBytes = 0;
+  private unackedBytes = 0;
   /** This many bytes are acknowledged even if there is nothing else to send. */
-  private readonly owedBytesMax: number;
+  private readonly unackedBytesMax: number;
   /** When the oldest message of the next frame was added. */
   private firstMs = 0;
   /** All messages of the next frame may wait for others. */
   private isWaiting = true;
   /** The least difference between the clocks of both ends that a frame has shown. They have different origins. */
-  private leastMs = Number.POSITIVE_INFINITY;
+  private clockOffsetMs = Number.POSITIVE_INFINITY;
   /**
    * How long the frame that is being read was on its way, or waited to leave, beyond the fastest one.
    * Receivers count it as time in the mailbox, so that late requests are refused.
@@ -68,7 +68,7 @@ export class FramePort {
     this.limits = limits;
     this.sink = sink;
     this.creditBytes = limits.linkCreditBytes;
-    this.owedBytesMax = limits.linkCreditBytes * ACKNOWLEDGE_SHARE;
+    this.unackedBytesMax = limits.linkCreditBytes * ACKNOWLEDGE_FRACTION;
     port.on('message', this.receive);
   }
 
@@ -98,7 +98,7 @@ export class FramePort {
       if (this.isWaiting && performance.now() < this.dueMs) return;
       this.isWaiting = true;
       this.creditBytes -= this.post(builder, this.firstMs);
-    } else if (this.owedBytes >= this.owedBytesMax) {
+    } else if (this.unackedBytes >= this.unackedBytesMax) {
       // It needs no credit: else two peers without any would wait for each other.
       this.post(new FrameBuilder(0), 0);
     }
@@ -106,13 +106,13 @@ export class FramePort {
 
   /** @returns the size of the frame */
   private post(builder: FrameBuilder, firstMs: number): number {
-    const { port, owedBytes } = this;
+    const { port, unackedBytes } = this;
     const { size } = builder;
-    this.owedBytes = 0;
+    this.unackedBytes = 0;
     if (size <= TEXT_BYTES_MAX && port instanceof MessagePort) {
-      port.postMessage(builder.takeText(owedBytes, firstMs));
+      port.postMessage(builder.takeText(unackedBytes, firstMs));
     } else {
-      const frame = builder.take(owedBytes, firstMs);
+      const frame = builder.take(unackedBytes, firstMs);
       port.postMessage(frame, [frame.buffer]);
     }
     return size;
@@ -124,16 +124,16 @@ export class FramePort {
     this.creditBytes += frame.acknowledgedBytes;
     // Frames of nothing but an acknowledgement are not acknowledged, or they would never end.
     if (frame.count > 0) {
-      this.owedBytes += sent.length;
+      this.unackedBytes += sent.length;
       const differenceMs = performance.now() - frame.firstMs;
-      this.leastMs = Math.min(this.leastMs, differenceMs);
-      this.delayMs = differenceMs - this.leastMs;
+      this.clockOffsetMs = Math.min(this.clockOffsetMs, differenceMs);
+      this.delayMs = differenceMs - this.clockOffsetMs;
       frame.deliver(this.sink);
     }
     // Late messages that have waited for credit leave now: no timer was set for them.
     if (!hadCredit) this.isWaiting = false;
     // Otherwise the next frame of this end brings the acknowledgement.
-    if (!hadCredit || this.owedBytes >= this.owedBytesMax) this.flush();
+    if (!hadCredit || this.unackedBytes >= this.unackedBytesMax) this.flush();
   };
 
   close(): void {

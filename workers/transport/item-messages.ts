@@ -53,14 +53,14 @@ export interface ReadManyRequest extends ItemRequest {
 }
 
 /** How reads of a batch have ended: see `read-batches.ts`. */
-export interface ReadEnds {
+export interface ReadResults {
   readonly numbers: readonly number[];
   /** The values of the items, one after the other. */
   readonly values: Uint8Array;
   readonly failures: readonly { readonly index: number; readonly error: ErrorData }[];
 }
 
-export interface ItemAnswer<Result> {
+export interface ItemResponse<Result> {
   readonly result: Result;
   /** From now on nodes can be asked for items: see `OwnItems`. */
   readonly isSettled: boolean;
@@ -68,15 +68,15 @@ export interface ItemAnswer<Result> {
 
 /** Methods of the cluster's thread. Changes return the tickets of their items. */
 export interface ItemMethods {
-  read(request: ItemRequest): Promise<ItemAnswer<Item>>;
-  readMany(request: ReadManyRequest): Promise<ItemAnswer<ReadEnds>>;
-  set(request: SetRequest): Promise<ItemAnswer<number>>;
-  setMany(request: SetManyRequest): Promise<ItemAnswer<void>>;
-  change(request: ChangeRequest): Promise<ItemAnswer<readonly number[]>>;
-  ready(request: ItemRequest): Promise<ItemAnswer<boolean>>;
-  index(request: IndexRequest): Promise<ItemAnswer<unknown>>;
+  read(request: ItemRequest): Promise<ItemResponse<Item>>;
+  readMany(request: ReadManyRequest): Promise<ItemResponse<ReadResults>>;
+  set(request: SetRequest): Promise<ItemResponse<number>>;
+  setMany(request: SetManyRequest): Promise<ItemResponse<void>>;
+  change(request: ChangeRequest): Promise<ItemResponse<readonly number[]>>;
+  ready(request: ItemRequest): Promise<ItemResponse<boolean>>;
+  index(request: IndexRequest): Promise<ItemResponse<unknown>>;
   /** Returns the keeper's term. */
-  tie(request: TieRequest): Promise<ItemAnswer<number>>;
+  tie(request: TieRequest): Promise<ItemResponse<number>>;
 }
 
 export interface TieRequest extends ItemRequest {
@@ -116,7 +116,7 @@ export interface ClientMethods {
     readonly indexes: readonly MapIndex[];
   }): Promise<ItemEntries | null>;
   /** Takes reads that have ended before the others of their batch. */
-  endReads(request: { readonly batch: number; readonly ends: ReadEnds }): Promise<null>;
+  endReads(request: { readonly batch: number; readonly ends: ReadResults }): Promise<null>;
 }
 
 /** As {@link withOwnBuffer}: small values share their buffers. */

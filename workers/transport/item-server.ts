@@ -22,11 +22,11 @@ import {
   type ChangeRequest,
   type ClientMethods,
   type IndexRequest,
-  type ItemAnswer,
   type ItemMethods,
   type ItemRequest,
-  type ReadEnds,
+  type ItemResponse,
   type ReadManyRequest,
+  type ReadResults,
   type SentValue,
   type SetManyRequest,
   type SetRequest,
@@ -35,7 +35,7 @@ import {
   type WatchMethods,
 } from './item-messages.ts';
 import type { MessageLink } from './message-link.ts';
-import type { CallEnd, Wait } from './pending-calls.ts';
+import type { AbandonReason, CallWait } from './pending-calls.ts';
 import { gatherReads } from './read-batches.ts';
 
 /**
@@ -46,15 +46,15 @@ import { gatherReads } from './read-batches.ts';
  * fastest one.
  */
 class Deadlines {
-  private leastMs = Number.POSITIVE_INFINITY;
+  private clockOffsetMs = Number.POSITIVE_INFINITY;
 
   /** @returns the request with the time that it has left @throws {RingletError} RINGLET_TIMEOUT */
   check<Request extends ItemRequest>(request: Request): Request {
     const { operation, sentMs, timeoutMs } = request;
     if (sentMs === undefined) return request;
     const passedMs = hostTime.nowMs - sentMs;
-    this.leastMs = Math.min(this.leastMs, passedMs);
-    const leftMs = timeoutMs - (passedMs - this.leastMs);
+    this.clockOffsetMs = Math.min(this.clockOffsetMs, passedMs);
+    const leftMs = timeoutMs - (passedMs - this.clockOffsetMs);
     if (leftMs > 0) return { ...request, timeoutMs: leftMs };
     const problem = `${callName(operation)}: the request timed out before the thread that opened the cluster could process it`;
     const advice = 'Retry, raise `timeoutMs`, or avoid blocking the event loop of that thread.';
@@ -81,34 +81,34 @@ export function serveItems(port: MessageLink, items: OwnItems): void {
     indexer === undefined ? next : { ...next, indexer: indexerOf(indexer, request, signal) };
   const deadlines = new Deadlines();
   /** A method that refuses late requests, and whose answer says whether the items are settled. */
-  const timely =
+  const withDeadline =
     <Request extends ItemRequest, Result>(
       work: (request: Request, signal: AbortSignal) => Promise<Result>,
     ) =>
-    async (request: Request, signal: AbortSignal): Promise<ItemAnswer<Result>> => ({
+    async (request: Request, signal: AbortSignal): Promise<ItemResponse<Result>> => ({
       result: await work(deadlines.check(request), signal),
       isSettled: items.isSettled,
     });
   const calls: CallPort<ItemMethods & WatchMethods, ClientMethods> = new CallPort(port, {
-    read: timely((request: ItemRequest, signal) =>
+    read: withDeadline((request: ItemRequest, signal) =>
       items.read(request.locations[0]!, settingsOf(request, signal)).then(sendable),
     ),
-    readMany: timely((request: ReadManyRequest, signal) => {
+    readMany: withDeadline((request: ReadManyRequest, signal) => {
       const { locations, batch } = request;
       // Reads change nothing and end at their deadline, so none of them listens to the signal.
       const settings = settingsOf(request, null);
       const reads = locations.map((location) => items.read(location, settings));
       const wait = { ...waitOf(request, signal), signal: null };
-      const sendEarly = (ends: ReadEnds) =>
+      const sendEarly = (ends: ReadResults) =>
         void calls.call('endReads', { batch, ends }, wait).catch(() => {});
       return gatherReads(reads, sendEarly);
     }),
-    set: timely((request: SetRequest, signal) => {
+    set: withDeadline((request: SetRequest, signal) => {
       const { operation, locations } = request;
       const next = receivedValue(request.next, request, signal);
       return items.set(operation, locations[0]!, next, settingsOf(request, signal));
     }),
-    setMany: timely((request: SetManyRequest, signal) => {
+    setMany: withDeadline((request: SetManyRequest, signal) => {
       const { locations, next, firstIndex } = request;
       const writes = locations.map((location, index) => ({
         location,
@@ -116,7 +116,7 @@ export function serveItems(port: MessageLink, items: OwnItems): void {
       }));
       return items.setMany(writes, settingsOf(request, signal), firstIndex);
     }),
-    change: timely((request: ChangeRequest, signal) => {
+    change: withDeadline((request: ChangeRequest, signal) => {
       const { operation, locations, change } = request;
       const endMs = hostTime.nowMs + request.timeoutMs;
       const decide: Decide = async (found) => {
@@ -127,14 +127,14 @@ export function serveItems(port: MessageLink, items: OwnItems): void {
       };
       return items.change(operation, locations, decide, settingsOf(request, signal));
     }),
-    ready: timely((request: ItemRequest, signal) => items.ready(settingsOf(request, signal))),
-    index: timely((request: IndexRequest, signal) => {
+    ready: withDeadline((request: ItemRequest, signal) => items.ready(settingsOf(request, signal))),
+    index: withDeadline((request: IndexRequest, signal) => {
       const { method, parameters, indexer } = request;
       const own = indexer === null ? [] : [indexerOf(indexer, request, signal)];
       const call = items.indexes[method] as (...given: unknown[]) => Promise<unknown>;
       return call(...parameters, ...own, settingsOf(request, signal));
     }),
-    tie: timely(async (request: TieRequest, signal) => {
+    tie: withDeadline(async (request: TieRequest, signal) => {
       const { isTied } = request;
       const location = request.locations[0]!;
       if (isTied) tied.set(location.recordKey, location);
@@ -162,8 +162,8 @@ export function serveItems(port: MessageLink, items: OwnItems): void {
 function waitOf(
   { operation, timeoutMs }: Pick<ItemRequest, 'operation' | 'timeoutMs'>,
   signal: AbortSignal,
-): Wait {
-  const errorOf = (end: CallEnd) => {
+): CallWait {
+  const errorOf = (end: AbandonReason) => {
     if (end !== 'late') return abortError(callName(operation), signal, true);
     const problem = `${callName(operation)}: the request timed out while waiting for your callback to return the new value`;
     const advice =

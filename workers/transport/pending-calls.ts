@@ -2,14 +2,14 @@
 import { clearTimeout, performance, setDeadline } from '../system/host-time.ts';
 
 /** Why a call has ended without an answer. */
-export type CallEnd = 'late' | 'aborted' | 'closed';
+export type AbandonReason = 'late' | 'aborted' | 'closed';
 
 /** How long a call waits for its answer. */
-export interface Wait {
+export interface CallWait {
   readonly timeoutMs: number;
   readonly signal: AbortSignal | null;
   /** Makes the error of a call that ends without an answer. */
-  readonly errorOf: (end: CallEnd) => unknown;
+  readonly errorOf: (end: AbandonReason) => unknown;
   /**
    * The time that is left after a wait of `waitedMs`, 0 or less if the call has to end.
    *
@@ -27,7 +27,7 @@ interface PendingCall {
   readonly finish: () => void;
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: unknown) => void;
-  readonly giveUp: (end: CallEnd) => void;
+  readonly abandon: (end: AbandonReason) => void;
 }
 
 /**
@@ -37,13 +37,13 @@ interface PendingCall {
 export class PendingCalls {
   /** The calls without an answer, under their ids, oldest first. */
   private readonly calls = new Map<number, PendingCall>();
-  private readonly onGivenUp: (id: number, error: unknown) => void;
+  private readonly onAbandoned: (id: number, error: unknown) => void;
   private lastId = 0;
   private isClosed = false;
 
-  /** @param onGivenUp Called when a call has ended without an answer. */
-  constructor(onGivenUp: PendingCalls['onGivenUp']) {
-    this.onGivenUp = onGivenUp;
+  /** @param onAbandoned Called when a call has ended without an answer. */
+  constructor(onAbandoned: PendingCalls['onAbandoned']) {
+    this.onAbandoned = onAbandoned;
   }
 
   get count(): number {
@@ -63,7 +63,7 @@ export class PendingCalls {
       errorOf,
       isInBackground,
       leftMs = (waitedMs) => timeoutMs - waitedMs,
-    }: Wait,
+    }: CallWait,
     send: (id: number) => void,
   ): Promise<Answer> {
     return new Promise((resolve, reject) => {
@@ -71,18 +71,18 @@ export class PendingCalls {
       if (signal?.aborted === true) throw errorOf('aborted');
       const id = ++this.lastId;
       send(id);
-      const giveUp = (end: CallEnd) => {
+      const abandon = (end: AbandonReason) => {
         const error = errorOf(end);
         this.reject(id, error);
-        this.onGivenUp(id, error);
+        this.onAbandoned(id, error);
       };
-      const onAbort = () => giveUp('aborted');
+      const onAbort = () => abandon('aborted');
       const onDeadline = () => {
         // The answer may have come after the timer had run out.
         if (!this.calls.has(id)) return;
         const restMs = leftMs(performance.now() - call.sinceMs);
         if (restMs > 0) timer = setDeadline(onDeadline, restMs);
-        else giveUp('late');
+        else abandon('late');
       };
       let timer = setDeadline(onDeadline, timeoutMs);
       if (isInBackground === true) timer.unref();
@@ -96,7 +96,7 @@ export class PendingCalls {
         finish,
         resolve: resolve as (value: unknown) => void,
         reject,
-        giveUp,
+        abandon,
       };
       this.calls.set(id, call);
     });
@@ -122,16 +122,16 @@ export class PendingCalls {
   /**
    * Restarts the deadlines of waiting calls, because the other thread has shown that it is working.
    *
-   * @param answeredId Only later calls than this one get more time.
+   * @param completedId Only later calls than this one get more time.
    */
-  noteProgress(answeredId = 0): void {
+  recordProgress(completedId = 0): void {
     const nowMs = performance.now();
-    for (const [id, call] of this.calls) if (id > answeredId) call.sinceMs = nowMs;
+    for (const [id, call] of this.calls) if (id > completedId) call.sinceMs = nowMs;
   }
 
   /** Ends all calls, and those that are made later. */
   close(): void {
     this.isClosed = true;
-    for (const { giveUp } of [...this.calls.values()]) giveUp('closed');
+    for (const { abandon } of [...this.calls.values()]) abandon('closed');
   }
 }

@@ -14,7 +14,7 @@ import { queueMicrotask } from '../../lib/core/base/time.ts';
 import type { Replication } from '../../lib/core/config/replication.ts';
 import { decodeError, encodeError } from '../../lib/core/error-serialization.ts';
 import { setImmediate } from '../system/host-time.ts';
-import type { ReadEnds } from './item-messages.ts';
+import type { ReadResults } from './item-messages.ts';
 
 /** With more the keeper's process would begin later, and do nothing else for longer. */
 export const BATCH_COUNT_MAX = 128;
@@ -44,7 +44,7 @@ interface ReadSender {
     batch: number,
     locations: readonly ItemLocation[],
     settings: RequestSettings,
-  ): Promise<ReadEnds>;
+  ): Promise<ReadResults>;
 }
 
 /** The end of the process that reads. */
@@ -96,10 +96,10 @@ export class ReadBatches {
     const { locations, settings, readers } = batch;
     const id = ++this.lastBatch;
     this.sent.set(id, batch);
-    const answer = this.sender.readMany(id, locations, settings);
+    const response = this.sender.readMany(id, locations, settings);
     this.count += readers.length - 1;
     try {
-      this.end(id, await answer);
+      this.end(id, await response);
     } catch (error) {
       // Each caller gets an error of its own, which it may change.
       const data = encodeError(error);
@@ -111,7 +111,7 @@ export class ReadBatches {
   }
 
   /** Ends reads of a batch, unless that was given up. */
-  end(batch: number, { numbers, values, failures }: ReadEnds): void {
+  end(batch: number, { numbers, values, failures }: ReadResults): void {
     const readers = this.sent.get(batch)?.readers;
     if (readers === undefined) return;
     let offset = 0;
@@ -155,11 +155,11 @@ function isSameReplication(one: Replication, other: Replication): boolean {
  */
 export function gatherReads(
   reads: readonly Promise<Item>[],
-  sendEarly: (ends: ReadEnds) => void,
-): Promise<ReadEnds> {
-  const { promise, resolve } = Promise.withResolvers<ReadEnds>();
+  sendEarly: (ends: ReadResults) => void,
+): Promise<ReadResults> {
+  const { promise, resolve } = Promise.withResolvers<ReadResults>();
   const found: [index: number, item: Item][] = [];
-  const failures: ReadEnds['failures'][number][] = [];
+  const failures: ReadResults['failures'][number][] = [];
   let leftCount = reads.length;
   const take = () => ({ ...pack(found.splice(0)), failures: failures.splice(0) });
   const onRoundEnded = () => {
@@ -180,7 +180,7 @@ export function gatherReads(
 }
 
 /** Objects and byte arrays cost a message much more than numbers do. */
-function pack(found: readonly (readonly [number, Item])[]): Omit<ReadEnds, 'failures'> {
+function pack(found: readonly (readonly [number, Item])[]): Omit<ReadResults, 'failures'> {
   const values = new Uint8Array(
     found.reduce((sum, [, { value }]) => sum + (value?.length ?? 0), 0),
   );

@@ -153,7 +153,7 @@ export class RemoteClient extends MapAccess {
     this.mapEnvironment = { ...this.environment, client: endpoint.client, items };
     const onNotice = (later: ClientNotice) => {
       receive(later);
-      if (later.type === 'attach') letEnd(later.port);
+      if (later.type === 'attach') unrefPort(later.port);
     };
     // A reply may name a node that was just added, and the host's notice about it may still be waiting.
     endpoint.onUnknownNode = () => {
@@ -163,8 +163,8 @@ export class RemoteClient extends MapAccess {
     };
     port.on('message', onNotice);
     port.once('close', () => this.close());
-    letEnd(port);
-    for (const link of notice.links) letEnd(link.port);
+    unrefPort(port);
+    for (const link of notice.links) unrefPort(link.port);
   }
 
   /** Returns a bucket whose requests use this client. It works like `cluster.bucket`. */
@@ -213,6 +213,6 @@ export class RemoteClient extends MapAccess {
  * An idle client lets its thread end. While there are requests, their timers keep it running. Call
  * this after the port has got its listener, which would undo it.
  */
-function letEnd(port: MessageLink): void {
+function unrefPort(port: MessageLink): void {
   if (timersKeepRunning) port.unref();
 }

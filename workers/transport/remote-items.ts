@@ -24,15 +24,15 @@ import { hostTime } from '../system/host-time.ts';
 import { type CallMessage, CallPort } from './call-port.ts';
 import {
   type ClientMethods,
-  type ItemAnswer,
   type ItemMethods,
   type ItemRequest,
+  type ItemResponse,
   type SentValue,
   sendable,
   type WatchMethods,
 } from './item-messages.ts';
 import type { MessageLink } from './message-link.ts';
-import type { CallEnd, Wait } from './pending-calls.ts';
+import type { AbandonReason, CallWait } from './pending-calls.ts';
 import { ReadBatches } from './read-batches.ts';
 
 interface RemoteItemsOptions {
@@ -60,7 +60,7 @@ interface Change {
 const CLOSED = new Error('closed');
 const HOUR_MS = 3_600_000;
 /** How long to wait for changes. Each hour the wait begins anew. */
-const ENDLESS: Wait = {
+const ENDLESS: CallWait = {
   timeoutMs: HOUR_MS,
   signal: null,
   errorOf: () => CLOSED,
@@ -90,9 +90,9 @@ export class RemoteItems implements ItemAccess {
   private readonly batches = new ReadBatches({
     isBusy: () => this.callCount > 0,
     readOne: (location, settings) =>
-      this.ask('read', requestOf('get', [location], settings), settings),
+      this.callSequencer('read', requestOf('get', [location], settings), settings),
     readMany: (batch, locations, settings) =>
-      this.ask('readMany', { ...requestOf('get', locations, settings), batch }, settings),
+      this.callSequencer('readMany', { ...requestOf('get', locations, settings), batch }, settings),
   });
 
   constructor(options: RemoteItemsOptions) {
@@ -108,14 +108,14 @@ export class RemoteItems implements ItemAccess {
   }
 
   /** Requests that the keeper has not answered. Those for changes wait for ever, and do not count. */
-  get askedCount(): number {
+  get inFlightCount(): number {
     return this.callCount + this.batches.count;
   }
 
   async read(location: ItemLocation, settings: RequestSettings): Promise<Item> {
     if (this.options.takesBatches === true && settings.signal === null) {
       try {
-        this.checkMayAsk('get', 0, null);
+        this.checkMayCall('get', 0, null);
         return await this.batches.read(location, settings);
       } catch (error) {
         throw withCaller(error);
@@ -125,7 +125,11 @@ export class RemoteItems implements ItemAccess {
     const found = await this.readDirectly(location, settings);
     if (found !== null) return found;
     const timeoutMs = Math.max(1, endMs - hostTime.nowMs);
-    return this.ask('read', requestOf('get', [location], { ...settings, timeoutMs }), settings);
+    return this.callSequencer(
+      'read',
+      requestOf('get', [location], { ...settings, timeoutMs }),
+      settings,
+    );
   }
 
   /** @returns `null` if the keeper must be asked */
@@ -152,7 +156,7 @@ export class RemoteItems implements ItemAccess {
     const indexers = this.indexers.open();
     try {
       const request = { ...requestOf(operation, [location], settings), next: indexers.send(next) };
-      return await this.ask('set', request, settings, () => true, bytes);
+      return await this.callSequencer('set', request, settings, () => true, bytes);
     } finally {
       indexers.close();
       this.sentBytes -= bytes;
@@ -169,7 +173,7 @@ export class RemoteItems implements ItemAccess {
         const next = part.map((write) => indexers.send(write.next));
         const request = { ...requestOf('setMany', locations, settings), next, firstIndex: index };
         index += part.length;
-        await this.ask('setMany', request, settings, () => true, bytesOf(part));
+        await this.callSequencer('setMany', request, settings, () => true, bytesOf(part));
       }
     } finally {
       indexers.close();
@@ -183,7 +187,7 @@ export class RemoteItems implements ItemAccess {
     this.changes.set(id, change);
     try {
       const request = { ...requestOf(operation, locations, settings), change: id };
-      return await this.ask('change', request, settings, () => change.mayWrite);
+      return await this.callSequencer('change', request, settings, () => change.mayWrite);
     } catch (error) {
       throw change.thrown === null ? error : change.thrown.error;
     } finally {
@@ -210,21 +214,21 @@ export class RemoteItems implements ItemAccess {
   }
 
   async ready(settings: RequestSettings): Promise<boolean> {
-    return this.isSettled || this.ask('ready', requestOf('scan', [], settings), settings);
+    return this.isSettled || this.callSequencer('ready', requestOf('scan', [], settings), settings);
   }
 
   readonly indexes: IndexAccess = {
-    define: (map, wanted, settings) => this.askIndexes('define', [map, wanted], settings),
-    drop: (map, name, settings) => this.askIndexes('drop', [map, name], settings),
-    forget: (map, id, settings) => this.askIndexes('forget', [map, id], settings),
-    beginFill: (map, settings) => this.askIndexes('beginFill', [map], settings),
-    endFill: (map, fill, settings) => this.askIndexes('endFill', [map, fill], settings),
-    fill: (item, indexer, settings) => this.askIndexes('fill', [plain(item)], settings, indexer),
+    define: (map, wanted, settings) => this.callIndexes('define', [map, wanted], settings),
+    drop: (map, name, settings) => this.callIndexes('drop', [map, name], settings),
+    forget: (map, id, settings) => this.callIndexes('forget', [map, id], settings),
+    beginFill: (map, settings) => this.callIndexes('beginFill', [map], settings),
+    endFill: (map, fill, settings) => this.callIndexes('endFill', [map, fill], settings),
+    fill: (item, indexer, settings) => this.callIndexes('fill', [plain(item)], settings, indexer),
     check: (item, entry, indexer, settings) =>
-      this.askIndexes('check', [plain(item), plain(entry)], settings, indexer),
+      this.callIndexes('check', [plain(item), plain(entry)], settings, indexer),
   };
 
-  private async askIndexes<Result>(
+  private async callIndexes<Result>(
     method: keyof IndexAccess,
     parameters: readonly unknown[],
     settings: RequestSettings,
@@ -234,7 +238,7 @@ export class RemoteItems implements ItemAccess {
     const number = indexer === undefined ? null : indexers.numberOf(indexer);
     const request = { ...requestOf('map', [], settings), method, parameters, indexer: number };
     try {
-      return (await this.ask('index', request, settings)) as Result;
+      return (await this.callSequencer('index', request, settings)) as Result;
     } finally {
       indexers.close();
     }
@@ -261,7 +265,7 @@ export class RemoteItems implements ItemAccess {
   };
 
   readonly setEphemeral: ItemAccess['setEphemeral'] = async (location, isTied, settings) => {
-    const term = await this.ask(
+    const term = await this.callSequencer(
       'tie',
       { ...requestOf('map', [location], settings), isTied },
       settings,
@@ -287,7 +291,7 @@ export class RemoteItems implements ItemAccess {
    * @param mayWrite True if the keeper may write something for the request.
    * @param bytes The size of the value in it.
    */
-  private async ask<Method extends keyof ItemMethods>(
+  private async callSequencer<Method extends keyof ItemMethods>(
     method: Method,
     request: Parameters<ItemMethods[Method]>[0],
     { signal }: RequestSettings,
@@ -295,7 +299,7 @@ export class RemoteItems implements ItemAccess {
     bytes = 0,
   ): Promise<ResultOf<Method>> {
     const { operation } = request;
-    const errorOf = (end: CallEnd) => {
+    const errorOf = (end: AbandonReason) => {
       const definite = !mayWrite();
       if (end === 'aborted') return abortError(callName(operation), signal!, definite);
       const [code, problem, advice] = failures[end];
@@ -304,11 +308,13 @@ export class RemoteItems implements ItemAccess {
     this.batches.send();
     this.callCount++;
     try {
-      this.checkMayAsk(operation, bytes, signal);
+      this.checkMayCall(operation, bytes, signal);
       const wait = { timeoutMs: request.timeoutMs + GRACE_MS, signal, errorOf };
-      const answer = (await this.calls.call(method, request, wait)) as ItemAnswer<ResultOf<Method>>;
-      this.isSettled ||= answer.isSettled;
-      return answer.result;
+      const response = (await this.calls.call(method, request, wait)) as ItemResponse<
+        ResultOf<Method>
+      >;
+      this.isSettled ||= response.isSettled;
+      return response.result;
     } catch (error) {
       throw withCaller(error);
     } finally {
@@ -317,7 +323,7 @@ export class RemoteItems implements ItemAccess {
   }
 
   /** @throws {RingletError} definite */
-  private checkMayAsk(operation: string, bytes: number, signal: AbortSignal | null): void {
+  private checkMayCall(operation: string, bytes: number, signal: AbortSignal | null): void {
     if (this.isClosed) throw closedError(operation);
     if (signal?.aborted === true) throw abortError(callName(operation), signal, true);
     const { clientCountMax, clientHeldBytesMax } = this.options.limits;

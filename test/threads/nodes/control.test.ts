@@ -177,7 +177,7 @@ test('a deadline counts from the last sign of progress', async (t) => {
   // No timer can run before the sign, however busy the machine is.
   for (const endMs = performance.now() + timeoutMs; performance.now() < endMs; );
   const signMs = performance.now();
-  control.noteProgress();
+  control.recordProgress();
   await t.throwsAsync(call, { code: 'RINGLET_TIMEOUT' });
   t.true(performance.now() - signMs >= timeoutMs);
   t.is(timeouts.length, 1, 'it ends once there are none');

@@ -81,7 +81,7 @@ test('reads of one round share a call, and each ends for itself', async (t) => {
   asked[0]!.resolve(itemOf(5, [5]));
   asked[6]!.resolve(itemOf(6, [6]));
   t.deepEqual([await slow, await later], [itemOf(5, [5]), itemOf(6, [6])]);
-  await askUntil(() => items.askedCount === 0);
+  await askUntil(() => items.inFlightCount === 0);
 });
 
 test('reads keep their settings, and their place before a write', async (t) => {
@@ -102,7 +102,7 @@ test('reads keep their settings, and their place before a write', async (t) => {
     await Promise.allSettled(reads),
     reads.map(() => ({ reason })),
   );
-  await askUntil(() => items.askedCount === 0);
+  await askUntil(() => items.inFlightCount === 0);
 });
 
 test('each read of a batch counts against the limit until the batch has ended', async (t) => {

@@ -1,15 +1,23 @@
 /** The calls of a thread that have no answer yet: each one ends once, and for the right reason. */
 import test from 'ava';
-import { type CallEnd, PendingCalls, type Wait } from '../../../workers/transport/pending-calls.ts';
+import {
+  type AbandonReason,
+  type CallWait,
+  PendingCalls,
+} from '../../../workers/transport/pending-calls.ts';
 
 /** Calls that are only noted. `given` has those that ended without an answer. */
 function open() {
   const given: [id: number, error: unknown][] = [];
   const sent: number[] = [];
   const calls = new PendingCalls((id, error) => given.push([id, error]));
-  const make = (changes: Partial<Wait> = {}) => {
+  const make = (changes: Partial<CallWait> = {}) => {
     // Other tests of the process may keep the thread for a minute.
-    const wait = { timeoutMs: 600_000, signal: null, errorOf: (end: CallEnd) => new Error(end) };
+    const wait = {
+      timeoutMs: 600_000,
+      signal: null,
+      errorOf: (end: AbandonReason) => new Error(end),
+    };
     return calls.make<string>({ ...wait, ...changes }, (id) => sent.push(id));
   };
   return { calls, make, sent, given };
@@ -31,7 +39,7 @@ test('a call ends with the first answer to it, and no other', async (t) => {
 
 test('a call that cannot be sent does not wait', async (t) => {
   const { calls } = open();
-  const wait: Wait = { timeoutMs: 1, signal: null, errorOf: () => new Error('late') };
+  const wait: CallWait = { timeoutMs: 1, signal: null, errorOf: () => new Error('late') };
   const call = calls.make(wait, () => {
     throw new TypeError('not sendable');
   });
@@ -61,7 +69,7 @@ test('progress gives the calls after the answered one their time anew', async (t
     return t.throwsAsync(make({ timeoutMs: 30, leftMs }), { message: 'late' });
   });
   for (const endMs = performance.now() + 20; performance.now() < endMs; );
-  calls.noteProgress(1);
+  calls.recordProgress(1);
   await Promise.all(ends);
   const [before, after] = begun.flat();
   t.true(after! - before! >= 10, `${before} and ${after} ms`);
