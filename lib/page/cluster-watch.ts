@@ -13,7 +13,7 @@ import type {
   NodeCounters,
   TransferStatus,
 } from '../simulator.ts';
-import type { Journal } from './journal.ts';
+import type { ActivityLog } from './activity-log.ts';
 import { isCutOff, LinkWatch } from './link-watch.ts';
 import {
   type RequestMetric,
@@ -71,14 +71,14 @@ export class ClusterWatch<Thread extends WatchedThread> {
   private readonly requests: RequestTotals[] = [];
   private nodes: ReadonlyMap<string, NodeTotals> = new Map();
   private readonly links: LinkWatch;
-  private readonly journal: Journal;
+  private readonly activityLog: ActivityLog;
   private readonly time: Clocks;
 
-  constructor(cluster: WatchedCluster<Thread>, journal: Journal, time: Clocks) {
+  constructor(cluster: WatchedCluster<Thread>, activityLog: ActivityLog, time: Clocks) {
     this.time = time;
     this.cluster = cluster;
     this.links = new LinkWatch(cluster.network);
-    this.journal = journal;
+    this.activityLog = activityLog;
   }
 
   /**
@@ -135,7 +135,7 @@ export class ClusterWatch<Thread extends WatchedThread> {
       ...(disks !== undefined && disks.folders.length > 1 && { disks }),
       links,
       requests: earlier === undefined ? null : ratesBetween(earlier, totals),
-      journal: this.journal.readChanged(),
+      journal: this.activityLog.readChanged(),
     };
   }
 

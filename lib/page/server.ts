@@ -24,13 +24,13 @@ import { messageOf } from '../core/errors.ts';
 import type { ThreadStats } from '../index.ts';
 import type { QueueSource } from '../jobs/find-queues.ts';
 import type { MapSource } from '../serve/redis/keyspace.ts';
+import { ActivityLog } from './activity-log.ts';
 import { type CallName, type Calls, type CallTarget, createCalls } from './calls.ts';
 import { ClusterWatch, type WatchedCluster } from './cluster-watch.ts';
 import type { FaultyServer } from './faults/fault-calls.ts';
 import { pageFiles } from './files.ts';
 import { openServedStores } from './items/served-stores.ts';
 import { createJobCalls } from './jobs/job-calls.ts';
-import { Journal } from './journal.ts';
 import { Load } from './load.ts';
 import { LocalPages, Refusal, refuseOtherMethods } from './local-pages.ts';
 
@@ -62,7 +62,7 @@ export class PageServer {
   private readonly calls: Calls;
   private readonly load: Load;
   private readonly local: LocalPages;
-  private readonly journal: Journal;
+  private readonly activityLog: ActivityLog;
   private readonly isServed: boolean;
   private readonly pages = new Set<ServerResponse>();
   /** The loop that sends views, or `null` while no browser is connected. */
@@ -99,7 +99,7 @@ export class PageServer {
     });
     this.isServed = server !== null;
     this.local = local;
-    this.journal = new Journal(cluster.events, hostTime);
+    this.activityLog = new ActivityLog(cluster.events, hostTime);
   }
 
   /** The URL of the web UI, such as `http://127.0.0.1:40123/`. */
@@ -110,7 +110,7 @@ export class PageServer {
   /** Stops the server and closes all connections. The cluster stays open. */
   close(): Promise<void> {
     this.load.switch(false);
-    this.journal.close();
+    this.activityLog.close();
     return this.local.close();
   }
 
@@ -131,7 +131,7 @@ export class PageServer {
     const run = this.calls[call as CallName] as (argument: unknown) => Promise<unknown>;
     const { argument, code } = Object(await readJson(request)) as Record<string, unknown>;
     const result = await (typeof code === 'string'
-      ? this.journal.note(code, () => run(argument))
+      ? this.activityLog.record(code, () => run(argument))
       : run(argument));
     const body = JSON.stringify({ result });
     response.writeHead(200, { 'content-type': 'application/json' }).end(`${body}\n`);
@@ -148,7 +148,7 @@ export class PageServer {
     response.flushHeaders();
     this.pages.add(response);
     this.load.pause(false);
-    this.journal.repeat();
+    this.activityLog.markUnread();
     response.on('close', () => {
       this.pages.delete(response);
       if (this.pages.size > 0) return;
@@ -163,7 +163,7 @@ export class PageServer {
 
   /** Sends views to all connected browsers until the last one disconnects. */
   private async sendViews(): Promise<void> {
-    const watch = new ClusterWatch(this.cluster, this.journal, hostTime);
+    const watch = new ClusterWatch(this.cluster, this.activityLog, hostTime);
     const { isServed } = this;
     try {
       while (this.pages.size > 0) {
@@ -173,7 +173,7 @@ export class PageServer {
         const readingMs = hostTime.nowMs - beganMs;
         // Backpressure: a slow browser skips views, so that they do not pile up in memory.
         for (const page of this.pages) {
-          if (page.writableNeedDrain) this.journal.repeat();
+          if (page.writableNeedDrain) this.activityLog.markUnread();
           else page.write(event);
         }
         const pauseMs = Math.max(VIEW_MS_MIN, readingMs / READING_SHARE_MAX);

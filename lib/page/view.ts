@@ -5,8 +5,8 @@
  */
 import type { DiskReport } from '../simulator.ts';
 import type { ActionType } from './actions.ts';
+import type { ActivityEntry } from './activity-log.ts';
 import type { CallName, Calls } from './calls.ts';
-import type { JournalEntry } from './journal.ts';
 
 /** A connection to a cluster, which supplies views and accepts calls. */
 export interface ViewSource {
@@ -57,7 +57,7 @@ export interface ClusterView {
   /**
    * The entries of the activity log, or `null` if they have not changed since the previous view.
    */
-  readonly journal: readonly JournalEntry[] | null;
+  readonly journal: readonly ActivityEntry[] | null;
 }
 
 /** The rates and latencies of the application's requests over the last few views. */

@@ -4,7 +4,7 @@
  */
 import { messageOf } from '../../core/errors.ts';
 import { type Action, codeOf } from '../actions.ts';
-import type { JournalEntry } from '../journal.ts';
+import type { ActivityEntry } from '../activity-log.ts';
 import type { ClusterView, ViewSource } from '../view.ts';
 import { createActionBar } from './action-bar.ts';
 import { createCharts } from './charts.ts';
@@ -97,7 +97,7 @@ export function showCluster(source: ViewSource): void {
     // Nodes that have left the cluster are dropped from the selection.
     chosen = new Set(next.nodes.map(({ id }) => id).filter((id) => chosen.has(id)));
     setText(byId('summary'), summaryOf(next));
-    if (next.journal !== null) showJournal(byId('journal'), next.journal);
+    if (next.journal !== null) showActivityLog(byId('journal'), next.journal);
     charts.add(next.requests);
     render();
   });
@@ -124,11 +124,11 @@ function summaryOf({ nodes, owners, disks, replication: { n, r, w } }: ClusterVi
 }
 
 /** Renders the activity log, newest entry first. */
-function showJournal(list: HTMLElement, entries: readonly JournalEntry[]): void {
+function showActivityLog(list: HTMLElement, entries: readonly ActivityEntry[]): void {
   list.replaceChildren(...entries.map(createItem).reverse());
 }
 
-function createItem({ atMs, text, isCode, problem }: JournalEntry): HTMLElement {
+function createItem({ atMs, text, isCode, problem }: ActivityEntry): HTMLElement {
   const time = html('time', {}, new Date(atMs).toLocaleTimeString('en-GB'));
   if (!isCode) return html('li', {}, time, text);
   const isFailed = typeof problem === 'string';

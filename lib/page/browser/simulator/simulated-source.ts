@@ -5,6 +5,7 @@
 import { nodeAddress, splitRecordKey } from '../../../core/base/address.ts';
 import { storedKeys } from '../../../sim/internal.ts';
 import { SimulatedCluster, type TraceOptions } from '../../../simulator.ts';
+import { ActivityLog } from '../../activity-log.ts';
 import { type CallTarget, createCalls } from '../../calls.ts';
 import {
   ClusterWatch,
@@ -12,7 +13,6 @@ import {
   type WatchedNode,
   type WatchedThread,
 } from '../../cluster-watch.ts';
-import { Journal } from '../../journal.ts';
 import type { ViewSource } from '../../view.ts';
 import { Load } from './simulated-load.ts';
 
@@ -47,8 +47,8 @@ export function openSimulatedSource(): ViewSource {
   const company = { createFaults: () => null, watch: null, isEndless: true };
   const cluster = SimulatedCluster.openWith(options, company);
   const load = new Load(cluster);
-  const journal = new Journal(cluster.events, browserTime);
-  const watch = new ClusterWatch(watched(cluster, load), journal, browserTime);
+  const activityLog = new ActivityLog(cluster.events, browserTime);
+  const watch = new ClusterWatch(watched(cluster, load), activityLog, browserTime);
   const calls = createCalls(targetOf(cluster), browserTime);
   passTime(cluster);
   return {
@@ -59,7 +59,7 @@ export function openSimulatedSource(): ViewSource {
     },
     call(name, argument, code) {
       const run = () => calls[name](argument as never) as Promise<never>;
-      return code === undefined ? run() : journal.note(code, run);
+      return code === undefined ? run() : activityLog.record(code, run);
     },
   };
 }

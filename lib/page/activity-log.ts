@@ -7,7 +7,7 @@ import type { Clocks } from '../core/base/time.ts';
 import { messageOf } from '../core/errors.ts';
 import type { ClusterEvent, ClusterEvents } from '../simulator.ts';
 
-export interface JournalEntry {
+export interface ActivityEntry {
   /** The Unix time of the entry in milliseconds, by the clock of the cluster's machine. */
   readonly atMs: number;
   readonly text: string;
@@ -24,9 +24,9 @@ const ENTRY_COUNT_MAX = 100;
 /** The maximum length of an entry's code, limited because any local process can add entries. */
 const TEXT_LENGTH_MAX = 10_000;
 
-export class Journal {
+export class ActivityLog {
   private readonly time: Clocks;
-  private entries: readonly JournalEntry[] = [];
+  private entries: readonly ActivityEntry[] = [];
   private isRead = false;
   /** Unsubscribes from the cluster's events. */
   readonly close: () => void;
@@ -42,7 +42,7 @@ export class Journal {
   }
 
   /** Returns all entries, oldest first, or `null` if nothing has changed since the last call. */
-  readChanged(): readonly JournalEntry[] | null {
+  readChanged(): readonly ActivityEntry[] | null {
     if (this.isRead) return null;
     this.isRead = true;
     return this.entries;
@@ -52,16 +52,16 @@ export class Journal {
    * Makes the next {@link readChanged} return all entries, for example after a browser has missed
    * some.
    */
-  repeat(): void {
+  markUnread(): void {
     this.isRead = false;
   }
 
   /** Runs an action, and logs its equivalent code and its outcome. */
-  async note<T>(code: string, work: () => Promise<T>): Promise<T> {
+  async record<T>(code: string, work: () => Promise<T>): Promise<T> {
     const entry = { atMs: this.time.wallMs, text: code.slice(0, TEXT_LENGTH_MAX), isCode: true };
     const settle = (problem: string | null): void => {
       this.entries = this.entries.map((other) => (other === entry ? { ...entry, problem } : other));
-      this.repeat();
+      this.markUnread();
     };
     this.add(entry);
     try {
@@ -74,9 +74,9 @@ export class Journal {
     }
   }
 
-  private add(entry: JournalEntry): void {
+  private add(entry: ActivityEntry): void {
     this.entries = [...this.entries, entry].slice(-ENTRY_COUNT_MAX);
-    this.repeat();
+    this.markUnread();
   }
 }
 
