@@ -31,7 +31,7 @@ import type { FaultyServer } from './faults/fault-calls.ts';
 import { pageFiles } from './files.ts';
 import { openServedStores } from './items/served-stores.ts';
 import { createJobCalls } from './jobs/job-calls.ts';
-import { Load } from './load.ts';
+import { LoadGenerator } from './load-generator.ts';
 import { LocalPages, Refusal, refuseOtherMethods } from './local-pages.ts';
 
 /**
@@ -60,7 +60,7 @@ interface PageServerOptions {
 export class PageServer {
   private readonly cluster: WatchedCluster<ThreadStats>;
   private readonly calls: Calls;
-  private readonly load: Load;
+  private readonly load: LoadGenerator;
   private readonly local: LocalPages;
   private readonly activityLog: ActivityLog;
   private readonly isServed: boolean;
@@ -88,7 +88,7 @@ export class PageServer {
 
   private constructor(cluster: PageCluster, local: LocalPages, server: FaultyServer | null) {
     this.cluster = cluster;
-    this.load = new Load(cluster);
+    this.load = new LoadGenerator(cluster);
     const { load } = this;
     const jobs = createJobCalls(cluster);
     this.calls = createCalls(cluster, hostTime, {

@@ -2,7 +2,7 @@
 
 import { json } from '../../../core/base/json.ts';
 import type { SimulatedCluster } from '../../../simulator.ts';
-import { openShop } from '../../customers.ts';
+import { startWorkload } from '../../cart-workload.ts';
 import type { RequestMetric } from '../../request-window.ts';
 
 /** The upper bounds of the latency histogram's buckets, in seconds. */
@@ -14,7 +14,7 @@ const bounds = [0.5, 1, 2, 3, 5, 7, 10, 15, 20, 50, 100, 200, 500, 1000, 2000, 5
  * Runs the cart workload, and reports the same request metrics that a real cluster reports for its
  * application.
  */
-export class Load {
+export class SimulatedLoad {
   private readonly cluster: SimulatedCluster;
   private readonly counts = bounds.map(() => 0);
   private count = 0;
@@ -25,12 +25,12 @@ export class Load {
     this.cluster = cluster;
     const { clients } = cluster.world;
     const codec = json<string[]>();
-    openShop({
+    startWorkload({
       clock: cluster,
       cartsOf: (customer) =>
         cluster.client(1 + (customer % (clients.length - 1))).bucket('carts', { codec }),
       isStopped: () => false,
-      ask: (request) => this.measure(request),
+      tryRequest: (request) => this.measure(request),
     });
   }
 

@@ -14,7 +14,7 @@ import {
   type WatchedThread,
 } from '../../cluster-watch.ts';
 import type { ViewSource } from '../../view.ts';
-import { Load } from './simulated-load.ts';
+import { SimulatedLoad } from './simulated-load.ts';
 
 const VIEW_MS = 400;
 const STEP_MS = 20;
@@ -46,7 +46,7 @@ export function openSimulatedSource(): ViewSource {
   };
   const company = { createFaults: () => null, watch: null, isEndless: true };
   const cluster = SimulatedCluster.openWith(options, company);
-  const load = new Load(cluster);
+  const load = new SimulatedLoad(cluster);
   const activityLog = new ActivityLog(cluster.events, browserTime);
   const watch = new ClusterWatch(watched(cluster, load), activityLog, browserTime);
   const calls = createCalls(targetOf(cluster), browserTime);
@@ -74,7 +74,7 @@ async function passTime(cluster: SimulatedCluster): Promise<never> {
   }
 }
 
-function watched(cluster: SimulatedCluster, load: Load): WatchedCluster<WatchedThread> {
+function watched(cluster: SimulatedCluster, load: SimulatedLoad): WatchedCluster<WatchedThread> {
   const { config, events, network, nodeIds, world } = cluster;
   const addresses = nodeIds.map((_, index) => nodeAddress(index));
   const statsOf = (node: (typeof addresses)[0]): WatchedNode => {

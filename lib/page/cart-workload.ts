@@ -8,22 +8,22 @@ import type { Timing } from '../core/base/time.ts';
 import type { Bucket } from '../simulator.ts';
 
 const CUSTOMER_COUNT = 12;
-const REST_MS = 100;
-const WRITE_SHARE = 0.3;
+const THINK_TIME_MS = 100;
+const WRITE_FRACTION = 0.3;
 const CART_COUNT = 200;
 const PRODUCT_COUNT_MAX = 5;
 const products = ['tea', 'coffee', 'sugar', 'bread', 'butter', 'salt', 'milk', 'plums'] as const;
 
-interface Shop {
+interface WorkloadOptions {
   readonly clock: Timing;
   cartsOf(customer: number): Bucket<string[]>;
   isStopped(): boolean;
   /** Runs a request, and returns `null` if it fails. */
-  ask<T>(request: () => Promise<T>): Promise<T | null>;
+  tryRequest<T>(request: () => Promise<T>): Promise<T | null>;
 }
 
 /** Starts the customers, which run until `isStopped` returns true. */
-export function openShop({ clock, cartsOf, isStopped, ask }: Shop): void {
+export function startWorkload({ clock, cartsOf, isStopped, tryRequest }: WorkloadOptions): void {
   const customers = Array.from({ length: CUSTOMER_COUNT }, (_, customer) => ({
     carts: cartsOf(customer),
     random: new Prng(customer),
@@ -34,13 +34,13 @@ export function openShop({ clock, cartsOf, isStopped, ask }: Shop): void {
     isStopped,
     next: (customer) => customers[customer]!,
     async perform({ carts, random }) {
-      await clock.sleep(random.float() * 2 * REST_MS, true);
+      await clock.sleep(random.float() * 2 * THINK_TIME_MS, true);
       const key = `cart:${random.int(CART_COUNT)}`;
-      const found = await ask(() => carts.get(key));
-      if (found === null || !random.chance(WRITE_SHARE)) return;
+      const found = await tryRequest(() => carts.get(key));
+      if (found === null || !random.chance(WRITE_FRACTION)) return;
       const { siblings, context } = found;
       const cart = [...new Set([...siblings.flat(), random.pick(products)])];
-      await ask(() => carts.put(key, cart.slice(-PRODUCT_COUNT_MAX), { context }));
+      await tryRequest(() => carts.put(key, cart.slice(-PRODUCT_COUNT_MAX), { context }));
     },
   });
 }
