@@ -7,7 +7,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { quote } from '../core/errors.ts';
 import { staticFiles } from '../page/files.ts';
-import { LocalPages } from '../page/local-pages.ts';
+import { LocalHttpServer } from '../page/local-http-server.ts';
 import { ExitStatus, InputError, inputErrorOf } from '../terminal/exit.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 
@@ -43,9 +43,9 @@ export async function page(
 }
 
 /** @throws {InputError} if the server cannot listen on the port */
-async function listen(port: number): Promise<LocalPages> {
+async function listen(port: number): Promise<LocalHttpServer> {
   try {
-    return await LocalPages.open({ port, files: staticFiles });
+    return await LocalHttpServer.open({ port, files: staticFiles });
   } catch (error) {
     const { syscall, code } = error as NodeJS.ErrnoException;
     if (syscall !== 'listen') throw error;

@@ -46,8 +46,8 @@ interface CallOptions {
   readonly server?: FaultyServer | null;
 }
 
-const refuseJobs = () => Promise.reject(mistake('A simulated cluster does not support job queues'));
-const noJobs: JobCalls = { listQueues: refuseJobs, readQueue: refuseJobs, changeJobs: refuseJobs };
+const rejectJobs = () => Promise.reject(mistake('A simulated cluster does not support job queues'));
+const noJobs: JobCalls = { listQueues: rejectJobs, readQueue: rejectJobs, changeJobs: rejectJobs };
 
 /**
  * Creates the call handlers. Each validates its argument, because any local process can send

@@ -32,7 +32,7 @@ import { pageFiles } from './files.ts';
 import { openServedStores } from './items/served-stores.ts';
 import { createJobCalls } from './jobs/job-calls.ts';
 import { LoadGenerator } from './load-generator.ts';
-import { LocalPages, Refusal, refuseOtherMethods } from './local-pages.ts';
+import { HttpError, LocalHttpServer, requireMethod } from './local-http-server.ts';
 
 /**
  * The bounds of the interval between views. The interval grows for large clusters, whose views take
@@ -61,7 +61,7 @@ export class PageServer {
   private readonly cluster: WatchedCluster<ThreadStats>;
   private readonly calls: Calls;
   private readonly load: LoadGenerator;
-  private readonly local: LocalPages;
+  private readonly local: LocalHttpServer;
   private readonly activityLog: ActivityLog;
   private readonly isServed: boolean;
   private readonly pages = new Set<ServerResponse>();
@@ -79,14 +79,14 @@ export class PageServer {
     { port = 0, server = null }: PageServerOptions = {},
   ): Promise<PageServer> {
     const opened = Promise.withResolvers<PageServer>();
-    const answer = async (request: IncomingMessage, response: ServerResponse) =>
-      (await opened.promise).answer(request, response);
-    const local = await LocalPages.open({ port, files: pageFiles, answer });
+    const handle = async (request: IncomingMessage, response: ServerResponse) =>
+      (await opened.promise).handle(request, response);
+    const local = await LocalHttpServer.open({ port, files: pageFiles, handle });
     opened.resolve(new PageServer(cluster, local, server));
     return opened.promise;
   }
 
-  private constructor(cluster: PageCluster, local: LocalPages, server: FaultyServer | null) {
+  private constructor(cluster: PageCluster, local: LocalHttpServer, server: FaultyServer | null) {
     this.cluster = cluster;
     this.load = new LoadGenerator(cluster);
     const { load } = this;
@@ -118,16 +118,16 @@ export class PageServer {
     return this.close();
   }
 
-  private async answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  private async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { url = '' } = request;
     const call = url.startsWith(CALLS) ? url.slice(CALLS.length) : '';
     if (url === '/view') {
-      refuseOtherMethods(request, 'GET');
+      requireMethod(request, 'GET');
       this.addPage(response);
       return;
     }
-    if (!Object.hasOwn(this.calls, call)) throw new Refusal(404, `Not found: ${url}`);
-    refuseOtherMethods(request, 'POST');
+    if (!Object.hasOwn(this.calls, call)) throw new HttpError(404, `Not found: ${url}`);
+    requireMethod(request, 'POST');
     const run = this.calls[call as CallName] as (argument: unknown) => Promise<unknown>;
     const { argument, code } = Object(await readJson(request)) as Record<string, unknown>;
     const result = await (typeof code === 'string'
@@ -139,7 +139,7 @@ export class PageServer {
 
   private addPage(response: ServerResponse): void {
     if (this.pages.size === PAGE_COUNT_MAX) {
-      throw new Refusal(
+      throw new HttpError(
         503,
         `The web UI already has the maximum of ${PAGE_COUNT_MAX} connected browsers. Close one and reload.`,
       );
@@ -190,11 +190,11 @@ export class PageServer {
 /**
  * Reads and parses a JSON request body.
  *
- * @throws {Refusal} If the content type is wrong, or the body is too large or invalid.
+ * @throws {HttpError} If the content type is wrong, or the body is too large or invalid.
  */
 async function readJson(request: IncomingMessage): Promise<unknown> {
   if (!JSON_TYPE.test(request.headers['content-type'] ?? '')) {
-    throw new Refusal(415, 'The Content-Type header must be application/json.');
+    throw new HttpError(415, 'The Content-Type header must be application/json.');
   }
   const chunks: Buffer[] = [];
   let size = 0;
@@ -204,11 +204,11 @@ async function readJson(request: IncomingMessage): Promise<unknown> {
   });
   await once(request, 'end');
   if (size > BODY_BYTES_MAX) {
-    throw new Refusal(413, `The request body exceeds the limit of ${BODY_BYTES_MAX} bytes.`);
+    throw new HttpError(413, `The request body exceeds the limit of ${BODY_BYTES_MAX} bytes.`);
   }
   try {
     return JSON.parse(Buffer.concat(chunks).toString());
   } catch (error) {
-    throw new Refusal(400, `The request body is not valid JSON: ${messageOf(error)}`);
+    throw new HttpError(400, `The request body is not valid JSON: ${messageOf(error)}`);
   }
 }

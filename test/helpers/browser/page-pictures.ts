@@ -6,7 +6,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { Cluster, string } from '../../../lib/index.ts';
-import { LocalPages } from '../../../lib/page/local-pages.ts';
+import { LocalHttpServer } from '../../../lib/page/local-http-server.ts';
 import { PageServer } from '../../../lib/page/server.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { storyAddress } from '../../../lib/sim/plan/plan-changes.ts';
@@ -48,7 +48,7 @@ async function showCluster(nodes: number): Promise<void> {
 }
 
 async function showStory(): Promise<void> {
-  await using pages = await LocalPages.open({ port: 0, files: await brokenStoryFiles() });
+  await using pages = await LocalHttpServer.open({ port: 0, files: await brokenStoryFiles() });
   await browser.goTo(`${pages.url}${storyAddress(drawPlan(54, failingFields), 'broken')}`);
   await browser.until(`document.querySelector('#moment') && !document.querySelector('.busy')`);
   await takePictures('story');

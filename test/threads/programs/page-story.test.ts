@@ -7,7 +7,7 @@ import { page } from '../../../lib/cli/page.ts';
 import { StoryReader } from '../../../lib/page/browser/story/moment-view.ts';
 import { recordSeed } from '../../../lib/page/browser/story/recording.ts';
 import { staticFiles } from '../../../lib/page/files.ts';
-import { LocalPages } from '../../../lib/page/local-pages.ts';
+import { LocalHttpServer } from '../../../lib/page/local-http-server.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { storyAddress } from '../../../lib/sim/plan/plan-changes.ts';
 import { ExitStatus, InputError } from '../../../lib/terminal/exit.ts';
@@ -31,7 +31,7 @@ const textOf = (selector: string) => `document.querySelector('${selector}').text
 const hasRun = `document.querySelector('#moment') && !document.querySelector('.busy')`;
 
 testWithBrowser('a link shows a run, and the slider its moments', async (t) => {
-  await using pages = await LocalPages.open({ port: 0, files: staticFiles });
+  await using pages = await LocalHttpServer.open({ port: 0, files: staticFiles });
   const plan = drawPlan(22, { durationMs: 2000 });
   const recording = recordSeed(plan);
   const reader = new StoryReader(recording);
@@ -73,7 +73,7 @@ testWithBrowser('a link shows a run, and the slider its moments', async (t) => {
 });
 
 testWithBrowser('a seed that fails opens with what was broken', async (t) => {
-  await using pages = await LocalPages.open({ port: 0, files: await brokenStoryFiles() });
+  await using pages = await LocalHttpServer.open({ port: 0, files: await brokenStoryFiles() });
   await browser!.goTo(`${pages.url}${storyAddress(drawPlan(54, failingFields), 'broken')}`);
   await browser!.until(hasRun);
   t.regex(await browser!.evaluate(textOf('#violation-title')), /^I\d+ /);
@@ -115,7 +115,7 @@ testWithBrowser('a folder of pages needs no server', async (t) => {
 });
 
 test('a port that is taken is an error that says what to do', async (t) => {
-  await using pages = await LocalPages.open({ port: 0, files: staticFiles });
+  await using pages = await LocalHttpServer.open({ port: 0, files: staticFiles });
   const port = Number(new URL(pages.url).port);
   const message = `Port ${port} is in use. If \`ringlet page\` is already running there, use that server. Otherwise, choose another port with --port.`;
   await t.throwsAsync(page({ port }, terminal), { instanceOf: InputError, message });

@@ -14,12 +14,12 @@ import { isRingletError, messageOf } from '../core/errors.ts';
 import { authorityOf, closeServer, listenLocally } from '../serve/loopback.ts';
 import type { PageFiles } from './files.ts';
 
-interface LocalPagesOptions {
+interface LocalHttpServerOptions {
   /** The TCP port. Port 0 selects a free port. */
   readonly port: number;
   readonly files: PageFiles;
   /** Handles requests for paths that are not static files. Without it, they get status 404. */
-  readonly answer?: (request: IncomingMessage, response: ServerResponse) => Promise<void>;
+  readonly handle?: (request: IncomingMessage, response: ServerResponse) => Promise<void>;
 }
 
 /**
@@ -41,7 +41,7 @@ const headers = {
 const LOCAL_HOST = /^(?:127\.0\.0\.1|localhost|\[::1\])(?::\d+)?$/i;
 
 /** An error that fails a request with the given HTTP status. */
-export class Refusal extends Error {
+export class HttpError extends Error {
   readonly status: number;
 
   constructor(status: number, message: string) {
@@ -50,30 +50,30 @@ export class Refusal extends Error {
   }
 }
 
-export function refuseOtherMethods({ method, url }: IncomingMessage, allowed: string): void {
-  if (method !== allowed) throw new Refusal(405, `${url} accepts only ${allowed} requests.`);
+export function requireMethod({ method, url }: IncomingMessage, allowed: string): void {
+  if (method !== allowed) throw new HttpError(405, `${url} accepts only ${allowed} requests.`);
 }
 
-export class LocalPages {
+export class LocalHttpServer {
   /** The server's base URL, such as `http://127.0.0.1:40123/`. */
   readonly url: string;
   private readonly servers: readonly Server[];
-  private readonly options: LocalPagesOptions;
+  private readonly options: LocalHttpServerOptions;
 
   /**
    * Starts the server.
    *
    * @throws {Error} The Node.js error, such as EADDRINUSE, if the port cannot be opened.
    */
-  static async open(options: LocalPagesOptions): Promise<LocalPages> {
-    const opened = Promise.withResolvers<LocalPages>();
+  static async open(options: LocalHttpServerOptions): Promise<LocalHttpServer> {
+    const opened = Promise.withResolvers<LocalHttpServer>();
     const create = () =>
-      createServer(async (request, response) => (await opened.promise).answer(request, response));
-    opened.resolve(new LocalPages(options, await listenLocally(create, options)));
+      createServer(async (request, response) => (await opened.promise).handle(request, response));
+    opened.resolve(new LocalHttpServer(options, await listenLocally(create, options)));
     return opened.promise;
   }
 
-  private constructor(options: LocalPagesOptions, servers: readonly [Server, ...Server[]]) {
+  private constructor(options: LocalHttpServerOptions, servers: readonly [Server, ...Server[]]) {
     this.options = options;
     this.servers = servers;
     this.url = `http://${authorityOf(servers[0])}/`;
@@ -90,21 +90,22 @@ export class LocalPages {
     return this.close();
   }
 
-  private async answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  private async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
     try {
-      this.refuseForeign(request);
+      this.rejectCrossOrigin(request);
       const file = this.options.files.get(request.url ?? '');
       if (file === undefined) {
-        if (this.options.answer === undefined) throw new Refusal(404, `Not found: ${request.url}`);
-        await this.options.answer(request, response);
+        if (this.options.handle === undefined)
+          throw new HttpError(404, `Not found: ${request.url}`);
+        await this.options.handle(request, response);
         return;
       }
-      refuseOtherMethods(request, 'GET');
+      requireMethod(request, 'GET');
       const body = await file.read();
       response.writeHead(200, { 'content-type': file.contentType }).end(body);
     } catch (error) {
-      const status = error instanceof Refusal ? error.status : isRingletError(error) ? 400 : 500;
+      const status = error instanceof HttpError ? error.status : isRingletError(error) ? 400 : 500;
       // The connection is closed, because the rest of the request body is not read.
       response.writeHead(status, { 'content-type': 'application/json', connection: 'close' });
       response.end(`${JSON.stringify({ error: messageOf(error) })}\n`);
@@ -114,12 +115,12 @@ export class LocalPages {
   /**
    * Rejects a request that came from another website or used a non-local host name.
    *
-   * @throws {Refusal} With status 403.
+   * @throws {HttpError} With status 403.
    */
-  private refuseForeign({ headers, url = '' }: IncomingMessage): void {
+  private rejectCrossOrigin({ headers, url = '' }: IncomingMessage): void {
     const { host = '', origin = `http://${host}` } = headers;
     if (!LOCAL_HOST.test(host)) {
-      throw new Refusal(
+      throw new HttpError(
         403,
         'This host name is not allowed. Open the web UI at localhost, 127.0.0.1 or [::1], on any port.',
       );
@@ -130,7 +131,7 @@ export class LocalPages {
     const isPage = this.options.files.get(url)?.contentType.startsWith('text/html') === true;
     const isOwn = site === 'none' || site === 'same-origin' || isPage;
     if (origin !== `http://${host}` || !isOwn) {
-      throw new Refusal(
+      throw new HttpError(
         403,
         'Cross-origin requests are not allowed. Open the web UI directly in your browser.',
       );
