@@ -10,7 +10,7 @@ import {
   first,
   mistake,
   PAGE_COUNT,
-  type ShownCopy,
+  type ReadMode,
   type Store,
   stale,
   takePage,
@@ -33,7 +33,7 @@ type OpenBucket = (options: BucketOptions<Uint8Array>) => Bucket<Uint8Array>;
 export function openBucketStore(
   open: OpenBucket,
   { replication, wallMs }: StoreEnvironment,
-  copy?: ShownCopy,
+  copy?: ReadMode,
 ): Store {
   const r = copy === undefined ? undefined : 1;
   const findOne = async (key: Key) => first((await openOwn()).items({ gte: key, lte: key, r }));

@@ -15,26 +15,26 @@ import type {
 import { isOwnBucket } from '../own-buckets.ts';
 import { ALL_OWNERS_TIMEOUT_MS, openBucketStore } from './bucket-store.ts';
 import type {
-  CopyRequest,
   ItemPage,
   ItemRequest,
   ItemView,
   ListRequest,
+  ReadModeRequest,
   RemoveRequest,
   SaveRequest,
   StoreName,
 } from './item-view.ts';
 import { openMapStore } from './map-store.ts';
-import { mistake, type ShownCopy, type Store } from './store.ts';
+import { mistake, type ReadMode, type Store } from './store.ts';
 
 export interface ItemCalls {
   /**
    * Lists all stores that have keys. The application's stores come first, and the web UI's own
    * buckets last.
    */
-  listStores(request: CopyRequest | null): Promise<readonly StoreName[]>;
+  listStores(request: ReadModeRequest | null): Promise<readonly StoreName[]>;
   listItems(request: ListRequest): Promise<ItemPage>;
-  readItem(request: ItemRequest & CopyRequest): Promise<ItemView | null>;
+  readItem(request: ItemRequest & ReadModeRequest): Promise<ItemView | null>;
   saveItem(request: SaveRequest): Promise<void>;
   /** Deletes an item, and returns an ID with which {@link restoreItem} can undo the deletion. */
   removeItem(request: RemoveRequest): Promise<number>;
@@ -61,12 +61,12 @@ export interface ServedStores {
    */
   split(
     maps: readonly string[],
-    copy: ShownCopy,
+    copy: ReadMode,
   ): Promise<{
     readonly served: readonly StoreName[];
     readonly maps: readonly string[];
   }>;
-  open(store: StoreName, copy: ShownCopy): Store;
+  open(store: StoreName, copy: ReadMode): Store;
 }
 
 const noneServed: ServedStores = {
@@ -81,7 +81,7 @@ const noneServed: ServedStores = {
 /** The number of recent deletions that can be undone. */
 const REMOVAL_COUNT_MAX = 20;
 
-const MAY_BE_OLD =
+const STALE_READ_NOTE =
   'This value was read from a single replica and may be stale. You can edit it when more nodes are reachable.';
 
 export function createItemCalls(cluster: ItemTarget, time: Clocks, served = noneServed): ItemCalls {
@@ -90,7 +90,7 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
   const removals = new Map<number, () => Promise<void>>();
   let removalCount = 0;
 
-  const open = (store: StoreName, copy?: ShownCopy): Store => {
+  const open = (store: StoreName, copy?: ReadMode): Store => {
     const { kind, name } = Object(store) as Partial<StoreName>;
     if (typeof name !== 'string') throw invalidOption('store.name', name, 'a string');
     switch (kind) {
@@ -108,7 +108,7 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
 
   return {
     async listStores(request) {
-      const copy = copyOf(request);
+      const copy = readModeOf(request);
       // All replica nodes are asked first, because a bucket may have fewer replicas than the
       // cluster's default. That fails while a node is down, so `r` is the fallback.
       const r = copy === undefined ? replication.r : 1;
@@ -129,7 +129,7 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
       const { store, filter, after, index } = checked(request);
       const isList = Array.isArray(filter) && filter.every((text) => typeof text === 'string');
       if (!isList) throw mistake('Invalid filter: expected an array of strings');
-      const opened = open(store, copyOf(request));
+      const opened = open(store, readModeOf(request));
       if (index === undefined) return opened.list(filter, after ?? null);
       const { name, value } = Object(index);
       if (typeof name !== 'string' || typeof value !== 'string') {
@@ -139,9 +139,9 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
     },
     async readItem(request) {
       const { store, key } = checked(request);
-      const copy = copyOf(request);
+      const copy = readModeOf(request);
       const item = await open(store, copy).read(key);
-      return item === null || copy === undefined ? item : { ...item, lock: MAY_BE_OLD };
+      return item === null || copy === undefined ? item : { ...item, lock: STALE_READ_NOTE };
     },
     async saveItem(request) {
       const { store, key, version, value, ttlMs } = checked(request);
@@ -180,7 +180,7 @@ function checked<T>(request: T): T {
   throw mistake('Invalid request: expected an object');
 }
 
-function copyOf(request: CopyRequest | null): ShownCopy {
+function readModeOf(request: ReadModeRequest | null): ReadMode {
   return request?.isOneCopy === true ? 'any' : undefined;
 }
 

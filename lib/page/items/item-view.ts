@@ -75,7 +75,7 @@ export interface ItemView extends ItemSummary {
   readonly version: string;
 }
 
-export interface CopyRequest {
+export interface ReadModeRequest {
   /**
    * True to read from a single replica, which may be stale, because no quorum is reachable.
    * Defaults to false.
@@ -83,7 +83,7 @@ export interface CopyRequest {
   readonly isOneCopy?: boolean;
 }
 
-export interface ListRequest extends CopyRequest {
+export interface ListRequest extends ReadModeRequest {
   readonly store: StoreName;
   /**
    * A prefix for each part of the key. If the second part has a prefix, the first part must match

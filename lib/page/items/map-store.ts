@@ -4,13 +4,13 @@ import { parseIndexValue } from '../../core/base/json-form.ts';
 import type { GroupedKey, ItemKey } from '../../core/base/key.ts';
 import type { ClusterMap, ListedItem } from '../../simulator.ts';
 import type { WantedByIndex } from './item-view.ts';
-import { PAGE_COUNT, type ShownCopy, type Store, stale, takePage, unlessChanged } from './store.ts';
+import { PAGE_COUNT, type ReadMode, type Store, stale, takePage, unlessChanged } from './store.ts';
 import { bytesOfValue, keyOfJson, lockOf, summarize, valueTextOf } from './value-text.ts';
 
 const KEY_NAMES = ['Key or group', 'Key in group'];
 
 /** Creates the adapter for a map, which must be opened with the `bytes` codec. */
-export function openMapStore(map: ClusterMap<Uint8Array>, copy?: ShownCopy): Store {
+export function openMapStore(map: ClusterMap<Uint8Array>, copy?: ReadMode): Store {
   /**
    * Lists the keys and groups that start with the first filter. If both filters are set, lists the
    * keys in that group that start with the second.

@@ -16,7 +16,7 @@ import {
   type StoredValue,
 } from '../../serve/redis/stored-value.ts';
 import type { ItemKeyJson, ItemSummary, ValueText } from './item-view.ts';
-import { mistake, PAGE_COUNT, type ShownCopy, type Store, stale, takePage } from './store.ts';
+import { mistake, PAGE_COUNT, type ReadMode, type Store, stale, takePage } from './store.ts';
 import {
   bytesOfValue,
   jsonOfKey,
@@ -31,7 +31,7 @@ import {
 
 const NO_TEXT = 'This hash is read-only here, because some of its field names are not valid UTF-8.';
 
-export function openRedisStore(keyspace: Keyspace, database: number, copy?: ShownCopy): Store {
+export function openRedisStore(keyspace: Keyspace, database: number, copy?: ReadMode): Store {
   /**
    * Atomically changes a key if it still has the given version, and returns its old value.
    *

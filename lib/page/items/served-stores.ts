@@ -11,7 +11,7 @@ import { FIRST_BYTE_MAX } from '../../serve/redis/stored-value.ts';
 import type { ServedStores } from './item-calls.ts';
 import type { StoreName } from './item-view.ts';
 import { openRedisStore } from './redis-store.ts';
-import { mistake, type ShownCopy, type Store } from './store.ts';
+import { mistake, type ReadMode, type Store } from './store.ts';
 import { openTableStore } from './table-store.ts';
 
 const REDIS = 'redis';
@@ -26,7 +26,7 @@ export function openServedStores(cluster: MapSource): ServedStores {
   /**
    * True if a map holds Redis data. The name is not enough, because an application may use it too.
    */
-  async function isRedis(name: string, copy: ShownCopy): Promise<boolean> {
+  async function isRedis(name: string, copy: ReadMode): Promise<boolean> {
     const map = cluster.map<Uint8Array>(name, { codec: bytes });
     // An encoded Redis value starts with a lower byte than any text value does.
     for await (const value of map.values({ limit: 1, copy })) return value[0]! <= FIRST_BYTE_MAX;

@@ -16,7 +16,7 @@ import type {
  * The read consistency: `'any'` reads a single, possibly stale replica, and `undefined` reads a
  * quorum.
  */
-export type ShownCopy = 'any' | undefined;
+export type ReadMode = 'any' | undefined;
 
 export interface ItemWrite {
   /** The version of the item that the browser read, or `null` if the item must not exist. */

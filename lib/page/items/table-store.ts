@@ -35,7 +35,7 @@ import {
 } from '../../serve/dynamo/values/attribute-value.ts';
 import { itemOfText, plainItem, textOfItem } from './dynamo-json.ts';
 import type { ItemKeyJson, ItemSummary } from './item-view.ts';
-import { mistake, PAGE_COUNT, type ShownCopy, type Store, stale } from './store.ts';
+import { mistake, PAGE_COUNT, type ReadMode, type Store, stale } from './store.ts';
 import { shortened } from './value-text.ts';
 
 /**
@@ -53,7 +53,7 @@ interface Place {
   readonly isExact: boolean;
 }
 
-export function openTableStore(catalog: Catalog, name: string, copy?: ShownCopy): Store {
+export function openTableStore(catalog: Catalog, name: string, copy?: ReadMode): Store {
   const consistency: ReadConsistency = { copy, lag: null };
 
   function primaryKey({ keys }: TableRecord, json: ItemKeyJson): PrimaryKey {

@@ -41,7 +41,7 @@ export interface FollowedRequest {
 }
 
 /** The replica of a key on one node. */
-export interface KeyCopy {
+export interface KeyReplica {
   readonly node: string;
   readonly state: ReplicaView<string>['state'];
   readonly values: readonly string[];
@@ -53,7 +53,7 @@ type Vector = ReplicaView<string>['vector'];
 
 export interface RequestCalls {
   /** Returns a key's replicas in preference list order, without triggering read repair. */
-  copies(key: string): Promise<KeyCopy[]>;
+  copies(key: string): Promise<KeyReplica[]>;
   /** Reads or writes a key, and starts tracing that request. */
   request(asked: ClientRequest): Promise<ClientAnswer>;
   /** Returns a request's trace so far, or `null` if a newer request has replaced it. */

@@ -58,7 +58,7 @@ testWithBrowser('a link shows a run, and the slider its moments', async (t) => {
     slider.focus();
   }`);
   await browser!.press('ArrowRight');
-  const [{ key, copies }] = reader.differingKeys as [(typeof reader.differingKeys)[0]];
+  const [{ key, replicas: copies }] = reader.differingKeys as [(typeof reader.differingKeys)[0]];
   await browser!.until(`${textOf('#keys')}.startsWith('${key}')`);
   const shown = await browser!.evaluate<string>(textOf('#keys li'));
   t.is(shown, key + copies.map(({ node, text }) => node + text).join(''));

@@ -6,9 +6,9 @@ import { recordSeed } from '../../../lib/page/browser/story/recording.ts';
 import {
   type KeyPlace,
   RunState,
-  readCopy,
   readNode,
   readOwners,
+  readReplica,
 } from '../../../lib/page/browser/story/run-state.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
 import { runSeed, watchSeed } from '../../../lib/sim/swarm/run-seed.ts';
@@ -28,14 +28,14 @@ function readState(world: World, places: Iterable<KeyPlace>): RunState {
   }
   for (const place of places) {
     for (const node of world.nodes) {
-      const held = readCopy(world, node, place);
+      const held = readReplica(world, node, place);
       state.apply({ type: 'copy', node, key: place.key, held });
     }
   }
   return state;
 }
 
-function inOrder({ nodes, copies, owners, linkFaults }: RunState) {
+function inOrder({ nodes, replicas: copies, owners, linkFaults }: RunState) {
   const held = [...copies].map(([key, ofKey]) => [key, ...[...ofKey].sort()] as const);
   return { nodes: [...nodes].sort(([a], [b]) => a - b), held: held.sort(), owners, linkFaults };
 }

@@ -33,7 +33,7 @@ const kindNames: Readonly<Record<StoreKind, string>> = {
   map: 'Maps',
 };
 
-const ONE_COPY =
+const SINGLE_REPLICA_NOTE =
   'Too many nodes are unreachable for a quorum read. Values are read from a single replica and may be stale.';
 
 /**
@@ -42,13 +42,13 @@ const ONE_COPY =
  * @param view The latest cluster view, or `null` if none has arrived yet.
  */
 export function createKeysPanel(place: HTMLElement, given: ViewSource, view: ClusterView | null) {
-  let isOneCopy = view !== null && lacksCopies(view);
+  let isOneCopy = view !== null && lacksReadQuorum(view);
   const call: ViewSource['call'] = (name, argument, code) => {
     const isRead = name === 'listStores' || name === 'listItems' || name === 'readItem';
     return given.call(name, isRead ? { ...Object(argument), isOneCopy } : argument, code);
   };
   const source = { ...given, call };
-  const note = html('p', { id: 'one-copy', role: 'note' }, ONE_COPY);
+  const note = html('p', { id: 'one-copy', role: 'note' }, SINGLE_REPLICA_NOTE);
   note.hidden = !isOneCopy;
   const choice = html('select', {
     id: 'store',
@@ -215,7 +215,7 @@ export function createKeysPanel(place: HTMLElement, given: ViewSource, view: Clu
   void readStores();
   return {
     update(next: ClusterView): void {
-      if (isOneCopy === lacksCopies(next)) return;
+      if (isOneCopy === lacksReadQuorum(next)) return;
       isOneCopy = !isOneCopy;
       note.hidden = !isOneCopy;
       refresh();
@@ -227,11 +227,11 @@ export function createKeysPanel(place: HTMLElement, given: ViewSource, view: Clu
  * True if so many nodes are down, paused or isolated that some items may have too few reachable
  * replicas for a quorum read.
  */
-function lacksCopies({ nodes, replication: { n, r } }: ClusterView): boolean {
-  const copyCount = Math.min(n, nodes.length);
-  const neededCount = Math.max(r, Math.floor(copyCount / 2) + 1);
-  const awayCount = nodes.filter((node) => stateOf(node) !== 'running').length;
-  return awayCount > Math.max(0, copyCount - neededCount);
+function lacksReadQuorum({ nodes, replication: { n, r } }: ClusterView): boolean {
+  const replicaCount = Math.min(n, nodes.length);
+  const neededCount = Math.max(r, Math.floor(replicaCount / 2) + 1);
+  const unavailableCount = nodes.filter((node) => stateOf(node) !== 'running').length;
+  return unavailableCount > Math.max(0, replicaCount - neededCount);
 }
 
 function idOf({ kind, name }: StoreName): string {

@@ -6,7 +6,7 @@ import {
   type ClientAnswer,
   type ClientRequest,
   codeOfRequest,
-  type KeyCopy,
+  type KeyReplica,
 } from '../../requests/request-calls.ts';
 import type { NodeView, ViewSource } from '../../view.ts';
 import { html, setAttribute, setText } from '../dom.ts';
@@ -34,8 +34,8 @@ export function createRequestPanel(
   const key = html('input', { id: 'request-key', value: 'cart', autocomplete: 'off' });
   const code = html('code');
   const picture = createSequencePicture(nodes);
-  const copies = createCopyList(nodes);
-  const lookAtCopies = async (): Promise<void> => {
+  const copies = createReplicaList(nodes);
+  const refreshReplicas = async (): Promise<void> => {
     const { value } = key;
     const found = value === '' ? [] : await source.call('copies', value);
     if (value === key.value) copies.update(found);
@@ -77,7 +77,7 @@ export function createRequestPanel(
   const look = async (): Promise<void> => {
     picture.update();
     for (const { update } of boxes) update(nodes());
-    if (!place.hidden && !document.hidden) await lookAtCopies().catch(ignoreLoss);
+    if (!place.hidden && !document.hidden) await refreshReplicas().catch(ignoreLoss);
     setTimeout(look, LOOK_MS);
   };
   look();
@@ -207,12 +207,12 @@ function card(text: string, kind = 'sibling'): HTMLElement {
  * Creates the list of the key's replica nodes and their values. A replica that is missing a write
  * is marked.
  */
-function createCopyList(nodes: () => readonly NodeView[]) {
+function createReplicaList(nodes: () => readonly NodeView[]) {
   const list = html('ul', { class: 'copies', 'aria-label': 'Replicas' });
   let shown = '';
   return {
     list,
-    update(copies: readonly KeyCopy[]): void {
+    update(copies: readonly KeyReplica[]): void {
       const ids = nodes().map(({ id }) => id);
       const next = JSON.stringify([copies, ids]);
       if (next === shown) return;
@@ -222,7 +222,7 @@ function createCopyList(nodes: () => readonly NodeView[]) {
   };
 }
 
-function createItem({ node, state, values, isBehind }: KeyCopy, index: number): HTMLElement {
+function createItem({ node, state, values, isBehind }: KeyReplica, index: number): HTMLElement {
   const swatch = html('span', { class: `swatch ${colorOf(Math.max(0, index))}` }, node);
   const sign = html(
     'b',

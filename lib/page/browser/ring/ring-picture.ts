@@ -87,13 +87,13 @@ export function createRingPicture(place: HTMLElement, choose: ChooseNodes) {
    * changed.
    */
   const rebuild = ({ nodes, owners }: ClusterView): void => {
-    const copyCount = Math.max(1, ...owners.map((list) => list.length));
+    const replicaCount = Math.max(1, ...owners.map((list) => list.length));
     const ids = nodes.map(({ id }) => id);
-    const next = [...ids, owners.length, copyCount].join();
+    const next = [...ids, owners.length, replicaCount].join();
     if (next === shape) return;
     shape = next;
     if (segments.length !== owners.length) moves = new Moves();
-    segments = owners.map((_, partition) => createSegments(partition, owners.length, copyCount));
+    segments = owners.map((_, partition) => createSegments(partition, owners.length, replicaCount));
     const { points, radius } = placeNodes(ids.length);
     nodeRadius = radius;
     places = new Map(ids.map((id, index) => [id, points[index]!]));
@@ -171,11 +171,15 @@ function describe(nodes: readonly NodeView[]): string {
 // ----------------------------------------------------------------------------------------- partitions
 
 /** Creates one segment for each replica of a partition, with the first replica on the outside. */
-function createSegments(partition: number, partitionCount: number, copyCount: number): Segment[] {
+function createSegments(
+  partition: number,
+  partitionCount: number,
+  replicaCount: number,
+): Segment[] {
   const from = partition / partitionCount;
   const to = (partition + 1) / partitionCount;
-  const otherWidth = OTHER_TRACKS_WIDTH / Math.max(1, copyCount - 1);
-  return Array.from({ length: copyCount }, (_, copy) => {
+  const otherWidth = OTHER_TRACKS_WIDTH / Math.max(1, replicaCount - 1);
+  return Array.from({ length: replicaCount }, (_, copy) => {
     const outer = RADIUS - (copy === 0 ? 0 : FIRST_TRACK_WIDTH + (copy - 1) * otherWidth);
     const inner = outer - (copy === 0 ? FIRST_TRACK_WIDTH : otherWidth) + TRACK_GAP;
     const path = svg('path', { d: sectorPath(from, to, inner, outer) });

@@ -7,10 +7,10 @@ import { describeAddress, describeKey } from '../../../sim/internal.ts';
 import { isCutOff } from '../../link-watch.ts';
 import type { ClusterView, LinkView, NodeView } from '../../view.ts';
 import type { Entry, FaultSpan, Recording, WriteView } from './recording.ts';
-import { DAMAGED, type KeyPlace, RunState } from './run-state.ts';
+import { CORRUPT_REPLICA, type KeyPlace, RunState } from './run-state.ts';
 
 /** The contents of a key's replica on one node, as display text. */
-export interface CopyView {
+export interface ReplicaSummary {
   readonly node: string;
   readonly text: string;
 }
@@ -18,7 +18,7 @@ export interface CopyView {
 export interface KeyView {
   readonly key: string;
   /** The key's replicas, in the order of its preference list. */
-  readonly copies: readonly CopyView[];
+  readonly replicas: readonly ReplicaSummary[];
 }
 
 /** The window of virtual time over which a node's message rate is measured. */
@@ -106,21 +106,21 @@ export class StoryReader {
     const isFailed = ({ key }: KeyView) => report.violation?.message.startsWith(`${key}:`) === true;
     return keys
       .filter((place) => this.isDiffering(place))
-      .map((place) => ({ key: describeKey(place.key), copies: this.copiesOf(place) }))
+      .map((place) => ({ key: describeKey(place.key), copies: this.replicasOf(place) }))
       .sort((a, b) => Number(isFailed(b)) - Number(isFailed(a)));
   }
 
   private isDiffering(place: KeyPlace): boolean {
-    const copies = this.state.copies.get(place.key);
-    if (copies === undefined) return false;
+    const replicas = this.state.replicas.get(place.key);
+    if (replicas === undefined) return false;
     const running = this.ownersOf(place).filter((node) => this.isUp(node));
-    return new Set(running.map((node) => copies.get(node))).size > 1;
+    return new Set(running.map((node) => replicas.get(node))).size > 1;
   }
 
-  private copiesOf(place: KeyPlace): CopyView[] {
+  private replicasOf(place: KeyPlace): ReplicaSummary[] {
     return this.ownersOf(place).map((node) => {
-      const held = this.state.copies.get(place.key)?.get(node);
-      const text = this.isUp(node) ? this.describeCopy(place.key, held) : 'down';
+      const held = this.state.replicas.get(place.key)?.get(node);
+      const text = this.isUp(node) ? this.describeReplica(place.key, held) : 'down';
       return { node: describeAddress(node as Parameters<typeof describeAddress>[0]), text };
     });
   }
@@ -133,9 +133,9 @@ export class StoryReader {
     return (this.state.nodes.get(node)?.state ?? 'down') !== 'down';
   }
 
-  private describeCopy(key: RecordKey, held: string | undefined): string {
+  private describeReplica(key: RecordKey, held: string | undefined): string {
     if (held === undefined || held === '') return 'no value';
-    if (held === DAMAGED) return held;
+    if (held === CORRUPT_REPLICA) return held;
     const name = describeKey(key);
     return held
       .split(' ')
@@ -178,14 +178,14 @@ export class StoryReader {
   }
 
   private viewNode(node: number, counts: ReadonlyMap<number, number>): Omit<NodeView, 'isCutOff'> {
-    const { nodes, copies } = this.state;
+    const { nodes, replicas } = this.state;
     const { id, state, hintCount, hintsFor } = nodes.get(node)!;
     return {
       id,
       state,
       messagesPerSecond: (counts.get(node) ?? 0) * (1000 / LOAD_MS),
       waitingCount: 0,
-      recordCount: [...copies.values()].filter((ofKey) => ofKey.has(node)).length,
+      recordCount: [...replicas.values()].filter((ofKey) => ofKey.has(node)).length,
       hintCount,
       hintsFor: hintsFor.flatMap((target) => nodes.get(target)?.id ?? []),
       transfers: [],

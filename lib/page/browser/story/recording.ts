@@ -36,9 +36,9 @@ import {
   type KeyPlace,
   type NodeState,
   RunState,
-  readCopy,
   readNode,
   readOwners,
+  readReplica,
 } from './run-state.ts';
 
 export interface Moment {
@@ -244,8 +244,8 @@ class Recorder {
     const state = readNode(world, node);
     if (!isSameNode(state, this.state.nodes.get(node))) this.change({ type: 'node', node, state });
     for (const key of touched ?? []) {
-      const held = readCopy(world, node, this.places.get(key)!);
-      const before = this.state.copies.get(key)?.get(node) ?? null;
+      const held = readReplica(world, node, this.places.get(key)!);
+      const before = this.state.replicas.get(key)?.get(node) ?? null;
       if (held !== before) this.change({ type: 'copy', node, key, held });
     }
   }

@@ -37,7 +37,7 @@ export interface KeyPlace {
 }
 
 /** The marker for an unreadable replica. It cannot be confused with a formatted dot. */
-export const DAMAGED = 'corrupt';
+export const CORRUPT_REPLICA = 'corrupt';
 
 export type Change =
   /** A node's new state, or `null` if the node has left the cluster permanently. */
@@ -62,7 +62,7 @@ export class RunState {
    * The contents of each replica, by key and node. Only existing replicas on nodes that are up are
    * included.
    */
-  readonly copies = new Map<string, Map<number, string>>();
+  readonly replicas = new Map<string, Map<number, string>>();
   owners: readonly (readonly number[])[] = [];
   linkFaults: readonly LinkFault[] = [];
 
@@ -72,7 +72,7 @@ export class RunState {
         this.applyNode(change.node, change.state);
         return;
       case 'copy':
-        this.applyCopy(change.key, change.node, change.held);
+        this.applyReplica(change.key, change.node, change.held);
         return;
       case 'owners':
         this.owners = change.owners;
@@ -87,15 +87,15 @@ export class RunState {
     if (state === null) this.nodes.delete(node);
     else this.nodes.set(node, state);
     if (state !== null && state.state !== 'down') return;
-    for (const key of this.copies.keys()) this.applyCopy(key, node, null);
+    for (const key of this.replicas.keys()) this.applyReplica(key, node, null);
   }
 
-  private applyCopy(key: string, node: number, held: string | null): void {
-    const copies = this.copies.get(key) ?? new Map<number, string>();
-    if (held === null) copies.delete(node);
-    else copies.set(node, held);
-    if (copies.size === 0) this.copies.delete(key);
-    else this.copies.set(key, copies);
+  private applyReplica(key: string, node: number, held: string | null): void {
+    const replicas = this.replicas.get(key) ?? new Map<number, string>();
+    if (held === null) replicas.delete(node);
+    else replicas.set(node, held);
+    if (replicas.size === 0) this.replicas.delete(key);
+    else this.replicas.set(key, replicas);
   }
 }
 
@@ -130,14 +130,14 @@ export function conditionOf(world: World, node: ActorAddress): number {
   return isFull + (world.isPaused(node) ? 2 : 4) + 8 * (1 + Math.sign(world.cell(node).wallSkewMs));
 }
 
-export function readCopy(
+export function readReplica(
   world: World,
   node: ActorAddress,
   { partition, key }: KeyPlace,
 ): string | null {
   const record = world.isUp(node) ? world.store(node).get(partition, key) : null;
   if (record === null) return null;
-  if (record === CORRUPT) return DAMAGED;
+  if (record === CORRUPT) return CORRUPT_REPLICA;
   const { siblings } = decodeVersionSet(record);
   return siblings
     .map((sibling) => `${sibling.value === null ? '-' : ''}${describeDot(sibling)}`)

@@ -113,12 +113,12 @@ function showFaults({ faults, recording }: StoryReader): void {
 
 function showKeys(keys: readonly KeyView[], { nodes }: ClusterView): void {
   const colors = new Map(nodes.map(({ id }, index) => [id, colorOf(index)]));
-  const items = keys.map(({ key, copies }) =>
+  const items = keys.map(({ key, replicas }) =>
     html(
       'li',
       {},
       html('b', {}, key),
-      ...copies.map(({ node, text }) =>
+      ...replicas.map(({ node, text }) =>
         html(
           'span',
           { class: 'copy' },
