@@ -141,7 +141,7 @@ const groups: readonly { readonly name: string; readonly buttons: readonly Butto
  * @param impossible The actions that get no button.
  */
 export function createActionBar(
-  place: HTMLElement,
+  container: HTMLElement,
   act: (action: Action) => Promise<string | null>,
   impossible: readonly ActionType[] = [],
 ) {
@@ -192,7 +192,7 @@ export function createActionBar(
       buttons: buttons.filter(({ type }) => !impossible.includes(type)).map(createButton),
     }))
     .filter(({ buttons }) => buttons.length > 0);
-  place.append(
+  container.append(
     heading,
     html('label', {}, several, 'Select multiple'),
     html(

@@ -16,10 +16,10 @@ const steps: Readonly<Record<string, number>> = {
  * @param members Returns the focusable members in order.
  */
 export function leadByArrows(
-  place: Element,
+  container: Element,
   members: () => readonly (HTMLElement | SVGElement)[],
 ): void {
-  place.addEventListener('keydown', (event) => {
+  container.addEventListener('keydown', (event) => {
     const { key, target, shiftKey, ctrlKey, metaKey } = event as KeyboardEvent;
     const all = members();
     const present = all.indexOf(target as HTMLElement);

@@ -76,10 +76,10 @@ const kinds: readonly ChartKind[] = [
   { title: 'Errors/s', ...rateScale(failedPerSecond), series: [rate(failedPerSecond)] },
 ];
 
-export function createCharts(place: HTMLElement) {
+export function createCharts(container: HTMLElement) {
   let moments: Moment[] = [];
   const charts = kinds.map(createChart);
-  place.append(...charts.map(({ figure }) => figure));
+  container.append(...charts.map(({ figure }) => figure));
   return {
     add(rates: RequestRates | null): void {
       if (rates === null) return;

@@ -15,9 +15,9 @@ const LARGE_TILES_NODE_COUNT_MAX = 12;
 /** The mailbox length from which a tile reports queued messages. Short queues are normal. */
 const WAITING_COUNT_MIN = 100;
 
-export function createNodeTiles(place: HTMLElement, choose: ChooseNodes) {
+export function createNodeTiles(container: HTMLElement, choose: ChooseNodes) {
   const list = html('div', { class: 'tiles' });
-  place.append(list);
+  container.append(list);
   let shape = '';
   let tiles: readonly ReturnType<typeof createTile>[] = [];
   leadByArrows(list, () => tiles.map(({ button }) => button));

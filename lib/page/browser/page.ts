@@ -45,26 +45,26 @@ export function showCluster(source: ViewSource): void {
     {
       id: 'requests',
       title: 'Requests',
-      create: (place) => createRequestPanel(place, source, () => view?.nodes ?? []),
+      create: (container) => createRequestPanel(container, source, () => view?.nodes ?? []),
     },
     {
       id: 'keys',
       title: 'Keys',
-      create(place) {
-        keys = createKeysPanel(place, source, view);
+      create(container) {
+        keys = createKeysPanel(container, source, view);
       },
     },
     {
       id: 'jobs',
       title: 'Jobs',
       isOptional: source.canHaveJobs !== true,
-      create: (place) => createJobsPanel(place, source),
+      create: (container) => createJobsPanel(container, source),
     },
     {
       id: 'faults',
       title: 'Faults',
       isOptional: true,
-      create: (place) => createFaultsPanel(place, source, () => view?.nodes ?? []),
+      create: (container) => createFaultsPanel(container, source, () => view?.nodes ?? []),
     },
   ]);
 
@@ -150,7 +150,7 @@ await carts.put('cart:7', [...siblings.flat(), 'tea'], { context }); // 12 clien
  * Creates the button that starts and stops the sample load, which gives the charts data when no
  * application uses the cluster.
  */
-function createLoadButton(place: HTMLElement, { call }: ViewSource) {
+function createLoadButton(container: HTMLElement, { call }: ViewSource) {
   const button = html('button', {
     type: 'button',
     id: 'load',
@@ -163,7 +163,7 @@ function createLoadButton(place: HTMLElement, { call }: ViewSource) {
     // unreachable cluster.
     call('load', !isOn, code).catch(() => {});
   });
-  place.prepend(button);
+  container.prepend(button);
   return {
     update({ hasLoad }: ClusterView): void {
       button.hidden = hasLoad === undefined;

@@ -13,14 +13,14 @@ interface PanelKind {
   /** True if the panel's tab is hidden until it is passed to `lead`. */
   readonly isOptional?: boolean;
   /** Renders the panel into its container. Called once. */
-  readonly create: (place: HTMLElement) => void;
+  readonly create: (container: HTMLElement) => void;
 }
 
 /** Creates the tabs and shows the panel that the URL names, or the first tab by default. */
 export function createPanels(kinds: readonly PanelKind[]) {
   const links = kinds.map(({ id, title }) => html('a', { href: `#${id}` }, title));
   for (const [index, { isOptional = false }] of kinds.entries()) links[index]!.hidden = isOptional;
-  const places = kinds.map(({ id }) => byId(`panel-${id}`));
+  const containers = kinds.map(({ id }) => byId(`panel-${id}`));
   const made = new Set<number>();
   let first = 0;
   byId('panels').append(...links);
@@ -29,11 +29,11 @@ export function createPanels(kinds: readonly PanelKind[]) {
       ({ id }, index) => `#${id}` === location.hash && !links[index]!.hidden,
     );
     const shown = named < 0 ? first : named;
-    for (const [index, place] of places.entries()) {
-      place.hidden = index !== shown;
+    for (const [index, container] of containers.entries()) {
+      container.hidden = index !== shown;
       setAttribute(links[index]!, 'aria-current', String(index === shown));
     }
-    if (!made.has(shown)) kinds[shown]!.create(places[shown]!);
+    if (!made.has(shown)) kinds[shown]!.create(containers[shown]!);
     made.add(shown);
   };
   addEventListener('hashchange', show);

@@ -48,7 +48,7 @@ const LOOKED_COUNT_MAX = 2000;
  * The cursor of a listing. Items whose partition key equals the filter come first (`isExact`),
  * followed by those whose key only starts with it.
  */
-interface Place {
+interface ScanCursor {
   readonly key: Item;
   readonly isExact: boolean;
 }
@@ -88,7 +88,7 @@ export function openTableStore(catalog: Catalog, name: string, copy?: ReadMode):
         const summary = summaryOf(table.record, item);
         if (isExact || summary.label[0]!.startsWith(filter[0] ?? '')) items.push(summary);
         if (items.length < PAGE_COUNT && ++lookedCount < LOOKED_COUNT_MAX) continue;
-        return { items, next: { key: keyOf(keys, item), isExact } satisfies Place, keyNames };
+        return { items, next: { key: keyOf(keys, item), isExact } satisfies ScanCursor, keyNames };
       }
       return { items, next: null, keyNames };
     },
@@ -133,10 +133,10 @@ async function* find(
   consistency: ReadConsistency,
 ) {
   const { partition, sort } = view.keys;
-  const place = after as Place | null;
-  const start = place === null ? null : view.readStart(readItem(place.key));
+  const cursor = after as ScanCursor | null;
+  const start = cursor === null ? null : view.readStart(readItem(cursor.key));
   const exact = first === '' ? null : bytesOf(partition, first, partitionBytes);
-  if (exact !== null && place?.isExact !== false) {
+  if (exact !== null && cursor?.isExact !== false) {
     const range = sort === null || second === '' ? {} : rangeOf(sort, second);
     const options = { limit: undefined, reverse: false, consistency };
     if (range !== null) {
@@ -145,7 +145,7 @@ async function* find(
     }
   }
   if (first !== '' && second !== '') return;
-  const rest = place?.isExact ? null : start;
+  const rest = cursor?.isExact ? null : start;
   const all = { limit: undefined, consistency };
   for await (const item of view.scan({ index: 0, count: 1 }, rest, all)) {
     if (exact === null || textOf(item[partition.name]!) !== first) yield { item, isExact: false };

@@ -4,7 +4,7 @@ import type { NetworkCommandOptions } from '../../../lib/core/network/rules.ts';
 import { readLinkFaults } from '../../../lib/page/browser/story/link-faults.ts';
 import { recordSeed } from '../../../lib/page/browser/story/recording.ts';
 import {
-  type KeyPlace,
+  type KeyLocation,
   RunState,
   readNode,
   readOwners,
@@ -19,17 +19,17 @@ const seeds = [22, 24];
 const PART_COUNT = 5;
 
 /** Everything at once. */
-function readState(world: World, places: Iterable<KeyPlace>): RunState {
+function readState(world: World, keyLocations: Iterable<KeyLocation>): RunState {
   const state = new RunState();
   state.apply({ type: 'owners', owners: readOwners(world) });
   state.apply({ type: 'links', faults: readLinkFaults(world) });
   for (const node of world.nodes) {
     state.apply({ type: 'node', node, state: readNode(world, node) });
   }
-  for (const place of places) {
+  for (const keyLocation of keyLocations) {
     for (const node of world.nodes) {
-      const held = readReplica(world, node, place);
-      state.apply({ type: 'copy', node, key: place.key, held });
+      const held = readReplica(world, node, keyLocation);
+      state.apply({ type: 'copy', node, key: keyLocation.key, held });
     }
   }
   return state;

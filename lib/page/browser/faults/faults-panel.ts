@@ -73,7 +73,7 @@ const faultDescriptions: Readonly<Record<EnteredFault, string>> = {
  * @param nodes Returns the current state of the nodes.
  */
 export function createFaultsPanel(
-  place: HTMLElement,
+  container: HTMLElement,
   { call }: ViewSource,
   nodes: () => readonly NodeView[],
 ): void {
@@ -158,14 +158,14 @@ export function createFaultsPanel(
     event.preventDefault();
     void set(wanted());
   });
-  place.append(
+  container.append(
     form,
     html('h2', { id: 'met-title' }, 'Recent requests with an injected fault'),
     list,
   );
   const follow = async (): Promise<void> => {
     // Errors are ignored, because the page header already reports an unreachable cluster.
-    if (!place.hidden && !document.hidden) await look().catch(() => {});
+    if (!container.hidden && !document.hidden) await look().catch(() => {});
     setTimeout(follow, LOOK_MS);
   };
   void follow();

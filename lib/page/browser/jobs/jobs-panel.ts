@@ -45,7 +45,7 @@ const NO_QUEUES =
 
 const states = Object.keys(changesOf) as JobState[];
 
-export function createJobsPanel(place: HTMLElement, { call }: ViewSource): void {
+export function createJobsPanel(container: HTMLElement, { call }: ViewSource): void {
   /**
    * The user's current selection. Every change creates a new object, so identity detects outdated
    * responses. `queue` is `''` until a queue is found.
@@ -90,7 +90,7 @@ export function createJobsPanel(place: HTMLElement, { call }: ViewSource): void 
     html('div', { id: 'job-states' }, ...counts.map(({ button }) => button)),
     ...[facts, all.element, list.element, note, more, outcome],
   );
-  place.append(status, body);
+  container.append(status, body);
 
   const show = (view: QueueView): void => {
     const { stats, cutStates, jobs, wallMs } = view;
@@ -126,7 +126,7 @@ export function createJobsPanel(place: HTMLElement, { call }: ViewSource): void 
 
   const look = async (): Promise<void> => {
     clearTimeout(timer);
-    if (isReading || place.hidden || document.hidden) return;
+    if (isReading || container.hidden || document.hidden) return;
     isReading = true;
     const beganMs = performance.now();
     let asked = wanted;

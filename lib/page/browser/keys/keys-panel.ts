@@ -41,7 +41,11 @@ const SINGLE_REPLICA_NOTE =
  *
  * @param view The latest cluster view, or `null` if none has arrived yet.
  */
-export function createKeysPanel(place: HTMLElement, given: ViewSource, view: ClusterView | null) {
+export function createKeysPanel(
+  container: HTMLElement,
+  given: ViewSource,
+  view: ClusterView | null,
+) {
   let isOneCopy = view !== null && lacksReadQuorum(view);
   const call: ViewSource['call'] = (name, argument, code) => {
     const isRead = name === 'listStores' || name === 'listItems' || name === 'readItem';
@@ -62,7 +66,7 @@ export function createKeysPanel(place: HTMLElement, given: ViewSource, view: Clu
   const more = html('button', { type: 'button', id: 'more-items' }, 'Show more');
   const list = createItemList(source);
   more.hidden = true;
-  place.append(
+  container.append(
     html('div', { class: 'store' }, choice, reload, add),
     ...[note, filters, adding, status, list.element, more],
   );
@@ -89,7 +93,7 @@ export function createKeysPanel(place: HTMLElement, given: ViewSource, view: Clu
     const asked = askedCount;
     setText(status, `${messageOf(error)} Retrying…`);
     setTimeout(() => {
-      if (asked === askedCount && !place.hidden) void read();
+      if (asked === askedCount && !container.hidden) void read();
     }, AGAIN_MS);
   };
   const readItems = async (after: unknown): Promise<void> => {
@@ -207,7 +211,7 @@ export function createKeysPanel(place: HTMLElement, given: ViewSource, view: Clu
   // Reloads the list, because the application may have written while the panel was in the
   // background. An open editor or Undo button prevents the reload.
   const refresh = () => {
-    const isBusy = place.hidden || place.querySelector('.editor, .undo') !== null;
+    const isBusy = container.hidden || container.querySelector('.editor, .undo') !== null;
     if (!isBusy && isFirstPage) void readStores();
   };
   addEventListener('focus', refresh);

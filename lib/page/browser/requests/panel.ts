@@ -27,7 +27,7 @@ const FIRST_LOOK_MS = 100;
  * @param nodes Returns the current state of the nodes.
  */
 export function createRequestPanel(
-  place: HTMLElement,
+  container: HTMLElement,
   source: ViewSource,
   nodes: () => readonly NodeView[],
 ): void {
@@ -67,7 +67,7 @@ export function createRequestPanel(
   key.addEventListener('input', () => {
     for (const { forget } of boxes) forget();
   });
-  place.append(
+  container.append(
     html('div', { class: 'key' }, html('label', {}, 'Key', key), copies.list),
     html('div', { class: 'clients' }, ...boxes.map(({ box }) => box)),
     code,
@@ -77,7 +77,7 @@ export function createRequestPanel(
   const look = async (): Promise<void> => {
     picture.update();
     for (const { update } of boxes) update(nodes());
-    if (!place.hidden && !document.hidden) await refreshReplicas().catch(ignoreLoss);
+    if (!container.hidden && !document.hidden) await refreshReplicas().catch(ignoreLoss);
     setTimeout(look, LOOK_MS);
   };
   look();

@@ -65,7 +65,7 @@ function drawSequence(
 
   let y = NAME_HEIGHT;
   const cuts: SVGElement[] = [];
-  const places = steps.map(({ atMs }, index) => {
+  const stepYs = steps.map(({ atMs }, index) => {
     if (atMs - (steps[index - 1]?.atMs ?? 0) >= CUT_MS) {
       cuts.push(svg('rect', { class: 'cut', x: 0, y: y + 10, width, height: 5 }));
       y += CUT_HEIGHT;
@@ -87,19 +87,19 @@ function drawSequence(
     const isKnown = index > 0 && formatTime(steps[index - 1]!.atMs) === text;
     return svg(
       'text',
-      { class: 'time', x: TIMES_WIDTH - 8, y: places[index]! },
+      { class: 'time', x: TIMES_WIDTH - 8, y: stepYs[index]! },
       isKnown ? '' : text,
     );
   });
-  const bars = hints.map((hint) => drawHint(hint, places, height, xOf, colors));
+  const bars = hints.map((hint) => drawHint(hint, stepYs, height, xOf, colors));
   const envelopes = hints.map(({ holder, fromStep }) =>
     svg('path', {
       class: 'envelope',
-      transform: `translate(${xOf(holder)} ${places[fromStep]!})`,
+      transform: `translate(${xOf(holder)} ${stepYs[fromStep]!})`,
       d: 'M-8 -5.5h16v11h-16zl8 6.5l8 -6.5',
     }),
   );
-  const arrows = steps.map((step, index) => drawStep(step, xOf, places[index]!, width));
+  const arrows = steps.map((step, index) => drawStep(step, xOf, stepYs[index]!, width));
   setAttribute(picture, 'height', height);
   setAttribute(picture, 'aria-label', steps.map(describe).join('; '));
   picture.replaceChildren(...names, ...bars, ...cuts, ...times, ...arrows, ...envelopes);
@@ -156,13 +156,13 @@ function drawStep(step: SequenceStep, xOf: Position, y: number, width: number): 
 
 function drawHint(
   { holder, owner, fromStep, toStep }: KeptHint,
-  places: readonly number[],
+  stepYs: readonly number[],
   height: number,
   xOf: Position,
   colors: ReadonlyMap<string, string>,
 ): SVGElement {
-  const [x, top] = [xOf(holder), places[fromStep]!];
-  const bottom = toStep === null ? height - 8 : places[toStep]!;
+  const [x, top] = [xOf(holder), stepYs[fromStep]!];
+  const bottom = toStep === null ? height - 8 : stepYs[toStep]!;
   const owed = svg('line', { class: 'owed', x1: x, y1: bottom, x2: xOf(owner), y2: bottom });
   return svg(
     'g',

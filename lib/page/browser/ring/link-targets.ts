@@ -35,7 +35,7 @@ export function createLinkTargets(choose: ChooseNodes) {
      */
     update(
       links: readonly LinkView[],
-      places: ReadonlyMap<string, Point>,
+      positions: ReadonlyMap<string, Point>,
       radius: number,
       chosen: ReadonlySet<string>,
     ): void {
@@ -48,12 +48,12 @@ export function createLinkTargets(choose: ChooseNodes) {
       let before: SVGLineElement | null = null;
       for (const link of links) {
         const { nodes } = link;
-        const [from, to] = nodes.map((id) => places.get(id));
+        const [from, to] = nodes.map((id) => positions.get(id));
         if (from === undefined || to === undefined) continue;
         const name = nodes.join(' ');
         const line = lines.get(name) ?? createTarget(nodes);
-        const place: Node | null = before === null ? group.firstChild : before.nextSibling;
-        if (!lines.has(name)) group.insertBefore(line, place);
+        const nextSibling: Node | null = before === null ? group.firstChild : before.nextSibling;
+        if (!lines.has(name)) group.insertBefore(line, nextSibling);
         lines.set(name, line);
         before = line;
         const [x, y] = [to.x - from.x, to.y - from.y];

@@ -31,7 +31,7 @@ const LABELS_NODE_COUNT_MAX = 8;
  * The position of a link's label as a fraction of the link's length. At this value, labels do not
  * overlap for up to seven nodes.
  */
-const LABEL_PLACE = 0.45;
+const LABEL_POSITION = 0.45;
 
 /** How long a replica stays highlighted after it has moved to another node. */
 const MOVED_MS = 5000;
@@ -59,17 +59,17 @@ class Moves {
   }
 }
 
-export function createRingPicture(place: HTMLElement, choose: ChooseNodes) {
+export function createRingPicture(container: HTMLElement, choose: ChooseNodes) {
   const size = 2 * RADIUS + 8;
   const picture = svg('svg', {
     viewBox: `${-size / 2} ${-size / 2} ${size} ${size}`,
     role: 'group',
   });
-  place.append(picture);
+  container.append(picture);
   let shape = '';
   let segments: readonly (readonly Segment[])[] = [];
   let marks: ReadonlyMap<string, NodeMark> = new Map();
-  let places: ReadonlyMap<string, Point> = new Map();
+  let positions: ReadonlyMap<string, Point> = new Map();
   let nodeRadius = 0;
   const links = svg('g', { class: 'links', 'aria-hidden': 'true' });
   const linkTargets = createLinkTargets(choose);
@@ -96,7 +96,7 @@ export function createRingPicture(place: HTMLElement, choose: ChooseNodes) {
     segments = owners.map((_, partition) => createSegments(partition, owners.length, replicaCount));
     const { points, radius } = placeNodes(ids.length);
     nodeRadius = radius;
-    places = new Map(ids.map((id, index) => [id, points[index]!]));
+    positions = new Map(ids.map((id, index) => [id, points[index]!]));
     marks = new Map(
       ids.map((id, index) => [
         id,
@@ -124,7 +124,7 @@ export function createRingPicture(place: HTMLElement, choose: ChooseNodes) {
      * The SVG group of the links. Callers may append their own elements, which each update removes.
      */
     links,
-    placeOf: (id: string) => places.get(id),
+    positionOf: (id: string) => positions.get(id),
     update(view: ClusterView, chosen: ReadonlySet<string>): void {
       rebuild(view);
       const { nodes, owners } = view;
@@ -148,15 +148,15 @@ export function createRingPicture(place: HTMLElement, choose: ChooseNodes) {
       owned = ownerOf;
       const fullLoad = fullLoadOf(nodes);
       for (const node of nodes) marks.get(node.id)?.update(node, fullLoad, chosen.has(node.id));
-      const lines = [drawHints, drawTransfers].flatMap((draw) => draw(nodes, places));
-      const drawn = [...drawLinks(view.links, places, chosen), ...lines];
+      const lines = [drawHints, drawTransfers].flatMap((draw) => draw(nodes, positions));
+      const drawn = [...drawLinks(view.links, positions, chosen), ...lines];
       const isText = (element: SVGElement) => element.tagName === 'text';
       // Labels are appended last so that they are painted over the lines.
       links.replaceChildren(
         ...drawn.filter((element) => !isText(element)),
         ...drawn.filter(isText),
       );
-      linkTargets.update(view.links, places, nodeRadius, chosen);
+      linkTargets.update(view.links, positions, nodeRadius, chosen);
       setAttribute(picture, 'aria-label', describe(nodes));
     },
   };
@@ -231,19 +231,19 @@ function placeNodes(count: number): { points: Point[]; radius: number } {
  */
 function drawLinks(
   links: readonly LinkView[],
-  places: ReadonlyMap<string, Point>,
+  positions: ReadonlyMap<string, Point>,
   chosen: ReadonlySet<string>,
 ): SVGElement[] {
   return links.flatMap((link): SVGElement[] => {
     const { nodes, isCut, isSlow, loss } = link;
-    const [from, to] = nodes.map((id) => places.get(id));
+    const [from, to] = nodes.map((id) => positions.get(id));
     if (from === undefined || to === undefined) return [];
     const isPoor = !isCut && (isSlow || loss > 0);
     const line = drawLine(`link${isCut ? ' broken' : isPoor ? ' poor' : ''}`, from, to);
     // Not in the middle, where many links cross.
-    const x = from.x + (to.x - from.x) * LABEL_PLACE;
-    const y = from.y + (to.y - from.y) * LABEL_PLACE;
-    if (places.size > LABELS_NODE_COUNT_MAX) return [line];
+    const x = from.x + (to.x - from.x) * LABEL_POSITION;
+    const y = from.y + (to.y - from.y) * LABEL_POSITION;
+    if (positions.size > LABELS_NODE_COUNT_MAX) return [line];
     if (isCut)
       return [line, svg('path', { class: 'cross', d: `M${x - 5} ${y - 5}l10 10m0 -10l-10 10` })];
     if (!isPoor && !nodes.some((id) => chosen.has(id))) return [line];
@@ -264,25 +264,28 @@ function describeLink({ isCut, replyMs, loss }: LinkView): string {
  * Draws a line from each node with hints to their targets that are down or paused. Running targets
  * need no line: they receive their hints immediately, or the broken link is already marked.
  */
-function drawHints(nodes: readonly NodeView[], places: ReadonlyMap<string, Point>): SVGElement[] {
+function drawHints(
+  nodes: readonly NodeView[],
+  positions: ReadonlyMap<string, Point>,
+): SVGElement[] {
   const silent = nodes.filter(({ state }) => state !== 'running').map(({ id }) => id);
   return nodes.flatMap(({ id, hintsFor }) =>
     silent
       .filter((other) => hintsFor.includes(other))
-      .map((other) => drawLine('owed', places.get(id)!, places.get(other)!)),
+      .map((other) => drawLine('owed', positions.get(id)!, positions.get(other)!)),
   );
 }
 
 /** Draws a line for the partition transfers from each source node to each new replica node. */
 function drawTransfers(
   nodes: readonly NodeView[],
-  places: ReadonlyMap<string, Point>,
+  positions: ReadonlyMap<string, Point>,
 ): SVGElement[] {
   return nodes.flatMap(({ id, transfers }) => {
     const sources = new Set(transfers.flatMap(({ from }) => from ?? []));
     return [...sources].flatMap((source) => {
-      const from = places.get(source);
-      return from === undefined ? [] : [drawLine('transfer', from, places.get(id)!)];
+      const from = positions.get(source);
+      return from === undefined ? [] : [drawLine('transfer', from, positions.get(id)!)];
     });
   });
 }

@@ -7,7 +7,7 @@ import { describeAddress, describeKey } from '../../../sim/internal.ts';
 import { isCutOff } from '../../link-watch.ts';
 import type { ClusterView, LinkView, NodeView } from '../../view.ts';
 import type { Entry, FaultSpan, Recording, WriteView } from './recording.ts';
-import { CORRUPT_REPLICA, type KeyPlace, RunState } from './run-state.ts';
+import { CORRUPT_REPLICA, type KeyLocation, RunState } from './run-state.ts';
 
 /** The contents of a key's replica on one node, as display text. */
 export interface ReplicaSummary {
@@ -105,27 +105,30 @@ export class StoryReader {
     const { keys, report } = this.recording;
     const isFailed = ({ key }: KeyView) => report.violation?.message.startsWith(`${key}:`) === true;
     return keys
-      .filter((place) => this.isDiffering(place))
-      .map((place) => ({ key: describeKey(place.key), copies: this.replicasOf(place) }))
+      .filter((keyLocation) => this.isDiffering(keyLocation))
+      .map((keyLocation) => ({
+        key: describeKey(keyLocation.key),
+        copies: this.replicasOf(keyLocation),
+      }))
       .sort((a, b) => Number(isFailed(b)) - Number(isFailed(a)));
   }
 
-  private isDiffering(place: KeyPlace): boolean {
-    const replicas = this.state.replicas.get(place.key);
+  private isDiffering(keyLocation: KeyLocation): boolean {
+    const replicas = this.state.replicas.get(keyLocation.key);
     if (replicas === undefined) return false;
-    const running = this.ownersOf(place).filter((node) => this.isUp(node));
+    const running = this.ownersOf(keyLocation).filter((node) => this.isUp(node));
     return new Set(running.map((node) => replicas.get(node))).size > 1;
   }
 
-  private replicasOf(place: KeyPlace): ReplicaSummary[] {
-    return this.ownersOf(place).map((node) => {
-      const held = this.state.replicas.get(place.key)?.get(node);
-      const text = this.isUp(node) ? this.describeReplica(place.key, held) : 'down';
+  private replicasOf(keyLocation: KeyLocation): ReplicaSummary[] {
+    return this.ownersOf(keyLocation).map((node) => {
+      const held = this.state.replicas.get(keyLocation.key)?.get(node);
+      const text = this.isUp(node) ? this.describeReplica(keyLocation.key, held) : 'down';
       return { node: describeAddress(node as Parameters<typeof describeAddress>[0]), text };
     });
   }
 
-  private ownersOf({ partition, n }: KeyPlace): readonly number[] {
+  private ownersOf({ partition, n }: KeyLocation): readonly number[] {
     return this.state.owners[partition]?.slice(0, n) ?? [];
   }
 

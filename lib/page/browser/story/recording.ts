@@ -33,7 +33,7 @@ import { readLinkFaults } from './link-faults.ts';
 import {
   type Change,
   conditionOf,
-  type KeyPlace,
+  type KeyLocation,
   type NodeState,
   RunState,
   readNode,
@@ -87,7 +87,7 @@ export interface Recording {
   readonly entries: readonly Entry[];
   readonly faults: readonly FaultSpan[];
   readonly writes: readonly WriteView[];
-  readonly keys: readonly KeyPlace[];
+  readonly keys: readonly KeyLocation[];
 }
 
 /** Runs a plan to completion and records it. Recording adds little time to the run. */
@@ -127,7 +127,7 @@ class Recorder {
   private readonly faults: FaultSpan[] = [];
   /** Maps the description of each active fault to the moment at which it started. */
   private inForce = new Map<string, number>();
-  private readonly places = new Map<RecordKey, KeyPlace>();
+  private readonly keyLocations = new Map<RecordKey, KeyLocation>();
   private readonly conditions = new Map<ActorAddress, number>();
   /** For each node, the keys that it has committed during the current instant. */
   private readonly touched = new Map<ActorAddress, Set<RecordKey>>();
@@ -177,7 +177,8 @@ class Recorder {
       if (space !== 'records') continue;
       keys.add(key);
       const n = record === null ? 1 : replicationFactorOf(record);
-      if (n > (this.places.get(key)?.n ?? 0)) this.places.set(key, { key, partition, n });
+      if (n > (this.keyLocations.get(key)?.n ?? 0))
+        this.keyLocations.set(key, { key, partition, n });
     }
   }
 
@@ -199,7 +200,7 @@ class Recorder {
       this.faults.push({ text, from, to: moments.length });
     }
     const faults = this.faults.toSorted((a, b) => a.from - b.from);
-    const keys = [...this.places.values()];
+    const keys = [...this.keyLocations.values()];
     return { report, moments, changes, entries, faults, writes: this.writes.map(viewWrite), keys };
   }
 
@@ -238,13 +239,13 @@ class Recorder {
 
   private lookAt(world: World, node: ActorAddress): void {
     const condition = conditionOf(world, node);
-    const touched = this.isAllTouched ? this.places.keys() : this.touched.get(node);
+    const touched = this.isAllTouched ? this.keyLocations.keys() : this.touched.get(node);
     if (touched === undefined && condition === this.conditions.get(node)) return;
     this.conditions.set(node, condition);
     const state = readNode(world, node);
     if (!isSameNode(state, this.state.nodes.get(node))) this.change({ type: 'node', node, state });
     for (const key of touched ?? []) {
-      const held = readReplica(world, node, this.places.get(key)!);
+      const held = readReplica(world, node, this.keyLocations.get(key)!);
       const before = this.state.replicas.get(key)?.get(node) ?? null;
       if (held !== before) this.change({ type: 'copy', node, key, held });
     }

@@ -29,7 +29,7 @@ export interface NodeState {
 }
 
 /** A key and its partition on the ring. */
-export interface KeyPlace {
+export interface KeyLocation {
   readonly key: RecordKey;
   readonly partition: PartitionId;
   /** The key's replication factor. */
@@ -133,7 +133,7 @@ export function conditionOf(world: World, node: ActorAddress): number {
 export function readReplica(
   world: World,
   node: ActorAddress,
-  { partition, key }: KeyPlace,
+  { partition, key }: KeyLocation,
 ): string | null {
   const record = world.isUp(node) ? world.store(node).get(partition, key) : null;
   if (record === null) return null;

@@ -45,7 +45,7 @@ export function showStory(
   });
   const showRing = (cluster: ClusterView): void => {
     ring.update(cluster, chosen);
-    ring.links.append(...drawMessages(reader.entries, ring.placeOf));
+    ring.links.append(...drawMessages(reader.entries, ring.positionOf));
   };
   setText(byId('summary'), summaryOf(recording));
   setText(byId('command'), reproduceCommand(report.plan));
@@ -173,7 +173,7 @@ const OFFSET = 5;
  */
 function drawMessages(
   entries: readonly Entry[],
-  placeOf: (id: string) => Point | undefined,
+  positionOf: (id: string) => Point | undefined,
 ): SVGGElement[] {
   const links = new Map(
     entries.flatMap(({ kind, link }) =>
@@ -181,7 +181,7 @@ function drawMessages(
     ),
   );
   return [...links.values()].flatMap(({ kind, link }) => {
-    const [from, to] = link.map((node) => placeOf(describeAddress(node)));
+    const [from, to] = link.map((node) => positionOf(describeAddress(node)));
     return from === undefined || to === undefined ? [] : [drawArrow(from, to, kind === 'lost')];
   });
 }

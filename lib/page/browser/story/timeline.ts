@@ -15,7 +15,7 @@ const ROW_COUNT = 4;
 const [MARKS_WIDTH, MARKS_HEIGHT] = [1000, 4 * ROW_COUNT];
 
 export function createTimeline(
-  place: HTMLElement,
+  container: HTMLElement,
   { moments, faults, report }: Recording,
   show: (index: number) => void,
 ) {
@@ -101,7 +101,7 @@ export function createTimeline(
   marks.append(...drawFaults(faults, moments.length));
   const rail = html('div', { class: 'rail' }, slider, time, marks);
   if (report.violation !== null) rail.classList.add('failed');
-  place.replaceChildren(buttons, rail);
+  container.replaceChildren(buttons, rail);
   return { goTo, stop };
 }
 
