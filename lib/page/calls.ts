@@ -5,7 +5,11 @@
 import type { Clocks } from '../core/base/time.ts';
 import { RingletError } from '../core/errors.ts';
 import { type Action, type ActionTarget, isAction, runAction } from './actions.ts';
-import { createFaultCalls, type FaultCalls, type FaultyServer } from './faults/fault-calls.ts';
+import {
+  createFaultCalls,
+  type FaultCalls,
+  type FaultInjectingServer,
+} from './faults/fault-calls.ts';
 import {
   createItemCalls,
   type ItemCalls,
@@ -43,7 +47,7 @@ interface CallOptions {
   /** The job queue calls. Missing in the browser's simulator, because queues need Node.js. */
   readonly jobs?: JobCalls;
   /** The cluster's DynamoDB and Redis server, or `null` if it has none. */
-  readonly server?: FaultyServer | null;
+  readonly server?: FaultInjectingServer | null;
 }
 
 const rejectJobs = () => Promise.reject(mistake('A simulated cluster does not support job queues'));

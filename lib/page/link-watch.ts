@@ -68,7 +68,7 @@ export class LinkWatch {
       ),
     );
     this.earlier = [...this.earlier, counters].slice(-LOSS_CALL_COUNT);
-    const quickMs = quarterOf(links.map(({ nodes }) => msOf(...nodes, 'replyMs')));
+    const quickMs = lowerQuartile(links.map(({ nodes }) => msOf(...nodes, 'replyMs')));
     const slowMs = Math.max(SLOW_MS, SLOW_FACTOR * quickMs);
     // Both the latest and the mean response time must be high. The latest alone would flag a single
     // outlier, and the mean decays slowly after a link heals.
@@ -97,7 +97,7 @@ export function isCutOff(
  * Returns the lower quartile. The median would not do, because one slow node out of three affects
  * two of the three links.
  */
-function quarterOf(numbers: readonly number[]): number {
+function lowerQuartile(numbers: readonly number[]): number {
   return numbers.toSorted((one, other) => one - other)[numbers.length >> 2] ?? 0;
 }
 

@@ -27,7 +27,7 @@ import type { MapSource } from '../serve/redis/keyspace.ts';
 import { ActivityLog } from './activity-log.ts';
 import { type CallName, type Calls, type CallTarget, createCalls } from './calls.ts';
 import { ClusterWatch, type WatchedCluster } from './cluster-watch.ts';
-import type { FaultyServer } from './faults/fault-calls.ts';
+import type { FaultInjectingServer } from './faults/fault-calls.ts';
 import { pageFiles } from './files.ts';
 import { openServedStores } from './items/served-stores.ts';
 import { createJobCalls } from './jobs/job-calls.ts';
@@ -39,7 +39,7 @@ import { HttpError, LocalHttpServer, requireMethod } from './local-http-server.t
  * longer to read.
  */
 const [VIEW_MS_MIN, VIEW_MS_MAX] = [400, 1000];
-const READING_SHARE_MAX = 1 / 40;
+const READING_FRACTION_MAX = 1 / 40;
 /** The maximum number of connected browsers. Each costs a connection and some CPU time. */
 const PAGE_COUNT_MAX = 32;
 /** The maximum size of a request body, which must fit the largest value of a key as JSON. */
@@ -54,7 +54,7 @@ interface PageServerOptions {
   /** The TCP port. The default of 0 selects a free port. */
   readonly port?: number;
   /** The cluster's DynamoDB and Redis server, if it has one. */
-  readonly server?: FaultyServer | null;
+  readonly server?: FaultInjectingServer | null;
 }
 
 export class PageServer {
@@ -86,7 +86,11 @@ export class PageServer {
     return opened.promise;
   }
 
-  private constructor(cluster: PageCluster, local: LocalHttpServer, server: FaultyServer | null) {
+  private constructor(
+    cluster: PageCluster,
+    local: LocalHttpServer,
+    server: FaultInjectingServer | null,
+  ) {
     this.cluster = cluster;
     this.load = new LoadGenerator(cluster);
     const { load } = this;
@@ -176,7 +180,7 @@ export class PageServer {
           if (page.writableNeedDrain) this.activityLog.markUnread();
           else page.write(event);
         }
-        const pauseMs = Math.max(VIEW_MS_MIN, readingMs / READING_SHARE_MAX);
+        const pauseMs = Math.max(VIEW_MS_MIN, readingMs / READING_FRACTION_MAX);
         await hostTime.sleep(Math.min(pauseMs, VIEW_MS_MAX), true);
       }
     } catch {

@@ -15,7 +15,7 @@ const steps: Readonly<Record<string, number>> = {
  *
  * @param members Returns the focusable members in order.
  */
-export function leadByArrows(
+export function enableArrowKeys(
   container: Element,
   members: () => readonly (HTMLElement | SVGElement)[],
 ): void {

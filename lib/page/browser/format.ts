@@ -6,7 +6,7 @@ const short = new Intl.NumberFormat('en', { notation: 'compact' });
 
 const shares = new Intl.NumberFormat('en', { style: 'percent' });
 
-export function formatShare(share: number): string {
+export function formatPercent(share: number): string {
   return shares.format(share);
 }
 

@@ -3,10 +3,10 @@
  * list is a single Tab stop, and the arrow keys move between nodes.
  */
 import type { ClusterView, NodeView } from '../view.ts';
-import { leadByArrows } from './arrow-keys.ts';
+import { enableArrowKeys } from './arrow-keys.ts';
 import { html, setAttribute, setText } from './dom.ts';
 import { formatCount, plural } from './format.ts';
-import type { ChooseNodes } from './ring/node-mark.ts';
+import type { SelectNodes } from './ring/node-mark.ts';
 import { colorOf, fullLoadOf, ownersOfHints, stateOf } from './ring/node-mark.ts';
 
 /** With more nodes than this, the tiles are compact and show less text. */
@@ -15,12 +15,12 @@ const LARGE_TILES_NODE_COUNT_MAX = 12;
 /** The mailbox length from which a tile reports queued messages. Short queues are normal. */
 const WAITING_COUNT_MIN = 100;
 
-export function createNodeTiles(container: HTMLElement, choose: ChooseNodes) {
+export function createNodeTiles(container: HTMLElement, choose: SelectNodes) {
   const list = html('div', { class: 'tiles' });
   container.append(list);
   let shape = '';
   let tiles: readonly ReturnType<typeof createTile>[] = [];
-  leadByArrows(list, () => tiles.map(({ button }) => button));
+  enableArrowKeys(list, () => tiles.map(({ button }) => button));
   return {
     update({ nodes }: ClusterView, chosen: ReadonlySet<string>): void {
       const next = nodes.map(({ id }) => id).join();
@@ -38,7 +38,7 @@ export function createNodeTiles(container: HTMLElement, choose: ChooseNodes) {
   };
 }
 
-function createTile(id: string, index: number, choose: ChooseNodes) {
+function createTile(id: string, index: number, choose: SelectNodes) {
   const symbol = html('span');
   const word = html('span', { class: 'word' });
   const load = html('span');

@@ -16,7 +16,7 @@ import { createNodeTiles } from './node-tiles.ts';
 import { createPanels } from './panels.ts';
 import { createRequestPanel } from './requests/panel.ts';
 import { createLegend } from './ring/legend.ts';
-import { type ChooseNodes, stateOf } from './ring/node-mark.ts';
+import { type SelectNodes, stateOf } from './ring/node-mark.ts';
 import { createRingPicture } from './ring/ring-picture.ts';
 
 export function showCluster(source: ViewSource): void {
@@ -24,8 +24,8 @@ export function showCluster(source: ViewSource): void {
   let view: ClusterView | null = null;
   let keys: ReturnType<typeof createKeysPanel> | null = null;
 
-  const choose: ChooseNodes = (ids, isWithKey) => {
-    const isMore = isWithKey || actionBar.isChoosingSeveral;
+  const choose: SelectNodes = (ids, hasModifierKey) => {
+    const isMore = hasModifierKey || actionBar.isChoosingSeveral;
     const others = [...chosen].filter((other) => !ids.includes(other));
     const areChosen = ids.every((id) => chosen.has(id)) && (isMore || others.length === 0);
     chosen = new Set([...(isMore ? others : []), ...(areChosen ? [] : ids)]);

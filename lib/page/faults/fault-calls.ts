@@ -12,14 +12,14 @@ import type { FaultOptions, FaultsMet, MetFault } from '../../serve/fault-option
 import { quoted } from '../code-text.ts';
 
 /** The subset of the DynamoDB and Redis server that the Faults panel uses. */
-export interface FaultyServer {
+export interface FaultInjectingServer {
   readonly faults: FaultOptions;
   setFaults(faults: FaultOptions): Promise<void>;
   faultsMet(): FaultsMet;
 }
 
 /** The active faults, and the requests that they affected since the browser's last poll. */
-export interface FaultsNews extends Pick<FaultsMet, 'requestCount' | 'counts'> {
+export interface FaultsUpdate extends Pick<FaultsMet, 'requestCount' | 'counts'> {
   /** The faults that are currently active. */
   readonly present: FaultOptions;
   /** The affected requests that the browser has not received yet, oldest first. */
@@ -39,7 +39,7 @@ export interface FaultCalls {
    *
    * @param known The cursor from the previous response, or 0.
    */
-  faultsMet(known: number): Promise<FaultsNews>;
+  faultsMet(known: number): Promise<FaultsUpdate>;
   /** Replaces all active faults with the given ones. */
   setFaults(faults: FaultOptions): Promise<void>;
 }
@@ -59,7 +59,7 @@ function codeOfValue(value: number | boolean | readonly string[]): string {
  *
  * @param server The cluster's DynamoDB and Redis server, or `null` if it has none.
  */
-export function createFaultCalls(server: FaultyServer | null, time: Clocks): FaultCalls {
+export function createFaultCalls(server: FaultInjectingServer | null, time: Clocks): FaultCalls {
   /**
    * The sequence number of the next affected request. It starts from the current time, so that a
    * browser that stays open across a server restart has a lower cursor and receives all new
@@ -67,7 +67,7 @@ export function createFaultCalls(server: FaultyServer | null, time: Clocks): Fau
    */
   let next = time.wallMs * 1000;
   let newest: MetFault | undefined;
-  const find = (): FaultyServer => {
+  const find = (): FaultInjectingServer => {
     if (server !== null) return server;
     throw new RingletError(
       'RINGLET_OPTION_INVALID',

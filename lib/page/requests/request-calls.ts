@@ -20,7 +20,7 @@ export type ClientRequest = { readonly key: string; readonly coordinator?: strin
   | { readonly type: 'write'; readonly value: string; readonly context?: string }
 );
 
-export interface ClientAnswer {
+export interface ClientResponse {
   /** The request's ID, to pass to `follow`. */
   readonly id: number;
   /** The error message, or `null` if the request succeeded. */
@@ -55,7 +55,7 @@ export interface RequestCalls {
   /** Returns a key's replicas in preference list order, without triggering read repair. */
   copies(key: string): Promise<KeyReplica[]>;
   /** Reads or writes a key, and starts tracing that request. */
-  request(asked: ClientRequest): Promise<ClientAnswer>;
+  request(asked: ClientRequest): Promise<ClientResponse>;
   /** Returns a request's trace so far, or `null` if a newer request has replaced it. */
   follow(id: number): Promise<FollowedRequest | null>;
   /** Stops tracing the latest request, once no browser is waiting for it. */
@@ -107,7 +107,7 @@ export function createRequestCalls(cluster: RequestTarget): RequestCalls {
   let last: Recording | null = null;
 
   const bucket = cluster.bucket(REQUESTS_BUCKET, { codec: string });
-  const answer = async (id: number, asked: ClientRequest): Promise<ClientAnswer> => {
+  const answer = async (id: number, asked: ClientRequest): Promise<ClientResponse> => {
     try {
       const { coordinator } = asked;
       if (asked.type === 'read') {
@@ -144,7 +144,7 @@ export function createRequestCalls(cluster: RequestTarget): RequestCalls {
       }
       const previous = last;
       previous?.end.abort();
-      const answered = Promise.withResolvers<ClientAnswer>();
+      const answered = Promise.withResolvers<ClientResponse>();
       const work = async () => answered.resolve(await answer(own.id, asked));
       const onProgress = (spans: readonly TraceSpan[]) => {
         own.spans = spans;

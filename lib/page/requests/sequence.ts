@@ -12,7 +12,7 @@ export interface SequenceStep {
   /** The time since the start of the request. */
   readonly atMs: number;
   readonly text: string;
-  readonly isAnswer: boolean;
+  readonly isResponse: boolean;
   readonly hasFailed: boolean;
 }
 
@@ -20,7 +20,7 @@ export interface SequenceStep {
  * A hint that the node `holder` stores for the replica node `owner`. `fromStep` and `toStep` are
  * indexes into the diagram's steps.
  */
-export interface KeptHint {
+export interface StoredHint {
   readonly holder: string;
   readonly owner: string;
   readonly fromStep: number;
@@ -32,7 +32,7 @@ export interface Sequence {
   /** The lifelines: first the client, then the nodes in order of appearance. */
   readonly lines: readonly (string | null)[];
   readonly steps: readonly SequenceStep[];
-  readonly hints: readonly KeptHint[];
+  readonly hints: readonly StoredHint[];
 }
 
 interface Draft extends SequenceStep {
@@ -43,11 +43,11 @@ export function createSequence(spans: readonly TraceSpan[]): Sequence {
   const firstMs = spans[0]?.startMs ?? 0;
   const all = spans.flatMap((span) => stepsOf(span, firstMs)).sort((a, b) => a.atMs - b.atMs);
   const drafts = joinRepeated(all);
-  const stepOf = (span: TraceSpan | undefined, isAnswer: boolean) =>
-    drafts.findIndex((draft) => draft.span === span && draft.isAnswer === isAnswer);
+  const stepOf = (span: TraceSpan | undefined, isResponse: boolean) =>
+    drafts.findIndex((draft) => draft.span === span && draft.isResponse === isResponse);
   const hints = spans
     .filter(({ type, status }) => type === 'hint' && status === 'stored')
-    .map((hint): KeptHint => {
+    .map((hint): StoredHint => {
       const isHandoff = ({ type, parent, status }: TraceSpan) =>
         type === 'handoff' && parent === hint.id && status === 'stored';
       const toStep = stepOf(spans.find(isHandoff), true);
@@ -70,7 +70,7 @@ export function createSequence(spans: readonly TraceSpan[]): Sequence {
  * response may retry for minutes.
  */
 function joinRepeated(drafts: readonly Draft[]): Draft[] {
-  const isLost = ({ hasFailed, isAnswer }: Draft) => hasFailed && !isAnswer;
+  const isLost = ({ hasFailed, isResponse }: Draft) => hasFailed && !isResponse;
   const describe = ({ from, to, text }: Draft) => JSON.stringify([from, to, text]);
   const lost = Map.groupBy(drafts.filter(isLost), describe);
   return drafts.flatMap((draft) => {
@@ -90,7 +90,7 @@ function stepsOf(span: TraceSpan, firstMs: number): Draft[] {
     to,
     atMs: startMs - firstMs,
     text,
-    isAnswer: false,
+    isResponse: false,
     hasFailed: false,
   };
   if (endMs === null) {
@@ -102,7 +102,7 @@ function stepsOf(span: TraceSpan, firstMs: number): Draft[] {
   // A failed client request may have timed out without any response, so its last step starts at the
   // client.
   const answered = { ...asked, from: hasFailed && from === null ? from : to, to: from };
-  return [asked, { ...answered, atMs: endMs - firstMs, text: status, isAnswer: true, hasFailed }];
+  return [asked, { ...answered, atMs: endMs - firstMs, text: status, isResponse: true, hasFailed }];
 }
 
 const words = {

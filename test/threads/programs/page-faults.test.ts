@@ -4,7 +4,7 @@ import { DynamoDBDocumentClient, GetCommand, PutCommand } from '@aws-sdk/lib-dyn
 import test from 'ava';
 import { serveCluster } from '../../../lib/cli/serve.ts';
 import { openPage } from '../../../lib/page/entry.ts';
-import type { FaultsNews } from '../../../lib/page/faults/fault-calls.ts';
+import type { FaultsUpdate } from '../../../lib/page/faults/fault-calls.ts';
 import { serve } from '../../../lib/serve/serve.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
 import { needing } from '../../helpers/runner/wanting.ts';
@@ -148,7 +148,7 @@ test('the page of `ringlet serve` knows the faults of its server', async (t) => 
     headers: { 'content-type': 'application/json' },
     body: '{"argument":0}',
   });
-  const { result } = (await response.json()) as { result: FaultsNews };
+  const { result } = (await response.json()) as { result: FaultsUpdate };
   t.deepEqual(result.present, { lostAnswers: 0.5 });
   end.abort();
   await ended;

@@ -4,13 +4,13 @@ import test from 'ava';
 import {
   codeOfFaults,
   createFaultCalls,
-  type FaultyServer,
+  type FaultInjectingServer,
 } from '../../../lib/page/faults/fault-calls.ts';
 import { FaultLog } from '../../../lib/serve/fault-log.ts';
 import type { FaultOptions } from '../../../lib/serve/fault-options.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 
-class Server implements FaultyServer {
+class Server implements FaultInjectingServer {
   notes = new FaultLog();
   faults: FaultOptions = {};
 
@@ -79,7 +79,7 @@ test('the code of faults sets the same', async (t) => {
   const AsyncFunction = (async () => {}).constructor as new (
     parameter: string,
     body: string,
-  ) => (server: FaultyServer) => Promise<void>;
+  ) => (server: FaultInjectingServer) => Promise<void>;
   for (const faults of [{}, { staleReads: 0.5, retriesSucceed: true, killed: ["a'b", 'c'] }]) {
     const server = new Server();
     server.setFaults = async (given = {}) => {

@@ -51,8 +51,8 @@ test.serial('a request is followed until the node that was down has its write', 
   t.true(over.isOver);
   const after = createSequence(over.spans);
   const [handoff, stored] = after.steps.slice(-2);
-  t.like(handoff, { to: owner, text: 'handoff', isAnswer: false });
-  t.like(stored, { from: owner, text: 'stored', isAnswer: true });
+  t.like(handoff, { to: owner, text: 'handoff', isResponse: false });
+  t.like(stored, { from: owner, text: 'stored', isResponse: true });
   t.is(after.hints[0]!.toStep, after.steps.length - 1);
 
   await ask({ type: 'read', key });
@@ -82,7 +82,7 @@ test.serial(
     await cluster.run(100);
     const { steps } = createSequence((await calls.follow(id))!.spans);
     const failed = steps.filter(({ hasFailed }) => hasFailed);
-    t.like(failed, [{ to: owner, text: 'replicate: partition', isAnswer: false }]);
+    t.like(failed, [{ to: owner, text: 'replicate: partition', isResponse: false }]);
 
     const [first, second, third] = await calls.copies(key);
     t.like(first, { state: 'stored', values: ['tea'], isBehind: false });

@@ -6,12 +6,12 @@
  */
 import { messageOf } from '../../../core/errors.ts';
 import type { FaultName, FaultOptions, MetFault } from '../../../serve/fault-options.ts';
-import { codeOfFaults, type FaultsNews } from '../../faults/fault-calls.ts';
+import { codeOfFaults, type FaultsUpdate } from '../../faults/fault-calls.ts';
 import type { NodeView, ViewSource } from '../../view.ts';
 import { createButton, html, setText } from '../dom.ts';
 import { formatCount } from '../format.ts';
 
-const LOOK_MS = 400;
+const POLL_MS = 400;
 
 /** The display name of each fault, used in the table and in the list of affected requests. */
 const faultTitles: Readonly<Record<FaultName, string>> = {
@@ -82,7 +82,7 @@ export function createFaultsPanel(
   const code = html('code');
   const problem = html('p', { role: 'alert' });
   const requestCount = html('th', { scope: 'col' });
-  const { list, update: updateList } = createMetList('met-title');
+  const { list, update: updateList } = createInjectedFaultList('met-title');
   let present: FaultOptions = {};
   let known = 0;
 
@@ -95,7 +95,7 @@ export function createFaultsPanel(
     return { ...entered, ...others, ...(dead?.length ? { killed: dead } : {}) };
   };
   const preview = () => setText(code, codeOfFaults(wanted()));
-  const look = async (): Promise<void> => {
+  const poll = async (): Promise<void> => {
     const news = await call('faultsMet', known);
     ({ present, known } = news);
     for (const { update } of fields) update(news);
@@ -165,8 +165,8 @@ export function createFaultsPanel(
   );
   const follow = async (): Promise<void> => {
     // Errors are ignored, because the page header already reports an unreachable cluster.
-    if (!container.hidden && !document.hidden) await look().catch(() => {});
-    setTimeout(follow, LOOK_MS);
+    if (!container.hidden && !document.hidden) await poll().catch(() => {});
+    setTimeout(follow, POLL_MS);
   };
   void follow();
 }
@@ -187,12 +187,12 @@ const times = new Intl.DateTimeFormat('en-GB', {
  * Creates the list of recent requests with an injected fault, newest first. An update renders only
  * the new entries, because there can be many per second.
  */
-function createMetList(titleId: string) {
+function createInjectedFaultList(titleId: string) {
   // The list is focusable so that the arrow keys can scroll it.
   const list = html('ol', { class: 'met', 'aria-labelledby': titleId, tabindex: 0 });
   return {
     list,
-    update({ met, listedCount }: FaultsNews): void {
+    update({ met, listedCount }: FaultsUpdate): void {
       list.prepend(...met.map(createItem).reverse());
       while (list.childElementCount > listedCount) list.lastElementChild!.remove();
     },
@@ -245,7 +245,7 @@ function createFieldRow(name: EnteredFault) {
       const value = input.valueAsNumber || 0;
       return value === 0 ? {} : { [name]: rounded(value / perUnit) };
     },
-    update({ present, counts }: FaultsNews): void {
+    update({ present, counts }: FaultsUpdate): void {
       setText(count, countText(counts[name]));
       const text = String(rounded((present[name] ?? 0) * perUnit));
       if (input.value !== filled || text === filled) return;
@@ -279,7 +279,7 @@ function keptFaults({ burstSeconds, killed, cutOff, retriesSucceed }: FaultOptio
 }
 
 /** Creates read-only rows for the preserved faults that are active or have affected a request. */
-function createKeptRows({ present, counts }: FaultsNews): HTMLElement[] {
+function createKeptRows({ present, counts }: FaultsUpdate): HTMLElement[] {
   const { burstSeconds, killed = [], cutOff = [], retriesSucceed } = keptFaults(present);
   const saved = burstSeconds === undefined ? '' : `${burstSeconds} s of burst capacity`;
   const texts = { burstSeconds: saved, killed: killed.join(', '), cutOff: cutOff.join(', ') };

@@ -31,8 +31,8 @@ import { formatCount, plural } from '../format.ts';
  * The bounds of the poll interval. The interval grows for a large queue, so that reading takes at
  * most `READING_FRACTION_MAX` of the time.
  */
-const [PAUSE_MS_MIN, PAUSE_MS_MAX] = [1000, 15_000];
-const READING_SHARE_MAX = 1 / 10;
+const [POLL_MS_MIN, POLL_MS_MAX] = [1000, 15_000];
+const READING_FRACTION_MAX = 1 / 10;
 /**
  * The poll interval for the list of queues. It is longer because listing reads a key of every map.
  */
@@ -124,7 +124,7 @@ export function createJobsPanel(container: HTMLElement, { call }: ViewSource): v
     choice.value = wanted.queue;
   };
 
-  const look = async (): Promise<void> => {
+  const poll = async (): Promise<void> => {
     clearTimeout(timer);
     if (isReading || container.hidden || document.hidden) return;
     isReading = true;
@@ -143,13 +143,13 @@ export function createJobsPanel(container: HTMLElement, { call }: ViewSource): v
       for (const part of [status, body]) part.classList.add('stale');
     }
     isReading = false;
-    const pauseMs = Math.max(PAUSE_MS_MIN, (performance.now() - beganMs) / READING_SHARE_MAX);
-    timer = setTimeout(look, asked === wanted ? Math.min(pauseMs, PAUSE_MS_MAX) : 0);
+    const pauseMs = Math.max(POLL_MS_MIN, (performance.now() - beganMs) / READING_FRACTION_MAX);
+    timer = setTimeout(poll, asked === wanted ? Math.min(pauseMs, POLL_MS_MAX) : 0);
   };
 
   const want = (wish: Partial<QueueRequest>): void => {
     wanted = { ...wanted, ...wish };
-    void look();
+    void poll();
   };
   /**
    * Switches to another queue, state or filter. The old rows are removed immediately, because their
@@ -169,7 +169,7 @@ export function createJobsPanel(container: HTMLElement, { call }: ViewSource): v
   };
   const choose = (wish: Partial<QueueRequest>): void => {
     select(wish);
-    void look();
+    void poll();
   };
 
   const change = async (request: ChangeRequest): Promise<void> => {
@@ -195,9 +195,9 @@ export function createJobsPanel(container: HTMLElement, { call }: ViewSource): v
     choose({ queue: choice.value, prefix: '' });
   });
   filter.addEventListener('input', () => choose({ prefix: filter.value }));
-  addEventListener('hashchange', look);
-  document.addEventListener('visibilitychange', look);
-  void look();
+  addEventListener('hashchange', poll);
+  document.addEventListener('visibilitychange', poll);
+  void poll();
 }
 
 function factsOf({ stats, isPaused, cutStates }: QueueView): string {

@@ -14,12 +14,12 @@ import { createItemEditor } from './item-editor.ts';
 import { createItemList } from './item-list.ts';
 
 /** The debounce delay between typing in a filter and reloading the list. */
-const TYPING_MS = 200;
+const DEBOUNCE_MS = 200;
 /** The delay before "Loading…" is shown. Most responses arrive sooner. */
-const PATIENCE_MS = 400;
+const LOADING_DELAY_MS = 400;
 
 /** The delay before a failed read is retried. */
-const AGAIN_MS = 1000;
+const RETRY_DELAY_MS = 1000;
 
 /**
  * The store that is offered if the cluster is empty: the default map of the `ringlet start` REPL.
@@ -77,36 +77,36 @@ export function createKeysPanel(
   /** The filter inputs for index values, by index name. */
   let indexInputs: ReadonlyMap<string, HTMLInputElement> = new Map();
   /** Numbers the list requests, so that a delayed response cannot replace a newer one. */
-  let askedCount = 0;
+  let requestCount = 0;
   let next: unknown = null;
   let isFirstPage = true;
 
   const waitFor = async <T>(answer: Promise<T>): Promise<T> => {
-    const timer = setTimeout(() => setText(status, 'Loading…'), PATIENCE_MS);
+    const timer = setTimeout(() => setText(status, 'Loading…'), LOADING_DELAY_MS);
     return answer.finally(() => clearTimeout(timer));
   };
   /**
    * Shows the error and retries automatically. Failures are often transient, for example while a
    * node starts or before a failed node is detected.
    */
-  const tryAgain = (error: unknown, read: () => Promise<void>): void => {
-    const asked = askedCount;
+  const scheduleRetry = (error: unknown, read: () => Promise<void>): void => {
+    const asked = requestCount;
     setText(status, `${messageOf(error)} Retrying…`);
     setTimeout(() => {
-      if (asked === askedCount && !container.hidden) void read();
-    }, AGAIN_MS);
+      if (asked === requestCount && !container.hidden) void read();
+    }, RETRY_DELAY_MS);
   };
   const readItems = async (after: unknown): Promise<void> => {
     const store = stores.find((one) => idOf(one) === choice.value);
     if (store === undefined) return;
-    const asked = ++askedCount;
+    const asked = ++requestCount;
     const filter = inputs.map(({ value }) => value);
     const [name, input] = wantedIndex() ?? [];
     const index = name === undefined ? undefined : { name, value: input!.value };
     list.element.setAttribute('aria-busy', 'true');
     try {
       const page = await waitFor(call('listItems', { store, filter, after, index }));
-      if (asked !== askedCount) return;
+      if (asked !== requestCount) return;
       if (after === null) list.clear(store);
       list.add(page.items);
       showFilters(page.keyNames, page.indexes ?? []);
@@ -115,9 +115,9 @@ export function createKeysPanel(
       isFirstPage = after === null;
       setText(status, list.isEmpty ? emptyText(filter, name, next !== null) : '');
     } catch (error) {
-      if (asked === askedCount) tryAgain(error, () => readItems(after));
+      if (asked === requestCount) scheduleRetry(error, () => readItems(after));
     }
-    if (asked === askedCount) list.element.removeAttribute('aria-busy');
+    if (asked === requestCount) list.element.removeAttribute('aria-busy');
   };
 
   const showFilters = (names: readonly string[], indexes: readonly string[]): void => {
@@ -154,7 +154,7 @@ export function createKeysPanel(
       const found = await waitFor(call('listStores', null));
       stores = found.length > 0 ? found : [FIRST_STORE];
     } catch (error) {
-      if (wasOneCopy === isOneCopy) tryAgain(error, readStores);
+      if (wasOneCopy === isOneCopy) scheduleRetry(error, readStores);
       return;
     }
     const before = choice.value;
@@ -198,7 +198,7 @@ export function createKeysPanel(
   filters.addEventListener('input', () => {
     showOrder();
     clearTimeout(timer);
-    timer = setTimeout(() => void readItems(null), TYPING_MS);
+    timer = setTimeout(() => void readItems(null), DEBOUNCE_MS);
   });
   choice.addEventListener('change', () => {
     for (const input of [...inputs, ...indexInputs.values()]) input.value = '';

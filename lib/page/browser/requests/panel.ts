@@ -3,8 +3,8 @@
  * panel shows the key's replicas and a sequence diagram of the last request.
  */
 import {
-  type ClientAnswer,
   type ClientRequest,
+  type ClientResponse,
   codeOfRequest,
   type KeyReplica,
 } from '../../requests/request-calls.ts';
@@ -14,12 +14,12 @@ import { colorOf } from '../ring/node-mark.ts';
 import { createSequencePicture } from './sequence-picture.ts';
 
 /** The poll interval for the replicas and for the trace of a request in flight. */
-const LOOK_MS = 400;
+const POLL_MS = 400;
 /**
  * The delay before the first poll of a trace. By then all replicas have usually acknowledged a
  * write.
  */
-const FIRST_LOOK_MS = 100;
+const FIRST_POLL_MS = 100;
 
 /**
  * Creates the Requests panel.
@@ -42,7 +42,7 @@ export function createRequestPanel(
   };
 
   const follow = async (id: number, client: string): Promise<void> => {
-    for (let pauseMs = FIRST_LOOK_MS; ; pauseMs = LOOK_MS) {
+    for (let pauseMs = FIRST_POLL_MS; ; pauseMs = POLL_MS) {
       await new Promise((resolve) => setTimeout(resolve, pauseMs));
       const followed = await source.call('follow', id);
       if (followed === null) return;
@@ -58,7 +58,7 @@ export function createRequestPanel(
       preview: (request: ClientRequest) => setText(code, codeOfRequest(request)),
       async send(request: ClientRequest) {
         const answer = await source.call('request', request);
-        follow(answer.id, name).catch(ignoreLoss);
+        follow(answer.id, name).catch(ignoreConnectionError);
         return answer;
       },
     });
@@ -74,17 +74,17 @@ export function createRequestPanel(
     picture.figure,
   );
   // The replicas are polled because hinted handoff and anti-entropy change them in the background.
-  const look = async (): Promise<void> => {
+  const poll = async (): Promise<void> => {
     picture.update();
     for (const { update } of boxes) update(nodes());
-    if (!container.hidden && !document.hidden) await refreshReplicas().catch(ignoreLoss);
-    setTimeout(look, LOOK_MS);
+    if (!container.hidden && !document.hidden) await refreshReplicas().catch(ignoreConnectionError);
+    setTimeout(poll, POLL_MS);
   };
-  look();
+  poll();
 }
 
 /** Ignores an error, because the page header already reports an unreachable cluster. */
-function ignoreLoss(): void {}
+function ignoreConnectionError(): void {}
 
 interface ClientBoxOptions {
   readonly name: string;
@@ -93,7 +93,7 @@ interface ClientBoxOptions {
   readonly key: () => string;
   /** Shows the code that is equivalent to a request. */
   readonly preview: (request: ClientRequest) => void;
-  readonly send: (request: ClientRequest) => Promise<ClientAnswer>;
+  readonly send: (request: ClientRequest) => Promise<ClientResponse>;
 }
 
 /**
@@ -186,7 +186,7 @@ function createClientBox({ name, text, key, preview, send }: ClientBoxOptions) {
   };
 }
 
-function cardsOf(request: ClientRequest, { siblings, context }: ClientAnswer): HTMLElement[] {
+function cardsOf(request: ClientRequest, { siblings, context }: ClientResponse): HTMLElement[] {
   if (request.type === 'read') {
     return siblings.length === 0 ? [card('no value', 'none')] : siblings.map((text) => card(text));
   }

@@ -7,7 +7,7 @@
  * target node, with the same envelope icon as in the ring.
  */
 import type { TraceSpan } from '../../../simulator.ts';
-import { createSequence, type KeptHint, type SequenceStep } from '../../requests/sequence.ts';
+import { createSequence, type SequenceStep, type StoredHint } from '../../requests/sequence.ts';
 import type { NodeView } from '../../view.ts';
 import { html, setAttribute, svg } from '../dom.ts';
 import { colorOf } from '../ring/node-mark.ts';
@@ -132,7 +132,7 @@ function drawLine(
 type Position = (line: string | null) => number;
 
 function drawStep(step: SequenceStep, xOf: Position, y: number, width: number): SVGElement {
-  const { text, isAnswer, hasFailed } = step;
+  const { text, isResponse, hasFailed } = step;
   const [from, to] = [xOf(step.from), xOf(step.to)];
   const direction = Math.sign(to - from);
   const end = hasFailed
@@ -146,7 +146,7 @@ function drawStep(step: SequenceStep, xOf: Position, y: number, width: number): 
       : svg('text', { x: middle, y: y - 8 }, text);
   return svg(
     'g',
-    { class: `step${isAnswer ? ' answer' : ''}${hasFailed ? ' failed' : ''}` },
+    { class: `step${isResponse ? ' answer' : ''}${hasFailed ? ' failed' : ''}` },
     // The label is drawn first so that its halo covers the lifelines but not the arrow.
     label,
     svg('path', { class: 'arrow', d: `M${from} ${y}H${to - 8 * direction}` }),
@@ -155,7 +155,7 @@ function drawStep(step: SequenceStep, xOf: Position, y: number, width: number): 
 }
 
 function drawHint(
-  { holder, owner, fromStep, toStep }: KeptHint,
+  { holder, owner, fromStep, toStep }: StoredHint,
   stepYs: readonly number[],
   height: number,
   xOf: Position,
@@ -172,7 +172,9 @@ function drawHint(
   );
 }
 
-function describe({ from, to, text, isAnswer }: SequenceStep): string {
+function describe({ from, to, text, isResponse }: SequenceStep): string {
   const [source, target] = [from ?? 'client', to ?? 'client'];
-  return isAnswer ? `${source} responds to ${target}: ${text}` : `${source} to ${target}: ${text}`;
+  return isResponse
+    ? `${source} responds to ${target}: ${text}`
+    : `${source} to ${target}: ${text}`;
 }

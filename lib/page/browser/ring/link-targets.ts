@@ -4,21 +4,21 @@
  * so it keeps the focus. Clicking it selects both nodes.
  */
 import type { LinkView } from '../../view.ts';
-import { leadByArrows } from '../arrow-keys.ts';
+import { enableArrowKeys } from '../arrow-keys.ts';
 import { setAttribute, svg } from '../dom.ts';
-import type { ChooseNodes } from './node-mark.ts';
+import type { SelectNodes } from './node-mark.ts';
 
 export interface Point {
   readonly x: number;
   readonly y: number;
 }
 
-export function createLinkTargets(choose: ChooseNodes) {
+export function createLinkTargets(choose: SelectNodes) {
   const group = svg('g', { class: 'link-targets', role: 'group', 'aria-label': 'Links' });
   const lines = new Map<string, SVGLineElement>();
   let shown = '';
   const inOrder = () => [...group.children] as SVGLineElement[];
-  leadByArrows(group, inOrder);
+  enableArrowKeys(group, inOrder);
   const createTarget = (nodes: LinkView['nodes']): SVGLineElement => {
     const line = svg('line', { role: 'button', tabindex: -1, pathLength: 100 });
     line.addEventListener('click', ({ shiftKey, ctrlKey, metaKey }) =>

@@ -12,7 +12,7 @@ import { formatShort, plural } from '../format.ts';
  *
  * @param hasModifierKey True if Shift, Ctrl or Meta was held, which keeps the current selection.
  */
-export type ChooseNodes = (ids: readonly string[], isWithKey: boolean) => void;
+export type SelectNodes = (ids: readonly string[], hasModifierKey: boolean) => void;
 
 /**
  * A node with a smaller radius gets smaller icons and no hint count. The node's tile still shows
@@ -70,7 +70,7 @@ export function createNodeMark(
   id: string,
   index: number,
   { x, y, radius }: { readonly x: number; readonly y: number; readonly radius: number },
-  choose: ChooseNodes,
+  choose: SelectNodes,
 ): NodeMark {
   const isFull = radius >= FULL_RADIUS;
   const load = svg('circle', {

@@ -6,11 +6,11 @@
  * down. This shows which replicas a node failure takes offline and which remain.
  */
 import type { ClusterView, LinkView, NodeView } from '../../view.ts';
-import { leadByArrows } from '../arrow-keys.ts';
+import { enableArrowKeys } from '../arrow-keys.ts';
 import { setAttribute, setText, svg } from '../dom.ts';
-import { formatMs, formatShare } from '../format.ts';
+import { formatMs, formatPercent } from '../format.ts';
 import { createLinkTargets, type Point } from './link-targets.ts';
-import type { ChooseNodes } from './node-mark.ts';
+import type { SelectNodes } from './node-mark.ts';
 import { colorOf, createNodeMark, fullLoadOf, type NodeMark, stateOf } from './node-mark.ts';
 
 const RADIUS = 250;
@@ -42,7 +42,7 @@ interface Segment {
 }
 
 /** Tracks which replicas have recently moved to another node. */
-class Moves {
+class RecentMoves {
   private readonly owners = new Map<string, { readonly id: string; readonly untilMs: number }>();
 
   /**
@@ -59,7 +59,7 @@ class Moves {
   }
 }
 
-export function createRingPicture(container: HTMLElement, choose: ChooseNodes) {
+export function createRingPicture(container: HTMLElement, choose: SelectNodes) {
   const size = 2 * RADIUS + 8;
   const picture = svg('svg', {
     viewBox: `${-size / 2} ${-size / 2} ${size} ${size}`,
@@ -73,8 +73,8 @@ export function createRingPicture(container: HTMLElement, choose: ChooseNodes) {
   let nodeRadius = 0;
   const links = svg('g', { class: 'links', 'aria-hidden': 'true' });
   const linkTargets = createLinkTargets(choose);
-  leadByArrows(picture, () => [...marks.values()].map(({ group }) => group));
-  let moves = new Moves();
+  enableArrowKeys(picture, () => [...marks.values()].map(({ group }) => group));
+  let moves = new RecentMoves();
   /** Maps each segment element to the ID of the node that stores that replica. */
   let owned: ReadonlyMap<EventTarget | null, string> = new Map();
   picture.addEventListener('click', ({ target, shiftKey, ctrlKey, metaKey }) => {
@@ -92,7 +92,7 @@ export function createRingPicture(container: HTMLElement, choose: ChooseNodes) {
     const next = [...ids, owners.length, replicaCount].join();
     if (next === shape) return;
     shape = next;
-    if (segments.length !== owners.length) moves = new Moves();
+    if (segments.length !== owners.length) moves = new RecentMoves();
     segments = owners.map((_, partition) => createSegments(partition, owners.length, replicaCount));
     const { points, radius } = placeNodes(ids.length);
     nodeRadius = radius;
@@ -255,7 +255,7 @@ function describeLink({ isCut, replyMs, loss }: LinkView): string {
   if (isCut) return 'down';
   const words = [
     ...(loss < 1 ? [formatMs(replyMs)] : []),
-    ...(loss > 0 ? [`${formatShare(loss)} loss`] : []),
+    ...(loss > 0 ? [`${formatPercent(loss)} loss`] : []),
   ];
   return words.join(', ');
 }
