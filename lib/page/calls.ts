@@ -50,7 +50,8 @@ interface CallOptions {
   readonly server?: FaultInjectingServer | null;
 }
 
-const rejectJobs = () => Promise.reject(mistake('A simulated cluster does not support job queues'));
+const rejectJobs = () =>
+  Promise.reject(invalidInput('A simulated cluster does not support job queues'));
 const noJobs: JobCalls = { listQueues: rejectJobs, readQueue: rejectJobs, changeJobs: rejectJobs };
 
 /**
@@ -69,13 +70,15 @@ export function createCalls(
     ...jobs,
     async act(action) {
       if (!isAction(action)) {
-        throw mistake('Invalid action: expected an object such as {"type":"kill","nodes":["a"]}');
+        throw invalidInput(
+          'Invalid action: expected an object such as {"type":"kill","nodes":["a"]}',
+        );
       }
       await runAction(cluster, action);
     },
     async load(isOn) {
       if (load === undefined) {
-        throw mistake(
+        throw invalidInput(
           'A simulated cluster generates its own load, which cannot be started or stopped',
         );
       }
@@ -84,6 +87,6 @@ export function createCalls(
   };
 }
 
-function mistake(problem: string): RingletError {
+function invalidInput(problem: string): RingletError {
   return new RingletError('RINGLET_OPTION_INVALID', problem);
 }

@@ -8,7 +8,7 @@ import type { Bucket, BucketOptions, ListedKey, Replication } from '../../simula
 import type { ItemKeyJson, ItemSummary } from './item-view.ts';
 import {
   first,
-  mistake,
+  invalidInput,
   PAGE_COUNT,
   type ReadMode,
   type Store,
@@ -16,7 +16,7 @@ import {
   takePage,
   unlessChanged,
 } from './store.ts';
-import { bytesOfValue, keyOfJson, lockOf, summarize, valueTextOf } from './value-text.ts';
+import { bytesOfValue, keyOfJson, readOnlyReasonOf, summarize, valueTextOf } from './value-text.ts';
 
 /** The cluster's settings and clock, as far as the bucket adapter needs them. */
 interface StoreEnvironment {
@@ -61,23 +61,23 @@ export function openBucketStore(
 
   return {
     async list([prefix], after) {
-      const gt = after === null ? undefined : ownKey(after);
+      const gt = after === null ? undefined : bucketKey(after);
       const options = { prefix: prefix || undefined, gt, limit: PAGE_COUNT + 1, r };
       return takePage((await openOwn()).items(options), summaryOf, ['Key']);
     },
     async read(json) {
-      const found = await findOne(ownKey(json));
+      const found = await findOne(bucketKey(json));
       if (found === null) return null;
       const { context, siblings } = found;
       return {
         ...summaryOf(found),
         values: siblings.map(({ value }) => valueTextOf(value)),
-        lock: siblings.map(({ value }) => lockOf(value)).find(Boolean) ?? null,
+        lock: siblings.map(({ value }) => readOnlyReasonOf(value)).find(Boolean) ?? null,
         version: context,
       };
     },
     async save(json, { version, value: text, ttlMs }) {
-      const key = ownKey(json);
+      const key = bucketKey(json);
       const value = bytesOfValue(text);
       if (version === null) {
         const own = await openOwn();
@@ -88,11 +88,11 @@ export function openBucketStore(
       }
       const found = await findOne(key);
       if (found === null) throw stale('deleted');
-      const options = { ifContext: version, ttlMs: ttlMs ?? ttlOf(endOf(found), wallMs()) };
+      const options = { ifContext: version, ttlMs: ttlMs ?? ttlOf(expiryOf(found), wallMs()) };
       await unlessChanged(openAs(found).put(key, value, options));
     },
     async remove(json, version) {
-      const key = ownKey(json);
+      const key = bucketKey(json);
       const found = await findOne(key);
       if (found === null) throw stale('deleted');
       const own = openAs(found);
@@ -114,10 +114,10 @@ export function openBucketStore(
  *
  * @throws {RingletError} RINGLET_OPTION_INVALID if the key is malformed or has a group.
  */
-function ownKey(json: ItemKeyJson): Key {
+function bucketKey(json: ItemKeyJson): Key {
   const key = keyOfJson(json);
   if (Array.isArray(key)) {
-    throw mistake(
+    throw invalidInput(
       'Buckets do not support key groups',
       'Use a single key, not a [group, key] pair.',
     );
@@ -127,12 +127,12 @@ function ownKey(json: ItemKeyJson): Key {
 
 function summaryOf(found: ListedKey<Uint8Array>): ItemSummary {
   const { key, siblings } = found;
-  const summary = summarize(key, siblings[0]!.value, endOf(found));
+  const summary = summarize(key, siblings[0]!.value, expiryOf(found));
   return { ...summary, siblingCount: siblings.length };
 }
 
 /** Returns the time at which the key's last sibling expires, or `null` if one never does. */
-function endOf({ siblings }: ListedKey<Uint8Array>): number | null {
+function expiryOf({ siblings }: ListedKey<Uint8Array>): number | null {
   const endMs = Math.max(...siblings.map(({ expiresMs }) => expiresMs ?? Number.POSITIVE_INFINITY));
   return endMs === Number.POSITIVE_INFINITY ? null : endMs;
 }

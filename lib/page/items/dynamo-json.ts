@@ -7,7 +7,7 @@
  */
 import { formatDecimal, parseDecimal } from '../../serve/dynamo/values/decimal.ts';
 import type { ValueText } from './item-view.ts';
-import { mistake } from './store.ts';
+import { invalidInput } from './store.ts';
 import { parseJson } from './value-text.ts';
 
 /** An item in DynamoDB JSON, where each attribute value is wrapped in its type. */
@@ -24,7 +24,7 @@ export function textOfItem(item: TypedItem): ValueText {
 export function itemOfText({ format, text }: ValueText): unknown {
   const value = parseJson(text);
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-    throw mistake('A DynamoDB item must be a JSON object, such as {"id": "ann"}');
+    throw invalidInput('A DynamoDB item must be a JSON object, such as {"id": "ann"}');
   }
   return format === 'dynamodb' ? value : typedMembers(value);
 }

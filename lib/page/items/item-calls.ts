@@ -25,7 +25,7 @@ import type {
   StoreName,
 } from './item-view.ts';
 import { openMapStore } from './map-store.ts';
-import { mistake, type ReadMode, type Store } from './store.ts';
+import { invalidInput, type ReadMode, type Store } from './store.ts';
 
 export interface ItemCalls {
   /**
@@ -72,7 +72,7 @@ export interface ServedStores {
 const noneServed: ServedStores = {
   split: async (maps) => ({ served: [], maps }),
   open({ name }) {
-    throw mistake(
+    throw invalidInput(
       `Cannot open ${name}, because a simulated cluster has no DynamoDB tables or Redis databases`,
     );
   },
@@ -128,12 +128,12 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
     async listItems(request) {
       const { store, filter, after, index } = checked(request);
       const isList = Array.isArray(filter) && filter.every((text) => typeof text === 'string');
-      if (!isList) throw mistake('Invalid filter: expected an array of strings');
+      if (!isList) throw invalidInput('Invalid filter: expected an array of strings');
       const opened = open(store, readModeOf(request));
       if (index === undefined) return opened.list(filter, after ?? null);
       const { name, value } = Object(index);
       if (typeof name !== 'string' || typeof value !== 'string') {
-        throw mistake('Invalid index: expected an object with the strings `name` and `value`');
+        throw invalidInput('Invalid index: expected an object with the strings `name` and `value`');
       }
       return opened.list(filter, after ?? null, { name, value });
     },
@@ -146,7 +146,7 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
     async saveItem(request) {
       const { store, key, version, value, ttlMs } = checked(request);
       const { format, text } = Object(value);
-      if (typeof text !== 'string') throw mistake('Invalid value.text: expected a string');
+      if (typeof text !== 'string') throw invalidInput('Invalid value.text: expected a string');
       await open(store).save(key, {
         version: versionIn(version),
         value: { format, text },
@@ -163,7 +163,7 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
     async restoreItem(removal) {
       const restore = removals.get(removal);
       if (restore === undefined) {
-        throw mistake(
+        throw invalidInput(
           `Only the last ${REMOVAL_COUNT_MAX} deletions can be undone`,
           'Add the item again instead.',
         );
@@ -177,7 +177,7 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
 /** Checks that a request is an object, because any local process can send one. */
 function checked<T>(request: T): T {
   if (typeof request === 'object' && request !== null) return request;
-  throw mistake('Invalid request: expected an object');
+  throw invalidInput('Invalid request: expected an object');
 }
 
 function readModeOf(request: ReadModeRequest | null): ReadMode {
@@ -186,5 +186,5 @@ function readModeOf(request: ReadModeRequest | null): ReadMode {
 
 function versionIn(version: unknown): string | null {
   if (version === null || typeof version === 'string') return version;
-  throw mistake('Invalid version: expected a string or null');
+  throw invalidInput('Invalid version: expected a string or null');
 }

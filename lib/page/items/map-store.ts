@@ -5,7 +5,7 @@ import type { GroupedKey, ItemKey } from '../../core/base/key.ts';
 import type { ClusterMap, ListedItem } from '../../simulator.ts';
 import type { WantedByIndex } from './item-view.ts';
 import { PAGE_COUNT, type ReadMode, type Store, stale, takePage, unlessChanged } from './store.ts';
-import { bytesOfValue, keyOfJson, lockOf, summarize, valueTextOf } from './value-text.ts';
+import { bytesOfValue, keyOfJson, readOnlyReasonOf, summarize, valueTextOf } from './value-text.ts';
 
 const KEY_NAMES = ['Key or group', 'Key in group'];
 
@@ -54,7 +54,7 @@ export function openMapStore(map: ClusterMap<Uint8Array>, copy?: ReadMode): Stor
       return {
         ...summarize(key, value, expiresMs),
         values: [valueTextOf(value)],
-        lock: lockOf(value),
+        lock: readOnlyReasonOf(value),
         version,
       };
     },

@@ -16,14 +16,14 @@ import {
   type StoredValue,
 } from '../../serve/redis/stored-value.ts';
 import type { ItemKeyJson, ItemSummary, ValueText } from './item-view.ts';
-import { mistake, PAGE_COUNT, type ReadMode, type Store, stale, takePage } from './store.ts';
+import { invalidInput, PAGE_COUNT, type ReadMode, type Store, stale, takePage } from './store.ts';
 import {
   bytesOfValue,
   jsonOfKey,
   keyOfJson,
   labelOf,
-  lockOf,
   parseJson,
+  readOnlyReasonOf,
   shortened,
   summarize,
   valueTextOf,
@@ -75,7 +75,7 @@ export function openRedisStore(keyspace: Keyspace, database: number, copy?: Read
       return {
         ...summaryOf([key, value]),
         values: [value.isHash ? textOfHash(value) : valueTextOf(value.bytes)],
-        lock: lockOf(value.bytes) ?? (isText ? null : NO_TEXT),
+        lock: readOnlyReasonOf(value.bytes) ?? (isText ? null : NO_TEXT),
         version: versionOf(value),
       };
     },
@@ -108,7 +108,10 @@ function keyOf(bytes: Uint8Array): Key {
 function bytesOfKey(json: ItemKeyJson): Buffer {
   const key = keyOfJson(json);
   if (Array.isArray(key)) {
-    throw mistake('A Redis key or hash field value cannot be an array', 'Use a string instead.');
+    throw invalidInput(
+      'A Redis key or hash field value cannot be an array',
+      'Use a string instead.',
+    );
   }
   return Buffer.from(key as string);
 }
@@ -147,7 +150,9 @@ function textOfHash(value: StoredValue): ValueText {
 function hashOf(text: string): Pick<StoredValue, 'bytes' | 'isHash'> {
   const members = parseJson(text);
   if (typeof members !== 'object' || members === null || Object.keys(members).length === 0) {
-    throw mistake('A hash must be a JSON object with at least one field, such as {"name": "Ann"}');
+    throw invalidInput(
+      'A hash must be a JSON object with at least one field, such as {"name": "Ann"}',
+    );
   }
   const fields = Object.entries(members).map(([name, member]) => {
     const content = typeof member === 'number' ? String(member) : member;

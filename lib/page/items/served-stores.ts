@@ -11,7 +11,7 @@ import { FIRST_BYTE_MAX } from '../../serve/redis/stored-value.ts';
 import type { ServedStores } from './item-calls.ts';
 import type { StoreName } from './item-view.ts';
 import { openRedisStore } from './redis-store.ts';
-import { mistake, type ReadMode, type Store } from './store.ts';
+import { invalidInput, type ReadMode, type Store } from './store.ts';
 import { openTableStore } from './table-store.ts';
 
 const REDIS = 'redis';
@@ -68,7 +68,7 @@ function explained({ list, read, save, remove }: Store): Store {
   const explain = (error: unknown) => {
     // `instanceof` would miss a `DynamoError` from the server's bundle, which has its own copy of
     // the class.
-    throw /Exception$/.test(Object(error).type) ? mistake(messageOf(error)) : error;
+    throw /Exception$/.test(Object(error).type) ? invalidInput(messageOf(error)) : error;
   };
   return {
     list: (...given) => list(...given).catch(explain),

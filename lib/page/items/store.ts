@@ -80,17 +80,17 @@ export async function unlessChanged<T>(write: Promise<T>): Promise<T> {
 }
 
 /** The error message for each kind of write conflict. */
-export const refusals = {
+export const conflictMessages = {
   changed: 'The item has changed since you opened it. Reload it and repeat your change.',
   deleted: 'The item has been deleted since you opened it. Add it again if you still need it.',
   exists: 'An item with this key already exists. Edit that item instead.',
 } as const;
 
-export function stale(reason: keyof typeof refusals): RingletError {
-  return new RingletError('RINGLET_CONTEXT_STALE', refusals[reason]);
+export function stale(reason: keyof typeof conflictMessages): RingletError {
+  return new RingletError('RINGLET_CONTEXT_STALE', conflictMessages[reason]);
 }
 
 /** Creates the error for invalid input from the browser or another HTTP client. */
-export function mistake(problem: string, advice?: string): RingletError {
+export function invalidInput(problem: string, advice?: string): RingletError {
   return new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
 }

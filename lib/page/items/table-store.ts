@@ -35,14 +35,14 @@ import {
 } from '../../serve/dynamo/values/attribute-value.ts';
 import { itemOfText, plainItem, textOfItem } from './dynamo-json.ts';
 import type { ItemKeyJson, ItemSummary } from './item-view.ts';
-import { mistake, PAGE_COUNT, type ReadMode, type Store, stale } from './store.ts';
+import { invalidInput, PAGE_COUNT, type ReadMode, type Store, stale } from './store.ts';
 import { shortened } from './value-text.ts';
 
 /**
  * The maximum number of items that are scanned for one page. Partition keys are unordered, so a
  * prefix filter needs a full scan, and the user decides whether to continue.
  */
-const LOOKED_COUNT_MAX = 2000;
+const SCANNED_COUNT_MAX = 2000;
 
 /**
  * The cursor of a listing. Items whose partition key equals the filter come first (`isExact`),
@@ -82,12 +82,12 @@ export function openTableStore(catalog: Catalog, name: string, copy?: ReadMode):
       const { keys } = table.record;
       const keyNames = namesOf(keys);
       const items: ItemSummary[] = [];
-      let lookedCount = 0;
+      let scannedCount = 0;
       const found = find(viewOf(table, undefined), filter, after, consistency);
       for await (const { item, isExact } of found) {
         const summary = summaryOf(table.record, item);
         if (isExact || summary.label[0]!.startsWith(filter[0] ?? '')) items.push(summary);
-        if (items.length < PAGE_COUNT && ++lookedCount < LOOKED_COUNT_MAX) continue;
+        if (items.length < PAGE_COUNT && ++scannedCount < SCANNED_COUNT_MAX) continue;
         return { items, next: { key: keyOf(keys, item), isExact } satisfies ScanCursor, keyNames };
       }
       return { items, next: null, keyNames };
@@ -109,7 +109,7 @@ export function openTableStore(catalog: Catalog, name: string, copy?: ReadMode):
       const isSame = () =>
         nameOfKey(planned.key) === nameOfKey(primaryKey(planned.table.record, key));
       if (version !== null && !isSame()) {
-        throw mistake(
+        throw invalidInput(
           'The primary key of an item cannot be changed',
           'Add a new item with that key instead.',
         );
@@ -184,7 +184,7 @@ function summaryOf({ keys, expiryAttribute }: TableRecord, item: Item): ItemSumm
     label: keyNames.map((name) => textOf(item[name]!)),
     preview: shortened(JSON.stringify(plainItem(Object.fromEntries(others)))),
     siblingCount: 1,
-    expiresMs: endOf(item, expiryAttribute),
+    expiresMs: expiryOf(item, expiryAttribute),
   };
 }
 
@@ -193,7 +193,7 @@ function textOf(value: AttributeValue): string {
 }
 
 /** Returns an item's expiry time in milliseconds from its TTL attribute, which is in seconds. */
-function endOf(item: Item, attribute: string | null): number | null {
+function expiryOf(item: Item, attribute: string | null): number | null {
   const value = attribute === null ? undefined : item[attribute];
   return value !== undefined && 'N' in value ? Number(value.N) * 1000 : null;
 }

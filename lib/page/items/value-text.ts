@@ -15,7 +15,7 @@ import { findJsonLoss } from '../../core/base/json-loss.ts';
 import type { ItemKey, Key } from '../../core/base/key.ts';
 import { messageOf } from '../../core/errors.ts';
 import type { ItemKeyJson, ItemSummary, ValueText } from './item-view.ts';
-import { mistake } from './store.ts';
+import { invalidInput } from './store.ts';
 
 /** Values larger than this are truncated and read-only. */
 const SHOWN_BYTES_MAX = 512 * 1024;
@@ -46,7 +46,7 @@ export function keyOfJson(key: ItemKeyJson): ItemKey {
   try {
     return parseItemKey(key);
   } catch (error) {
-    throw mistake(messageOf(error));
+    throw invalidInput(messageOf(error));
   }
 }
 
@@ -85,7 +85,7 @@ function textOfStart(bytes: Uint8Array, count: number): string | null {
 }
 
 /** Returns the reason why a value is read-only, or `null` if it can be edited. */
-export function lockOf({ length }: Uint8Array): string | null {
+export function readOnlyReasonOf({ length }: Uint8Array): string | null {
   if (length <= SHOWN_BYTES_MAX) return null;
   return `This value is too large to edit here (over ${SHOWN_BYTES_MAX / 1024} KiB). Only its beginning is shown.`;
 }
@@ -118,7 +118,7 @@ export function bytesOfValue({ format, text }: ValueText): Uint8Array {
   try {
     return parseBytes({ [format]: format === 'json' ? parseJson(text) : text });
   } catch (error) {
-    throw mistake(messageOf(error));
+    throw invalidInput(messageOf(error));
   }
 }
 
@@ -134,11 +134,11 @@ export function parseJson(text: string): unknown {
     value = JSON.parse(text);
   } catch (error) {
     // V8's error message quotes the input, so that part is removed.
-    throw mistake(
+    throw invalidInput(
       `The value is not valid JSON: ${messageOf(error).replace(/, ".*is not valid JSON$/s, '')}`,
     );
   }
   const loss = findJsonLoss(text);
   if (loss === null) return value;
-  throw mistake(`The value cannot be parsed in JavaScript without losing data: ${loss}`);
+  throw invalidInput(`The value cannot be parsed in JavaScript without losing data: ${loss}`);
 }

@@ -9,7 +9,7 @@ import type {
   ValueFormat,
   ValueText,
 } from '../../items/item-view.ts';
-import { refusals } from '../../items/store.ts';
+import { conflictMessages } from '../../items/store.ts';
 import type { ViewSource } from '../../view.ts';
 import { createButton, html, setText } from '../dom.ts';
 
@@ -116,7 +116,7 @@ export function createItemEditor(
       await run(shown);
     } catch (error) {
       problem.replaceChildren(messageOf(error));
-      const isOld = messageOf(error) === refusals.changed;
+      const isOld = messageOf(error) === conflictMessages.changed;
       editor.ariaBusy = 'false';
       if (isOld && readAgain !== undefined) problem.append(' ', createButton('Reload', readAgain));
     }
