@@ -4,8 +4,8 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import test from 'ava';
 import { page } from '../../../lib/cli/page.ts';
-import { StoryReader } from '../../../lib/page/browser/story/moment-view.ts';
 import { recordSeed } from '../../../lib/page/browser/story/recording.ts';
+import { RecordingCursor } from '../../../lib/page/browser/story/recording-cursor.ts';
 import { staticFiles } from '../../../lib/page/files.ts';
 import { LocalHttpServer } from '../../../lib/page/local-http-server.ts';
 import { drawPlan } from '../../../lib/sim/plan/draw-plan.ts';
@@ -34,7 +34,7 @@ testWithBrowser('a link shows a run, and the slider its moments', async (t) => {
   await using pages = await LocalHttpServer.open({ port: 0, files: staticFiles });
   const plan = drawPlan(22, { durationMs: 2000 });
   const recording = recordSeed(plan);
-  const reader = new StoryReader(recording);
+  const reader = new RecordingCursor(recording);
   const index = recording.moments.findIndex((_, at) => {
     reader.goTo(at);
     return reader.differingKeys.length > 0 && reader.faults.length > 1;

@@ -5,7 +5,7 @@
  */
 import { setText } from '../dom.ts';
 import { showCluster } from '../page.ts';
-import { answerPage, openStory } from '../story/open-story.ts';
+import { openStory, serveRecordings } from '../story/open-story.ts';
 import { openSimulatedSource } from './simulated-source.ts';
 
 declare global {
@@ -20,7 +20,7 @@ declare global {
 }
 
 if (typeof document === 'undefined') {
-  answerPage();
+  serveRecordings();
 } else if (document.getElementById('timeline') !== null) {
   openStory((document.currentScript as HTMLScriptElement).src);
 } else {

@@ -14,19 +14,19 @@ export interface LinkFault {
 }
 
 /** A fault that blocks or holds all messages from one set of nodes to another, in one direction. */
-interface Way {
+interface DirectedFault {
   readonly from: readonly ActorAddress[];
   readonly to: readonly ActorAddress[];
   readonly what: 'blocked' | 'delayed';
 }
 
 export function readLinkFaults({ linkFaults, nodes }: World): LinkFault[] {
-  const ways = linkFaults.flatMap((command) => wayOf(command, nodes) ?? []);
+  const faults = linkFaults.flatMap((command) => directedFaultOf(command, nodes) ?? []);
   return [
     ...linkFaults.flatMap((command) => faultOf(command, nodes) ?? []),
     // The simulator has a separate command for each link, so equivalent commands are merged for
     // display.
-    ...joinDirections(joinWays(joinWays(ways, 'from', 'to'), 'to', 'from')),
+    ...joinDirections(mergeFaults(mergeFaults(faults, 'from', 'to'), 'to', 'from')),
   ];
 }
 
@@ -44,7 +44,10 @@ function faultOf(command: NetworkCommand, nodes: readonly ActorAddress[]): LinkF
   return { text: `network partition: ${groups.map(namesOf).join(' | ')}`, cut };
 }
 
-function wayOf(command: NetworkCommand, nodes: readonly ActorAddress[]): Way | null {
+function directedFaultOf(
+  command: NetworkCommand,
+  nodes: readonly ActorAddress[],
+): DirectedFault | null {
   if (command.type === 'block') {
     return { from: command.sources, to: command.targets, what: 'blocked' };
   }
@@ -54,20 +57,24 @@ function wayOf(command: NetworkCommand, nodes: readonly ActorAddress[]): Way | n
 }
 
 /** Merges the faults of the same kind that have the same nodes on the side `equal`. */
-function joinWays(ways: readonly Way[], equal: 'from' | 'to', other: 'from' | 'to'): Way[] {
-  const groups = Map.groupBy(ways, (way) => `${way.what} ${way[equal]}`);
+function mergeFaults(
+  faults: readonly DirectedFault[],
+  equal: 'from' | 'to',
+  other: 'from' | 'to',
+): DirectedFault[] {
+  const groups = Map.groupBy(faults, (fault) => `${fault.what} ${fault[equal]}`);
   return [...groups.values()].map((group) => {
-    const nodes = new Set(group.flatMap((way) => way[other]));
+    const nodes = new Set(group.flatMap((fault) => fault[other]));
     return { ...group[0]!, [other]: [...nodes].sort((a, b) => a - b) };
   });
 }
 
-function joinDirections(ways: readonly Way[]): LinkFault[] {
-  const isBack = (way: Way) => (other: Way) =>
-    way.what === other.what && `${way.from} ${way.to}` === `${other.to} ${other.from}`;
-  return ways.flatMap((way, index) => {
-    const { from, to, what } = way;
-    const back = ways.findIndex(isBack(way));
+function joinDirections(faults: readonly DirectedFault[]): LinkFault[] {
+  const isBack = (fault: DirectedFault) => (other: DirectedFault) =>
+    fault.what === other.what && `${fault.from} ${fault.to}` === `${other.to} ${other.from}`;
+  return faults.flatMap((fault, index) => {
+    const { from, to, what } = fault;
+    const back = faults.findIndex(isBack(fault));
     if (back !== -1 && back < index) return [];
     const cut = back === -1 ? pairs(from, to) : [...pairs(from, to), ...pairs(to, from)];
     return [{ text: `${namesOf(from)} ${back === -1 ? '→' : '↔'} ${namesOf(to)} ${what}`, cut }];

@@ -16,7 +16,7 @@ const DEFAULT_ADDRESS = 'seed=578';
 const ADDRESS_DELAY_MS = 300;
 
 /** Runs in the web worker: records each plan that the page posts, and posts the recording back. */
-export function answerPage(): void {
+export function serveRecordings(): void {
   addEventListener('message', ({ data }) => postMessage(recordSeed(data)));
 }
 
@@ -44,8 +44,8 @@ export function openStory(script: string): void {
       showFaultKinds(plan);
       const recording = await record(plan, script);
       if (run !== runCount) return;
-      const keepTime = createTimeKeeper(hashOf(plan, version ?? RINGLET_VERSION));
-      shown = showStory(recording, at === null ? null : Number(at), keepTime);
+      const updateUrl = createUrlUpdater(hashOf(plan, version ?? RINGLET_VERSION));
+      shown = showStory(recording, at === null ? null : Number(at), updateUrl);
     } catch (error) {
       setText(byId('summary'), messageOf(error));
     }
@@ -71,7 +71,7 @@ function hashOf(plan: Plan, version: string): string {
  * Returns a function that writes the displayed time to the URL, so that a link opens at that
  * moment. Updates are debounced, because browsers limit the rate of history changes.
  */
-function createTimeKeeper(hash: string): (timeMs: number) => void {
+function createUrlUpdater(hash: string): (timeMs: number) => void {
   let timer: ReturnType<typeof setTimeout> | undefined;
   const before = location.hash;
   return (timeMs) => {

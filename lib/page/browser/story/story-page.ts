@@ -10,8 +10,8 @@ import { formatCount, plural } from '../format.ts';
 import type { Point } from '../ring/link-targets.ts';
 import { colorOf } from '../ring/node-mark.ts';
 import { createRingPicture } from '../ring/ring-picture.ts';
-import { type KeyView, StoryReader } from './moment-view.ts';
 import type { Entry, Recording } from './recording.ts';
+import { type KeyView, RecordingCursor } from './recording-cursor.ts';
 import { createTimeline, formatTime } from './timeline.ts';
 
 /**
@@ -35,7 +35,7 @@ export function showStory(
   onMoment: (timeMs: number) => void,
 ): { stop(): void } {
   const { report, moments } = recording;
-  const reader = new StoryReader(recording);
+  const reader = new RecordingCursor(recording);
   let chosen: ReadonlySet<string> = new Set();
   const picture = byId('ring');
   picture.replaceChildren();
@@ -103,7 +103,7 @@ function showViolation(violation: Violation | null): void {
 
 // ------------------------------------------------------------------------------- lists
 
-function showFaults({ faults, recording }: StoryReader): void {
+function showFaults({ faults, recording }: RecordingCursor): void {
   const items = faults.map(({ text, from }) => {
     const since = `since ${formatTime(recording.moments[from]!.timeMs)}`;
     return html('li', {}, html('b', {}, text), ' ', html('span', { class: 'quiet' }, since));
@@ -131,7 +131,7 @@ function showKeys(keys: readonly KeyView[], { nodes }: ClusterView): void {
   fill('keys', items, KEY_COUNT_MAX, 'none');
 }
 
-function showRequests(reader: StoryReader): void {
+function showRequests(reader: RecordingCursor): void {
   const counts = [
     `${formatCount(reader.countWrites('ok'))} acknowledged`,
     `${formatCount(reader.countWrites('fail'))} failed`,

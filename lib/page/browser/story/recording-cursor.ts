@@ -29,7 +29,7 @@ const LINKS_NODE_COUNT_MAX = 10;
  * Seeks through a recording. Moving forward applies only the new changes, while moving back replays
  * from the start.
  */
-export class StoryReader {
+export class RecordingCursor {
   readonly recording: Recording;
   index = -1;
   private state = new RunState();
