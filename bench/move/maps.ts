@@ -12,7 +12,7 @@ import type { ItemKey } from '../../lib/core/base/key.ts';
 import { inParallel } from '../../lib/core/base/parallel.ts';
 import type { Prng } from '../../lib/core/base/prng.ts';
 import { Cluster, type MapStore } from '../../lib/index.ts';
-import { DIGEST_BYTES } from '../../lib/move/own-items.ts';
+import { DIGEST_BYTES } from '../../lib/move/written-items.ts';
 import { openTable } from '../../lib/table/table-store.ts';
 import type { KilledMoves, Trip } from './killed-moves.ts';
 

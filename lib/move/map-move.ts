@@ -21,8 +21,8 @@ import { bytes, type ItemChanges, type MapStore } from '../index.ts';
 import type { Difference, Sides } from './comparison.ts';
 import { copyIndexes } from './copy-indexes.ts';
 import { type ByteItem, type ByteMap, type ItemPair, isEqual, listPairs } from './item-pairs.ts';
-import type { OwnItems } from './own-items.ts';
 import { RefusedMoveError } from './table-move.ts';
+import type { WrittenItems } from './written-items.ts';
 
 /** The number of items in a batch. Up to `WRITE_COUNT_MAX` of them are written concurrently. */
 const PART_COUNT = 256;
@@ -54,7 +54,7 @@ export interface MapMoveContext {
    * exits.
    */
   readonly stores: () => Sides<MapStore>;
-  readonly ownItems: OwnItems;
+  readonly writtenItems: WrittenItems;
   /**
    * True with `--replace`: the target may already have items, and ends up with exactly those of the
    * source.
@@ -135,7 +135,7 @@ export class MapMove {
    */
   async checkTarget(): Promise<void> {
     for await (const item of this.maps.to.items()) {
-      if (this.context.ownItems.has(this.textOf(item.key), item)) continue;
+      if (this.context.writtenItems.has(this.textOf(item.key), item)) continue;
       throw new RefusedMoveError(
         `The map "${this.name}" in the target has items that this migration did not write, such as ${formatItemKey(item.key)}. Choose another target or migrate only other maps. Alternatively, use --replace to overwrite these items and delete those that are not in the source.`,
       );
@@ -232,11 +232,12 @@ export class MapMove {
   }
 
   private async copy(maps: Sides<ByteMap>, pair: ItemPair): Promise<void> {
-    const { ownItems, isReplacing } = this.context;
+    const { writtenItems, isReplacing } = this.context;
     const { text, to } = pair;
     try {
       if (!isEqual(pair)) {
-        if (to === null || isReplacing || ownItems.has(text, to)) await this.write(maps.to, pair);
+        if (to === null || isReplacing || writtenItems.has(text, to))
+          await this.write(maps.to, pair);
         // The target's item was written by someone else, so it is kept and the comparison reports
         // it.
         else this.missCount++;
@@ -257,7 +258,7 @@ export class MapMove {
       this.deletedCount++;
       return;
     }
-    this.context.ownItems.add(text, from);
+    this.context.writtenItems.add(text, from);
     await target.set(key, from.value, { ifVersion, expiresMs: from.expiresMs });
     this.writtenCount++;
   }

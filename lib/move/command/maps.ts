@@ -11,9 +11,9 @@ import type { Terminal } from '../../terminal/with-cluster.ts';
 import type { Sides } from '../comparison.ts';
 import type { MapDifference, MapResult } from '../map-move.ts';
 import { type MapsMoveOptions, moveMaps } from '../move-maps.ts';
-import { OwnItems } from '../own-items.ts';
 import { ProgressFile, ProgressFileError } from '../progress-file.ts';
 import { RefusedMoveError } from '../table-move.ts';
+import { WrittenItems } from '../written-items.ts';
 import type { MoveArguments } from './arguments.ts';
 import { copiedMessage, problemLabels, sayOutcome } from './outcome.ts';
 import { type OpenPlace, openPlace, type Place } from './places.ts';
@@ -47,7 +47,7 @@ async function run(
   const startMs = performance.now();
   const quietMs = quiet * 1000;
   const progress = ProgressFile.open(file, locations.from.name, locations.to.name);
-  using ownItems = new OwnItems(`${file}.items`, progress.isGoingOn);
+  using writtenItems = new WrittenItems(`${file}.items`, progress.isGoingOn);
   const opening = { ...terminal, returnMs: quietMs };
   await using from = await openPlace(locations.from, { ...opening, isTarget: false });
   await checkNames(names, from);
@@ -60,7 +60,7 @@ async function run(
     prepare: () => from.prepare().then(() => to.prepare()),
     begin: () => progress.save(),
     remark: output.remark,
-    ownItems,
+    writtenItems,
     isReplacing,
     quietMs,
     signal,
@@ -77,7 +77,7 @@ async function run(
     return status;
   }
   await progress.remove();
-  ownItems.remove();
+  writtenItems.remove();
   return status;
 }
 

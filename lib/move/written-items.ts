@@ -25,7 +25,7 @@ export interface ItemContent {
 export const DIGEST_BYTES = 6;
 const READ_BYTES = 65_536 * DIGEST_BYTES;
 
-export class OwnItems implements Disposable {
+export class WrittenItems implements Disposable {
   private readonly path: string;
   /**
    * The file descriptor, or -1 once closed. An interrupted migration may still try to write, and
@@ -45,10 +45,12 @@ export class OwnItems implements Disposable {
   constructor(path: string, isGoingOn: boolean) {
     this.path = path;
     const { O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
-    this.file = orRefuse(() => fs.openSync(path, O_RDWR | O_CREAT | (isGoingOn ? 0 : O_TRUNC)));
+    this.file = withProgressErrors(() =>
+      fs.openSync(path, O_RDWR | O_CREAT | (isGoingOn ? 0 : O_TRUNC)),
+    );
     const part = Buffer.alloc(READ_BYTES);
     for (let length = READ_BYTES; length === READ_BYTES; ) {
-      length = orRefuse(() => fs.readSync(this.file, part, 0, READ_BYTES, this.size));
+      length = withProgressErrors(() => fs.readSync(this.file, part, 0, READ_BYTES, this.size));
       // A partially written digest at the end is ignored, and the next digest overwrites it.
       for (let at = 0; at + DIGEST_BYTES <= length; at += DIGEST_BYTES) {
         this.remember(part.subarray(at));
@@ -59,10 +61,10 @@ export class OwnItems implements Disposable {
   /**
    * True if the migration wrote this content under this key.
    *
-   * @param place A string that identifies both the map and the key.
+   * @param keyText A string that identifies both the map and the key.
    */
-  has(place: string, item: ItemContent): boolean {
-    const digest = digestOf(place, item);
+  has(keyText: string, item: ItemContent): boolean {
+    const digest = digestOf(keyText, item);
     return this.sets.get(digest.readUInt16BE(0))?.has(digest.readInt32BE(2)) === true;
   }
 
@@ -71,9 +73,9 @@ export class OwnItems implements Disposable {
    *
    * @throws {ProgressFileError}
    */
-  add(place: string, item: ItemContent): void {
-    const digest = digestOf(place, item);
-    orRefuse(() => fs.writeSync(this.file, digest, 0, DIGEST_BYTES, this.size));
+  add(keyText: string, item: ItemContent): void {
+    const digest = digestOf(keyText, item);
+    withProgressErrors(() => fs.writeSync(this.file, digest, 0, DIGEST_BYTES, this.size));
     this.remember(digest);
   }
 
@@ -96,14 +98,14 @@ export class OwnItems implements Disposable {
   }
 }
 
-function digestOf(place: string, { value, expiresMs }: ItemContent): Buffer {
+function digestOf(keyText: string, { value, expiresMs }: ItemContent): Buffer {
   return createHash('sha256')
-    .update(`${expiresMs} ${place.length} ${place}`)
+    .update(`${expiresMs} ${keyText.length} ${keyText}`)
     .update(value)
     .digest();
 }
 
-function orRefuse<Result>(work: () => Result): Result {
+function withProgressErrors<Result>(work: () => Result): Result {
   try {
     return work();
   } catch (error) {
