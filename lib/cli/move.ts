@@ -14,7 +14,7 @@ import { isSamePlace, placeOf } from '../move/command/places.ts';
 import { showKey } from '../move/items.ts';
 import { listTables, type MoveOptions, moveTables, type TableResult } from '../move/move.ts';
 import { ProgressFile, ProgressFileError } from '../move/progress-file.ts';
-import { RefusedMoveError, type TableMove } from '../move/table-move.ts';
+import { MoveRejectedError, type TableMove } from '../move/table-move.ts';
 import { openOwnCluster, serve } from '../serve/own-cluster.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { remarkOnLostData } from '../terminal/lost-data.ts';
@@ -131,7 +131,7 @@ async function run(
     if (status === ExitStatus.Ok) await progress.remove();
     return status;
   } catch (error) {
-    if (error instanceof RefusedMoveError || error instanceof ProgressFileError) {
+    if (error instanceof MoveRejectedError || error instanceof ProgressFileError) {
       throw new InputError(error.message);
     }
     if (!(error instanceof ApiError || error instanceof UnreachableError)) throw error;

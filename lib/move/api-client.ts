@@ -13,7 +13,7 @@ import { type Credentials, signedHeaders } from './request-signing.ts';
 /** The backoff between retries of a request. */
 const BACKOFF: JitteredBackoff = { firstMs: 25, maxMs: 5000, jitter: 0.5 };
 /** How long a request is retried. A failure that lasts longer is unlikely to be transient. */
-const PATIENCE_MS = 120_000;
+const RETRY_TIMEOUT_MS = 120_000;
 
 /** An error response from the server. Its `name` is the DynamoDB error type. */
 export class ApiError extends Error {
@@ -33,7 +33,7 @@ export function isApiError(error: unknown, ...types: readonly string[]): boolean
 }
 
 /** The exponential backoff of one retry loop: each `wait` sleeps longer, with jitter. */
-export class Pauses {
+export class RetryBackoff {
   private retryCount = 0;
   private readonly signal: AbortSignal;
 
@@ -99,7 +99,7 @@ export class ApiClient implements ApiCaller {
   clockSeconds = 0;
   private readonly endpoint: Endpoint;
   private readonly credentials: Credentials;
-  private hasAnswered = false;
+  private hasResponded = false;
 
   constructor(url: string, { credentials, region, signal }: ApiClientOptions) {
     this.url = url;
@@ -127,17 +127,17 @@ export class ApiClient implements ApiCaller {
   }
 
   private async send<T>(url: URL, target: string, body: string): Promise<T> {
-    const endMs = performance.now() + PATIENCE_MS;
-    const pauses = new Pauses(this.signal);
+    const endMs = performance.now() + RETRY_TIMEOUT_MS;
+    const backoff = new RetryBackoff(this.signal);
     for (;;) {
       const answer = await this.attempt<T>(url, target, body);
       if ('body' in answer) return answer.body;
       this.signal.throwIfAborted();
       // If the server has never responded, the URL is probably wrong, so the request is not
       // retried.
-      const isHopeless = answer.error instanceof UnreachableError && !this.hasAnswered;
+      const isHopeless = answer.error instanceof UnreachableError && !this.hasResponded;
       if (!answer.isTransient || isHopeless || performance.now() > endMs) throw answer.error;
-      await pauses.wait();
+      await backoff.wait();
     }
   }
 
@@ -156,7 +156,7 @@ export class ApiClient implements ApiCaller {
         redirect: 'error',
       });
       const text = await response.text();
-      this.hasAnswered = true;
+      this.hasResponded = true;
       this.clockSeconds = Date.parse(response.headers.get('date') ?? '') / 1000 || 0;
       // Some operations, such as TagResource, respond without a body.
       if (response.ok) return { body: JSON.parse(text || '{}') as T };

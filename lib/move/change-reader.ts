@@ -64,7 +64,7 @@ export interface Changes {
  * stream. If such an iterator expires before it is used, the shard is read from its oldest retained
  * change.
  */
-export async function presentPositions(
+export async function latestPositions(
   client: ApiClient,
   stream: string,
 ): Promise<Record<string, string>> {
@@ -85,11 +85,11 @@ async function getIterator(
   position: { readonly ShardIteratorType: string; readonly SequenceNumber?: string },
 ): Promise<string> {
   const request = { StreamArn: stream, ShardId: shard, ...position };
-  const answer = await client.requestStreams<{ readonly ShardIterator: string }>(
+  const response = await client.requestStreams<{ readonly ShardIterator: string }>(
     'GetShardIterator',
     request,
   );
-  return answer.ShardIterator;
+  return response.ShardIterator;
 }
 
 async function listShards(client: ApiClient, stream: string): Promise<Shard[]> {

@@ -9,7 +9,7 @@
 import { hash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { canonicalText, type Item } from './items.ts';
-import type { SideSums } from './progress-file.ts';
+import type { BucketChecksums } from './progress-file.ts';
 import { newSegments, type TableAccess } from './table-access.ts';
 
 const BUCKET_COUNT = 1024;
@@ -33,7 +33,7 @@ export interface Sides<T> {
   readonly to: T;
 }
 
-export function newSums(segmentCount: number): Sides<SideSums> {
+export function newChecksums(segmentCount: number): Sides<BucketChecksums> {
   const side = () => ({
     segments: newSegments(segmentCount),
     counts: new Array<number>(BUCKET_COUNT).fill(0),
@@ -47,12 +47,12 @@ export function newSums(segmentCount: number): Sides<SideSums> {
  *
  * @param save Called after each page, to persist the progress.
  */
-export async function addUp(
+export async function computeChecksums(
   tables: Sides<TableAccess>,
-  sums: Sides<SideSums>,
+  sums: Sides<BucketChecksums>,
   save: () => void,
 ): Promise<void> {
-  const addSide = (table: TableAccess, { segments, counts, digests }: SideSums) =>
+  const addSide = (table: TableAccess, { segments, counts, digests }: BucketChecksums) =>
     table.read(segments, (items, advance) => {
       for (const item of items) {
         const bucket = bucketOf(canonicalText(table.keyOf(item)));
@@ -71,7 +71,7 @@ export async function addUp(
  */
 export async function findSuspects(
   tables: Sides<TableAccess>,
-  { from, to }: Sides<SideSums>,
+  { from, to }: Sides<BucketChecksums>,
 ): Promise<{ readonly keys: readonly Item[]; readonly isComplete: boolean }> {
   const examined = new Set<number>();
   let itemCount = 0;

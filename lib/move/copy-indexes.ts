@@ -26,12 +26,12 @@ export async function copyIndexes(stores: Sides<MapStore>, map: string): Promise
     const other = present.find((one) => one.name === name || one.codec !== codec);
     if (other === undefined && codec === KNOWN_CODEC) added.push([name, fields]);
     else if (other === undefined) {
-      const cure = 'it is built when the application opens the map with that codec and index';
-      missing.push(`the index ${name}, which needs the codec ${codec}: ${cure}`);
+      const fix = 'it is built when the application opens the map with that codec and index';
+      missing.push(`the index ${name}, which needs the codec ${codec}: ${fix}`);
     } else if (other.codec !== codec || JSON.stringify(other.fields) !== JSON.stringify(fields)) {
-      const cure = 'remove that index from the target with `removeIndex()`';
+      const fix = 'remove that index from the target with `removeIndex()`';
       missing.push(
-        `the index ${name}, which conflicts with the target's index ${other.name}: ${cure}`,
+        `the index ${name}, which conflicts with the target's index ${other.name}: ${fix}`,
       );
     }
   }

@@ -21,7 +21,7 @@ import { bytes, type ItemChanges, type MapStore } from '../index.ts';
 import type { Difference, Sides } from './comparison.ts';
 import { copyIndexes } from './copy-indexes.ts';
 import { type ByteItem, type ByteMap, type ItemPair, isEqual, listPairs } from './item-pairs.ts';
-import { RefusedMoveError } from './table-move.ts';
+import { MoveRejectedError } from './table-move.ts';
 import type { WrittenItems } from './written-items.ts';
 
 /** The number of items in a batch. Up to `WRITE_COUNT_MAX` of them are written concurrently. */
@@ -39,14 +39,17 @@ const REMARK_COUNT_MAX = 10;
 const NO_VERSION = '0';
 
 /** The error codes with which the target permanently rejects an item. */
-const refusals: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+const rejectionCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'RINGLET_KEY_TOO_LARGE',
   'RINGLET_VALUE_TOO_LARGE',
   'RINGLET_VALUE_TYPE',
   'RINGLET_VALUE_UNREADABLE',
 ]);
 
-const watchEnds: ReadonlySet<ErrorCode> = new Set(['RINGLET_CLOSED', 'RINGLET_WATCH_BEHIND']);
+const watchClosedCodes: ReadonlySet<ErrorCode> = new Set([
+  'RINGLET_CLOSED',
+  'RINGLET_WATCH_BEHIND',
+]);
 
 export interface MapMoveContext {
   /**
@@ -110,7 +113,7 @@ export class MapMove {
    */
   private isListed = false;
   private changed = new Map<string, ItemKey>();
-  private readonly refused = new Map<string, string>();
+  private readonly rejected = new Map<string, string>();
 
   constructor(name: string, context: MapMoveContext) {
     this.name = name;
@@ -131,12 +134,12 @@ export class MapMove {
   /**
    * Checks that the target has only items that this migration wrote.
    *
-   * @throws {RefusedMoveError}
+   * @throws {MoveRejectedError}
    */
   async checkTarget(): Promise<void> {
     for await (const item of this.maps.to.items()) {
       if (this.context.writtenItems.has(this.textOf(item.key), item)) continue;
-      throw new RefusedMoveError(
+      throw new MoveRejectedError(
         `The map "${this.name}" in the target has items that this migration did not write, such as ${formatItemKey(item.key)}. Choose another target or migrate only other maps. Alternatively, use --replace to overwrite these items and delete those that are not in the source.`,
       );
     }
@@ -170,7 +173,7 @@ export class MapMove {
     this.changed.clear();
     this.watch = maps.from.watch({ latestOnly: true });
     this.isListed = true;
-    void this.noteChanges(this.watch);
+    void this.trackChanges(this.watch);
     try {
       for await (const pairs of inBatches(this.differing(maps), PART_COUNT)) {
         await this.tryEach(pairs, (pair) => this.copy(maps, pair));
@@ -181,7 +184,7 @@ export class MapMove {
     }
   }
 
-  private async noteChanges(watch: ItemChanges<Uint8Array>): Promise<void> {
+  private async trackChanges(watch: ItemChanges<Uint8Array>): Promise<void> {
     try {
       for await (const { key } of watch) {
         if (this.changed.set(this.textOf(key), key).size > CHANGED_COUNT_MAX) break;
@@ -189,7 +192,7 @@ export class MapMove {
     } catch (error) {
       // A closed or lagging watch and transient errors lead to a rescan with a new watch. Any other
       // error means that the source cannot be watched.
-      const hasEnded = isRingletError(error) && watchEnds.has(error.code);
+      const hasEnded = isRingletError(error) && watchClosedCodes.has(error.code);
       if (!hasEnded && !isTransient(error)) {
         if (this.watch === watch) this.context.onUnwatched(problemOf(error));
         return;
@@ -218,7 +221,7 @@ export class MapMove {
     const errors: unknown[] = [];
     await inParallel(items, WRITE_COUNT_MAX, (item) =>
       work(item).catch((error: unknown) => {
-        this.putOff(item);
+        this.requeue(item);
         errors.push(error);
       }),
     );
@@ -226,7 +229,7 @@ export class MapMove {
     if (fatal !== undefined || errors.length === items.length) throw fatal ?? errors[0];
   }
 
-  private putOff({ key, text }: Pick<ItemPair, 'key' | 'text'>): void {
+  private requeue({ key, text }: Pick<ItemPair, 'key' | 'text'>): void {
     this.changed.set(text, key);
     this.missCount++;
   }
@@ -242,11 +245,11 @@ export class MapMove {
         // it.
         else this.missCount++;
       }
-      this.refused.delete(text);
+      this.rejected.delete(text);
     } catch (error) {
       if (!isRingletError(error)) throw error;
-      if (error.code === 'RINGLET_CONTEXT_STALE') this.putOff(pair);
-      else if (refusals.has(error.code)) this.noteRefusal(pair, problemOf(error));
+      if (error.code === 'RINGLET_CONTEXT_STALE') this.requeue(pair);
+      else if (rejectionCodes.has(error.code)) this.recordRejection(pair, problemOf(error));
       else throw error;
     }
   }
@@ -263,18 +266,18 @@ export class MapMove {
     this.writtenCount++;
   }
 
-  private noteRefusal({ key, text }: ItemPair, reason: string): void {
-    const { refused } = this;
-    if (!refused.has(text)) {
-      if (refused.size === DIFFERENCE_COUNT_MAX) return;
+  private recordRejection({ key, text }: ItemPair, reason: string): void {
+    const { rejected } = this;
+    if (!rejected.has(text)) {
+      if (rejected.size === DIFFERENCE_COUNT_MAX) return;
       this.missCount++;
-      if (refused.size < REMARK_COUNT_MAX) {
+      if (rejected.size < REMARK_COUNT_MAX) {
         this.context.remark(
           `${this.name}: the target rejected the item ${formatItemKey(key)}: ${reason}`,
         );
       }
     }
-    refused.set(text, reason);
+    rejected.set(text, reason);
   }
 
   /** Compares both sides. With `--replace`, differing items are also queued to be copied. */
@@ -301,7 +304,7 @@ export class MapMove {
 
   private differenceOf({ key, text, from, to }: ItemPair): MapDifference {
     if (from === null) return { key, problem: 'only there', refusal: null };
-    const refusal = this.refused.get(text) ?? null;
+    const refusal = this.rejected.get(text) ?? null;
     return { key, problem: to === null ? 'missing there' : 'different', refusal };
   }
 

@@ -12,7 +12,7 @@ import { problemOf } from '../core/errors.ts';
 import { MapMove, type MapMoveContext, type MapResult } from './map-move.ts';
 
 /** The longest interval between polls for changes. */
-const LOOK_MS_MAX = 100;
+const POLL_MS_MAX = 100;
 /**
  * The interval at which maps are listed again to find new ones. On a table, each listing costs
  * several queries per map.
@@ -23,7 +23,7 @@ const LIST_MS = 5000;
  * request timeout.
  */
 const FAILURE_COUNT_MAX = 12;
-const FAILURE_PAUSE_MS = 250;
+const RETRY_DELAY_MS = 250;
 
 export interface MapsMoveOptions extends MapMoveContext {
   /**
@@ -47,7 +47,7 @@ export interface MapsMoveOptions extends MapMoveContext {
 /**
  * Migrates the maps, and returns the result of comparing each one.
  *
- * @throws {RefusedMoveError} If the target has items that the migration did not write.
+ * @throws {MoveRejectedError} If the target has items that the migration did not write.
  * @throws {ProgressFileError} If the progress cannot be saved.
  * @throws {RingletError} If a store fails.
  */
@@ -68,7 +68,7 @@ class MapsMover implements Disposable {
 
   async run(): Promise<MapResult[]> {
     const { isReplacing, begin, onStep } = this.options;
-    await this.insist(() => this.findMaps());
+    await this.withRetries(() => this.findMaps());
     if (!isReplacing) await this.forEachMap((move) => move.checkTarget());
     await begin();
     const count = () => this.sum(({ itemCount }) => itemCount);
@@ -102,7 +102,7 @@ class MapsMover implements Disposable {
   private async catchUp(): Promise<boolean> {
     const workCount = () => this.sum((move) => move.changeCount + move.missCount);
     const before = workCount();
-    if (performance.now() >= this.listedMs + LIST_MS) await this.insist(() => this.findMaps());
+    if (performance.now() >= this.listedMs + LIST_MS) await this.withRetries(() => this.findMaps());
     await this.forEachMap((move) => move.catchUp());
     return workCount() > before;
   }
@@ -110,7 +110,7 @@ class MapsMover implements Disposable {
   private async untilQuiet(): Promise<void> {
     const { quietMs, signal } = this.options;
     for (let lastMs = performance.now(); performance.now() - lastMs < quietMs; ) {
-      await setTimeout(Math.min(quietMs, LOOK_MS_MAX), undefined, { signal });
+      await setTimeout(Math.min(quietMs, POLL_MS_MAX), undefined, { signal });
       if (await this.catchUp()) lastMs = performance.now();
     }
   }
@@ -122,7 +122,7 @@ class MapsMover implements Disposable {
   private async forEachMap<Result>(work: (move: MapMove) => Promise<Result>): Promise<Result[]> {
     const moves = [...this.moves.values()];
     const results: Result[] = [];
-    await this.insist(async () => {
+    await this.withRetries(async () => {
       for (const move of moves.slice(results.length)) results.push(await work(move));
     });
     return results;
@@ -132,7 +132,7 @@ class MapsMover implements Disposable {
    * Runs `work`, and retries it after transient errors such as an application restart or a server
    * outage. Progress resets the failure count.
    */
-  private async insist(work: () => Promise<void>): Promise<void> {
+  private async withRetries(work: () => Promise<void>): Promise<void> {
     const { prepare, remark, signal } = this.options;
     for (let failureCount = 0; ; ) {
       const before = this.changeCount;
@@ -145,7 +145,7 @@ class MapsMover implements Disposable {
         if (!isTransient(error) || failureCount === FAILURE_COUNT_MAX) throw error;
         if (failureCount === 1) remark(`Retrying after an error: ${problemOf(error)}`);
       }
-      await setTimeout(FAILURE_PAUSE_MS, undefined, { signal });
+      await setTimeout(RETRY_DELAY_MS, undefined, { signal });
     }
   }
 

@@ -9,7 +9,7 @@ import { setTimeout } from 'node:timers/promises';
 import type { ApiCaller } from './api-client.ts';
 import { type MoveContext, type Outcome, TableMove } from './table-move.ts';
 
-const LOOK_MS_MAX = 500;
+const POLL_MS_MAX = 500;
 
 export interface MoveOptions extends MoveContext {
   readonly tables: readonly string[];
@@ -33,7 +33,7 @@ export interface TableResult extends Outcome {
 /**
  * Migrates the tables, and returns the result of comparing each one.
  *
- * @throws {RefusedMoveError} If a table is missing in the source or conflicts with one in the
+ * @throws {MoveRejectedError} If a table is missing in the source or conflicts with one in the
  * target.
  * @throws {ApiError} If a server responds with an error.
  * @throws {UnreachableError} If a server does not respond.
@@ -78,7 +78,7 @@ async function untilQuiet(
 ): Promise<void> {
   let lastMs = performance.now();
   while (performance.now() - lastMs < quietMs) {
-    await setTimeout(Math.min(quietMs, LOOK_MS_MAX), undefined, { signal });
+    await setTimeout(Math.min(quietMs, POLL_MS_MAX), undefined, { signal });
     const areWritten = await Promise.all(moves.map((move) => move.catchUp()));
     if (areWritten.includes(true)) lastMs = performance.now();
   }

@@ -29,7 +29,7 @@ export interface SegmentProgress {
  * The checksums of one side of a comparison. Items are assigned to buckets by the hash of their
  * key.
  */
-export interface SideSums {
+export interface BucketChecksums {
   readonly segments: SegmentProgress[];
   /** The number of items in each bucket. */
   readonly counts: number[];
@@ -53,7 +53,7 @@ export interface TableProgress {
    */
   readonly sinceSeconds: number;
   /** The checksums of the comparison in progress, or `null` if none has started. */
-  sums: { readonly from: SideSums; readonly to: SideSums } | null;
+  sums: { readonly from: BucketChecksums; readonly to: BucketChecksums } | null;
 }
 
 interface Content {
@@ -78,14 +78,14 @@ export class ProgressFileError extends Error {
 export class ProgressFile {
   readonly path: string;
   /** True if the file was left by an earlier run of the same migration. */
-  readonly isGoingOn: boolean;
+  readonly isResumed: boolean;
   private readonly content: Content;
-  private isStale = false;
+  private isDirty = false;
   /**
    * True once the file's directory entry is fsynced. If a power loss removed the file, the copied
    * items would look like someone else's.
    */
-  private isLasting = false;
+  private isDurable = false;
   private writing: Promise<void> | null = null;
 
   /**
@@ -108,9 +108,9 @@ export class ProgressFile {
     );
   }
 
-  private constructor(path: string, content: Content, isGoingOn: boolean) {
+  private constructor(path: string, content: Content, isResumed: boolean) {
     this.path = path;
-    this.isGoingOn = isGoingOn;
+    this.isResumed = isResumed;
     this.content = content;
   }
 
@@ -130,7 +130,7 @@ export class ProgressFile {
    * @throws {ProgressFileError}
    */
   save(): Promise<void> {
-    this.isStale = true;
+    this.isDirty = true;
     this.writing ??= this.write().finally(() => {
       this.writing = null;
     });
@@ -157,13 +157,13 @@ export class ProgressFile {
   }
 
   private async write(): Promise<void> {
-    while (this.isStale) {
-      this.isStale = false;
+    while (this.isDirty) {
+      this.isDirty = false;
       try {
         await writeFile(`${this.path}.new`, JSON.stringify(this.content), { flush: true });
         await renameFileAsync(`${this.path}.new`, this.path);
-        if (!this.isLasting) syncDirectory(dirname(this.path));
-        this.isLasting = true;
+        if (!this.isDurable) syncDirectory(dirname(this.path));
+        this.isDurable = true;
       } catch (error) {
         throw new ProgressFileError(
           `Cannot save the migration progress: ${(error as Error).message}. Pass a writable path with --progress.`,

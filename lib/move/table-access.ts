@@ -3,7 +3,7 @@
  * requests. Unprocessed batch items are retried with backoff.
  */
 import { inParallel } from '../core/base/parallel.ts';
-import { type ApiCaller, isApiError, Pauses } from './api-client.ts';
+import { type ApiCaller, isApiError, RetryBackoff } from './api-client.ts';
 import { canonicalText, type Item, keyOf } from './items.ts';
 import type { SegmentProgress } from './progress-file.ts';
 
@@ -97,7 +97,7 @@ export class TableAccess {
     const found = new Map<string, Item>();
     await inParallel(batchesOf(keys, READ_BATCH_COUNT_MAX), WRITE_COUNT_MAX, async (batch) => {
       let left: readonly Item[] = batch;
-      const pauses = new Pauses(this.client.signal);
+      const backoff = new RetryBackoff(this.client.signal);
       while (left.length > 0) {
         const { Responses: responses, UnprocessedKeys: unprocessed } = await this.client.request<{
           readonly Responses: Readonly<Record<string, readonly Item[]>>;
@@ -108,7 +108,7 @@ export class TableAccess {
         const items = responses[this.name] ?? [];
         for (const item of items) found.set(canonicalText(this.keyOf(item)), item);
         left = unprocessed?.[this.name]?.Keys ?? [];
-        if (left.length > 0 && items.length === 0) await pauses.wait();
+        if (left.length > 0 && items.length === 0) await backoff.wait();
       }
     });
     return found;
@@ -118,39 +118,39 @@ export class TableAccess {
    * Puts and deletes items in batches, and returns the JSON size of the writes. Each key may occur
    * only once.
    *
-   * @param refuse Called for each write that the server rejects as invalid.
+   * @param onRejected Called for each write that the server rejects as invalid.
    */
   async write(
     writes: readonly Write[],
-    refuse: (write: Write, reason: Error) => void,
+    onRejected: (write: Write, reason: Error) => void,
   ): Promise<number> {
     const sizes = new Map(writes.map((write) => [write, JSON.stringify(write).length]));
     const batches = batchesOf(writes, WRITE_BATCH_COUNT_MAX, {
       sizeOf: (write) => sizes.get(write)!,
       sizeMax: WRITE_BATCH_BYTES_MAX,
     });
-    await inParallel(batches, WRITE_COUNT_MAX, (batch) => this.writeBatch(batch, refuse));
+    await inParallel(batches, WRITE_COUNT_MAX, (batch) => this.writeBatch(batch, onRejected));
     return [...sizes.values()].reduce((sum, size) => sum + size, 0);
   }
 
   private async writeBatch(
     batch: readonly Write[],
-    refuse: (write: Write, reason: Error) => void,
+    onRejected: (write: Write, reason: Error) => void,
   ): Promise<void> {
     let left = batch;
-    const pauses = new Pauses(this.client.signal);
+    const backoff = new RetryBackoff(this.client.signal);
     while (left.length > 0) {
       try {
         const { UnprocessedItems: unprocessed } = await this.client.request<{
           readonly UnprocessedItems?: Readonly<Record<string, readonly Write[]>>;
         }>('BatchWriteItem', { RequestItems: { [this.name]: left } });
         left = unprocessed?.[this.name] ?? [];
-        if (left.length > 0) await pauses.wait();
+        if (left.length > 0) await backoff.wait();
       } catch (error) {
         if (!isApiError(error, 'ValidationException', 'SerializationException')) throw error;
         // One invalid item fails its whole batch, so the items are retried individually.
-        if (left.length === 1) refuse(left[0]!, error as Error);
-        else for (const write of left) await this.writeBatch([write], refuse);
+        if (left.length === 1) onRejected(left[0]!, error as Error);
+        else for (const write of left) await this.writeBatch([write], onRejected);
         return;
       }
     }

@@ -6,13 +6,13 @@
  * newer one.
  */
 import { type ApiClient, isApiError } from './api-client.ts';
-import { ChangeReader, presentPositions } from './change-reader.ts';
+import { ChangeReader, latestPositions } from './change-reader.ts';
 import {
-  addUp,
   compareItems,
+  computeChecksums,
   type Difference,
   findSuspects,
-  newSums,
+  newChecksums,
   type Sides,
 } from './comparison.ts';
 import { canonicalText, type Item, showKey } from './items.ts';
@@ -33,8 +33,8 @@ const CLOCK_ERROR_SECONDS = 10;
  * The error for a migration that fails its checks of the source or target, before any item is
  * written.
  */
-export class RefusedMoveError extends Error {
-  override readonly name = 'RefusedMoveError';
+export class MoveRejectedError extends Error {
+  override readonly name = 'MoveRejectedError';
 }
 
 export interface MoveContext {
@@ -63,19 +63,19 @@ export class TableMove {
   private readonly state: TableProgress;
   private readonly tables: Sides<TableAccess>;
   private readonly changes: ChangeReader | null;
-  private isSaveRefused = false;
+  private hasSaveFailed = false;
 
   /**
    * Starts or resumes the migration of a table, and creates the table in the target if necessary.
    *
-   * @throws {RefusedMoveError} If the source table is missing, or the target table has a different
+   * @throws {MoveRejectedError} If the source table is missing, or the target table has a different
    * schema or already has items.
    */
   static async open(name: string, context: MoveContext): Promise<TableMove> {
     const { clients, progress, isReplacing } = context;
     const source = await findTable(clients.from, name);
     if (source === null)
-      throw new RefusedMoveError(
+      throw new MoveRejectedError(
         `The source has no table named "${name}". Check the name, or use --all to migrate all tables.`,
       );
     const keyNames = source.KeySchema.map((element) => element.AttributeName);
@@ -93,17 +93,17 @@ export class TableMove {
       if (target !== null) {
         const differences = definitionDifferences(source, target);
         if (differences.length > 0) {
-          throw new RefusedMoveError(
+          throw new MoveRejectedError(
             `The table "${name}" already exists in the target with different keys or indexes: ${differences.join('; ')}. Delete it from the target, or choose another target.`,
           );
         }
         if (!isReplacing && !(await tables.to.isEmpty())) {
-          throw new RefusedMoveError(
+          throw new MoveRejectedError(
             `The table "${name}" already has items in the target. Use --replace to overwrite them and to delete those that are not in the source.`,
           );
         }
       }
-      const shards = stream === undefined ? null : await presentPositions(clients.from, stream);
+      const shards = stream === undefined ? null : await latestPositions(clients.from, stream);
       state = {
         segments: newSegments(await tables.from.segmentCount()),
         itemCount: 0,
@@ -231,9 +231,9 @@ export class TableMove {
    */
   async compare(): Promise<Outcome> {
     for (;;) {
-      this.state.sums ??= newSums(this.state.segments.length);
+      this.state.sums ??= newChecksums(this.state.segments.length);
       const { sums } = this.state;
-      await addUp(this.tables, sums, () => this.save());
+      await computeChecksums(this.tables, sums, () => this.save());
       const itemCount = this.comparedCount;
       const { keys, isComplete } = await findSuspects(this.tables, sums);
       if (keys.length === 0) return { itemCount, differences: [], isComplete: true };
@@ -293,8 +293,8 @@ export class TableMove {
    */
   private save(): void {
     this.context.progress.save().catch(({ message }: Error) => {
-      if (!this.isSaveRefused) this.context.remark(`${this.name}: ${message}`);
-      this.isSaveRefused = true;
+      if (!this.hasSaveFailed) this.context.remark(`${this.name}: ${message}`);
+      this.hasSaveFailed = true;
     });
   }
 }

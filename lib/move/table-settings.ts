@@ -4,7 +4,13 @@
  * Invariant: every setting that the target ends up without is reported. Settings are read back
  * after they are applied, because some servers accept a setting but ignore it.
  */
-import { type ApiCaller, type ApiClient, ApiError, isApiError, Pauses } from './api-client.ts';
+import {
+  type ApiCaller,
+  type ApiClient,
+  ApiError,
+  isApiError,
+  RetryBackoff,
+} from './api-client.ts';
 import type { Sides } from './comparison.ts';
 import type { TableDescription } from './table-definition.ts';
 
@@ -18,7 +24,7 @@ const READY_MS_MAX = 900_000;
 interface Setting {
   /** The setting's description for the report. */
   readonly what: string;
-  isThere(): Promise<boolean>;
+  isApplied(): Promise<boolean>;
   /** Applies the setting to the target. The request may be sent twice if a response is lost. */
   apply(): Promise<unknown>;
 }
@@ -48,24 +54,24 @@ export async function copySettings(clients: Sides<ApiClient>, name: string): Pro
   const source = await findTable(clients.from, name);
   // The source table has been deleted, so there are no settings to copy.
   if (source === null) return [];
-  const lacks: string[] = [];
+  const notCopied: string[] = [];
   const target = await untilActive(clients.to, name);
   if (source.SSEDescription?.SSEType === 'KMS' && target.SSEDescription?.SSEType !== 'KMS') {
-    lacks.push('KMS encryption (set it up with a key from the target account and region)');
+    notCopied.push('KMS encryption (set it up with a key from the target account and region)');
   }
-  for (const setting of updatesOf(source, clients.to)) lacks.push(...(await copy(setting)));
-  lacks.push(...(await copyTags(clients, source)));
-  lacks.push(...(await copyBackups(clients, name)));
-  lacks.push(...(await copyTimeToLive(clients, name)));
+  for (const setting of updatesOf(source, clients.to)) notCopied.push(...(await copy(setting)));
+  notCopied.push(...(await copyTags(clients, source)));
+  notCopied.push(...(await copyBackups(clients, name)));
+  notCopied.push(...(await copyTimeToLive(clients, name)));
   // Deletion protection comes last, because a protected table could not be replaced if another
   // setting failed.
   const protection = protectionOf(source, clients.to);
-  if (protection !== null) lacks.push(...(await copy(protection)));
-  return lacks;
+  if (protection !== null) notCopied.push(...(await copy(protection)));
+  return notCopied;
 }
 
-async function copy({ what, isThere, apply }: Setting): Promise<string[]> {
-  if (await isThere()) return [];
+async function copy({ what, isApplied, apply }: Setting): Promise<string[]> {
+  if (await isApplied()) return [];
   let reason = 'the target accepted the setting but did not apply it';
   try {
     await apply();
@@ -73,7 +79,7 @@ async function copy({ what, isThere, apply }: Setting): Promise<string[]> {
     if (!(error instanceof ApiError)) throw error;
     reason = error.message;
   }
-  return (await isThere()) ? [] : [`${what} (${reason})`];
+  return (await isApplied()) ? [] : [`${what} (${reason})`];
 }
 
 /**
@@ -132,7 +138,7 @@ function updateOf(
   return {
     what,
     // A table accepts only one update at a time, so the check waits until the table is active.
-    isThere: async () => isIn(await untilActive(to, TableName)),
+    isApplied: async () => isIn(await untilActive(to, TableName)),
     apply: () => to.request('UpdateTable', { TableName, ...update }),
   };
 }
@@ -141,28 +147,28 @@ async function copyTags({ from, to }: Sides<ApiClient>, source: TableDescription
   const { TableName: name, TableArn: arn } = source;
   if (arn === undefined) return [];
   const target = await findTable(to, name);
-  const wanted = await ask('tags', () => listTags(from, arn));
-  if (!('answer' in wanted)) return wanted.lacks;
+  const wanted = await readSetting('tags', () => listTags(from, arn));
+  if (!('response' in wanted)) return wanted.notCopied;
   const present = new Map<string, string>();
-  if (wanted.answer.length > 0 && target?.TableArn !== undefined) {
-    const found = await ask('tags', () => listTags(to, target.TableArn!));
-    for (const { Key, Value } of 'answer' in found ? found.answer : []) present.set(Key, Value);
+  if (wanted.response.length > 0 && target?.TableArn !== undefined) {
+    const found = await readSetting('tags', () => listTags(to, target.TableArn!));
+    for (const { Key, Value } of 'response' in found ? found.response : []) present.set(Key, Value);
   }
-  const missing = wanted.answer.filter(({ Key, Value }) => present.get(Key) !== Value);
+  const missing = wanted.response.filter(({ Key, Value }) => present.get(Key) !== Value);
   // Only AWS itself can set tags with the prefix `aws:`.
   const [own, others] = [true, false].map((isOwn) =>
     missing.filter(({ Key }) => Key.startsWith('aws:') === isOwn),
   );
-  const lacks = own!.map(({ Key }) => `the tag ${Key} (only AWS can set it)`);
-  if (others!.length === 0) return lacks;
+  const notCopied = own!.map(({ Key }) => `the tag ${Key} (only AWS can set it)`);
+  if (others!.length === 0) return notCopied;
   try {
     // Tags are not read back, because DynamoDB may list the old tags for several seconds.
     await to.request('TagResource', { ResourceArn: target?.TableArn ?? arn, Tags: others });
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    lacks.push(`the tags ${others!.map(({ Key }) => Key).join(', ')} (${error.message})`);
+    notCopied.push(`the tags ${others!.map(({ Key }) => Key).join(', ')} (${error.message})`);
   }
-  return lacks;
+  return notCopied;
 }
 
 async function listTags(client: ApiClient, ResourceArn: string): Promise<Tag[]> {
@@ -186,14 +192,14 @@ async function copyBackups({ from, to }: Sides<ApiClient>, TableName: string) {
     }>('DescribeContinuousBackups', { TableName });
     return found?.PointInTimeRecoveryDescription?.PointInTimeRecoveryStatus === 'ENABLED';
   };
-  const wanted = await ask('backup settings', () => find(from));
-  if (!('answer' in wanted)) return wanted.lacks;
-  if (!wanted.answer) return [];
+  const wanted = await readSetting('backup settings', () => find(from));
+  if (!('response' in wanted)) return wanted.notCopied;
+  if (!wanted.response) return [];
   return copy({
     what: 'point-in-time recovery',
-    isThere: async () => {
-      const found = await ask('backup settings', () => find(to));
-      return 'answer' in found && found.answer;
+    isApplied: async () => {
+      const found = await readSetting('backup settings', () => find(to));
+      return 'response' in found && found.response;
     },
     apply: () =>
       to.request('UpdateContinuousBackups', {
@@ -204,12 +210,12 @@ async function copyBackups({ from, to }: Sides<ApiClient>, TableName: string) {
 }
 
 async function copyTimeToLive({ from, to }: Sides<ApiClient>, TableName: string) {
-  const wanted = await ask('TTL settings', () => expiryAttribute(from, TableName));
-  if (!('answer' in wanted)) return wanted.lacks;
-  const attribute = wanted.answer;
+  const wanted = await readSetting('TTL settings', () => expiryAttribute(from, TableName));
+  if (!('response' in wanted)) return wanted.notCopied;
+  const attribute = wanted.response;
   const findPresent = async () => {
-    const found = await ask('TTL settings', () => expiryAttribute(to, TableName));
-    return 'answer' in found ? found.answer : null;
+    const found = await readSetting('TTL settings', () => expiryAttribute(to, TableName));
+    return 'response' in found ? found.response : null;
   };
   const present = await findPresent();
   if (attribute === present) return [];
@@ -223,7 +229,7 @@ async function copyTimeToLive({ from, to }: Sides<ApiClient>, TableName: string)
   }
   return copy({
     what: `TTL on the attribute ${attribute}`,
-    isThere: async () => (await findPresent()) === attribute,
+    isApplied: async () => (await findPresent()) === attribute,
     apply: () =>
       to.request('UpdateTimeToLive', {
         TableName,
@@ -247,16 +253,16 @@ export async function expiryAttribute(
  * Reads a setting, or describes why it could not be read. A server that does not implement the
  * operation is assumed not to have the setting.
  */
-async function ask<T>(
+async function readSetting<T>(
   what: string,
   request: () => Promise<T>,
-): Promise<{ readonly answer: T } | { readonly lacks: string[] }> {
+): Promise<{ readonly response: T } | { readonly notCopied: string[] }> {
   try {
-    return { answer: await request() };
+    return { response: await request() };
   } catch (error) {
-    if (isApiError(error, 'UnknownOperationException')) return { lacks: [] };
+    if (isApiError(error, 'UnknownOperationException')) return { notCopied: [] };
     if (!(error instanceof ApiError)) throw error;
-    return { lacks: [`${what}, which could not be read from the source (${error.message})`] };
+    return { notCopied: [`${what}, which could not be read from the source (${error.message})`] };
   }
 }
 
@@ -279,7 +285,7 @@ export async function findTable(client: ApiCaller, name: string): Promise<TableD
  */
 export async function untilActive(client: ApiClient, name: string): Promise<TableDescription> {
   const endMs = performance.now() + READY_MS_MAX;
-  const pauses = new Pauses(client.signal);
+  const backoff = new RetryBackoff(client.signal);
   for (;;) {
     const table = await findTable(client, name);
     if (table?.TableStatus === 'ACTIVE') return table;
@@ -290,6 +296,6 @@ export async function untilActive(client: ApiClient, name: string): Promise<Tabl
         `${name} is still ${status} at ${client.url} after ${READY_MS_MAX / 60_000} minutes`,
       );
     }
-    await pauses.wait();
+    await backoff.wait();
   }
 }

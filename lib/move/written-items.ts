@@ -38,15 +38,15 @@ export class WrittenItems implements Disposable {
   /**
    * Opens the file and loads its digests.
    *
-   * @param isGoingOn True if the file is from an earlier run of this migration. Otherwise it is
+   * @param isResumed True if the file is from an earlier run of this migration. Otherwise it is
    * truncated.
    * @throws {ProgressFileError}
    */
-  constructor(path: string, isGoingOn: boolean) {
+  constructor(path: string, isResumed: boolean) {
     this.path = path;
     const { O_RDWR, O_CREAT, O_TRUNC } = fs.constants;
     this.file = withProgressErrors(() =>
-      fs.openSync(path, O_RDWR | O_CREAT | (isGoingOn ? 0 : O_TRUNC)),
+      fs.openSync(path, O_RDWR | O_CREAT | (isResumed ? 0 : O_TRUNC)),
     );
     const part = Buffer.alloc(READ_BYTES);
     for (let length = READ_BYTES; length === READ_BYTES; ) {

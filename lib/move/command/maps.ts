@@ -12,7 +12,7 @@ import type { Sides } from '../comparison.ts';
 import type { MapDifference, MapResult } from '../map-move.ts';
 import { type MapsMoveOptions, moveMaps } from '../move-maps.ts';
 import { ProgressFile, ProgressFileError } from '../progress-file.ts';
-import { RefusedMoveError } from '../table-move.ts';
+import { MoveRejectedError } from '../table-move.ts';
 import { WrittenItems } from '../written-items.ts';
 import type { MoveArguments } from './arguments.ts';
 import { copiedMessage, problemLabels, sayOutcome } from './outcome.ts';
@@ -32,8 +32,8 @@ export async function moveBetween(
   try {
     return await run(names, locations, given, terminal);
   } catch (error) {
-    const isRefused = error instanceof RefusedMoveError || error instanceof ProgressFileError;
-    throw isRefused ? new InputError(error.message) : error;
+    const isRejected = error instanceof MoveRejectedError || error instanceof ProgressFileError;
+    throw isRejected ? new InputError(error.message) : error;
   }
 }
 
@@ -47,7 +47,7 @@ async function run(
   const startMs = performance.now();
   const quietMs = quiet * 1000;
   const progress = ProgressFile.open(file, locations.from.name, locations.to.name);
-  using writtenItems = new WrittenItems(`${file}.items`, progress.isGoingOn);
+  using writtenItems = new WrittenItems(`${file}.items`, progress.isResumed);
   const opening = { ...terminal, returnMs: quietMs };
   await using from = await openPlace(locations.from, { ...opening, isTarget: false });
   await checkNames(names, from);
@@ -146,11 +146,11 @@ function report(
     );
     for (const line of code) output.say(`  ${line}`);
   } else {
-    const cure = differences.some(({ refusal }) => refusal !== null)
+    const fix = differences.some(({ refusal }) => refusal !== null)
       ? 'In the source, change or delete the items that the target rejected, then run the same command again.'
       : 'To overwrite the differing items in the target, run the same command with --replace.';
     output.say(
-      `Source and target still differ after ${seconds} s, so do not switch the application to the target yet. ${cure}`,
+      `Source and target still differ after ${seconds} s, so do not switch the application to the target yet. ${fix}`,
     );
   }
   const maps = results.map((result) => ({
