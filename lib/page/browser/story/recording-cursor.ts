@@ -108,7 +108,7 @@ export class RecordingCursor {
       .filter((keyLocation) => this.isDiffering(keyLocation))
       .map((keyLocation) => ({
         key: describeKey(keyLocation.key),
-        copies: this.replicasOf(keyLocation),
+        replicas: this.replicasOf(keyLocation),
       }))
       .sort((a, b) => Number(isFailed(b)) - Number(isFailed(a)));
   }
