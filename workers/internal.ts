@@ -1,6 +1,7 @@
 /**
- * An inner entry, which the package does not export: what the commands of `ringlet` and the experiments of the paper need
- * of threads and data folders, and no application does. Nothing here is promised to stay.
+ * An internal entry point that the package does not export. It gives the `ringlet` commands and the
+ * paper's experiments access to threads and data directories, which applications do not need.
+ * Nothing here is a stable API.
  */
 export { isBlank, problemOfLine } from '../lib/api/cluster/import.ts';
 export { spaceNames } from '../lib/core/store/keyspace-id.ts';

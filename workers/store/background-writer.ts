@@ -1,13 +1,17 @@
 /**
- * Moves the records of a full buffer to the file, in slices: as a run, or to the ordered tables while
- * these are small. Merges runs, lets their file shrink, and copies SQLite's write-ahead log into the file. Most of this is
- * done between turns, and the rest after a commit, so that the buffers stay bounded.
+ * The background writer of a store. It flushes the frozen write buffer in slices, either to a
+ * sorted run or, while they are small, to the ordered tables. It also runs compactions, defragments
+ * the block file and checkpoints SQLite's own WAL.
+ *
+ * Most of this work happens between turns, in {@link BackgroundWriter.work}. If that is too slow,
+ * commits do the rest in {@link BackgroundWriter.keepUp}. This backpressure keeps the buffers
+ * bounded.
  *
  * Invariants:
- * 1. The buffer's rows in the log files are synced before the first of its records is written, unless
- *    one transaction writes them all. Otherwise a loss of power could leave a part of a commit in the
- *    tables and nothing of the rest.
- * 2. `checkpointedNumber` is never ahead of what is durable in the tables.
+ * 1. The frozen buffer's WAL rows are fsynced before its first record is flushed, unless one
+ *    transaction flushes them all. Otherwise a power loss could leave part of a commit in the
+ *    tables and lose the rest.
+ * 2. `checkpointedNumber` is never ahead of what is durable in the runs and tables.
  */
 import { isRemoval } from '../../lib/core/store/layers.ts';
 import { FrozenBuffer, SLICE_BYTES_MAX } from '../wal/frozen-buffer.ts';
@@ -27,51 +31,65 @@ import { PAGE_SIZE } from './store-file.ts';
 import type { StoreSession } from './store-session.ts';
 
 /**
- * Background work copies the write-ahead log into the file when it is as long as this part of a full
- * buffer. With a log four times as long the thread stood still for longer at a time, and the slowest
- * requests took half as long again. The file of blocks is synced after as many pages.
+ * The size of SQLite's WAL that triggers a background checkpoint, as a fraction of a full write
+ * buffer. With four times this size, the thread stalled for longer and the slowest requests took
+ * 50% longer. The block file is fsynced after the same number of pages.
  */
 const WAL_PART_MAX = 1 / 64;
 
-/** Without background work the log is copied when it is this many times as long. */
+/**
+ * If no background work runs, a checkpoint is forced when SQLite's WAL exceeds its normal limit by
+ * this factor.
+ */
 const WAL_HARD_FACTOR = 4;
 
 const WAL_PAGES_MIN = 8;
 
 /**
- * Records of a slice when there is no next turn to wait for: on close, and at limits that shrank
- * between two opens.
+ * The number of records per flushed slice when the flush cannot wait for later turns: on close, or
+ * after the buffer limits were lowered.
  */
 const BIG_SLICE_COUNT = 4096;
 
-/** Steps that a session takes to give space back before it ends. The rest is left to the next one. */
+/**
+ * The maximum number of steps spent on reclaiming space when a store closes. The next session does
+ * the rest.
+ */
 const LAST_STEP_COUNT = 64;
 
-/** A row of a run costs this part of one in an ordered table. */
+/** Writing a row to a run is this many times cheaper than writing it to an ordered table. */
 const RUN_DISCOUNT = 4;
 
-/** The old buffer is written when this part of the present one is in use. */
+/**
+ * The flush of the frozen buffer must be complete when the active buffer is filled to this
+ * fraction.
+ */
 const WRITTEN_AT = 1 / 2;
 
-/** A run is so many records ahead of that pace, if a commit need not wait for more than one step. */
+/**
+ * The number of records by which a flush to a run may get ahead of its pace, at one step per
+ * commit.
+ */
 const AHEAD_COUNT = 4 * RUN_SLICE_COUNT;
 
 /**
- * While a store is in use, background work is this many times slower: {@link BackgroundWriter.keepUp} does the
- * rest at the pace of the puts, and gets need none of it. At full speed each turn of some seconds wrote a slice for each node of the thread, and
- * requests queued up behind them.
+ * The factor by which background work slows down while the store is busy.
+ * {@link BackgroundWriter.keepUp} does the rest at the pace of the puts, and gets need none of it.
+ * At full speed, every turn wrote a slice for each node of the thread for several seconds, and
+ * requests queued up.
  */
 const BUSY_FACTOR = 16;
 
 /**
- * A store counts as in use when there were gets or commits between most calls of {@link BackgroundWriter.work}: a call after some
- * adds this much to a count, up to a limit, and any other call takes one off.
+ * The amount that `busyCount` grows if there were gets or commits since the last call of
+ * {@link BackgroundWriter.work}. Other calls subtract one. The store is busy from `BUSY_MIN`, and
+ * the count stops at `BUSY_MAX`.
  */
 const BUSY_STEP = 4;
 const BUSY_MIN = 32;
 const BUSY_MAX = 40;
 
-/** The parts of a store that the writer uses. */
+/** The components of a store that the background writer uses. */
 interface WriterParts {
   readonly log: WriteAheadLog;
   readonly database: StoreDatabase;
@@ -82,27 +100,46 @@ interface WriterParts {
 type WriterOptions = Pick<NodeStoreOptions, 'limits' | 'writesDirectly' | 'writesRuns'>;
 
 export class BackgroundWriter {
-  /** The old buffer, which is being written. */
+  /** The frozen write buffer that is being flushed, or `null` if there is none. */
   frozen: FrozenBuffer | null = null;
-  /** False if {@link work} has nothing to do, but for records that reads find misplaced. */
+  /**
+   * False if {@link work} has nothing to do, except for moving large records that reads have found.
+   */
   hasWork = true;
-  /** The last commit that is durable in the tables. Log files with no later ones can be used again. */
+  /**
+   * The last commit that is durable in the runs and tables. A WAL file without later commits can be
+   * reused.
+   */
   checkpointedNumber = 0;
-  /** The disk has refused a write, and nothing of it was done. */
+  /** True if the last write was rolled back because the disk is full. */
   hitDiskFull = false;
-  /** The last checkpoint did not copy all: the disk was full, or a backup or a follower reads an earlier state. */
+  /**
+   * True if the last checkpoint was incomplete, because the disk was full or a backup or follower
+   * still reads an earlier state.
+   */
   private isCheckpointBlocked = false;
-  /** Takes the old buffer; `null` if that goes to the ordered tables. */
+  /**
+   * The writer of the run that receives the frozen buffer, or `null` if the buffer goes to the
+   * ordered tables.
+   */
   private run: RunWriter | null = null;
   private readonly compactions: CompactionScheduler;
   private readonly defragmenter: Defragmenter;
-  /** Records that background work may write, and has not. */
+  /**
+   * The number of records that background work has been allowed to write, but has not written yet.
+   */
   private creditCount = 0;
-  /** How often the store was used between the last calls of {@link work}. */
+  /**
+   * A score that rises while the store is used between calls of {@link work}, and falls while it is
+   * idle.
+   */
   private busyCount = 0;
-  /** The gets and commits of this session at the last call of {@link work}. */
+  /** The session's total of gets and commits at the last call of {@link work}. */
   private seenUseCount = 0;
-  /** The part of the present buffer that was in use when writing could begin; `null` before. */
+  /**
+   * The fraction of the active buffer that was filled when the flush could start, or `null` before
+   * that.
+   */
   private usedAtStart: number | null = null;
   private readonly log: WriteAheadLog;
   private readonly database: StoreDatabase;
@@ -123,17 +160,22 @@ export class BackgroundWriter {
     this.defragmenter = new Defragmenter(tables.runs, this.walPagesMax);
   }
 
-  /** Call this when the file takes writes. */
+  /** Prepares background work. Call this when the store becomes writable. */
   begin(): void {
     this.checkpointedNumber = this.session.meta.writtenNumber;
     this.tables.begin();
     this.compactions.plan(true);
-    // Otherwise a short session would write behind the free pages that the last one has left.
+    // A checkpoint frees the pages that the last session retired. A short session would otherwise
+    // grow the block file instead of reusing them.
     if (this.tables.runs.allocator.isReleasable) this.checkpoint(0);
     this.hasWork = true;
   }
 
-  /** Takes a buffer that is full. @param lastNumber The last commit that is in it. */
+  /**
+   * Freezes a full write buffer and prepares its flush.
+   *
+   * @param lastNumber The last commit in the buffer.
+   */
   startFlush(buffer: WriteBuffer, lastNumber: number): void {
     this.frozen = new FrozenBuffer(buffer, lastNumber);
     this.run = this.flushesToTables(buffer)
@@ -143,7 +185,10 @@ export class BackgroundWriter {
     this.hasWork = true;
   }
 
-  /** True if a buffer goes to the ordered tables. A run would hide what is written there. */
+  /**
+   * Returns true if a buffer should be flushed to the ordered tables. That is impossible once a run
+   * exists, because the run would shadow the newer records.
+   */
   private flushesToTables(buffer: WriteBuffer): boolean {
     const { runs } = this.tables;
     const { writesDirectly = false, writesRuns = false } = this.options;
@@ -152,22 +197,22 @@ export class BackgroundWriter {
     return writesDirectly || runs.areTablesSmall(buffer);
   }
 
-  /** False until a sync has ended that covers the old buffer. */
+  /** False while the frozen buffer's WAL rows are still waiting for their fsync. */
   private get mayWrite(): boolean {
     const { frozen } = this;
     return frozen === null || frozen.lastNumber <= this.log.syncedNumber;
   }
 
-  /** Everything that was written is durable. */
+  /** True if everything that has been flushed is durable. */
   private get isCheckpointed(): boolean {
     return this.checkpointedNumber === this.session.meta.writtenNumber;
   }
 
   /**
-   * Writes so much of the old buffer that it is gone long before the present one is full. Many small
-   * steps, since requests wait for each.
+   * Flushes enough of the frozen buffer to finish well before the active buffer is full. It takes
+   * small steps, because requests wait for each one.
    *
-   * @param used The part of the present buffer that is in use.
+   * @param used The fraction of the active buffer that is filled.
    */
   keepUp(used: number): void {
     if (this.frozen === null || (used < WRITTEN_AT && !this.mayWrite)) return;
@@ -179,7 +224,10 @@ export class BackgroundWriter {
     else this.stepTowards(pacedCount);
   }
 
-  /** Takes a step for the run, and more of them if it has fewer records than this. */
+  /**
+   * Takes one step of a flush to a run, and further steps while fewer than `pacedCount` records are
+   * flushed.
+   */
   private stepTowards(pacedCount: number): void {
     let wantedCount = pacedCount + AHEAD_COUNT;
     while (this.frozen !== null && !this.hitDiskFull) {
@@ -191,7 +239,10 @@ export class BackgroundWriter {
     }
   }
 
-  /** Does the next part of what a run needs. */
+  /**
+   * Takes the next step that a flush needs: a checkpoint, a due compaction, sorting keys or writing
+   * a slice.
+   */
   private step(frozen: FrozenBuffer): void {
     const { due } = this.compactions;
     if (this.database.walPages >= this.walPagesMax) this.checkpoint(this.walPagesMax);
@@ -200,10 +251,10 @@ export class BackgroundWriter {
   }
 
   /**
-   * Does a part of the work that nobody waits for.
+   * Does one step of background work between turns.
    *
-   * @param useCount The gets and commits of this session.
-   * @returns `true` if more can be done now
+   * @param useCount The session's total of gets and commits.
+   * @returns `true` if more work can be done immediately
    */
   work(recordCountMax: number, useCount: number): boolean {
     if (!this.mayWrite) return false;
@@ -219,7 +270,7 @@ export class BackgroundWriter {
     this.seenUseCount = useCount;
   }
 
-  /** The store is used in most turns. */
+  /** True if the store has had gets or commits in most recent turns. */
   private get isBusy(): boolean {
     return this.busyCount >= BUSY_MIN;
   }
@@ -232,7 +283,7 @@ export class BackgroundWriter {
     return frozen !== null || !isCheckpointed || isCompactionDue || isCleanupDue;
   }
 
-  /** A checkpoint would free pages of the file of blocks. */
+  /** True if a checkpoint would free pages of the block file. */
   private get isReleaseDue(): boolean {
     return !this.isCheckpointBlocked && this.tables.runs.allocator.isReleasable;
   }
@@ -245,7 +296,7 @@ export class BackgroundWriter {
     return this.isReleaseDue || this.hasUnusedBlocks || this.defragmenter.isDue;
   }
 
-  /** Takes a step to give space back. Call this if that {@link isShrinkDue}. */
+  /** Takes one step to reclaim disk space. Call this only if {@link isShrinkDue} is true. */
   private shrink(): void {
     const { runs } = this.tables;
     if (this.isReleaseDue) this.checkpoint(0);
@@ -255,7 +306,8 @@ export class BackgroundWriter {
 
   private doPart(recordCountMax: number): void {
     const { due, overdue, reclaiming } = this.compactions;
-    // A store that is in use pays for its merges, and fills its free pages with the next runs.
+    // Only an idle store reclaims space. In a busy one, flushes drive the compactions and new runs
+    // fill the free pages.
     const isIdle = this.busyCount === 0;
     if (this.database.walPages >= this.walPagesMax) this.checkpoint(this.walPagesMax);
     else if (due !== undefined) {
@@ -274,7 +326,10 @@ export class BackgroundWriter {
     } else if (this.hasUnusedBlocks || isIdle) this.shrink();
   }
 
-  /** Gathers small slices until they are worth a transaction of a run. */
+  /**
+   * Accumulates small allowances of background work, and returns true once they are worth a whole
+   * slice of a run.
+   */
   private mayWriteRun(recordCountMax: number): boolean {
     this.creditCount += (recordCountMax * RUN_DISCOUNT) / (this.isBusy ? BUSY_FACTOR : 1);
     if (this.creditCount < RUN_SLICE_COUNT) return false;
@@ -282,7 +337,7 @@ export class BackgroundWriter {
     return true;
   }
 
-  /** Writes this many records of the old buffer, or somewhat fewer if they go to a run. */
+  /** Flushes `recordCount` records of the frozen buffer, or slightly fewer if they go to a run. */
   flushUpTo(recordCount: number): void {
     if (recordCount <= 0 || this.frozen === null) return;
     if (!this.mayWrite && !this.fitsOneTransaction) this.log.sync();
@@ -301,7 +356,7 @@ export class BackgroundWriter {
     return count <= BIG_SLICE_COUNT && bytes <= SLICE_BYTES_MAX;
   }
 
-  /** Does all merging that is due. */
+  /** Runs compaction steps until no compaction has enough budget left. */
   private runDueCompactions(): void {
     while (!this.hitDiskFull) {
       const { due } = this.compactions;
@@ -310,7 +365,10 @@ export class BackgroundWriter {
     }
   }
 
-  /** Does what is left of merging and shrinking for a session that ends, unless that takes long. */
+  /**
+   * Finishes the remaining compaction and defragmentation before the store closes, unless that
+   * would take long.
+   */
   compactOnClose(): void {
     this.runDueCompactions();
     for (const compaction of this.compactions.dueOnClose) {
@@ -322,7 +380,10 @@ export class BackgroundWriter {
     if (!this.hitDiskFull) this.defragmenter.finish((work) => this.write(work));
   }
 
-  /** @returns how many records were written */
+  /**
+   * Flushes one slice of the frozen buffer in a transaction, and returns the number of records
+   * written.
+   */
   private flushSlice(frozen: FrozenBuffer, recordCountMax: number): number {
     const { run, tables } = this;
     const slice = frozen.slice(recordCountMax);
@@ -345,7 +406,7 @@ export class BackgroundWriter {
     if (isLast) this.frozen = null;
     if (isLast && run !== null) {
       this.run = null;
-      // The first run has created the file of blocks.
+      // The first run creates the block file, which must be watched for deletion from now on.
       this.log.trackFiles();
       this.compactions.plan();
     }
@@ -354,13 +415,17 @@ export class BackgroundWriter {
 
   private stepCompaction(compaction: Compaction): void {
     const isDone = compaction.step((work) => this.write(work));
-    // A refused merge begins anew: the disk is full, and nobody waits for the merge.
+    // An unfinished compaction continues later. If the disk is full, it is aborted and starts over
+    // another time.
     if (!isDone && !this.hitDiskFull) return;
     this.compactions.end(compaction, isDone);
     if (isDone) this.compactions.plan();
   }
 
-  /** One transaction that nobody waits for. @returns `false` if it was refused */
+  /**
+   * Runs one background transaction, without an fsync of its own. Returns `false` if the disk is
+   * full.
+   */
   private write(work: () => void): boolean {
     this.hasWork = true;
     const { meta } = this.session;
@@ -369,7 +434,8 @@ export class BackgroundWriter {
       this.database.connection.name,
     );
     if (this.hitDiskFull) {
-      // Otherwise the next probe of the disk would store a `writtenNumber` whose records are not in the tables.
+      // The metadata is restored, or the next probe of the disk would store a `writtenNumber` whose
+      // records were not flushed.
       this.session.meta = meta;
       return false;
     }
@@ -379,16 +445,22 @@ export class BackgroundWriter {
     return true;
   }
 
-  /** Makes durable what the tables have. */
+  /** Runs a checkpoint if any flushed records are not durable yet. */
   checkpointFlushed(): void {
     if (!this.isCheckpointed) this.checkpoint(0);
   }
 
-  /** While the log is held, no page of the file of blocks is freed either. */
+  /**
+   * Returns true if a follower's copy needs SQLite's WAL to be retained. Retired pages of the block
+   * file count toward the limit, because they cannot be freed meanwhile either.
+   */
   private readonly isFileCopied = (walPages: number): boolean =>
     this.log.isFileCopied(walPages * PAGE_SIZE + this.tables.runs.allocator.retiredBytes);
 
-  /** Copies the write-ahead log into the file if it has this many pages. */
+  /**
+   * Checkpoints SQLite's WAL if it has at least `pageCountMin` pages, and then frees the retired
+   * pages of the block file.
+   */
   private checkpoint(pageCountMin: number): void {
     this.hitDiskFull = !tryWrite(() => {
       if (!this.database.checkpoint(pageCountMin, this.isFileCopied)) return;
@@ -400,7 +472,7 @@ export class BackgroundWriter {
   }
 }
 
-/** @returns Bytes that are valid until the next call. */
+/** Encodes a record as a row of a run. The returned bytes are valid until the next call. */
 function sealForRun({ keyspaceId, key, record }: LogRecord, keyBytes: Uint8Array): Uint8Array {
   if (isRemoval(record)) return sealRemoval(keyspaceId, keyBytes);
   return isLarge(key, record)

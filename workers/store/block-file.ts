@@ -1,17 +1,15 @@
 /**
- * The file with the blocks of a store's runs, in pages. SQLite's file says which pages count: see
- * `block-list.ts`. Through SQLite each block would be written twice, first to the write-ahead log.
- * A store gets this file with its first run.
+ * The block file, which holds the blocks of a store's sorted runs in fixed-size pages. The SQLite
+ * file records which pages are in use (`block-list.ts`), and `page-allocator.ts` chooses the pages
+ * to write. Blocks are kept outside SQLite, which would write each one twice: first to its own WAL
+ * and then to its file. The block file is created with the store's first run.
  *
- * The first page has no block. It begins with a random number that changes before a page of a former
- * run is overwritten or cut off, so that a process which copies the store can tell (`store-copy.ts`).
+ * The first page holds no block. It starts with a random stamp, which changes before a page of a
+ * former run is overwritten or truncated. A process that copies the store detects such changes by
+ * the stamp (`store-copy.ts`).
  *
- * Not done: mapping the file into memory. A disk that fails to read a page would end the process
- * instead of one store.
- *
- * Invariant: a page that a run has had is free again only after {@link PageAllocator.release}. Until
- * SQLite's file durably says that the run is gone, a loss of power or of the write-ahead log may bring
- * it back.
+ * The file is deliberately not memory-mapped, because a failed page read would then crash the
+ * process instead of failing one store.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -24,29 +22,32 @@ import { drawSalt } from '../wal/log-file.ts';
 import { syncFailure } from '../wal/write-ahead-log.ts';
 import { CorruptBlockError, diskFullError } from './store-errors.ts';
 
-/** The size of a page, and of a block unless one row is longer. */
+/** The page size of the block file. A block is one page, unless a single row needs more. */
 export const BLOCK_BYTES = 8192;
 
-/** The size of the random number at the beginning of the file. */
+/** The size of the random stamp at the start of the block file. */
 export const STAMP_BYTES = 4;
 
 export class BlockFile {
-  /** More pages would count as a full disk. */
+  /** The page limit with which tests simulate a full disk. */
   pageCountMax = Number.POSITIVE_INFINITY;
-  /** Pages that were written since the last sync. */
+  /** The number of pages written since the last fsync. */
   unsyncedCount = 0;
   private readonly path: string;
   private opened: { readonly descriptor: number; readonly name: OpenFiles } | null = null;
   private isClosed = false;
-  /** A killed session may have created the file, so each session syncs the name once. */
+  /**
+   * True once the file's directory entry has been fsynced. Each session does that once, because a
+   * session that was killed may have created the file.
+   */
   private isNameSynced = false;
 
-  /** Opens no file yet: the first use does. */
+  /** Does not open the file, which is opened on first use. */
   constructor(storePath: string) {
     this.path = storePath + blocksSuffix;
   }
 
-  /** Opens the file, or creates it. */
+  /** The file descriptor. The first access opens or creates the file. */
   private get descriptor(): number {
     if (this.isClosed) throw new Error(`the file ${quote(this.path)} is closed`);
     this.opened ??= { descriptor: openPrivateFile(this.path), name: new OpenFiles([this.path]) };
@@ -57,25 +58,31 @@ export class BlockFile {
     return this.opened !== null || fs.existsSync(this.path);
   }
 
-  /** The number of whole pages; 0 if there is no file. */
+  /** Returns the number of complete pages, or 0 if the file does not exist. */
   countPages(): number {
     return this.exists ? Math.floor(fs.fstatSync(this.descriptor).size / BLOCK_BYTES) : 0;
   }
 
-  /** Reads a page to `offset` in `bytes`. @throws {CorruptBlockError} if the file ends before it */
+  /**
+   * Reads a page into `bytes` at `offset`.
+   *
+   * @throws {CorruptBlockError} if the file is too short
+   */
   read(page: number, bytes: Buffer, offset = 0): void {
     const count = fs.readSync(this.descriptor, bytes, offset, BLOCK_BYTES, page * BLOCK_BYTES);
     if (count < BLOCK_BYTES) throw new CorruptBlockError('is truncated');
   }
 
-  /** Returns these pages, one after the other. @throws as {@link read} */
+  /** Reads the given pages and returns them concatenated. It throws like {@link read}. */
   readAll(pages: readonly number[] | Uint32Array): Buffer {
     const bytes = Buffer.allocUnsafe(pages.length * BLOCK_BYTES);
     for (const [index, page] of pages.entries()) this.read(page, bytes, index * BLOCK_BYTES);
     return bytes;
   }
 
-  /** Divides the bytes among these pages. Successive pages take one call of the system. */
+  /**
+   * Writes the bytes to the given pages, with one system call for each range of consecutive pages.
+   */
   write(pages: readonly number[], bytes: Buffer): void {
     assert(bytes.length === pages.length * BLOCK_BYTES, 'blocks fill their pages');
     this.unsyncedCount += pages.length;
@@ -95,14 +102,20 @@ export class BlockFile {
     }
   }
 
-  /** Changes the random number. It need not be durable, because only running processes compare it. */
+  /**
+   * Writes a new random stamp. The stamp needs no fsync, because only running processes compare it.
+   */
   stamp(): void {
     const bytes = Buffer.alloc(STAMP_BYTES);
     bytes.writeUInt32LE(drawSalt());
     this.writeAt(0, bytes);
   }
 
-  /** Makes all pages and the file's name durable. @throws {Error} also if the file was deleted or replaced */
+  /**
+   * Fsyncs the written pages and the file's directory entry.
+   *
+   * @throws {Error} if the fsync fails, or if the file was deleted or replaced
+   */
   sync(): void {
     if (this.unsyncedCount === 0) return;
     const { descriptor } = this;
@@ -125,7 +138,7 @@ export class BlockFile {
     try {
       if (fs.fstatSync(descriptor).size > size) fs.ftruncateSync(descriptor, size);
     } catch {
-      // The pages are free either way, and the next call tries again.
+      // A failed truncation is harmless: the pages are free either way, and the next call retries.
     }
   }
 

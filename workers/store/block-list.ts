@@ -1,14 +1,15 @@
 /**
- * Says where the blocks of a run are in the file of blocks. It is stored as numbers of 32 bits:
+ * The block list of a sorted run, which maps each block to its pages in the block file. It is
+ * stored as 32-bit numbers:
  *
  * | numbers | field                                                            |
  * | ------- | ---------------------------------------------------------------- |
- * | 1       | checksum of the rest, and of the number of the run               |
- * | 1       | the salt                                                         |
- * | 1       | the block that was written last                                  |
- * | 1       | the number of blocks                                             |
- * | ...     | for each block, how many pages it and all blocks before it have  |
- * | ...     | these pages                                                      |
+ * | 1       | checksum of the rest, seeded with the run's number               |
+ * | 1       | salt                                                             |
+ * | 1       | index of the block that was written last                         |
+ * | 1       | number of blocks                                                 |
+ * | ...     | for each block, the page count of it and all earlier blocks      |
+ * | ...     | the page numbers of all blocks                                   |
  */
 import { crc32 } from 'node:zlib';
 import { firstIndexWhere } from '../../lib/core/base/search.ts';
@@ -16,21 +17,27 @@ import { CorruptBlockError } from './store-errors.ts';
 
 const NUMBER_BYTES = 4;
 
-/** Numbers between the checksum and the ends. */
+/** The number of header fields after the checksum: salt, newest block and block count. */
 const HEAD_COUNT = 3;
 
 export class BlockList {
-  /** A random number in the checksums of the blocks. It distinguishes them from all that their pages had before. */
+  /**
+   * A random number that seeds the blocks' checksums, so that earlier contents of the same pages
+   * fail the check.
+   */
   readonly salt: number;
-  /** The block that was written last. A file that is older than this list lacks it. */
+  /**
+   * The index of the block that was written last. A block file that is older than this list lacks
+   * that block.
+   */
   readonly newestBlock: number;
-  /** The pages of all blocks, in their order. */
+  /** The page numbers of all blocks, in block order. */
   readonly pages: Uint32Array;
-  /** The greatest of them. */
+  /** The highest page number that the run uses. */
   readonly lastPage: number;
   private readonly ends: Uint32Array;
 
-  /** @param ends For each block, where its pages end in `pages`. */
+  /** @param ends For each block, the index in `pages` after its last page. */
   constructor(salt: number, ends: Uint32Array, pages: Uint32Array, newestBlock = ends.length - 1) {
     this.salt = salt;
     this.ends = ends;
@@ -39,7 +46,11 @@ export class BlockList {
     this.newestBlock = newestBlock;
   }
 
-  /** Reads what {@link seal} made. @throws {CorruptBlockError} if it is missing or damaged */
+  /**
+   * Decodes the result of {@link seal}.
+   *
+   * @throws {CorruptBlockError} if the list is missing or corrupt
+   */
   static read(bytes: unknown, runNumber: number): BlockList {
     const isIntact =
       Buffer.isBuffer(bytes) &&
@@ -69,13 +80,16 @@ export class BlockList {
     return this.pages.subarray(this.ends[block - 1] ?? 0, this.ends[block]);
   }
 
-  /** The only page of a block; `null` if it has several. */
+  /** Returns the only page of a block, or `null` if the block spans several pages. */
   pageOf(block: number): number | null {
     const start = block === 0 ? 0 : this.ends[block - 1]!;
     return this.ends[block] === start + 1 ? this.pages[start]! : null;
   }
 
-  /** The list after the pages at these indexes of {@link pages} were copied to others. */
+  /**
+   * Returns a new list in which the pages at these indexes of {@link pages} are replaced by
+   * `targets`.
+   */
   moved(indexes: readonly number[], targets: readonly number[]): BlockList {
     const { salt, ends } = this;
     const pages = this.pages.slice();

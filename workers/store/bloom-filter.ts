@@ -1,19 +1,19 @@
 /**
- * Tells of most keys that a run does not have them (a Bloom filter), so that a read need not look
- * there.
+ * A Bloom filter over the keys of a sorted run. It lets a read skip most runs that do not contain
+ * the key.
  *
- * Invariant: a key that was added is never denied.
+ * Invariant: there are no false negatives.
  */
 import { crc32 } from 'node:zlib';
 
-/** With ten bits and seven probes one of 120 keys is taken for one that was added. */
+/** Ten bits per key and seven probes give a false-positive rate of 1 in 120. */
 const BITS_PER_KEY = 10;
 const PROBE_COUNT = 7;
 
 const CHECKSUM_BYTES = 4;
 
 export class BloomFilter {
-  /** A checksum, which {@link seal} sets, and the bits. */
+  /** The serialized filter: a checksum, which {@link seal} sets, followed by the bit array. */
   private readonly bytes: Uint8Array;
 
   private constructor(bytes: Uint8Array) {
@@ -26,7 +26,7 @@ export class BloomFilter {
     );
   }
 
-  /** Reads the bytes that {@link seal} made; `null` if they are damaged. */
+  /** Decodes the result of {@link seal}, or returns `null` if the bytes are corrupt. */
   static read(bytes: unknown): BloomFilter | null {
     if (!(bytes instanceof Uint8Array) || bytes.length <= CHECKSUM_BYTES) return null;
     const filter = new BloomFilter(bytes);
@@ -46,7 +46,7 @@ export class BloomFilter {
     return this.bytes;
   }
 
-  /** @param hash 32 bits. */
+  /** Adds a key by its 32-bit hash. */
   add(hash: number): void {
     const { bytes } = this;
     const bitCount = 8 * (bytes.length - CHECKSUM_BYTES);
@@ -57,7 +57,7 @@ export class BloomFilter {
     }
   }
 
-  /** False if no key with this hash was added. */
+  /** Returns false if no key with this hash was added. True may be a false positive. */
   mayHave(hash: number): boolean {
     const { bytes } = this;
     const bitCount = 8 * (bytes.length - CHECKSUM_BYTES);
@@ -70,7 +70,7 @@ export class BloomFilter {
   }
 }
 
-/** An odd number that is another one for nearly each hash. */
+/** Derives the probe step for double hashing, an odd number that differs for nearly every hash. */
 function stepOf(hash: number): number {
   const mixed = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   return (mixed ^ (mixed >>> 13)) | 1;

@@ -1,21 +1,31 @@
-/** Schedules the compactions of a store. */
+/**
+ * The compaction scheduler, which starts a store's compactions (`compaction.ts`) and classifies
+ * them for the background writer. In order of priority, a compaction is:
+ *
+ * - due if flushes have given it enough budget for its next step;
+ * - overdue if earlier sessions left it unfinished, so it runs when nothing else needs to;
+ * - reclaiming if it would drop half of its rows, so it runs while the store is idle.
+ *
+ * Invariant: two compactions never share a run.
+ */
 
 import { Compaction } from './compaction.ts';
 import type { OrderedTables } from './ordered-tables.ts';
 import type { Run } from './run.ts';
 
-/** Larger merges are left to a session that lasts longer: nobody should wait for them on close. */
+/**
+ * The maximum number of rows in a compaction that runs on close. Larger ones would delay the
+ * shutdown, so they wait for a longer session.
+ */
 const ON_CLOSE_COUNT_MAX = 500_000;
 
-/**
- * The merges that are under way.
- *
- * A merge is due when enough was written elsewhere to pay for its next step: see {@link Compaction}.
- */
 export class CompactionScheduler {
   private readonly tables: OrderedTables;
   private compactions: readonly Compaction[] = [];
-  /** The disk has had no room for a merge. One that nobody waits for must not fill it again and again. */
+  /**
+   * True if the last compaction was aborted on a full disk. Optional compactions then pause, so
+   * that they do not fill the disk repeatedly.
+   */
   private hitDiskFull = false;
 
   constructor(tables: OrderedTables) {
@@ -23,11 +33,12 @@ export class CompactionScheduler {
   }
 
   /**
-   * Begins those that are wanted. Call this when the file takes writes, and when there is another
-   * run.
+   * Starts all compactions that the current runs call for. Call this when the store becomes
+   * writable, and after each new run.
    */
   plan(isOnOpen = false): void {
-    // The disk takes writes again because a merge was given up. That one waits for the next run.
+    // The disk has space again only because a compaction was aborted, so the retry waits for the
+    // next run.
     if (isOnOpen && this.hitDiskFull) return;
     const isBusy = (run: Run) => this.compactions.some(({ runs }) => runs.includes(run));
     for (;;) {
@@ -37,24 +48,24 @@ export class CompactionScheduler {
     }
   }
 
-  /** A merge whose next step must not wait; `undefined` if there is none. */
+  /** A compaction that has enough budget for its next step, or `undefined` if there is none. */
   get due(): Compaction | undefined {
     return this.compactions.find(({ isDue }) => isDue);
   }
 
-  /** A merge that earlier sessions have left. It is done when there is nothing else to do. */
+  /** A compaction that earlier sessions left unfinished. It runs when there is no other work. */
   get overdue(): Compaction | undefined {
     return this.compactions.find(({ isOverdue }) => isOverdue);
   }
 
-  /** A merge that gives space back. It is done while the store is at rest. */
+  /** A compaction that would free at least half of its rows. It runs while the store is idle. */
   get reclaiming(): Compaction | undefined {
     return this.hitDiskFull
       ? undefined
       : this.compactions.find(({ reclaimsSpace }) => reclaimsSpace);
   }
 
-  /** Late ones that do not take long. A session does them before it ends. */
+  /** The overdue compactions that are small enough to be finished when the store closes. */
   get dueOnClose(): readonly Compaction[] {
     return this.compactions.filter(
       ({ isOverdue, remainingCount }) => isOverdue && remainingCount <= ON_CLOSE_COUNT_MAX,
@@ -65,12 +76,19 @@ export class CompactionScheduler {
     return this.compactions.includes(compaction);
   }
 
-  /** Lets all go on, because this many rows were written elsewhere. */
+  /**
+   * Increases the budget of all compactions in proportion to the number of rows that were just
+   * flushed.
+   */
   addBudget(rowCount: number): void {
     for (const compaction of this.compactions) compaction.addBudget(rowCount);
   }
 
-  /** @param isDone The merged run is there. Otherwise the merge is given up. */
+  /**
+   * Removes a compaction from the schedule.
+   *
+   * @param isDone True if the compaction has completed. Otherwise it is aborted.
+   */
   end(compaction: Compaction, isDone: boolean): void {
     this.hitDiskFull = !isDone;
     if (!isDone) compaction.abort();

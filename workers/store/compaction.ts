@@ -1,7 +1,23 @@
 /**
- * Merges successive runs into one that replaces them.
+ * Compaction, which merges consecutive sorted runs into one run that replaces them. Every flush of
+ * a write buffer adds a run, so without compaction, reads would check more and more runs, and
+ * overwritten or removed records would never free their space.
  *
- * Invariant: two merges never have a run in common.
+ * The policy is size-tiered (`run-tables.ts`): eight consecutive runs of similar size are
+ * compacted, or all runs once half of their rows are obsolete. `compaction-scheduler.ts` tracks the
+ * compactions in progress, and `background-writer.ts` runs their steps.
+ *
+ * A compaction is a k-way merge that keeps only the newest row of each key. Removal markers are
+ * kept too, unless the oldest run is among the inputs. In that case they are dropped, and their
+ * keys are deleted from the ordered tables below the runs. The merge runs incrementally on the
+ * node's thread, one slice per step. It is paced by the writes: each flushed row adds to a budget
+ * of rows that the compaction may read, which keeps write stalls short.
+ *
+ * Invariants:
+ * 1. The output replaces the inputs atomically, in the transaction of the last step. Until then,
+ *    reads use the inputs, so a compaction that is aborted or interrupted by a crash loses nothing
+ *    and starts over.
+ * 2. Two compactions never share a run.
  */
 import { KEYSPACE_COUNT } from '../../lib/core/store/keyspace-id.ts';
 import type { OrderedTables } from './ordered-tables.ts';
@@ -11,39 +27,49 @@ import { SMALL_RUN_COUNT } from './run-tables.ts';
 import { RUN_SLICE_COUNT, RunWriter } from './run-writer.ts';
 import { isRemovalSealed, SEAL_BYTES } from './sealed-record.ts';
 
-/** Merges of so few rows need not wait for writes: see {@link Compaction.addBudget}. */
+/**
+ * A compaction of at most this many rows starts with its full budget, so it does not wait for
+ * writes.
+ */
 const UNTHROTTLED_COUNT_MAX = 8 * SMALL_RUN_COUNT;
 
 /**
- * A merge reads this many rows for each that is written elsewhere. So no write waits for more than
- * a few others, and the merge ends before there are as many new rows to merge. With one row it
- * would not end before that where all rows are merged again and again.
+ * The number of rows that a compaction may read for each flushed row. A small number keeps write
+ * stalls short. It must exceed 1, or a full compaction would not finish before as many new rows
+ * have arrived.
  */
 const ROWS_PER_WRITE = 2;
 
 export class Compaction {
-  /** The newest first. */
+  /** The input runs, newest first. */
   readonly runs: readonly Run[];
   /**
-   * Earlier sessions have written enough to pay for it, and ended before it was done. Each begins
-   * anew, so without this the runs of short sessions would never be merged.
+   * True if earlier sessions flushed enough rows to pay for this compaction, but closed before it
+   * finished. Each session restarts it from the beginning, so short sessions would otherwise never
+   * compact their runs.
    */
   readonly isOverdue: boolean;
-  /** It saves half of the rows, so a store at rest does it although no writes pay for it. */
+  /**
+   * True if the compaction would drop half of the rows, so an idle store runs it even without a
+   * budget.
+   */
   readonly reclaimsSpace: boolean;
   private readonly tables: OrderedTables;
   private readonly writer: RunWriter;
   private readonly cursors: readonly RunCursor[];
-  /** No run is older. Then the ordered tables can do without what was removed, and so can the run. */
+  /**
+   * True if the inputs include the oldest run. Removal markers are then applied to the ordered
+   * tables and dropped.
+   */
   private readonly isOldest: boolean;
-  /** Rows that were read and are not written yet, because they do not fill a block. */
+  /** The rows that have been read but not written yet, because they do not fill a block. */
   private waiting: readonly SealedRow[] = [];
-  /** Rows that are yet to be read, those that newer ones replace included. */
+  /** The number of input rows that remain to be read, including obsolete ones. */
   remainingCount: number;
-  /** Rows that may be read now. */
+  /** The number of input rows that the compaction may read now. */
   private budget: number;
 
-  /** @param isOnOpen The session begins. */
+  /** @param isOnOpen True if the store has just been opened. */
   constructor(tables: OrderedTables, runs: readonly Run[], isOnOpen: boolean) {
     this.tables = tables;
     this.runs = runs;
@@ -59,7 +85,9 @@ export class Compaction {
     this.cursors = runs.map((run) => RunCursor.atStart(run));
   }
 
-  /** Lets it go on, because this many rows were written elsewhere. */
+  /**
+   * Increases the compaction's budget in proportion to the number of rows that were just flushed.
+   */
   addBudget(rowCount: number): void {
     this.budget += rowCount * ROWS_PER_WRITE;
   }
@@ -69,11 +97,11 @@ export class Compaction {
   }
 
   /**
-   * Does a part of the work.
+   * Merges and writes the next slice of rows.
    *
-   * @param write Runs a transaction. Returns `false` if the disk refuses it; then the merge has to
-   * be given up.
-   * @returns `true` if the run is there
+   * @param write Runs a transaction, and returns `false` if the disk is full. The compaction must
+   * then be aborted.
+   * @returns `true` if the output run is complete and has replaced the inputs
    */
   step(write: (work: () => void) => boolean): boolean {
     const { tables, writer } = this;
@@ -91,7 +119,7 @@ export class Compaction {
     return isLast;
   }
 
-  /** The newest row of each of the next keys. */
+  /** Reads the next keys from the input runs, and returns the newest row of each. */
   private read(countMax: number): SealedRow[] {
     const rows: SealedRow[] = [];
     while (rows.length < countMax) {
@@ -100,7 +128,8 @@ export class Compaction {
         if (row !== null && (first === null || isBefore(row, first))) first = row;
       }
       if (first === null) break;
-      // A row with an impossible place is damaged, and no read finds it.
+      // A row with an impossible keyspace ID is corrupt and unreachable for reads, so it is
+      // dropped.
       if (first.keyspaceId < KEYSPACE_COUNT) rows.push(first);
       for (const cursor of this.cursors) {
         if (cursor.row?.key !== first.key || cursor.row.keyspaceId !== first.keyspaceId) continue;

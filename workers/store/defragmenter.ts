@@ -1,39 +1,48 @@
 /**
- * Shrinks the block file. A merge writes its result after the runs that it replaces, which leaves free
- * pages before those in use. When half of the file is free, the last pages are copied into the free ones.
+ * The defragmenter, which shrinks the block file. A compaction writes its output after the runs
+ * that it replaces, which leaves free pages before those in use. When half of the file is free, the
+ * last pages are copied into the free ones, so that the file can be truncated.
  *
- * A run's block list is rewritten as a whole, so doing that after each step would take quadratic time.
- * Pages are therefore moved in batches that grow with the run. Each step copies a bounded number of pages,
- * and the last step of a batch commits the list.
+ * A run's block list is rewritten as a whole, so doing that after each step would take quadratic
+ * time. Pages are therefore moved in batches that grow with the run. Each step copies a bounded
+ * number of pages, and the last step of a batch commits the list.
  *
- * Invariant: the copy of a page is durable before the block list names it, and the original is only
- * retired. Until then the copy belongs to no run, so a crash loses nothing.
+ * Invariant: the copy of a page is durable before the block list refers to it, and the original is
+ * only retired. Until then the copy belongs to no run, so a crash loses nothing.
  */
 import type { Run } from './run.ts';
 import type { RunTables } from './run-tables.ts';
 
-/** A batch covers the last pages of the file, as many as this fraction of the run has. */
+/**
+ * The size of a batch as a fraction of the run's pages. A batch covers the last pages of the file.
+ */
 const BATCH_FRACTION = 1 / 8;
 
-/** Runs a transaction. Returns `false` if the disk rejects it. */
+/** Runs a transaction, and returns `false` if the disk is full. */
 type Write = (work: () => void) => boolean;
 
 interface Batch {
   readonly run: Run;
   /** The positions in the run's block list of the pages to move. */
   readonly indexes: readonly number[];
-  /** The pages to which the first of them have been copied. */
+  /** The destinations of the pages that have been copied so far, in the order of `indexes`. */
   readonly targets: number[];
 }
 
 export class Defragmenter {
   private readonly tables: RunTables;
   private readonly stepPages: number;
-  /** Once moves have started, they continue even though less than half of the file is free. */
+  /**
+   * True once defragmentation has started. It then continues even if less than half of the file is
+   * free.
+   */
   private hasStarted = false;
   private batch: Batch | null = null;
 
-  /** @param stepPages The most pages that a step copies. This many free pages may remain in the file. */
+  /**
+   * @param stepPages The maximum number of pages that a step copies. This many free pages may
+   * remain in the file.
+   */
   constructor(tables: RunTables, stepPages: number) {
     this.tables = tables;
     this.stepPages = stepPages;
@@ -54,13 +63,15 @@ export class Defragmenter {
     return end - allocatedCount;
   }
 
-  /** The run that has the last page, or `undefined` if a run that is still being written has it. */
+  /**
+   * The run that uses the last page of the file, or `undefined` if that run is still being written.
+   */
   private get lastRun(): Run | undefined {
     const { runs, allocator } = this.tables;
     return runs.find(({ list }) => list?.lastPage === allocator.end - 1);
   }
 
-  /** Copies some pages. Call this only if it {@link isDue}. */
+  /** Copies the next few pages. Call this only if {@link isDue} is true. */
   step(write: Write): void {
     this.batch ??= this.planBatch();
     this.advance(this.batch, this.stepPages, write);
@@ -76,7 +87,8 @@ export class Defragmenter {
     const run = this.lastRun!;
     const { pages } = run.list!;
     const batchPages = Math.max(this.stepPages, Math.ceil(pages.length * BATCH_FRACTION));
-    // There are as many free pages before `allocatedCount` as there are taken ones from there on.
+    // There are as many free pages before `allocatedCount` as there are allocated pages from there
+    // on.
     const firstPage = Math.max(allocatedCount, end - batchPages);
     const indexes: number[] = [];
     pages.forEach((page, index) => {
@@ -85,12 +97,15 @@ export class Defragmenter {
     return { run, indexes, targets: [] };
   }
 
-  /** Copies up to this many pages, and commits the batch if it is complete or no page was copied. */
+  /**
+   * Copies up to `pageCountMax` pages, and commits the batch if it is complete or no page was
+   * copied.
+   */
   private advance(batch: Batch, pageCountMax: number, write: Write): void {
     const { tables } = this;
     const { blocks, allocator } = tables;
     const { run, indexes, targets } = batch;
-    // A merge may have replaced the run since the last step.
+    // A compaction may have replaced the run since the last step.
     if (!tables.runs.includes(run)) {
       this.abandon(batch);
       return;

@@ -1,16 +1,16 @@
 /**
- * The high-water mark of a store: the number of its last commit, in a small file of its own. It
- * shows that commits are missing. SQLite alone does not notice that: if a write-ahead log was
- * deleted, cut off or damaged, or if an older copy of the file was restored, SQLite opens the file
- * in an earlier state without an error.
+ * The high-water mark of a store, which is the number of its last commit in a small separate file.
+ * The mark reveals missing commits. SQLite cannot detect those: if a WAL was deleted, truncated or
+ * corrupted, or if an older copy of the file was restored, it opens the earlier state without an
+ * error.
  *
- * Invariant: the mark of a sound store is never ahead of what the store has committed, so such a
- * store is never suspected. After a power loss the mark may be behind, because it is not synced with
+ * The file has two slots, which are written alternately. Each has a checksum and its own sector, so
+ * one slot survives a torn write. A third sector records the last checkpoint of SQLite's WAL
+ * (`sqlite-wal.ts`). The first releases ignore that sector.
+ *
+ * Invariant: the mark of an intact store is never ahead of what the store has committed, so there
+ * are no false alarms. After a power loss the mark may be behind, because it is not fsynced with
  * every commit.
- *
- * The file has two slots, which are written alternately. Each has a checksum and lies in a sector of
- * its own. If a write is torn, the other slot is still valid. A third sector says how far SQLite has
- * copied its write-ahead log: see `sqlite-wal.ts`. The first releases do not read that.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -20,41 +20,46 @@ import { openPrivateFile, syncDirectory } from '../system/sync-files.ts';
 import type { WalCheckpoint } from './sqlite-wal.ts';
 
 const SLOT_SIZE = 32;
-/** Disks write sectors of up to 4 KiB as a whole, or tear them as a whole. */
+/** The distance between the slots. A torn write can corrupt a whole sector of up to 4 KiB. */
 const SLOT_DISTANCE = 4096;
-/** Where the first releases have the second slot: in the sector of the first one, with most disks. */
+/**
+ * The offset of the second slot in the first releases. On most disks, that is in the first slot's
+ * sector.
+ */
 const OLD_SLOT_DISTANCE = 512;
-/** Marks that were written by the first releases have 0 here. */
+/** The offset of the `corruptFileState` field in a slot. The first releases wrote 0 there. */
 const CORRUPT_FILE_OFFSET = 24;
 const CONTENT_SIZE = 28;
-/** Has the form of a slot. */
+/** The offset of the checkpoint record, which has the same size and checksum as a slot. */
 const WAL_CHECKPOINT_OFFSET = 2 * SLOT_DISTANCE;
 
-/** An open mark. Writing it takes one `pwrite` and no sync: `bench/micro/store.bench.ts`. */
+/**
+ * An open high-water mark file. A write costs one `pwrite` and no fsync
+ * (`bench/micro/store.bench.ts`).
+ */
 export class HighWaterMarkFile {
   private readonly file: number;
-  /** The first slot, and zeros up to the end of the second one's old position. */
+  /** The bytes of the first slot, followed by zeros that erase the second slot's old position. */
   private readonly firstSector = Buffer.alloc(OLD_SLOT_DISTANCE + SLOT_SIZE);
-  /** The slot that is read or written. */
+  /** The buffer for the slot that is being read or written. */
   private readonly slot = this.firstSector.subarray(0, SLOT_SIZE);
-  /** The fields of the mark, without their checksum. */
+  /** The part of the slot buffer that the checksum covers. */
   private readonly content = this.slot.subarray(0, CONTENT_SIZE);
   private writeCount = 0;
-  /** True if the second slot of the file is where the first releases put it. */
+  /** True if the file's second slot is still at the offset that the first releases used. */
   private hasOldSlot = false;
-  /** The folder whose entry of a new file is yet to be synced; `null` if there is none. */
+  /** The directory that still needs an fsync because the mark file is new, or `null`. */
   private unsyncedDirectory: string | null;
-  /** The mark when the file was opened; `null` if the file was missing or damaged. */
+  /** The mark at the time the file was opened, or `null` if the file was missing or corrupt. */
   readonly stored: HighWaterMark | null = null;
-  /** The mark before {@link stored}, if the other slot still has it. */
+  /** The mark that preceded {@link stored}, if the other slot still has it. */
   private readonly before: HighWaterMark | null = null;
   private written: HighWaterMark | null;
   /**
-   * The state of a store file that was found damaged, as `fileStateOf` gives it; 0 if there was
-   * none.
+   * The fingerprint (`fileStateOf`) of a store file that was found to be corrupt, or 0 if none was.
    */
   readonly corruptFileState: number = 0;
-  /** `null` if nothing is known of it. */
+  /** The last recorded checkpoint of SQLite's WAL, or `null` if none is known. */
   readonly walCheckpoint: WalCheckpoint | null;
 
   /** Reads a mark without keeping its file open. */
@@ -64,7 +69,10 @@ export class HighWaterMarkFile {
     return mark;
   }
 
-  /** Reads the mark of a store that is another process's. @returns `null` if it is missing or unreadable */
+  /**
+   * Reads the mark of a store that another process has open. Returns `null` if the mark is missing
+   * or unreadable.
+   */
   static peek(name: string): HighWaterMark | null {
     let file: number | null = null;
     try {
@@ -77,7 +85,7 @@ export class HighWaterMarkFile {
     }
   }
 
-  /** Opens the file, or creates it. */
+  /** Opens or creates the mark file, and reads both slots. */
   constructor(name: string, file = openPrivateFile(name)) {
     this.file = file;
     this.unsyncedDirectory = fs.fstatSync(this.file).size === 0 ? path.dirname(name) : null;
@@ -95,30 +103,30 @@ export class HighWaterMarkFile {
   }
 
   /**
-   * True if the store had announced a new incarnation, but its file still has the given one, to
-   * which the mark before belongs.
+   * Returns true if the store announced a new incarnation, but its file still has the given old
+   * one, to which the previous mark belongs.
    */
   isRenewalPending(incarnation: number): boolean {
     return this.stored?.incarnation !== incarnation && this.before?.incarnation === incarnation;
   }
 
-  /** The mark with which a store file of this incarnation has to be compared. */
+  /** Returns the mark against which a store file with this incarnation must be checked. */
   markOf(incarnation: number): HighWaterMark | null {
     return this.isRenewalPending(incarnation) ? this.before : this.stored;
   }
 
   /**
-   * Records durably which incarnation a store file is about to take. If the power fails before the
-   * file has it, the mark before this one still applies to the file. The next {@link write} ends
-   * this state.
+   * Durably records the incarnation that the store file is about to take. If the power fails before
+   * the store file is updated, the previous mark still applies to it. The next {@link write} ends
+   * this intermediate state.
    *
-   * @param present The incarnation that the file has.
+   * @param present The store file's current incarnation.
    */
   announce(incarnation: number, present: number): void {
     if (incarnation === present || this.written === null) return;
     if (this.written.incarnation === incarnation) return;
-    // Overwrites the slot of an earlier announcement that was never completed, not the slot with
-    // the file's own mark.
+    // If an earlier announcement never completed, its slot is overwritten again, so that the store
+    // file's own mark survives in the other slot.
     if (this.isRenewalPending(present) && this.written === this.stored) this.writeCount++;
     this.write({ commitNumber: this.written.commitNumber, incarnation });
     this.sync();
@@ -133,8 +141,8 @@ export class HighWaterMarkFile {
   }
 
   /**
-   * Gives the second slot a sector of its own. Its old position is cleared with the next write of the
-   * first slot: a mark that stayed there could count again, long after.
+   * Migrates the second slot to its own sector. The next write of the first slot erases the old
+   * position, where a stale mark could otherwise become valid again much later.
    */
   private moveOldSlot(): void {
     fs.readSync(this.file, this.slot, 0, SLOT_SIZE, OLD_SLOT_DISTANCE);
@@ -143,7 +151,7 @@ export class HighWaterMarkFile {
     this.hasOldSlot = false;
   }
 
-  /** @returns `false` if there is none, or a damaged one */
+  /** Reads a slot into the slot buffer. Returns `false` if the slot is missing or corrupt. */
   private loadSlot(offset: number): boolean {
     if (fs.readSync(this.file, this.slot, 0, SLOT_SIZE, offset) < SLOT_SIZE) return false;
     return this.slot.readUInt32LE(CONTENT_SIZE) === crc32(this.content);
@@ -168,7 +176,10 @@ export class HighWaterMarkFile {
     };
   }
 
-  /** Survives the end of the process at once. A loss of power may leave an earlier one, or none. */
+  /**
+   * Records a checkpoint of SQLite's WAL. The record survives a process crash, but a power loss may
+   * leave an earlier record or none.
+   */
   writeWalCheckpoint({ chain, number, pageCount, isDone }: WalCheckpoint): void {
     this.slot.fill(0);
     this.slot.writeUInt32LE(chain, 0);
@@ -180,11 +191,11 @@ export class HighWaterMarkFile {
   }
 
   /**
-   * Writes the mark. It survives the end of the process at once, and a power failure only after
+   * Writes the mark. It survives a process crash immediately, and a power loss only after
    * {@link sync}.
    *
-   * @param corruptFileState The state of the store file if it is damaged. The next process sets that
-   * file aside, but not another one that somebody has put there since.
+   * @param corruptFileState The fingerprint of the store file if that file is corrupt. The next
+   * open quarantines the file, unless it has been replaced in the meantime.
    */
   write(mark: HighWaterMark, corruptFileState = 0): void {
     if (this.hasOldSlot) this.moveOldSlot();

@@ -1,13 +1,13 @@
 /**
- * Keeps records that are too long for a page of an ordered table in a table of their own.
+ * The overflow table for records that are too large for a page of an ordered table.
  *
- * To search an ordered table SQLite compares keys, and for that it copies whole rows, including
- * those that continue on other pages. Looking up a small record beside one of 8 MB took 55 ms. This
- * table is searched through an index that holds only keys. The ordered table keeps an empty row for
- * each of these records, so listings still find them in order.
+ * When SQLite compares keys in an ordered table, it copies whole rows, including their overflow
+ * pages. Looking up a small record next to one of 8 MB took 55 ms. This table is instead searched
+ * through an index that holds only keys. The ordered table keeps an empty row for each large
+ * record, so scans still find it in order.
  *
- * Invariant: a record is in this table if and only if the newest row of its key is empty, be it in a
- * run or in the ordered table. Both change in one transaction.
+ * Invariant: a record is in this table if and only if the newest row of its key, in a run or in the
+ * ordered table, is empty. Both change in one transaction.
  */
 import type Database from 'better-sqlite3';
 import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
@@ -15,18 +15,20 @@ import { isRemoval } from '../../lib/core/store/layers.ts';
 import type { LogRecord } from '../wal/log-file.ts';
 import { isLarge, sealRecord } from './sealed-record.ts';
 
-/** `sealed` is the result of `sealRecord`. */
+/**
+ * Creates the table of large records. `place` holds the keyspace ID, and `sealed` the result of
+ * `sealRecord`.
+ */
 export const createLargeTableSql =
   'CREATE TABLE IF NOT EXISTS large (place INTEGER NOT NULL, key BLOB NOT NULL, sealed BLOB NOT NULL, UNIQUE (place, key)) STRICT';
 
-/** The table of an open file. Methods throw what SQLite throws. */
+/** The table of large records in an open store file. Its methods pass on SQLite's errors. */
 export class LargeRecords {
   private readonly database: Database.Database;
-  /** `null` while the file has a format without this table. */
+  /** The prepared statements, or `null` while the file has an older format without this table. */
   private statements: ReturnType<typeof prepareStatements> | null = null;
   /**
-   * Most stores have no large records. This spares them a search in the index for each record that
-   * is written.
+   * True if the table is known to be empty, as in most stores. Writes then skip the index lookup.
    */
   isEmpty = true;
 
@@ -35,7 +37,9 @@ export class LargeRecords {
     this.begin();
   }
 
-  /** Call this again after the file was migrated. */
+  /**
+   * Prepares the statements if the table exists. Call this again after the file has been migrated.
+   */
   begin(): void {
     if (this.statements !== null) return;
     const find = "SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = 'large'";
@@ -44,12 +48,14 @@ export class LargeRecords {
     this.isEmpty = this.statements.any.get() === undefined;
   }
 
-  /** The sealed record; `undefined` if there is none. */
+  /** Returns the large record with its checksum, or `undefined` if there is none. */
   get(keyspaceId: KeyspaceId, keyBytes: Uint8Array): Buffer | undefined {
     return this.statements?.select.get(keyspaceId, keyBytes) as Buffer | undefined;
   }
 
-  /** Keeps a record if it belongs here, and forgets the one before it. */
+  /**
+   * Stores the record if it is large, and otherwise deletes any large record under the same key.
+   */
   change({ keyspaceId, key, record }: LogRecord): void {
     const belongsHere = !isRemoval(record) && isLarge(key, record);
     if (!belongsHere && this.isEmpty) return;

@@ -1,20 +1,20 @@
 /**
- * The blocks of runs that were written in format 4. They are rows of a table, with successive numbers
- * for each run, and stay there until the run is merged.
+ * Access to the blocks of runs that were written in store format 4. Those blocks are rows of a
+ * SQLite table, numbered consecutively for each run, and stay there until the run is compacted.
  */
 import type Database from 'better-sqlite3';
 
-/** Blocks that one transaction removes. */
+/** The maximum number of blocks that one transaction deletes. */
 const REMOVED_COUNT = 256;
 
-/** The successive blocks of a run. */
+/** The range of consecutive block numbers that belongs to one run. */
 interface BlockRange {
   readonly firstBlock: number;
   readonly blockCount: number;
 }
 
 export class LegacyBlocks {
-  /** False if the table has no blocks of runs that are gone. */
+  /** False if the table is known to have no blocks left over from replaced runs. */
   mayHaveUnused: boolean;
   private readonly select: Database.Statement<[id: number]>;
   private readonly remove: Database.Statement<[first: number, end: number, countMax: number]>;
@@ -31,7 +31,7 @@ export class LegacyBlocks {
     return this.select.get(id);
   }
 
-  /** Removes some blocks that none of these runs has. Call this in a transaction. */
+  /** Deletes a batch of blocks that belong to none of these runs. Call this in a transaction. */
   removeUnused(runs: readonly BlockRange[]): void {
     const old = runs.filter(({ firstBlock }) => firstBlock > 0);
     const behindAll = { firstBlock: Number.MAX_SAFE_INTEGER, blockCount: 0 };

@@ -1,24 +1,31 @@
 /**
- * An open store of a node on disk (Dynamo §6.1).
+ * A node's storage engine on disk, which is a log-structured merge tree (compare Dynamo §6.1).
  *
- * A put costs one append to the journal and one entry in memory. The expensive part, sorting the
- * record into the file, is done later, in key order and in slices:
+ * A put costs one append to the write-ahead log (WAL) and one entry in the write buffer. The
+ * expensive part, sorting the record into the files, happens later, in key order and in small
+ * slices:
  *
- *   put → the record is in the current buffer, and in the row that is being put together there
- *   commit → the row is appended to the log file, and a sync begins if a request waits for it; if the
- *     old buffer is written out too slowly, slices of it go to a run here too
- *   sync ended → `WalSyncer` tells `WriteAheadLog`, which tells this store, which calls `onDurable`: the
- *     messages that have waited for the commit leave
- *   buffer full → it becomes the old buffer, a new one opens, and the other log file goes on
- *   maintain → slices of the old buffer go to a run, and runs are merged
+ * - `put` adds the record to the active buffer, as part of the WAL row of the next commit.
+ * - `commit` appends that row to the WAL, and starts an fsync if a request is waiting for it. If
+ *   the flush of the frozen buffer has fallen behind, the commit also flushes slices of it
+ *   (backpressure).
+ * - When the fsync completes, the store calls `onDurable`, which releases the messages that were
+ *   waiting for the commit.
+ * - A full buffer becomes the frozen buffer. A new buffer replaces it, and the WAL rotates.
+ * - `maintain` flushes slices of the frozen buffer to a sorted run, and compacts runs
+ *   (`background-writer.ts`).
+ *
+ * A store is `open`, `failed` after an error, or `closed`. While the disk is full, an open store is
+ * read-only and periodically probes the disk.
  *
  * Invariants:
- * 1. Every committed record is in a run, in its ordered table or in a row of the journal above `writtenNumber`;
- *    so is its removal. A log file is begun anew only when the tables have its rows durably.
- * 2. What such rows hold is in the current or the old buffer, so reads look there first and then in
- *    the tables.
- * 3. No transaction outlives a call.
- * 4. There are at most two buffers: the old one is written out as fast as the current one fills.
+ * 1. Every committed record or removal is in a run, in its ordered table or in a WAL row after
+ *    `writtenNumber`. A WAL file is reused only when its rows are durable in the runs or tables.
+ * 2. The records of those WAL rows are in the active or the frozen buffer, so reads check the
+ *    buffers first.
+ * 3. No SQLite transaction outlives a call.
+ * 4. There are at most two buffers, because the frozen one is flushed as fast as the active one
+ *    fills.
  */
 import fs from 'node:fs';
 import { dirname } from 'node:path';
@@ -55,28 +62,34 @@ import { diskFullError, isCorruption, storeError, tryWrite } from './store-error
 import { PAGE_SIZE } from './store-file.ts';
 import type { StoreSession } from './store-session.ts';
 
-/** Between two probes: each may wait for the disk, and reads wait with it. */
+/**
+ * The interval between probes of a full disk. A probe may wait for the disk, and blocks reads
+ * meanwhile.
+ */
 const PROBE_INTERVAL_MS = 200;
 
-/** The parts of a store whose journal was read. */
+/** The components of a store after its WAL has been replayed. */
 interface StoreParts {
   readonly database: StoreDatabase;
   readonly session: StoreSession;
   readonly log: WriteAheadLog;
   readonly tables: OrderedTables;
-  /** The records that are in the journal and not in the tables yet. */
+  /** The replayed records, which are in the WAL but have not been flushed yet. */
   readonly buffer: WriteBuffer;
-  /** Rows of the journal that are damaged or missing. */
+  /** The number of WAL rows that are corrupt or missing. */
   readonly damagedCount: number;
   readonly openReport: OpenReport;
-  /** Called while the node reads what it needs to start, which may take long. */
+  /** Reports progress while the node reads its startup state, which can take a long time. */
   readonly reportProgress: () => void;
 }
 
 export class LogStructuredStore extends KeyspaceStore implements NodeStore {
   readonly openReport: OpenReport;
   private readonly options: NodeStoreOptions;
-  /** A commit is durable when it is synced. Otherwise it is at once. */
+  /**
+   * True if a commit counts as durable only after its fsync. Otherwise it counts as durable
+   * immediately.
+   */
   private readonly waitsForSyncs: boolean;
   private readonly database: StoreDatabase;
   private readonly session: StoreSession;
@@ -85,27 +98,32 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
   private state: 'open' | 'failed' | 'closed' = 'open';
   private isReadOnly = false;
 
-  /** Holds the rows of the journal after the old buffer's, and what was put since the last commit. */
+  /**
+   * The active write buffer, with the commits after the frozen buffer's and all uncommitted puts.
+   */
   private current: WriteBuffer;
-  /** Has the old buffer, with the rows of the journal from `writtenNumber` to its own last one. */
+  /**
+   * Owns and flushes the frozen buffer, which holds the commits between `writtenNumber` and the
+   * active buffer.
+   */
   private readonly writer: BackgroundWriter;
   hasUncommitted = false;
   onDurable: PartitionStore['onDurable'] = null;
   defersFsync = false;
-  /** Somebody waits for the next commit to be durable. */
+  /** True if a request is waiting for the next commit to become durable. */
   private isUrgent = false;
 
   private commitCount = 0;
   private putCount = 0;
   private getCount = 0;
   private readonly damagedCount: number;
-  /** Damaged records that were read. A record counts each time. */
+  /** The number of times that a read has found a corrupt record. */
   private corruptCount = 0;
-  /** When the disk may be asked again whether it takes writes. */
+  /** The earliest time of the next probe of a full disk. */
   private probeMs = 0;
-  /** The file cannot be relied on. */
+  /** True if an error has shown that the store's files are corrupt. */
   private isCorrupt = false;
-  /** True before the node's first turn, while it reads what it needs of the store. */
+  /** True until the node's first turn, while the node reads its startup state from the store. */
   private isStarting = true;
   private readonly reportProgress: () => void;
 
@@ -117,7 +135,8 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     this.openReport = parts.openReport;
     this.session = parts.session;
     this.log = parts.log;
-    // Such a store changes its log with each commit, and would look for followers as often.
+    // A store that writes directly rotates its WAL on every commit, so it ignores replication
+    // slots, which it would have to read just as often.
     if (options.writesDirectly !== true) this.log.markPath = options.markPath ?? null;
     this.tables = parts.tables;
     this.current = parts.buffer;
@@ -130,7 +149,8 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     };
     this.startWriting();
     if (!this.isReadOnly) this.boundBuffers();
-    // Damaged rows go with the journal that they are in: the next opening must not find them again.
+    // Flushing everything discards the WAL with its corrupt rows, so the next open does not report
+    // them again.
     if (parts.damagedCount > 0 && !this.isReadOnly) this.flushAll();
   }
 
@@ -149,14 +169,15 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
   // ---------------------------------------------------------------------------------- writing
 
   /**
-   * In `records` a place is the number of a partition, so callers pass a partition: see
-   * `lib/core/store/keyspace-id.ts`.
+   * Adds a record to the next commit, or returns `false` if the disk is full. In the `records`
+   * table, the keyspace ID is the partition number, so callers can pass a partition.
    */
   put(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array): boolean {
     assert(this.state === 'open', 'a failed or closed store takes no puts');
     assert(!isRemoval(record), 'no record is empty');
     if (this.isReadOnly) return false;
-    // The buffer copies the record into the row of the next commit, and reads find it there at once.
+    // The buffer copies the record into the WAL row of the next commit, where reads see it
+    // immediately.
     this.current.put(keyspaceId, key, record);
     this.putCount++;
     this.hasUncommitted = true;
@@ -179,24 +200,27 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     assert(this.state === 'open', 'a failed or closed store commits nothing');
     const { log, options } = this;
     try {
-      // The row has all that the turn has put and removed. The log adds number and checksum to its
-      // head, and writes it to the end of a file.
+      // The row holds all puts and removals of the turn (group commit). The WAL adds the commit
+      // number and checksum to the row's header, and appends it to the current file.
       log.append(this.current.endRow());
       this.hasUncommitted = false;
       this.commitCount++;
       if (!this.waitsForSyncs) {
-        // The commit counts as durable. If it is missing when the store is opened again, the mark tells.
+        // The commit counts as durable without an fsync. If it is lost, the high-water mark reveals
+        // that on the next open.
         this.session.writeMark(log.commitNumber);
         log.checkFilesPeriodically();
       } else if (this.isUrgent) {
-        // The sync ends with `onSynced`. Messages that rest on the commit wait for it.
+        // Messages that depend on the commit are held until the fsync completes and calls
+        // `onSynced`.
         log.requestFsync();
       }
       this.isUrgent = false;
     } catch (error) {
       throw this.failed('commit', error);
     }
-    // The records stay in the buffer, where reads find them. It is bounded, and so is the old one.
+    // The committed records stay in the write buffer for reads, so the size of both buffers must be
+    // bounded here.
     const { bufferCountMax, bufferBytesMax } = options.limits;
     const { count, walBytes } = this.current;
     const isFull = count >= bufferCountMax || walBytes >= bufferBytesMax;
@@ -206,11 +230,13 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
 
   private onSynced(commitNumber: number): void {
     if (!this.waitsForSyncs) return;
-    // Not before: were the mark ahead of the log after a power loss, it would accuse a sound store.
+    // The mark is written only after the fsync. If it were ahead of the WAL after a power loss, an
+    // intact store would appear to have lost commits.
     try {
       this.session.writeMark(commitNumber);
     } catch (error) {
-      // No turn is under way that would catch this, so it would end the thread with all its nodes.
+      // This callback runs outside a turn, so an uncaught error would crash the thread with all its
+      // nodes.
       this.onSyncFailed(error);
       return;
     }
@@ -281,7 +307,8 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     const found = this.attempt('read', () =>
       layeredEntries(this.layers(), keyspaceId, after, countMax, order),
     );
-    // A record that a buffer replaces may be half gone in the tables, and that is no damage.
+    // Only the merged result counts: a record that a buffer replaces may be half removed from the
+    // tables, which is not corruption.
     for (const { record } of found) if (record === CORRUPT) this.corruptCount++;
     return found;
   }
@@ -315,7 +342,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     return hasMore && !this.isReadOnly;
   }
 
-  /** Writes to the tables. If the disk refuses that, the store is read-only. */
+  /** Runs work of the background writer, and makes the store read-only if the disk is full. */
   private runWriter<T>(work: () => T): T {
     return this.attempt('maintain', () => {
       this.writer.hitDiskFull = false;
@@ -325,17 +352,20 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     });
   }
 
-  /** Keeps memory bounded after a commit. */
+  /**
+   * Keeps memory bounded after a commit: advances the flush, and freezes the active buffer if it is
+   * full.
+   */
   private boundBuffers(): void {
     const { bufferCountMax, bufferBytesMax } = this.options.limits;
     const { count, walBytes } = this.current;
     const used = Math.max(count / bufferCountMax, walBytes / bufferBytesMax);
     this.runWriter(() => this.writer.keepUp(used));
     if (used < 1 || this.writer.frozen !== null) return;
-    // Only logs whose records are durable in the tables can be used again.
+    // A WAL file can be reused only after a checkpoint has made its flushed records durable.
     this.runWriter(() => this.writer.checkpointFlushed());
     this.freezeBuffer();
-    // The old buffer may go to the tables once its rows are synced.
+    // The frozen buffer can be flushed only after its WAL rows have been fsynced.
     this.log.requestFsync();
     this.rotateLog();
   }
@@ -346,12 +376,13 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
   }
 
   private rotateLog(): void {
-    // Where there is no space for another file, the present one goes on.
+    // If the disk has no space for the other WAL file, the current one stays in use.
     this.attempt('write to', () => tryWrite(() => this.log.rotate(this.writer.checkpointedNumber)));
   }
 
   private writeDirectly(): void {
-    // Later syncs are of the other file alone.
+    // The fsync is requested before the rotation, because later fsyncs cover only the other WAL
+    // file.
     this.requestFsync();
     this.flushAll();
     this.rotateLog();
@@ -373,7 +404,10 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
 
   // ---------------------------------------------------------------------- opening and closing
 
-  /** Takes the file into use. On a full disk that fails, and the store is read-only until it succeeds. */
+  /**
+   * Makes the store writable. On a full disk this fails, and the store is read-only until a retry
+   * succeeds.
+   */
   private startWriting(): void {
     const pageCount = this.options.diskPagesMax?.();
     if (pageCount !== undefined) {
@@ -386,7 +420,8 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     }, this.options.path);
     if (this.isReadOnly) {
       this.probeMs = performance.now() + PROBE_INTERVAL_MS;
-      // Records that are served are durable either way.
+      // The records that the store serves are durable even though it is read-only, so the mark may
+      // cover them.
       this.session.writeMark(this.log.commitNumber);
     } else {
       this.writer.begin();
@@ -398,10 +433,12 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     assert(this.state === 'open', 'a failed store is discarded, not closed');
     try {
       this.commit();
-      // A program may delete its folder before it closes the cluster. Nothing is left to be written then.
+      // An application may delete its data directory before it closes the cluster. Nothing needs to
+      // be written then.
       if (!fs.existsSync(dirname(this.options.path))) return;
       if (!this.isReadOnly) this.flushAll();
-      // Sessions may be so short that they do no other work.
+      // Compaction also runs on close, because a store that is only ever open briefly has no other
+      // time for it.
       if (!this.isReadOnly) this.runWriter(() => this.writer.compactOnClose());
       if (!this.isReadOnly) this.endWriting();
     } finally {
@@ -409,14 +446,18 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     }
   }
 
-  /** The other end of {@link startWriting}. */
+  /**
+   * Records a clean shutdown, checkpoints and deletes the WAL. This is the counterpart of
+   * {@link startWriting}.
+   */
   private endWriting(): void {
     this.attempt('close', () => {
       this.log.checkFiles();
       tryWrite(() => this.database.dropFreePages(), this.options.path);
       tryWrite(() => {
         this.session.end(this.log.commitNumber);
-        // This copies the log and notes that. Then there is nothing left but to cut it off.
+        // Our own checkpoint comes first because it is recorded in the mark file. The pragma then
+        // only truncates SQLite's WAL.
         this.database.checkpoint(0);
         this.database.connection.pragma('wal_checkpoint(TRUNCATE)');
         this.log.remove();
@@ -458,8 +499,8 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
   }
 
   /**
-   * After an error the store's state in memory and on disk may differ, and a failed sync must not be
-   * tried again.
+   * Marks the store as failed and returns the error to throw. After an error, the state in memory
+   * may differ from that on disk, and a failed fsync must never be retried.
    */
   private failed(action: string, error: unknown): RingletError {
     this.state = 'failed';

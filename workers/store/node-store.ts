@@ -1,4 +1,7 @@
-/** The store of a node on a thread: how it is opened, and what it offers beyond the contract of all stores. */
+/**
+ * The options of a node's store, and what that store offers in addition to the common storage
+ * interface.
+ */
 import type { Durability } from '../../lib/core/config/durability.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import type { RingletError } from '../../lib/core/errors.ts';
@@ -9,60 +12,110 @@ import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts
 import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 
 export interface NodeStoreOptions {
-  /** The file. Files beside it have its name and a suffix. */
+  /** The path of the SQLite file. The store's other files add a suffix to it. */
   readonly path: string;
-  /** What a store in memory had when its node was killed. Without it such a store is empty. */
+  /**
+   * The contents that an in-memory store had when its node was killed. Without an image, such a
+   * store starts empty.
+   */
   readonly image?: MemoryImage;
-  /** The file of its high-water mark. Kept apart, so that an older copy of the store does not bring its own. @default beside the file */
+  /**
+   * The path of the high-water mark. It is kept separately, so that restoring an old copy of the
+   * store does not restore an old mark.
+   *
+   * @default next to the SQLite file
+   */
   readonly markPath?: string;
-  /** The cluster's note of the store. With one, a store that is missing is lost and not new. @default none */
+  /**
+   * The state that the cluster has recorded for this store. If there is one, a missing store counts
+   * as lost instead of new.
+   *
+   * @default none
+   */
   readonly note?: RecordedState | null;
   readonly clusterId: string;
   readonly nodeId: string;
   readonly durability: Durability;
   readonly limits: Pick<Limits, 'bufferCountMax' | 'bufferBytesMax'>;
-  /** Other nodes have copies: a store that lost something may go on, they have it. Without them it is refused. @default true */
+  /**
+   * True if other nodes hold replicas, so that a store that has lost data may open. Without peers,
+   * opening it fails.
+   *
+   * @default true
+   */
   readonly hasPeers?: boolean;
   /**
-   * The store opens although a loss of power took commits, as its durability allows, also without
-   * peers. @default false
+   * True if the store may open even without peers after a power loss took commits, as its
+   * durability setting allows.
+   *
+   * @default false
    */
   readonly acceptsPowerLoss?: boolean;
-  /** A random whole number below 2^37, for a store that begins a new life. */
+  /** Returns a random integer below 2^37 as the ID of a new incarnation. */
   readonly createIncarnation: () => number;
-  /** Names the boot of the machine: another one means that the power may have gone in between. */
+  /**
+   * Identifies the current boot of the machine. A different ID than last time means that the power
+   * may have failed.
+   */
   readonly bootId: string;
   /**
-   * The last session ended with an error of a read, a write or a sync. The store begins a new incarnation, and it is for the scrub to
-   * find what is damaged. The file does not remember this: it stays suspect until it was opened and takes writes. @default false
+   * True if the last session ended with a read, write or fsync error. The store then starts a new
+   * incarnation, and relies on the scrub to find corruption. The file does not record this flag, so
+   * the caller must pass it until the store has opened and accepts writes.
+   *
+   * @default false
    */
   readonly isSuspect?: boolean;
   /**
-   * Pages that each file may have, asked on open and before each probe of a full disk. Plays a full disk, and one with
-   * space again, in tests. @default as many as the disk takes
+   * Returns the page limit of each file, with which tests simulate a disk that fills up and is
+   * freed again. It is called on open and before each probe of a full disk.
+   *
+   * @default no limit
    */
   readonly diskPagesMax?: () => number;
-  /** Called at least twice a second while opening has long work left, so that a deadline can count from the last call. @default no calls */
+  /**
+   * Called at least twice per second during a slow open, so that the caller can extend its timeout.
+   *
+   * @default no calls
+   */
   readonly onProgress?: () => void;
-  /** Syncs the store's log, with those of other stores. @default its own, in the background */
+  /**
+   * The scheduler that fsyncs this store's WAL together with those of the thread's other stores.
+   *
+   * @default a scheduler of its own, which fsyncs in the background
+   */
   readonly fsyncScheduler?: FsyncScheduler;
   /**
-   * Every commit writes its records to the tables, as a store without an object buffer has to: the paper's comparison, and a simpler
-   * store that must hold the same. Not for a file that lost a part of its journal. @default false
+   * True if every commit flushes its records to the tables, like a store without a write buffer.
+   * This reproduces the paper's comparison, and gives tests a simpler store that must hold the same
+   * data. Do not use it for a file that has lost part of its WAL.
+   *
+   * @default false
    */
   readonly writesDirectly?: boolean;
-  /** Every buffer becomes a run, as in a large store. Shows runs in tests that have few records. @default false */
+  /**
+   * True if every buffer is flushed to a sorted run, as in a large store. Tests use this to get
+   * runs from few records.
+   *
+   * @default false
+   */
   readonly writesRuns?: boolean;
 }
 
-/** A copy of a store under way. It names no type of SQLite, which programs with types may lack. */
+/**
+ * A backup of one store that is in progress. It refers to no SQLite types, which applications may
+ * not have installed.
+ */
 export interface RunningBackup {
   readonly progress: BackupProgress;
-  /** Why the copy has failed; `null` if it has not. */
+  /** The error with which the backup has failed, or `null`. */
   readonly error: RingletError | null;
-  /** Resolves when the present step is done or has failed. */
+  /** Resolves when the backup's current phase has completed or failed. */
   readonly work: Promise<void>;
-  /** Adds all commits up to this one. Call this when the file is copied. */
+  /**
+   * Adds all commits up to this number to the backup. Call this after the store's file has been
+   * copied.
+   */
   finish(commitNumber: number): void;
   /** Stops copying. The caller may delete the files when {@link work} has resolved. */
   end(): void;
@@ -71,8 +124,8 @@ export interface RunningBackup {
 export interface NodeStore extends PartitionStore {
   readonly openReport: OpenReport;
   /**
-   * Begins to copy the store into new files, in slices of this many pages, while it goes on being
-   * used. One at a time. `null`: it has no file.
+   * Starts an online backup into new files, copying `slicePages` pages at a time. Only one backup
+   * may run at a time. Returns `null` for an in-memory store.
    */
   backUp(target: StoreFiles, slicePages: number): RunningBackup | null;
 }

@@ -1,7 +1,11 @@
 /**
- * Opens the store of a node: a SQLite file with ordered tables, a file with the blocks of its runs, and
- * two log files with what is in neither yet. A file that is missing or damaged is replaced by an empty one, if other nodes
- * have what is lost.
+ * Opens a node's store and performs crash recovery. A store consists of a SQLite file with the
+ * ordered tables, a block file with the sorted runs, and two write-ahead log (WAL) files with the
+ * commits that have not been flushed yet.
+ *
+ * Recovery replays the WAL into a write buffer, and compares the result with the high-water mark to
+ * detect lost commits. A missing or corrupt store is replaced by an empty one, provided that other
+ * nodes have the lost data.
  */
 import fs from 'node:fs';
 import { isRingletError, messageOf, quote, RingletError } from '../../lib/core/errors.ts';
@@ -38,18 +42,18 @@ import { StoreSession } from './store-session.ts';
 
 export type { NodeStore, NodeStoreOptions };
 
-/** Rows that are checked before progress may be told. */
+/** The number of rows whose order is checked between two chances to report progress. */
 const CHECK_COUNT = 4096;
 
-/** Between two signs of progress while a store is opened. */
+/** The minimum interval between progress reports while a store is being opened. */
 const PROGRESS_MS = 100;
 
 /**
- * Opens a node's store, or creates it.
+ * Opens or creates a node's store.
  *
- * @throws {RingletError} RINGLET_SQLITE_VERSION, RINGLET_DATADIR_FOREIGN, RINGLET_DATADIR_LOCKED, RINGLET_FORMAT_NEWER,
- * RINGLET_DISK_FULL (only if it had to be created), RINGLET_STORE_FAILED, RINGLET_OPTION_INVALID for a store in memory where
- * there is a file
+ * @throws {RingletError} RINGLET_SQLITE_VERSION, RINGLET_DATADIR_FOREIGN, RINGLET_DATADIR_LOCKED,
+ * RINGLET_FORMAT_NEWER, RINGLET_DISK_FULL (only if the store had to be created),
+ * RINGLET_STORE_FAILED, or RINGLET_OPTION_INVALID for an in-memory store whose file exists
  */
 export function openNodeStore(options: NodeStoreOptions): NodeStore {
   if (options.durability === 'memory') {
@@ -74,7 +78,7 @@ export function openNodeStore(options: NodeStoreOptions): NodeStore {
     try {
       return recoverStore(options, found, mark);
     } catch (error) {
-      // Some damage shows only where the runs and the rows of the journal are read, or written out.
+      // Some corruption appears only when the runs are read or the WAL is replayed or flushed.
       const cause = isRingletError(error) ? error.cause : error;
       if (found.report !== null || !isCorruption(cause)) throw error;
       return recoverStore(options, replaceCorrupt(options, mark.stored, messageOf(cause)), mark);
@@ -85,13 +89,19 @@ export function openNodeStore(options: NodeStoreOptions): NodeStore {
   }
 }
 
-/** An open file, and what is to be said of it; `null`: that is still to be judged. */
+/**
+ * An open store file. `report` says why the file was just created, or is `null` if it already
+ * existed.
+ */
 interface FoundFile {
   readonly file: OpenStoreFile;
   readonly report: OpenReport | null;
 }
 
-/** Reads the journal, judges the last session and begins another one. Closes the file if that fails. */
+/**
+ * Replays the WAL, checks the last session for data loss and starts a new session. Closes the file
+ * on failure.
+ */
 function recoverStore(
   options: NodeStoreOptions,
   { file, report }: FoundFile,
@@ -117,7 +127,8 @@ function recoverStore(
       buffer.endRow();
       reportProgress();
     });
-    // The mark would tell of damage that an earlier session met. Without one all rows are checked.
+    // The mark would record any corruption that an earlier session found. Without a mark, all rows
+    // are checked.
     if (report === null && mark.stored === null) {
       while (tables.order.checkNext(CHECK_COUNT)) reportProgress();
     }
@@ -143,7 +154,7 @@ function recoverStore(
   }
 }
 
-/** @returns a function that may be called often, and tells of progress now and then */
+/** Returns a function that calls `onProgress` at most once per {@link PROGRESS_MS}. */
 function throttleProgress(onProgress = () => {}): () => void {
   let lastMs = performance.now();
   return () => {
@@ -154,7 +165,7 @@ function throttleProgress(onProgress = () => {}): () => void {
   };
 }
 
-/** Opens the file. Creates an empty one if it is missing or damaged. */
+/** Opens the store file, or creates an empty one if it is missing or corrupt. */
 function openOrCreate(
   options: NodeStoreOptions,
   { stored: mark, corruptFileState, walCheckpoint }: HighWaterMarkFile,
@@ -181,7 +192,12 @@ function openOrCreate(
   return { file: createOwnFile(options), report };
 }
 
-/** Sets the file aside and creates an empty one. Refuses that if no other node has what is lost. @param problem What is wrong with it */
+/**
+ * Quarantines a corrupt store file and creates an empty one. Throws instead if no other node has
+ * the lost data.
+ *
+ * @param problem A description of the corruption.
+ */
 function replaceCorrupt(
   options: NodeStoreOptions,
   mark: HighWaterMark | null,
@@ -199,7 +215,7 @@ function createOwnFile(options: NodeStoreOptions): OpenStoreFile {
     nodeId: options.nodeId,
     incarnation: options.createIncarnation(),
     durability: options.durability,
-    // Its first session has begun.
+    // The new file is created as already in use by its first session.
     isClean: false,
     bootId: options.bootId,
     writtenNumber: 0,

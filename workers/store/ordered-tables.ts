@@ -1,12 +1,14 @@
 /**
- * The ordered tables of a store file, one for each of the store's spaces. Their rows are sorted by
- * partition and key. Each row has a checksum that also covers its position. A long record has an
- * empty row here, and its content in another table: see {@link LargeRecords}. Larger
- * stores have most records in runs, which are read before these tables: see {@link RunTables}.
+ * The on-disk layers of a store: one SQLite table each for records, hints and metadata (the ordered
+ * tables), and the sorted runs on top of them.
+ *
+ * Rows are sorted by partition and key, and each has a checksum that also covers its position. A
+ * large record has an empty row here and its content in an overflow table ({@link LargeRecords}).
+ * Larger stores keep most records in runs, which reads check first ({@link RunTables}).
  *
  * Invariants:
- * 1. A damaged row is returned as {@link CORRUPT}.
- * 2. Rows that are out of order are not returned: reading them throws.
+ * 1. A corrupt row is returned as {@link CORRUPT}.
+ * 2. Rows that are out of order are never returned. Reading them throws.
  */
 import type Database from 'better-sqlite3';
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
@@ -43,8 +45,8 @@ import {
 import { RowOrderError } from './store-errors.ts';
 
 /**
- * The statement that creates a table, as it stands in the file's schema. `sealed` is the result of
- * {@link sealRecord}.
+ * Returns the statement that creates an ordered table, exactly as it appears in the file's schema.
+ * The column `sealed` holds the result of {@link sealRecord}.
  */
 export function createTableSql(space: SpaceName): string {
   return (
@@ -56,26 +58,29 @@ export function createTableSql(space: SpaceName): string {
 type Row = [key: Buffer, sealed: Buffer];
 type PartitionRow = [partition: number, key: Buffer, sealed: Buffer];
 
-/** A row of a table, sound or damaged. */
+/** A row of an ordered table or run, which may be corrupt. */
 interface TableRow {
   readonly partition: number;
   readonly key: Buffer;
-  /** `null` if the row is damaged. */
+  /** The record, or `null` if the row is corrupt. */
   readonly record: Uint8Array | null;
 }
 
-/** Misplaced records that are remembered at once. Others are found again when they are read. */
+/**
+ * The maximum number of remembered large records that still have to move to the overflow table.
+ * Others are found again when they are read.
+ */
 const MISPLACED_COUNT_MAX = 1024;
 
-/** Bytes of misplaced records that are moved in one transaction. */
+/** The maximum number of bytes that one transaction moves to the overflow table. */
 const MOVE_BYTES_MAX = 1024 * 1024;
 
-/** The tables of an open file. Methods throw what SQLite throws. */
+/** The ordered tables and runs of an open store file. The methods pass on SQLite's errors. */
 export class OrderedTables implements Layer {
   readonly large: LargeRecords;
   readonly runs: RunTables;
   readonly order: RowOrder;
-  /** The ordered tables without the runs. Records are sealed. */
+  /** The ordered tables as a layer below the runs. Its records still include their checksums. */
   private readonly rest: Layer = {
     entries: (...page) => this.sealedEntries(...page),
     nextPartition: (space, after) => {
@@ -84,22 +89,24 @@ export class OrderedTables implements Layer {
     },
   };
   /**
-   * A listing had a damaged record. Its key may be damaged too, and must be found by {@link has} so that
-   * it can be removed.
+   * True if a scan has returned a corrupt record. Its key may be corrupt too, so {@link has} must
+   * then bypass the Bloom filters for the record to be removable.
    */
   private hasListedCorruption = false;
-  /** Long records are known that are still in an ordered table. */
+  /** True if reads have found large records that have not been moved to the overflow table yet. */
   hasMisplaced = false;
   /**
-   * The long records in ordered tables, as files of format 1 have them. They are noted here when
-   * they are read.
+   * The large records that reads have found in the ordered tables, where store format 1 kept them.
    */
   private readonly misplaced = new Map<string, { keyspaceId: KeyspaceId; key: RecordKey }>();
   private readonly statements: Readonly<Record<SpaceName, TableStatements>>;
-  /** Ordered tables without rows. Those of large stores stay empty, and need not be searched. */
+  /** The ordered tables that have no rows, which reads skip. In large stores, they stay empty. */
   private readonly emptyTables = new Set<SpaceName>();
 
-  /** Close {@link runs} afterwards. If the file is open for reading only, {@link write} throws. */
+  /**
+   * The caller must close {@link runs} afterwards. If the database is read-only, {@link write}
+   * throws.
+   */
   constructor(database: Database.Database) {
     this.large = new LargeRecords(database);
     this.order = new RowOrder(database);
@@ -107,7 +114,9 @@ export class OrderedTables implements Layer {
     this.runs = new RunTables(database);
   }
 
-  /** Call this after the file was migrated. */
+  /**
+   * Inspects the tables for the store's write phase. Call this after the file has been migrated.
+   */
   begin(): void {
     this.large.begin();
     for (const space of spaceNames) {
@@ -129,13 +138,14 @@ export class OrderedTables implements Layer {
     if (this.emptyTables.has(space)) return null;
     const sealed = this.statements[space].select.get(partitionOfKeyspace(keyspaceId), keyBytes);
     if (sealed !== undefined) return this.unseal(keyspaceId, keyBytes, sealed as Buffer);
-    // Where all rows are in order, nothing can have misled the search.
+    // A miss is reliable in a table whose row order has been verified. Otherwise the neighbors are
+    // checked.
     return this.order.verified.has(space) ? null : this.absent(keyspaceId, keyBytes);
   }
 
   /**
-   * Decides what it means that a key was not found. A damaged row beside its position may be the
-   * wanted one, or may have misled the search.
+   * Decides whether a key that was not found is absent or corrupt. A corrupt row next to the key's
+   * position may be the wanted row, or may have misled the search.
    */
   private absent(keyspaceId: KeyspaceId, keyBytes: Buffer): null | typeof CORRUPT {
     const space = spaceOf(keyspaceId);
@@ -151,7 +161,7 @@ export class OrderedTables implements Layer {
     return null;
   }
 
-  /** True if there is a row for the key, even a damaged one. */
+  /** Returns true if the key has a row, even a corrupt one. */
   has(keyspaceId: KeyspaceId, key: RecordKey): boolean {
     const keyBytes = Buffer.from(key, 'latin1');
     const recent = this.runs.get(keyspaceId, keyBytes, key);
@@ -201,8 +211,8 @@ export class OrderedTables implements Layer {
     ) as Row[];
     checkOrder(order === 'ascending' ? rows : rows.toReversed());
     if (!this.order.verified.has(space)) {
-      // A damaged row may have made the listing begin or end too early, so the rows at both ends
-      // are checked.
+      // A corrupt row may have made the scan start or end too early, so the rows at both ends are
+      // checked.
       for (const key of [afterBytes ?? NO_KEY, rows.at(-1)?.[0] ?? NO_KEY]) {
         this.order.around(space, partitionOfKeyspace(keyspaceId), key);
       }
@@ -220,7 +230,10 @@ export class OrderedTables implements Layer {
     return found.length === 0 ? null : (Math.min(...found) as PartitionId);
   }
 
-  /** Writes or removes a record in the ordered tables. A run that has the key hides it. */
+  /**
+   * Writes or removes a record in the ordered tables. If a run has the same key, reads see the
+   * run's version.
+   */
   write(change: LogRecord): void {
     const { keyspaceId, key, record } = change;
     const keyBytes = Buffer.from(key, 'latin1');
@@ -240,7 +253,7 @@ export class OrderedTables implements Layer {
     }
   }
 
-  /** Removes from the ordered tables what a run says is gone. */
+  /** Deletes the ordered table's row for a key that a run has marked as removed. */
   forget({ keyspaceId, key }: SealedRow): void {
     this.remove(keyspaceId, Buffer.from(key, 'latin1'));
   }
@@ -251,15 +264,15 @@ export class OrderedTables implements Layer {
   }
 
   /**
-   * Moves up to `countMax` of these records to the table for long ones. Call this in a
-   * transaction.
+   * Moves up to `countMax` large records from the ordered tables to the overflow table. Call this
+   * in a transaction.
    */
   moveMisplaced(countMax: number): void {
     let [count, bytes] = [0, 0];
     for (const [name, { keyspaceId, key }] of this.misplaced) {
       if (count++ >= countMax || bytes >= MOVE_BYTES_MAX) return;
       const record = this.get(keyspaceId, key);
-      // A damaged record stays where it is, so that reads and the scrub find the damage.
+      // A corrupt record stays where it is, so that reads and the scrub detect the corruption.
       if (record instanceof Uint8Array) {
         this.write({ keyspaceId, key, record });
         bytes += record.length;
@@ -269,11 +282,11 @@ export class OrderedTables implements Layer {
     this.hasMisplaced = false;
   }
 
-  /** The newest row of every key, those of runs last. */
+  /** Yields the newest row of every key, first from the ordered table and then from the runs. */
   *rows(space: SpaceName): Generator<TableRow> {
     for (const row of this.statements[space].selectAll.iterate()) {
       const [partition, key, sealed] = row as PartitionRow;
-      // A row with an impossible partition number is damaged.
+      // A row with an impossible partition number is corrupt.
       if (!isPossible(partition)) {
         yield { partition, key, record: null };
         continue;
@@ -312,7 +325,10 @@ export class OrderedTables implements Layer {
     return record;
   }
 
-  /** The record in a row; `null` if it is damaged, and a `REMOVAL` if a run says that it is gone. */
+  /**
+   * Returns the record in a row, `null` if the row is corrupt, or `REMOVAL` if it is a run's
+   * removal marker.
+   */
   private find(keyspaceId: KeyspaceId, key: Buffer, sealed: Uint8Array): Uint8Array | null {
     const record = unsealRecord(keyspaceId, key, sealed);
     if (record === null) return isRemovalSealed(keyspaceId, key, sealed) ? REMOVAL : null;
@@ -337,8 +353,8 @@ function isPossible(partition: number): partition is PartitionId {
 }
 
 /**
- * SQLite returns rows in the order in which it finds them. If they are out of order, searches would
- * miss some of them.
+ * Throws if the rows are not sorted. SQLite returns rows in stored order, and its searches would
+ * miss some rows that are out of order.
  */
 function checkOrder(rows: readonly Row[]): void {
   for (const [index, [key]] of rows.entries()) {

@@ -1,16 +1,16 @@
 /**
- * Rows in the order of places and keys, packed into one piece of bytes:
+ * The block format of sorted runs. A block holds rows that are sorted by keyspace ID and key:
  *
- * | bytes | field                                                               |
- * | ----- | ------------------------------------------------------------------- |
- * | 4     | checksum of the number of rows and of their ends                    |
- * | 4     | number of rows                                                      |
- * | ...   | each row: place (3 bytes), length of the key (3), key, sealed record |
- * | ...   | free                                                                |
- * | 4     | for each row, where it ends. The first one comes last.              |
+ * | bytes | field                                                                |
+ * | ----- | -------------------------------------------------------------------- |
+ * | 4     | checksum of the row count and the end offsets                        |
+ * | 4     | row count                                                            |
+ * | ...   | each row: keyspace ID (3 bytes), key length (3), key, sealed record  |
+ * | ...   | free space                                                           |
+ * | 4     | for each row, its end offset, in reverse order                       |
  *
- * Invariant: damage within a row costs that row alone. It has a checksum of its own, which covers
- * place, key and record.
+ * Invariant: corruption inside a row affects only that row. Each row has its own checksum, which
+ * covers the keyspace ID, the key and the record.
  */
 
 import { crc32 } from 'node:zlib';
@@ -25,20 +25,23 @@ const END_BYTES = 4;
 const NUMBER_BYTES = 3;
 const ROW_HEAD_BYTES = 2 * NUMBER_BYTES;
 
-/** A row of a table: a record with its checksum. */
+/** A row of a run or table. `sealed` is the record prefixed with its checksum. */
 export interface SealedRow {
   readonly keyspaceId: KeyspaceId;
   readonly key: RecordKey;
   readonly sealed: Uint8Array;
 }
 
-/** Packs rows that come in order. */
+/** Packs rows into one block. The rows must be added in sorted order. */
 export class RowPacker {
   private bytes: Buffer;
   private readonly ends: number[] = [];
   private end = HEAD_BYTES;
 
-  /** @param size Bytes of the whole. It becomes a multiple of that if the first row does not fit. */
+  /**
+   * @param size The block size in bytes. If the first row does not fit, the block grows to a
+   * multiple of it.
+   */
   constructor(size: number) {
     this.bytes = Buffer.alloc(size);
   }
@@ -47,7 +50,7 @@ export class RowPacker {
     return this.ends.length;
   }
 
-  /** @returns `false` if there is no room for the row */
+  /** Appends a row, or returns `false` if the block has no room for it. */
   add(keyspaceId: KeyspaceId, key: Uint8Array, sealed: Uint8Array): boolean {
     const start = this.end;
     const end = start + ROW_HEAD_BYTES + key.length + sealed.length;
@@ -65,7 +68,11 @@ export class RowPacker {
     return true;
   }
 
-  /** @param seed A reader has to pass the same one. */
+  /**
+   * Writes the offsets and the checksum, and returns the block.
+   *
+   * @param seed The checksum seed, which a reader must also pass.
+   */
   finish(seed: number): Buffer {
     const { bytes, ends } = this;
     for (const [index, end] of ends.entries()) {
@@ -91,7 +98,9 @@ export class PackedRows {
     this.count = count;
   }
 
-  /** `null` if these are not the rows that were packed with `seed`. */
+  /**
+   * Opens a block for reading, or returns `null` if it is corrupt or was packed with another seed.
+   */
   static read(bytes: unknown, seed: number): PackedRows | null {
     if (!Buffer.isBuffer(bytes) || bytes.length < HEAD_BYTES) return null;
     const count = bytes.readUInt32LE(COUNT);
@@ -101,14 +110,15 @@ export class PackedRows {
     return isIntact ? new PackedRows(bytes, count) : null;
   }
 
-  /** The first row that does not come before this position; `count` if there is none. */
+  /** Returns the index of the first row at or after this key, or `count` if there is none. */
   find(keyspaceId: KeyspaceId, key: Uint8Array): number {
     return firstIndexWhere(this.count, (index) => this.compare(index, keyspaceId, key) >= 0);
   }
 
   /**
-   * True if a damaged row may have misled {@link find}, or may be the row that it did not find. Looks only at the rows that
-   * it has compared: the two beside the result are among them, and no row is between these.
+   * Returns true if a corrupt row may have misled {@link find}, or may be the row that it missed.
+   * Checking the rows that the binary search compared is enough, because they include both
+   * neighbors of the result.
    */
   hasMisled(keyspaceId: KeyspaceId, key: Uint8Array): boolean {
     let hasCorruption = false;
@@ -119,13 +129,16 @@ export class PackedRows {
     return hasCorruption;
   }
 
-  /** Negative if the row comes before this position, 0 if it is there. */
+  /**
+   * Compares a row with a key. The result is negative if the row sorts first, and 0 if they are
+   * equal.
+   */
   compare(index: number, keyspaceId: KeyspaceId, key: Uint8Array): number {
     const { bytes } = this;
     const start = this.startOf(index);
     const difference = uint24(bytes, start) - keyspaceId;
     if (difference !== 0) return difference;
-    // Most keys differ in their first bytes, so a loop is faster than a call of `Buffer.compare`.
+    // Most keys differ in their first bytes, so a loop is faster than calling `Buffer.compare`.
     const keyStart = start + ROW_HEAD_BYTES;
     const length = this.keyEnd(index) - keyStart;
     const commonLength = Math.min(length, key.length);
@@ -168,7 +181,10 @@ export class PackedRows {
     return uint24(bytes, at) + bytes[at + 3]! * 2 ** 24;
   }
 
-  /** In a damaged row the length may be anything. */
+  /**
+   * Returns the end offset of a row's key, clamped to the row because a corrupt length can have any
+   * value.
+   */
   private keyEnd(index: number): number {
     const start = this.startOf(index);
     const length = uint24(this.bytes, start + NUMBER_BYTES);
@@ -176,7 +192,10 @@ export class PackedRows {
   }
 }
 
-/** As `readUIntLE` with three bytes, without its checks. A search reads dozens of such numbers. */
+/**
+ * Works like `readUIntLE` for three bytes, but skips the bounds checks, because a search reads
+ * dozens of such numbers.
+ */
 function uint24(bytes: Buffer, at: number): number {
   return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16);
 }

@@ -1,29 +1,40 @@
-/** Allocates the pages of the block file. */
+/**
+ * The page allocator of the block file. It allocates the lowest free pages first, and truncates
+ * free pages at the end of the file.
+ *
+ * A page is free, in use or retired. The pages of a run that was replaced are retired, and become
+ * free only after the next checkpoint. A backup pins the retired pages while it copies the file.
+ *
+ * Invariant: a page that belonged to a run is reused only after {@link PageAllocator.release}.
+ * Until the SQLite file durably records that the run is gone, a power loss or the loss of SQLite's
+ * WAL can bring the run back.
+ */
 import { BLOCK_BYTES, type BlockFile } from './block-file.ts';
 
-/** The page before it has no block. */
+/** The first page that can hold a block. Page 0 holds the file's stamp. */
 const FIRST_PAGE = 1;
 
-/**
- * Decides which pages of the file are written to. The lowest free ones are taken first, and free
- * pages at the end are cut off.
- */
 export class PageAllocator {
-  /** The page behind the last one that is taken. */
+  /** The number of the last allocated page plus one. */
   end: number;
-  /** Pages that are not free, the first one of the file included. */
+  /** The number of pages that are not free, including page 0. */
   allocatedCount: number;
-  /** Backups that are copying pages. None is released meanwhile. */
+  /**
+   * The number of backups that are copying pages. No retired page is released while there is one.
+   */
   pinCount = 0;
   private readonly file: BlockFile;
-  /** 1 for each page that is not free. */
+  /** The allocation map, with 1 for each page that is not free. */
   private allocated: Uint8Array;
-  /** No page before this one is free. */
+  /** The page at which the search for a free page starts. No earlier page is free. */
   private firstFree = FIRST_PAGE;
-  /** Pages that runs have had, and that are not free yet. */
+  /** The pages of replaced runs that cannot be reused yet. */
   private retired: number[] = [];
 
-  /** @param used The pages of each run. All others of the file count as retired, since nothing tells whose they were. */
+  /**
+   * @param used The pages of each run. All other pages of the file start as retired, because they
+   * may have belonged to a run.
+   */
   constructor(file: BlockFile, used: readonly Uint32Array[]) {
     this.file = file;
     this.end = this.allocatedCount = Math.max(FIRST_PAGE, file.countPages());
@@ -35,12 +46,15 @@ export class PageAllocator {
     this.allocated.fill(1);
   }
 
-  /** Writes blocks to free pages, which are taken then. If that fails, none is. */
+  /**
+   * Allocates pages, writes the blocks to them and returns their numbers. A failed write allocates
+   * nothing.
+   */
   write(bytes: Buffer, pageCount: number): number[] {
     const isEmpty = this.end === FIRST_PAGE && pageCount > 0;
     const pages = Array.from({ length: pageCount }, () => this.allocate());
     try {
-      // The first stamp needs room on the disk, and `release` must work when there is none.
+      // The first stamp needs disk space, so it is written now: `release` must work on a full disk.
       if (isEmpty) this.file.stamp();
       this.file.write(pages, bytes);
       return pages;
@@ -65,7 +79,7 @@ export class PageAllocator {
     return page;
   }
 
-  /** Frees pages that no run has had. */
+  /** Frees pages immediately. No committed run may still refer to them. */
   free(pages: readonly number[]): void {
     if (pages.length === 0) return;
     for (const page of pages) {
@@ -77,7 +91,10 @@ export class PageAllocator {
     this.file.truncate(this.end);
   }
 
-  /** Takes pages that a run no longer has. Call this when the transaction that says so has committed. */
+  /**
+   * Retires the pages that a run no longer uses. Call this after the transaction that removes them
+   * from the run has committed.
+   */
   retire(pages: Iterable<number>): void {
     for (const page of pages) this.retired.push(page);
   }
@@ -91,12 +108,12 @@ export class PageAllocator {
     return this.retired.length > 0 && this.pinCount === 0;
   }
 
-  /** True if the file has pages that are neither free nor in use, or a backup copies it. */
+  /** True if the file has retired pages, or if a backup is copying it. */
   get isReleasePending(): boolean {
     return this.retired.length > 0 || this.pinCount > 0;
   }
 
-  /** Frees the retired pages. Call this when SQLite's file durably has all of its write-ahead log. */
+  /** Frees the retired pages. Call this after a complete, durable checkpoint of SQLite's WAL. */
   release(): void {
     if (!this.isReleasable) return;
     this.file.stamp();

@@ -1,19 +1,19 @@
 /**
- * Checks that the rows of the ordered tables are in the order of their keys. In a damaged page they
- * may not be. SQLite does not notice that, and then fails to find rows that exist.
+ * Verifies that the rows of the ordered tables are sorted by key. A corrupt page can break the
+ * order. SQLite does not detect that, and then fails to find rows that exist.
  *
- * The scrub checks all rows, a slice at a time. Until it has finished, a search that finds nothing
- * also checks the neighbouring rows: if a row has misled the search, it is now beside the position
- * where the search ended.
+ * The scrub checks all rows, one slice at a time. Until it has finished, a search that finds
+ * nothing also checks the neighboring rows, because a row that misled the search is next to the
+ * position where the search ended.
  *
- * Invariant: each slice begins with the last row of the slice before, so that every pair of
- * neighbours is compared.
+ * Invariant: each slice starts with the last row of the previous slice, so every pair of neighbors
+ * is compared.
  */
 import type Database from 'better-sqlite3';
 import { bySpace, type SpaceName, spaceNames } from '../../lib/core/store/keyspace-id.ts';
 import { RowOrderError } from './store-errors.ts';
 
-/** The names of the ordered tables in a store's file. */
+/** The names of the ordered tables in a store's SQLite file. */
 export const tableNames = {
   records: 'record',
   hints: 'hint',
@@ -21,16 +21,20 @@ export const tableNames = {
 } as const satisfies Record<SpaceName, string>;
 
 type RowKey = [partition: number, key: Buffer];
-/** `sealed` is `null` for a long row. */
+/**
+ * A row next to a searched key. `sealed` is `null` if the row is too large to be read for this
+ * check.
+ */
 type Neighbor = [partition: number, key: Buffer, sealed: Buffer | null];
 
-/** Checks the rows of an open file. Methods throw what SQLite throws. */
+/** Checks the row order of an open store file. The methods pass on SQLite's errors. */
 export class RowOrder {
   private readonly statements: Readonly<Record<SpaceName, ReturnType<typeof prepareStatements>>>;
-  /** Tables whose rows were all found in order. */
+  /** The tables whose rows have all been verified to be in order. */
   readonly verified = new Set<SpaceName>();
   /**
-   * The table that is being checked, and the last row that was checked; `null` before the first.
+   * The index of the table that is being checked. `last` is its last checked row, or `null` at the
+   * start.
    */
   private spaceIndex = 0;
   private last: RowKey | null = null;
@@ -43,10 +47,10 @@ export class RowOrder {
   }
 
   /**
-   * Checks the next slice of rows, table after table.
+   * Checks the next slice of rows, one table after another.
    *
-   * @returns `false` after the last slice of all tables
-   * @throws {RowOrderError}
+   * @returns `false` after the last slice of the last table
+   * @throws {RowOrderError} if rows are out of order
    */
   checkNext(rowCountMax: number): boolean {
     const space = spaceNames[this.spaceIndex]!;
@@ -68,8 +72,8 @@ export class RowOrder {
   }
 
   /**
-   * Call this before a row is removed. If it is the last row that was checked, the next slice
-   * begins with the row before it.
+   * Keeps the check's position valid, and must be called before a row is removed. If that row was
+   * checked last, the next slice starts with its predecessor.
    */
   onRemove(space: SpaceName, partition: number, key: Buffer): void {
     const { last } = this;
@@ -80,9 +84,9 @@ export class RowOrder {
   }
 
   /**
-   * The rows beside the position of a key. If the key itself has a row, that is one of them.
+   * Returns the rows on both sides of a key's position, including the key's own row if it has one.
    *
-   * @throws {RowOrderError} if they are not in order
+   * @throws {RowOrderError} if the rows are out of order
    */
   around(space: SpaceName, partition: number, key: Buffer): Neighbor[] {
     const { below, above } = this.statements[space];
@@ -95,7 +99,7 @@ export class RowOrder {
 
 function checkOrder(rows: readonly (RowKey | Neighbor)[]): void {
   for (const [index, row] of rows.entries()) {
-    // In a damaged row the values may have any type.
+    // The values of a corrupt row may have any type.
     const isRow = typeof row[0] === 'number' && row[1] instanceof Uint8Array;
     if (!isRow || (index > 0 && compareRows(rows[index - 1]!, row) >= 0)) throw new RowOrderError();
   }
@@ -108,7 +112,8 @@ function compareRows(a: RowKey | Neighbor, b: RowKey | Neighbor): number {
 function prepareStatements(database: Database.Database, space: SpaceName) {
   const table = tableNames[space];
   const name = `SELECT partition, key FROM ${table}`;
-  // Rows of format 1 may have many megabytes, so long ones are not read.
+  // Rows in store format 1 can be many megabytes long, so the query skips the content of large
+  // ones.
   const neighbor = `SELECT partition, key, iif(length(sealed) < 4096, sealed, NULL) FROM ${table}`;
   return {
     first: database.prepare(`${name} ORDER BY partition, key LIMIT ?`).raw(),

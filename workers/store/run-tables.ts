@@ -1,22 +1,27 @@
 /**
- * The runs of a store. A full buffer is not written into the ordered tables, because random
- * keys touch every page of them: with ten times as many keys a put would write ten times as much.
- * It becomes a run, which takes as many pages as the buffer has. Successive runs of about the same
- * size are merged into one, so a record is written once more each time that a store has eight times
- * as many. All are merged when half of their rows are replaced or removed.
+ * The set of a store's sorted runs, their metadata in SQLite, and the policy that selects runs for
+ * compaction.
  *
- * In a store with twenty buffers of records, a put of 128 bytes wrote 1.2 KB at most instead of 6.3, and
- * took a third less processor time. A read of a record that is in no memory took twice as long.
+ * A full write buffer is not flushed into the ordered tables, because random keys touch every page
+ * of them: with ten times as many keys, a put would write ten times as much. It becomes a run
+ * instead, which takes only as many pages as the buffer. Compaction is size-tiered: consecutive
+ * runs of similar size are merged, so a record is rewritten once each time the store grows
+ * eightfold. All runs are merged when half of their rows are overwritten or removed.
+ *
+ * In a store that held twenty buffers of records, runs cut the bytes written for a 128-byte put
+ * from 6.3 KB to at most 1.2 KB, and its CPU time by a third. An uncached read took twice as long.
  *
  * Invariants:
  * 1. A run is newer than those with lower numbers, and all runs are newer than the ordered tables.
- * 2. The blocks of a run, and the name of their file, are durable before a transaction names them.
+ * 2. The blocks of a run, and the directory entry of the block file, are durable before a
+ *    transaction refers to them.
  *
- * What was tried instead:
- * - Merging runs into the ordered tables. Each merge writes all their pages, so a put wrote twice as
- *   much, in bursts.
- * - Runs as rows of a table. They took 1.5 to 3 times as many bytes and four times as long, and to
- *   empty the table took as many bytes again. Blocks are packed in memory and overwritten.
+ * Rejected alternatives:
+ * - Merging runs into the ordered tables rewrites all of their pages, so a put wrote twice as much,
+ *   in bursts.
+ * - Storing runs as table rows took 1.5 to 3 times as many bytes and four times as long, and
+ *   emptying the table wrote as many bytes again. Blocks are instead packed in memory and
+ *   overwritten.
  */
 import type Database from 'better-sqlite3';
 import type { RecordKey } from '../../lib/core/base/address.ts';
@@ -30,44 +35,58 @@ import { PageAllocator } from './page-allocator.ts';
 import { Run, type RunRow } from './run.ts';
 import { CorruptBlockError } from './store-errors.ts';
 
-/** `rows`, `starts` and `filter` are what `RowPacker` and `BloomFilter` give. */
+/**
+ * Creates the tables for runs. `RowPacker` encodes `rows` and `starts`, and `BloomFilter` encodes
+ * `filter`.
+ */
 export const createRunTablesSql = [
   'CREATE TABLE IF NOT EXISTS block (id INTEGER PRIMARY KEY, rows BLOB NOT NULL) STRICT',
   'CREATE TABLE IF NOT EXISTS run (number INTEGER PRIMARY KEY, first_block INTEGER NOT NULL, ' +
     'count INTEGER NOT NULL, starts BLOB NOT NULL, filter BLOB NOT NULL) STRICT',
 ].join(';');
 
-/** `list` is what `BlockList` gives for the run with this number. */
+/** Creates the table that holds the encoded `BlockList` of each run. */
 export const createListTableSql =
   'CREATE TABLE IF NOT EXISTS block_list (number INTEGER PRIMARY KEY, list BLOB NOT NULL) STRICT';
 
 /**
- * Runs that are merged at once. With more of them a record is written less often, and reads look
- * into more runs.
+ * The number of runs that one compaction merges. A higher number rewrites records less often, but
+ * makes reads check more runs.
  */
 const COMPACTION_FAN_IN = 8;
 
-/** Runs with fewer rows count as equal: most are those of short sessions. */
+/**
+ * Runs with fewer rows than this count as equally large for compaction. Most come from short
+ * sessions.
+ */
 export const SMALL_RUN_COUNT = 1024;
 
 /**
- * Ordered tables with fewer pages stay in SQLite's cache beside other pages. A put of a new key looks into
- * them too, and took half as long again where it read a page from the disk.
+ * The size up to which buffers are flushed into the ordered tables, which then still fit in
+ * SQLite's cache. A put of a new key searches those tables too, and took 50% longer when it had to
+ * read a page from disk.
  */
 const SMALL_PAGES = 1024;
 
 export class RunTables {
-  /** The newest first. */
+  /** The store's runs, newest first. */
   runs: readonly Run[] = [];
   readonly blocks: BlockFile;
   readonly allocator: PageAllocator;
-  /** `null` if the file had a format without runs when it was opened. */
+  /** The blocks of format 4, or `null` if the file was opened in a format that predates runs. */
   readonly legacyBlocks: LegacyBlocks | null;
   private readonly database: Database.Database;
-  /** `null` before the first change. Only then the file is sure to have the present format. */
+  /**
+   * The statements for changing runs. They are prepared on first use, when the file is certain to
+   * be migrated.
+   */
   private prepared: ReturnType<typeof prepareStatements> | null = null;
 
-  /** Call {@link close} afterwards. @throws {RowOrderError | CorruptBlockError} if a run is damaged */
+  /**
+   * Loads and checks the runs. The caller must call {@link close} afterwards.
+   *
+   * @throws {RowOrderError | CorruptBlockError} if a run is corrupt
+   */
   constructor(database: Database.Database) {
     this.database = database;
     this.blocks = new BlockFile(database.name);
@@ -106,7 +125,10 @@ export class RunTables {
     });
   }
 
-  /** Notices a file of blocks that is missing, cut off or of another time, by reading one block. */
+  /**
+   * Reads a run's newest block to detect a block file that is missing, truncated or from another
+   * point in time.
+   */
   private checkBlocks(run: Run): void {
     if (run.list === null) return;
     if (run.list.lastPage >= this.allocator.end) {
@@ -120,7 +142,10 @@ export class RunTables {
     return this.prepared;
   }
 
-  /** The sealed record in the newest of these runs that has the key; `null` if none has it. */
+  /**
+   * Returns the sealed record from the newest of these runs that has the key, or `null` if none has
+   * it.
+   */
   get(
     keyspaceId: KeyspaceId,
     keyBytes: Uint8Array,
@@ -136,13 +161,15 @@ export class RunTables {
     return null;
   }
 
-  /** True if a newer run has the key too. */
+  /** Returns true if a newer run also has the key. */
   isReplaced(run: Run, keyspaceId: KeyspaceId, keyBytes: Uint8Array, key: RecordKey): boolean {
     const newer = this.runs.slice(0, this.runs.indexOf(run));
     return this.get(keyspaceId, keyBytes, key, newer) !== null;
   }
 
-  /** True if the ordered tables stay small when they take a buffer. */
+  /**
+   * Returns true if the ordered tables would still be small after this buffer is flushed into them.
+   */
   areTablesSmall({ bytes }: WriteBuffer): boolean {
     const pageCount = this.pragma('page_count') - this.pragma('freelist_count');
     return pageCount + bytes / this.pragma('page_size') <= SMALL_PAGES;
@@ -152,7 +179,10 @@ export class RunTables {
     return this.database.pragma(name, { simple: true }) as number;
   }
 
-  /** Replaces successive runs by another one, or by none. Call this in a transaction, and then {@link adopt}. */
+  /**
+   * Replaces consecutive runs with a new run, or with none. Call this in a transaction, and
+   * {@link adopt} after it.
+   */
   replace(old: readonly Run[], run: { row: RunRow; list: BlockList } | null): void {
     const { remove, removeList, insert } = this.statements;
     for (const { number } of old) {
@@ -164,13 +194,16 @@ export class RunTables {
     this.writeList(run.row[0], run.list);
   }
 
-  /** Says where the blocks of a run are, once they are durable. Call this in a transaction. */
+  /** Fsyncs the block file and then stores a run's block list. Call this in a transaction. */
   writeList(number: number, list: BlockList): void {
     this.blocks.sync();
     this.statements.writeList.run(number, list.seal(number));
   }
 
-  /** Lets reads see what {@link replace} has done. Call this when its transaction has committed. */
+  /**
+   * Makes the effect of {@link replace} visible to reads. Call this after its transaction has
+   * committed.
+   */
   adopt(old: readonly Run[], run: Run | null): void {
     const runs = this.runs.filter((other) => !old.includes(other));
     this.runs = run === null ? runs : [...runs, run].sort((a, b) => b.number - a.number);
@@ -184,7 +217,7 @@ export class RunTables {
     this.blocks.close();
   }
 
-  /** Runs that should become one, the newest first; `null` if there are none. */
+  /** Returns the next group of runs to compact, newest first, or `null` if there is none. */
   findCompactable(isBusy: (run: Run) => boolean): readonly Run[] | null {
     const old = this.runs.slice(this.runs.findLastIndex(isBusy) + 1);
     if (this.areHalfObsolete(old)) return old;
@@ -199,9 +232,9 @@ export class RunTables {
   }
 
   /**
-   * True if half of all rows may be replaced or removed. All runs are merged then, so that such rows do
-   * not pile up. Where keys are new, as in a first load, this merges nothing: doing so whenever the newer
-   * runs had as many rows as the oldest took a third more bytes for a put.
+   * Returns true if an estimated half of the rows are overwritten or removed, which triggers a full
+   * compaction. A load of new keys never triggers one. Compacting whenever the newer runs had as
+   * many rows as the oldest wrote a third more bytes per put.
    */
   areHalfObsolete(runs: readonly Run[]): boolean {
     const rowCount = runs.reduce((sum, { count }) => sum + count, 0);
@@ -215,7 +248,7 @@ export class RunTables {
     try {
       run.obsoleteCount ??= run.estimateObsolete(this.runs.slice(this.runs.indexOf(run) + 1));
     } catch {
-      // A block is damaged. The next read or merge that needs it reports that.
+      // A block is corrupt. The next read or compaction that needs the block reports the error.
       run.obsoleteCount = run.count;
     }
     return run.obsoleteCount;
@@ -231,7 +264,7 @@ function prepareStatements(database: Database.Database) {
       'INSERT INTO run (number, first_block, count, starts, filter) VALUES (?, ?, ?, ?, ?)',
     ),
     remove: database.prepare('DELETE FROM run WHERE number = ?'),
-    // An update writes only those pages of a long list that change.
+    // An upsert writes only the changed pages of a long block list.
     writeList: database.prepare(
       'INSERT INTO block_list (number, list) VALUES (?, ?) ON CONFLICT DO UPDATE SET list = excluded.list',
     ),

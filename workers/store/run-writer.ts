@@ -1,6 +1,7 @@
 /**
- * Writes a run, slice by slice. Nobody reads it before the transaction with its last slice: until
- * then its blocks do not count, and all that is in them is elsewhere too.
+ * Writes a sorted run slice by slice, for a flush or a compaction. The run becomes visible with the
+ * transaction of its last slice. Until then nothing refers to its blocks, and all of their rows
+ * also exist elsewhere.
  */
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
@@ -13,10 +14,15 @@ import { RowPacker } from './packed-rows.ts';
 import { countObsolete, Run, type RunRow, seedOfBlock, seedOfStarts } from './run.ts';
 import type { RunTables } from './run-tables.ts';
 
-/** Rows of a slice, unless fewer are left. */
+/**
+ * The number of rows that one step of a flush or compaction writes to a run, unless fewer remain.
+ */
 export const RUN_SLICE_COUNT = 512;
 
-/** Most bytes that the start of a block takes besides its key, and those of the list of starts itself. */
+/**
+ * An upper bound for the overhead of each entry in a run's block index, and for the header of that
+ * index.
+ */
 const START_BYTES = 16;
 
 const NOTHING = new Uint8Array(0);
@@ -26,14 +32,17 @@ interface RowKey {
   readonly key: RecordKey;
 }
 
-/** The blocks of a slice. */
+/** A slice of rows that has been packed into blocks. */
 interface PackedSlice {
-  /** Rows that are in them. The others come again with the next slice. */
+  /**
+   * The number of rows in the blocks. The caller passes the remaining rows again with the next
+   * slice.
+   */
   readonly rowCount: number;
   readonly blocks: readonly Buffer[];
-  /** The first row of each. */
+  /** The key of the first row of each block. */
   readonly starts: readonly RowKey[];
-  /** Rows that replace or remove others: see {@link RunWriter.obsoleteCount}. */
+  /** The number of rows that this slice makes obsolete. See {@link RunWriter.obsoleteCount}. */
   readonly obsoleteCount: number;
 }
 
@@ -41,24 +50,30 @@ export class RunWriter {
   private readonly tables: RunTables;
   private readonly number: number;
   private readonly salt = drawSalt();
-  /** The pages that it has taken. Those behind the last of {@link ends} are of a slice that may yet fail. */
+  /**
+   * The pages allocated so far. Those after the last entry of {@link ends} belong to a slice whose
+   * transaction may still fail.
+   */
   private readonly pages: number[] = [];
-  /** For each block that was written, where its pages end. */
+  /** For each written block, the index in `pages` after its last page. */
   private readonly ends: number[] = [];
-  /** The run, once the last slice is written; `null` if it has no rows. */
+  /** The finished run, or `null` before the last slice or if the run has no rows. */
   private run: Run | null = null;
   private readonly filter: BloomFilter;
-  /** The first row of each block that was written. */
+  /** The key of the first row of each written block. */
   private readonly starts: RowKey[] = [];
   private rowCount = 0;
-  /** Rows that a merge with the older runs would save: about as many as keys that these have too, and all removals. */
+  /**
+   * The estimated number of rows that a compaction with the older runs would drop: overwritten rows
+   * and removal markers.
+   */
   private obsoleteCount = 0;
   private readonly older: readonly Run[];
   private readonly replaced: readonly Run[];
 
   /**
-   * @param rowCountMax A bound of what will be written.
-   * @param replaced The runs whose place it takes.
+   * @param rowCountMax An upper bound for the number of rows, which sizes the Bloom filter.
+   * @param replaced The runs that the new run replaces.
    */
   constructor(tables: RunTables, number: number, rowCountMax: number, replaced: readonly Run[]) {
     this.tables = tables;
@@ -69,10 +84,10 @@ export class RunWriter {
   }
 
   /**
-   * Packs the next rows. Nothing is written yet.
+   * Packs the next rows into blocks without writing them.
    *
-   * @param seal Gives the sealed record of a row, which may be overwritten by the next call.
-   * @param isLast No rows follow, so that the last block need not be full.
+   * @param seal Returns the sealed record of a row. Its next call may overwrite the result.
+   * @param isLast True if no rows follow, so the last block need not be full.
    */
   pack<Row extends RowKey>(
     rows: readonly Row[],
@@ -107,7 +122,10 @@ export class RunWriter {
     return { rowCount, blocks, starts, obsoleteCount };
   }
 
-  /** Call this in a transaction, and again if that has failed. @param isLast No slice follows. */
+  /**
+   * Writes the blocks of a slice, and registers the run if this slice is the last. Call this in a
+   * transaction. It can be retried if the transaction fails.
+   */
   write(slice: PackedSlice, isLast: boolean): void {
     const { allocator } = this.tables;
     allocator.free(this.pages.splice(this.ends.at(-1) ?? 0));
@@ -119,7 +137,7 @@ export class RunWriter {
     this.run = run && new Run(run.row, run.list, this.tables);
   }
 
-  /** Call this when that transaction has committed. */
+  /** Moves past a written slice. Call this after the slice's transaction has committed. */
   advance(slice: PackedSlice, isLast: boolean): void {
     this.rowCount += slice.rowCount;
     this.obsoleteCount += slice.obsoleteCount;
@@ -138,7 +156,10 @@ export class RunWriter {
     });
   }
 
-  /** The run, with the blocks of a last slice; `null` if it has no rows. */
+  /**
+   * Returns the metadata of the complete run including its last slice, or `null` if the run has no
+   * rows.
+   */
   private finish(last: PackedSlice): { row: RunRow; list: BlockList } | null {
     const starts = [...this.starts, ...last.starts];
     if (starts.length === 0) return null;

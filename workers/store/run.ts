@@ -1,10 +1,11 @@
 /**
- * A run: the records of a full buffer, in order and packed into blocks. It never changes. Its rows
- * are sealed, and include removals.
+ * A sorted run (an SSTable), which is the immutable output of a flush or a compaction. Its rows are
+ * sorted by key and packed into blocks. They have checksums and include removal markers. A sparse
+ * block index and a Bloom filter stay in memory, so a lookup reads at most one block.
  *
  * Invariants:
- * 1. `starts` has the place and key of the first row of each block.
- * 2. A block that is damaged, missing or of another run is not read: {@link CorruptBlockError}.
+ * 1. The block index `starts` has the keyspace ID and key of the first row of each block.
+ * 2. Reading a block that is corrupt, missing or from another run throws {@link CorruptBlockError}.
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import {
@@ -25,41 +26,51 @@ import { PackedRows, type SealedRow } from './packed-rows.ts';
 import { isRemovalSealed, SEAL_BYTES } from './sealed-record.ts';
 import { CorruptBlockError, RowOrderError } from './store-errors.ts';
 
-/** A row of the table `run`. */
+/** A run's metadata, as stored in the SQLite table `run`. */
 export type RunRow = [
   number: number,
-  /** 0 unless the run was written in format 4. */
+  /**
+   * The ID of the run's first legacy block if it was written in store format 4, and otherwise 0.
+   */
   firstBlock: number,
   count: number,
   starts: unknown,
   filter: unknown,
 ];
 
-/** Blocks that {@link Run.estimateObsolete} reads. */
+/** The number of blocks that {@link Run.estimateObsolete} samples. */
 const SAMPLE_COUNT = 8;
 
 const NO_KEY = Buffer.alloc(0);
 
-/** The page that a search has read last, in any store of the thread. */
+/** A scratch buffer for the page that a point lookup reads, shared by all stores of the thread. */
 const searchedPage = Buffer.alloc(BLOCK_BYTES);
 
-/** Where blocks are read from. */
+/** The files and tables from which a run reads its blocks. */
 interface BlockSources {
   readonly blocks: BlockFile;
   readonly legacyBlocks: LegacyBlocks | null;
 }
 
-/** Distinguishes a block from others that were in its place before. @param salt In format 4 the number of the run. */
+/**
+ * Returns the checksum seed of a block, which distinguishes it from earlier blocks in the same
+ * pages.
+ *
+ * @param salt The run's salt, or its number in store format 4.
+ */
 export function seedOfBlock(salt: number, index: number): number {
   return (Math.imul(salt, 0x9e3779b1) + index) >>> 0;
 }
 
-/** The seed of `starts`. */
+/** Returns the checksum seed of a run's block index. */
 export function seedOfStarts(runNumber: number): number {
   return seedOfBlock(runNumber, -1);
 }
 
-/** How many rows a merge with these runs would probably save for a row: an older one, and itself if it is a removal. */
+/**
+ * Estimates how many rows a compaction with the older runs would drop because of this row: one for
+ * an older row with the same key, and one more if this row is a removal marker.
+ */
 export function countObsolete(
   { keyspaceId, key }: Pick<SealedRow, 'keyspaceId' | 'key'>,
   sealed: Uint8Array,
@@ -74,23 +85,26 @@ export function countObsolete(
 export class Run implements Layer {
   readonly number: number;
   readonly firstBlock: number;
-  /** Rows. */
+  /** The number of rows in the run. */
   readonly count: number;
   /**
-   * Rows that a merge with the older runs would save: removals, and older rows of its keys. `null` if that is
-   * not known: the file does not tell.
+   * The estimated number of rows that a compaction with the older runs would drop: removal markers
+   * and overwritten rows. It is not stored, so it is `null` for a loaded run until it is estimated.
    */
   obsoleteCount: number | null = null;
-  /** Where its blocks are; `null` if it was written in format 4. */
+  /** The pages of the run's blocks, or `null` if the run was written in store format 4. */
   list: BlockList | null;
   private readonly starts: PackedRows;
-  /** `null` if it is damaged. */
+  /** The run's Bloom filter, or `null` if the stored filter is corrupt. */
   private readonly filter: BloomFilter | null;
   private readonly sources: BlockSources;
-  /** The block that was read last: a listing reads it again for each of its pages. */
+  /**
+   * A cache of the last block read, which a scan would otherwise read again for each page of
+   * results.
+   */
   private last: { readonly index: number; readonly rows: PackedRows } | null = null;
 
-  /** @throws {RowOrderError} if `starts` is damaged */
+  /** @throws {RowOrderError} if the run's block index is corrupt */
   constructor(
     [number, firstBlock, count, starts, filter]: RunRow,
     list: BlockList | null,
@@ -111,7 +125,7 @@ export class Run implements Layer {
     return this.starts.count;
   }
 
-  /** The block that has a position, or ends before it. */
+  /** Returns the index of the only block that can contain this key. */
   blockOf(keyspaceId: KeyspaceId, key: Uint8Array): number {
     const next = this.starts.find(keyspaceId, key);
     const isStart = next < this.blockCount && this.starts.compare(next, keyspaceId, key) === 0;
@@ -130,7 +144,10 @@ export class Run implements Layer {
     return rows;
   }
 
-  /** As {@link readBlock}, but the rows are valid until the next call for any run. */
+  /**
+   * Works like {@link readBlock}, but uses a shared buffer. The rows are valid until the next call
+   * on any run.
+   */
   private peekBlock(index: number): PackedRows {
     const page = this.list?.pageOf(index) ?? null;
     if (page === null) return this.readBlock(index);
@@ -146,9 +163,9 @@ export class Run implements Layer {
   }
 
   /**
-   * Estimates {@link obsoleteCount} by some of the blocks.
+   * Estimates {@link obsoleteCount} from a sample of the blocks.
    *
-   * @param older The runs below it.
+   * @param older The runs that are older than this one.
    */
   estimateObsolete(older: readonly Run[]): number {
     let [seenCount, obsoleteCount] = [0, 0];
@@ -169,20 +186,23 @@ export class Run implements Layer {
   }
 
   /**
-   * The sealed record of a key; `null` if there is none.
+   * Returns the sealed record of a key, or `null` if the run does not have it.
    *
-   * @param hash That of place and key.
+   * @param hash The hash of the keyspace ID and key, for the Bloom filter.
    */
   get(keyspaceId: KeyspaceId, key: Uint8Array, hash: number): Uint8Array | typeof CORRUPT | null {
     return this.mayHave(hash) ? this.search(keyspaceId, key) : null;
   }
 
-  /** False if no key with this hash has a row. */
+  /** Returns false if the Bloom filter rules out every key with this hash. */
   mayHave(hash: number): boolean {
     return this.filter?.mayHave(hash) !== false;
   }
 
-  /** As {@link get}, but finds a row by its damaged key too, which the filter does not know. */
+  /**
+   * Works like {@link get}, but bypasses the Bloom filter, so it also finds a row whose key is
+   * corrupt.
+   */
   search(keyspaceId: KeyspaceId, key: Uint8Array): Uint8Array | typeof CORRUPT | null {
     const rows = this.peekBlock(this.blockOf(keyspaceId, key));
     const index = rows.find(keyspaceId, key);
@@ -233,9 +253,9 @@ export class Run implements Layer {
   }
 }
 
-/** A position among the rows of a run. */
+/** A cursor that moves forward and backward over the rows of a run. */
 export class RunCursor {
-  /** The row there; `null` before the first and after the last one. */
+  /** The current row, or `null` if the cursor is before the first row or after the last. */
   row: SealedRow | null = null;
   private readonly run: Run;
   private blockIndex: number;
@@ -246,7 +266,7 @@ export class RunCursor {
     return new RunCursor(run, 0 as KeyspaceId, NO_KEY);
   }
 
-  /** At the first row that does not come before this position. */
+  /** Positions the cursor on the first row at or after this key. */
   constructor(run: Run, keyspaceId: KeyspaceId, key: Uint8Array) {
     this.run = run;
     this.blockIndex = run.blockOf(keyspaceId, key);
@@ -268,7 +288,8 @@ export class RunCursor {
 
   private enterBlock(step: 1 | -1): void {
     const index = this.blockIndex + step;
-    // Outside, the position stays beside the first or last row, so that the way back is open.
+    // At either end of the run, the cursor stays next to the outermost row, so that it can move
+    // back.
     if (index < 0 || index >= this.run.blockCount) return;
     this.blockIndex = index;
     this.block = this.run.readBlock(index);

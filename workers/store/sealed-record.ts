@@ -1,7 +1,7 @@
 /**
- * A record as an ordered table holds it: a checksum (4 bytes) over place, key and record, then the
- * record. One column and not two, because each column of a row that is read costs as much as the
- * checksum itself: `bench/micro/store.bench.ts`.
+ * The stored form of a record in tables and runs, called a sealed record: a 4-byte checksum over
+ * the keyspace ID, key and record, followed by the record. Both share one column, because reading
+ * another column costs as much as computing the checksum (`bench/micro/store.bench.ts`).
  */
 import { crc32 } from 'node:zlib';
 import type { RecordKey } from '../../lib/core/base/address.ts';
@@ -9,23 +9,26 @@ import { ByteWriter } from '../../lib/core/base/bytes.ts';
 import { KEYSPACE_COUNT, type KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
 import { REMOVAL } from '../../lib/core/store/layers.ts';
 
-/** Bytes that {@link sealRecord} adds to a record. */
+/** The size of the checksum that {@link sealRecord} puts before a record. */
 export const SEAL_BYTES = 4;
 
 const scratch = new ByteWriter(4096);
 
 /**
- * The largest size of key and record in an ordered table. With pages of 8 KiB a row of more than
- * 2,030 bytes continues on another page.
+ * The maximum combined size of a key and record in an ordered table. With 8 KiB pages, a row of
+ * more than 2,030 bytes spills into an overflow page.
  */
 const ROW_BYTES_MAX = 2000;
 
-/** True if a record is too long for a row, and belongs in a table of its own: see `large-records.ts`. */
+/**
+ * Returns true if a record is too large for a row and belongs in the overflow table
+ * (`large-records.ts`).
+ */
 export function isLarge(key: Uint8Array | RecordKey, record: Uint8Array): boolean {
   return key.length + record.length > ROW_BYTES_MAX;
 }
 
-/** @returns Bytes that are valid until the next call. */
+/** Prefixes a record with its checksum. The returned bytes are valid until the next call. */
 export function sealRecord(
   keyspaceId: KeyspaceId,
   keyBytes: Uint8Array,
@@ -38,10 +41,10 @@ export function sealRecord(
 }
 
 /**
- * The record inside `sealed`, or `null` if it is damaged or belongs to another key or table. A
- * view, not a copy.
+ * Verifies the checksum and returns a view of the record inside `sealed`. Returns `null` if the
+ * record is corrupt or belongs to another key or table.
  *
- * @param sealed Of a damaged file it may be anything.
+ * @param sealed The stored value, which can have any type in a corrupt file.
  */
 export function unsealRecord(
   keyspaceId: KeyspaceId,
@@ -54,19 +57,20 @@ export function unsealRecord(
   return checksum === recordChecksum(keyspaceId, keyBytes, record) ? record : null;
 }
 
-/** Stands for a record that is in a table of its own. */
+/** Returns the empty row that stands for a record in the overflow table. */
 export function sealPointer(keyspaceId: KeyspaceId, keyBytes: Uint8Array): Uint8Array {
   return sealRecord(keyspaceId, keyBytes, REMOVAL);
 }
 
 /**
- * Stands for a removed record in a run. {@link sealPointer} takes an empty record.
+ * Returns the marker for a removed record in a run. It is empty like the result of
+ * {@link sealPointer}, but has a different checksum.
  */
 export function sealRemoval(keyspaceId: KeyspaceId, keyBytes: Uint8Array): Uint8Array {
   return sealRecord(removalKeyspaceId(keyspaceId), keyBytes, REMOVAL);
 }
 
-/** True for the result of {@link sealRemoval}. */
+/** Returns true if `sealed` is a removal marker from {@link sealRemoval}. */
 export function isRemovalSealed(
   keyspaceId: KeyspaceId,
   keyBytes: Uint8Array,
@@ -78,7 +82,9 @@ export function isRemovalSealed(
   );
 }
 
-/** No record has this place, so nothing else has such a checksum. */
+/**
+ * Returns an out-of-range keyspace ID, which gives removal markers a checksum that no record has.
+ */
 function removalKeyspaceId(keyspaceId: KeyspaceId): KeyspaceId {
   return (keyspaceId + KEYSPACE_COUNT) as KeyspaceId;
 }

@@ -1,47 +1,50 @@
 /**
- * Notices that a part of SQLite's write-ahead log is missing that SQLite had copied into the file.
+ * Detects that SQLite's own WAL (the `-wal` file) was truncated or corrupted after a checkpoint.
+ * This is not the store's write-ahead log, which is in `workers/wal/`.
  *
- * SQLite leaves the log as it is when it has copied it, and begins it anew with the next transaction.
- * After a crash it reads the whole log again. If the log was cut off or damaged, the pages that are
- * left of it may be older than those in the file, and SQLite serves them without an error.
+ * After a checkpoint, SQLite leaves its WAL in place and restarts it with the next transaction.
+ * Crash recovery reads the whole WAL again. If its end is missing, the remaining pages may be older
+ * than those in the database file, and SQLite serves them without an error.
  *
- * So the file of the high-water mark says which log was copied, and whether that came to an end:
+ * The high-water mark file therefore records which WAL was checkpointed, and whether the checkpoint
+ * completed:
  *
- * - It did: the file has every page, and what is left of the log is removed at the next opening. So is
- *   an older log of the same session that somebody has put in its place.
- * - It did not: the file has some of the pages, and is damaged if others are gone.
+ * - If it completed, the database file has every page, and the next open deletes a truncated WAL.
+ *   It also deletes an older WAL of the same session that somebody has restored.
+ * - If it did not complete, the database file has only some of the pages, and counts as corrupt if
+ *   the WAL is truncated.
  *
- * A log that is gone as a whole shows nothing, because SQLite deletes it when a connection is closed.
- * It is needed only if the process died in the instant in which SQLite wrote the pages. A number in the
- * tables that each transaction raises would not help: it is cut off with the pages that have it.
+ * A WAL that is missing entirely cannot be detected, because SQLite deletes it on close. That
+ * matters only if the process died while SQLite was checkpointing. A transaction counter in the
+ * tables would not help, because it would be lost together with the pages that hold it.
  */
 import fs from 'node:fs';
 import { ifExists } from '../system/lost-files.ts';
 
-/** The log from one beginning to the next, by its header. */
+/** Identifies one generation of SQLite's WAL, from one restart to the next, by its header. */
 interface SqliteWalId {
-  /** Random. Logs that follow each other have the same one. */
+  /** A random number that consecutive generations of SQLite's WAL share. */
   readonly chain: number;
-  /** How often the log was begun anew. */
+  /** The number of times that SQLite has restarted its WAL. */
   readonly number: number;
 }
 
-/** A log that SQLite has copied into the file, or was copying. */
+/** A checkpoint of SQLite's WAL that has completed or was in progress. */
 export interface WalCheckpoint extends SqliteWalId {
-  /** How many of its pages. */
+  /** The number of WAL pages that the checkpoint covers. */
   readonly pageCount: number;
   readonly isDone: boolean;
 }
 
-/** The header of the log and that of each page end with a checksum of all that is before. */
+/** The sizes of SQLite's WAL header and frame header. Each ends with a cumulative checksum. */
 const HEAD_BYTES = 32;
 const PAGE_HEAD_BYTES = 24;
 const CHECKSUM_BYTES = 8;
 
-/** Reads a part of an open file. @returns `null` if the file is shorter */
+/** Reads a byte range of an open file, or returns `null` if the file is too short. */
 type ReadPart = (offset: number, size: number) => Buffer | null;
 
-/** Opens a file while `work` reads from it. @returns `null` if it is missing */
+/** Keeps a file open while `work` reads from it. Returns `null` if the file is missing. */
 function readFrom<Result>(file: string, work: (read: ReadPart) => Result): Result | null {
   const descriptor = ifExists(() => fs.openSync(file, 'r'));
   if (descriptor === null) return null;
@@ -55,7 +58,7 @@ function readFrom<Result>(file: string, work: (read: ReadPart) => Result): Resul
   }
 }
 
-/** @returns `null` if the file is missing or shorter */
+/** Reads a byte range of a file, or returns `null` if the file is missing or too short. */
 export function readPart(file: string, offset: number, size: number): Buffer | null {
   return readFrom(file, (read) => read(offset, size));
 }
@@ -64,7 +67,7 @@ function logOf(storePath: string): string {
   return `${storePath}-wal`;
 }
 
-/** @returns `null` if there is no log */
+/** Returns the ID of the current generation of SQLite's WAL, or `null` if there is no WAL. */
 export function readSqliteWalId(storePath: string): SqliteWalId | null {
   const head = readPart(logOf(storePath), 0, HEAD_BYTES);
   return head === null ? null : idIn(head);
@@ -72,14 +75,15 @@ export function readSqliteWalId(storePath: string): SqliteWalId | null {
 
 function idIn(head: Buffer): SqliteWalId {
   const number = head.readUInt32BE(12);
-  // SQLite raises this half of the log's salt together with the number.
+  // SQLite increments this half of the WAL's salt with each restart, so the difference is constant.
   return { chain: (head.readUInt32BE(16) - number) >>> 0, number };
 }
 
 /**
- * Removes what is left of a log if the file has all of it. To be called before SQLite opens the file.
+ * Deletes SQLite's WAL if it is truncated and the database file already has all of its pages. Call
+ * this before SQLite opens the file.
  *
- * @returns `true` if pages are gone that SQLite was copying
+ * @returns `true` if the WAL lacks pages of an incomplete checkpoint
  */
 export function removeTruncatedWal(storePath: string, checkpoint: WalCheckpoint | null): boolean {
   if (checkpoint === null) return false;
@@ -107,7 +111,8 @@ function hasPages(read: ReadPart, pageCount: number, pageSize: number, checksum:
   for (let index = 0; index < pageCount; index++) {
     const page = read(HEAD_BYTES + index * size, size);
     if (page === null) return false;
-    // The salt between these parts is that of the log.
+    // SQLite's checksum skips the salt between these two parts, which repeats the WAL header's
+    // salt.
     checksum.add(page.subarray(0, 8));
     checksum.add(page.subarray(PAGE_HEAD_BYTES));
     if (!checksum.isAt(page, PAGE_HEAD_BYTES - CHECKSUM_BYTES)) return false;
@@ -115,13 +120,13 @@ function hasPages(read: ReadPart, pageCount: number, pageSize: number, checksum:
   return true;
 }
 
-/** SQLite's checksum of a log up to some page. */
+/** Computes the cumulative checksum of SQLite's WAL, page by page. */
 class LogChecksum {
   private first = 0;
   private second = 0;
   private readonly isLittleEndian: boolean;
 
-  /** @param head The header of the log, which counts too. */
+  /** @param head The WAL header, which the checksum also covers. */
   constructor(head: Buffer) {
     this.isLittleEndian = head.readUInt32BE(0) % 2 === 0;
     this.add(head.subarray(0, HEAD_BYTES - CHECKSUM_BYTES));
@@ -139,7 +144,7 @@ class LogChecksum {
     this.second = second;
   }
 
-  /** True if the log has this checksum there. */
+  /** Returns true if the checksum stored at `offset` equals the one computed so far. */
   isAt(bytes: Buffer, offset: number): boolean {
     return (
       bytes.readInt32BE(offset) === this.first && bytes.readInt32BE(offset + 4) === this.second

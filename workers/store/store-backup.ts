@@ -1,16 +1,17 @@
 /**
- * Copies a store while its node is using it. First the blocks of its runs and the file are copied, page
- * by page between turns, and the blocks that were written meanwhile. Then the log files are copied up to a given commit. So all stores of a cluster can be copied as
- * of one moment, although copying takes long.
+ * The online backup of one store. It first copies the blocks of the runs and the SQLite file, a few
+ * pages at a time between turns, and then the blocks that were written in the meantime. Finally it
+ * copies the WAL files up to a given commit. The backups of all stores can therefore form a
+ * consistent snapshot, even though copying takes a long time.
  *
  * Invariants:
- * 1. The copy has every commit up to the given one, and none after it: from the moment when the
- *    file is copied, no log file is begun anew.
- * 2. A node that opens the copy begins a new incarnation. The copy looks like a store whose power
- *    failed after everything was synced: it lacks nothing, but other nodes may know later writes
- *    that have the same dots (`lib/core/store/opening.ts`).
- * 3. The store releases no page of its blocks while they are copied, so a page that a run has had
- *    does not change.
+ * 1. The backup has every commit up to the given one, and no later commit. The WAL does not rotate
+ *    after the SQLite file has been copied.
+ * 2. A node that opens the backup starts a new incarnation. The backup looks like a store that lost
+ *    power after its last fsync: it lacks nothing, but other nodes may know later writes whose dots
+ *    it would reuse (`lib/core/store/opening.ts`).
+ * 3. The store releases no pages of its block file while they are being copied, so the pages of a
+ *    run do not change.
  */
 import fs from 'node:fs';
 import Database from 'better-sqlite3';
@@ -29,7 +30,7 @@ import { copyStore } from './store-copy.ts';
 import { CorruptFileError, fileError, isCorruption, writeReason } from './store-errors.ts';
 import { MetaWriter, PAGE_SIZE, readMeta } from './store-file.ts';
 
-/** The part of the store that a backup uses. */
+/** The components of a store that a backup reads. */
 interface BackupSource {
   readonly database: Database.Database;
   readonly log: WriteAheadLog;
@@ -37,14 +38,14 @@ interface BackupSource {
 }
 
 /**
- * The boot id of a copy. No machine has this one, so the copy is opened like a store after a power
- * failure.
+ * The boot ID that is written into a backup. No machine has it, so the backup opens like a store
+ * after a power loss.
  */
 const NO_BOOT = 'backup';
 
 /**
- * Pages that are copied between two syncs. These syncs run in the background. They keep the last
- * one short, for which the thread has to wait.
+ * The number of pages copied between two background fsyncs. These keep the final fsync short, which
+ * blocks the thread.
  */
 const SYNC_PAGES = (32 * 1024 * 1024) / PAGE_SIZE;
 
@@ -52,7 +53,7 @@ export class StoreBackup implements RunningBackup {
   private readonly source: BackupSource;
   private readonly target: StoreFiles;
   private readonly slicePages: number;
-  /** The pages of the file of blocks that are copied, or are being copied. */
+  /** The pages of the block file that have been copied or are being copied. */
   private readonly knownBlocks = new Set<number>();
   private copiedBlockCount = 0;
   private isEnded = false;
@@ -62,7 +63,11 @@ export class StoreBackup implements RunningBackup {
   error: RingletError | null = null;
   work: Promise<void>;
 
-  /** Begins to copy the file. @param slicePages Pages that are copied between two turns. */
+  /**
+   * Starts copying the store.
+   *
+   * @param slicePages The number of pages that are copied between two turns.
+   */
   constructor(source: BackupSource, target: StoreFiles, slicePages: number) {
     this.source = source;
     this.target = target;
@@ -93,14 +98,15 @@ export class StoreBackup implements RunningBackup {
   }
 
   private async copyFile(): Promise<void> {
-    // The mode is set before SQLite opens the file.
+    // The file is created here so that it has private permissions before SQLite opens it.
     const file = await fs.promises.open(this.target.storePath, 'wx', 0o600);
     inheritOwner(file.fd, this.target.storePath);
     const { allocator } = this.source.runs;
     const syncs: Promise<void>[] = [];
     allocator.pinCount++;
     try {
-      // Most blocks are copied before the logs have to be kept, which is possible only up to a limit.
+      // Most blocks are copied first, because the WAL can be retained only up to a size limit
+      // afterwards.
       await this.copyBlocks();
       const progress = (pages: Database.BackupMetadata) => {
         this.checkEnded();
@@ -109,14 +115,16 @@ export class StoreBackup implements RunningBackup {
         if (this.copiedPages - this.syncedPages >= SYNC_PAGES) {
           this.syncedPages = this.copiedPages;
           const sync = file.datasync();
-          // Its error is thrown below. The kernel may report it only once, so the last fsync can succeed.
+          // The error of this fsync is thrown below. The kernel may report it only once, so the
+          // last fsync can succeed.
           sync.catch(() => {});
           syncs.push(sync);
         }
         return this.slicePages;
       };
       await this.source.database.backup(this.target.storePath, { progress });
-      // No turn has run since the last page was copied.
+      // No turn has run since the last page was copied, so the WAL still has every commit that the
+      // copy lacks.
       this.checkEnded();
       this.source.log.isHeldForBackup = true;
       this.copiedPages = this.totalPages;
@@ -128,7 +136,7 @@ export class StoreBackup implements RunningBackup {
     }
   }
 
-  /** Copies the blocks that the copy lacks of the present runs, each page to the same place. */
+  /** Copies the pages of the current runs that the backup still lacks, each to the same offset. */
   private async copyBlocks(): Promise<void> {
     const { runs, blocks } = this.source.runs;
     const all = runs.flatMap(({ list }) => [...(list?.pages ?? [])]);
@@ -149,7 +157,10 @@ export class StoreBackup implements RunningBackup {
     }
   }
 
-  /** The thread does not wait for this sync. {@link finalizeCopy} does the last one. */
+  /**
+   * Fsyncs the copied blocks without blocking the thread. {@link finalizeCopy} does the final
+   * fsync.
+   */
   private async syncBlocks(target: BlockFile): Promise<void> {
     target.unsyncedCount = 0;
     await using file = await fs.promises.open(this.target.storePath + blocksSuffix, 'r+');
@@ -181,15 +192,15 @@ export class StoreBackup implements RunningBackup {
 }
 
 /**
- * Copies a store that is not open. If there is none, nothing is copied.
+ * Backs up a store that is not open. It copies nothing if the store does not exist.
  *
- * @throws {RingletError} as a backup
+ * @throws {RingletError} the same errors as an online backup
  */
 export async function copyClosedStore(source: StoreFiles, target: StoreFiles): Promise<void> {
   try {
     const { mark, fileBytes, walCheckpoint } = await copyStore(source, target);
     removeTruncatedWal(target.storePath, walCheckpoint);
-    // The copy gets a mark of its own.
+    // The copied mark is removed, because the backup gets a new one.
     fs.rmSync(target.markPath, { force: true });
     if (fileBytes !== null) await finalizeCopy(target, mark?.commitNumber ?? 0);
   } catch (error) {
@@ -198,11 +209,10 @@ export async function copyClosedStore(source: StoreFiles, target: StoreFiles): P
 }
 
 /**
- * Turns copied files into a store that can be opened, and makes them durable: see the second
- * invariant.
+ * Turns copied files into a store that opens with a new incarnation, and fsyncs them.
  *
- * @param lastNumber The last commit that the copy must have.
- * @returns the incarnation of the copy
+ * @param lastNumber The last commit that the copy must contain.
+ * @returns the incarnation that is stored in the copy
  */
 export async function finalizeCopy(
   { storePath, markPath }: StoreFiles,
@@ -233,7 +243,9 @@ export async function finalizeCopy(
   return incarnation;
 }
 
-/** Opens a copy for a few changes. The caller syncs them together at the end. */
+/**
+ * Opens a copied SQLite file with fsync disabled. The caller fsyncs all of its changes at the end.
+ */
 function openCopy(file: string): Database.Database {
   const copy = new Database(file, { fileMustExist: true });
   copy.pragma('locking_mode = EXCLUSIVE');

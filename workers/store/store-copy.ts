@@ -1,11 +1,11 @@
 /**
- * Copies the files of a store, while it is in use or not: for inspection, for another process that
- * reads, and for the backup of a node that does not run.
+ * Copies the files of a store, whether or not it is in use. This serves offline inspection, readers
+ * in other processes, and the backup of a stopped node.
  *
  * Invariants:
- * 1. The source is not changed, and the process that has it open is not disturbed.
- * 2. A copy that {@link copyStore} calls whole is a state in which the store has been, even if a
- *    process was writing to it.
+ * 1. The source is not modified, and the process that has it open is not disturbed.
+ * 2. A copy that {@link copyStore} reports as consistent is a state that the store really had, even
+ *    if a process was writing to it.
  */
 import fs from 'node:fs';
 import { codeOf } from '../../lib/core/errors.ts';
@@ -18,10 +18,13 @@ import { STAMP_BYTES } from './block-file.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import { readPart, type WalCheckpoint } from './sqlite-wal.ts';
 
-/** Attempts at copying a store that changes meanwhile. */
+/** The maximum number of attempts to copy a store that keeps changing. */
 const COPY_ATTEMPTS = 5;
 
-/** Random numbers at the beginning of these files change before anything in them is overwritten. */
+/**
+ * The header sizes of the files that start with a random number, which changes before anything in
+ * the file is overwritten.
+ */
 const headerSizes: readonly (readonly [suffix: string, size: number])[] = [
   ['-wal', 32],
   [blocksSuffix, STAMP_BYTES],
@@ -30,30 +33,32 @@ const headerSizes: readonly (readonly [suffix: string, size: number])[] = [
 
 export interface StoreCopy {
   readonly mark: HighWaterMark | null;
-  /** The high-water mark that applies to a file of this incarnation. */
+  /** Returns the high-water mark that applies to a store file with this incarnation. */
   readonly markOf: (incarnation: number) => HighWaterMark | null;
-  /** The part of SQLite's write-ahead log that the file has already, by the mark. */
+  /** The last checkpoint of SQLite's WAL, as recorded in the mark file. */
   readonly walCheckpoint: WalCheckpoint | null;
-  /** The size of the store file with that of the blocks, and of all its logs together; `null` if there are none. */
+  /**
+   * The combined size of the SQLite file and the block file, or `null` if the SQLite file is
+   * missing. `logBytes` is the same for all WAL files.
+   */
   readonly fileBytes: number | null;
   readonly logBytes: number | null;
   /**
-   * False if the store changed during every attempt. Then the file and the log may not fit
-   * together.
+   * False if the store changed during every attempt, so the copied files may not match each other.
    */
   readonly isConsistent: boolean;
 }
 
 /**
- * Copies a store and its high-water mark. What is at the target is replaced.
+ * Copies a store and its high-water mark, replacing any files at the target.
  *
- * The mark is copied first, because it must not be ahead of the store. The logs are copied last. If
- * records move from a log to the file meanwhile, the copy of the log still has them. Only if the
- * log was started anew are they missing, which shows in its header. In the same way the blocks are
- * copied after the files that name them.
+ * The mark is copied first, because it must not be ahead of the store. The WAL files are copied
+ * last, so they still have any records that were flushed during the copy. Records can be missing
+ * only if a WAL file was reused, which changes its header and causes a retry. For the same reason,
+ * the blocks are copied after the files that refer to them.
  *
- * @param signal Ends it between two attempts. @default none
- * @param suffixes The files to copy. @default all that hold what is stored
+ * @param signal Aborts the copy between two attempts.
+ * @param suffixes The files to copy. Defaults to all files that hold data.
  */
 export async function copyStore(
   source: StoreFiles,
@@ -87,25 +92,28 @@ export async function copyStore(
 }
 
 /**
- * A text that changes whenever a copy of the file and later copies of the logs could belong to
- * different states.
+ * Returns a fingerprint that changes whenever a copy of the SQLite file could mismatch later copies
+ * of the other files.
  */
 function stateOf(file: string): string {
   const status = fs.statSync(file, { bigint: true, throwIfNoEntry: false });
   if (status === undefined) return 'missing';
   const [header, ...others] = headerSizes.map(([suffix, size]) => readStart(file + suffix, size));
-  // Without a write-ahead log the file changes only when a process opens or closes the store.
+  // If SQLite has no WAL, its file changes only when a process opens or closes the store.
   return header === ''
     ? `${status.ino} ${status.size} ${status.mtimeNs}`
     : `${status.ino} ${header} ${others.join(' ')}`;
 }
 
-/** The first bytes of a file in hexadecimal; empty if the file is shorter or missing. */
+/**
+ * Returns the first bytes of a file in hexadecimal, or an empty string if the file is missing or
+ * too short.
+ */
 function readStart(file: string, size: number): string {
   return readPart(file, 0, size)?.toString('hex') ?? '';
 }
 
-/** @returns the size; `null` if there is no such file */
+/** Copies one file and returns its size, or `null` if the source does not exist. */
 async function copyFile(source: string, target: string): Promise<number | null> {
   fs.rmSync(target, { force: true });
   try {

@@ -1,9 +1,9 @@
 /**
- * The SQLite connection of a store: its transactions, and its checkpoints, which copy the
- * write-ahead log into the file.
+ * A store's SQLite connection, with its transactions and checkpoints. A checkpoint copies SQLite's
+ * own WAL (the `-wal` file) into the database file.
  *
- * Transactions are not synced one by one. SQLite syncs the write-ahead log before each checkpoint,
- * so a checkpoint makes everything before it durable.
+ * Transactions are not fsynced individually. SQLite fsyncs its WAL before each checkpoint, so a
+ * checkpoint makes all earlier transactions durable.
  */
 import { dirname } from 'node:path';
 import type Database from 'better-sqlite3';
@@ -14,19 +14,25 @@ import type { HighWaterMarkFile } from './high-water-mark.ts';
 import { readSqliteWalId, type WalCheckpoint } from './sqlite-wal.ts';
 import { tryWrite } from './store-errors.ts';
 
-/** Fewer free pages are no reason to write the file anew. */
+/** The minimum number of free pages that justifies a `VACUUM`. */
 const FREE_PAGES_MIN = 1024;
 
-/** A file with more pages in use is not written anew: they would all be in memory, and somebody waits for it. */
+/**
+ * The maximum number of used pages for a `VACUUM`, which holds all of them in memory and delays the
+ * close.
+ */
 const USED_PAGES_MAX = 4096;
 
 export class StoreDatabase {
   readonly connection: Database.Database;
-  /** The length of the write-ahead log without {@link heldPages}, as far as it is known. */
+  /** The last measured length of SQLite's WAL in pages, not counting {@link heldPages}. */
   walPages = 0;
-  /** Pages of the log that were synced in the place of a checkpoint. */
+  /**
+   * The number of pages in SQLite's WAL that were only fsynced, because their checkpoint had to be
+   * postponed.
+   */
   private heldPages = 0;
-  /** The last checkpoint has copied all of the log. */
+  /** True if the last checkpoint copied all of SQLite's WAL into the database file. */
   isFullyCheckpointed = false;
   private areNamesSynced = false;
   private readonly markFile: HighWaterMarkFile;
@@ -38,7 +44,7 @@ export class StoreDatabase {
     this.statements = prepareStatements(connection);
   }
 
-  /** The file takes no more pages than this, as if the disk were full. */
+  /** Limits the size of the database file, which simulates a full disk. */
   set pageCountMax(pageCount: number) {
     assert(Number.isSafeInteger(pageCount) && pageCount > 0, 'number of pages');
     this.connection.pragma(`max_page_count = ${pageCount}`);
@@ -57,19 +63,19 @@ export class StoreDatabase {
   }
 
   /**
-   * Starts the write-ahead log of a new file, without an fsync. While the log is empty, SQLite checks the
-   * size of the file on every read, which then takes five times as long. Losing this page is harmless,
-   * because the file has the same one.
+   * Starts SQLite's WAL for a new file, without an fsync. While that WAL is empty, SQLite checks
+   * the file size on every read, which then takes five times as long. Losing the written page is
+   * harmless, because the database file has the same one.
    *
-   * Call this only before the first transaction. Later it could restart a log that was checkpointed, and
-   * SQLite must fsync the new header before it overwrites the old pages.
+   * Call this only before the first transaction. Later it could restart a WAL that was
+   * checkpointed, and SQLite must fsync the new header before it overwrites the old pages.
    */
   beginLog(): void {
     const { connection } = this;
     const version = connection.pragma('user_version', { simple: true });
     connection.exec('PRAGMA synchronous=OFF');
     try {
-      // Other statements write no page that stays as it is.
+      // Unlike other statements, this pragma writes its page even if the value does not change.
       connection.exec(`PRAGMA user_version=${version}`);
     } finally {
       connection.exec('PRAGMA synchronous=NORMAL');
@@ -77,8 +83,8 @@ export class StoreDatabase {
   }
 
   /**
-   * Runs a transaction. When this returns, it and all earlier transactions are durable, and so are the
-   * names of the files in the store's directory at the first call.
+   * Runs a transaction durably. When this returns, it and all earlier transactions have been
+   * fsynced, and so have the directory entries that the store's directory had at the first call.
    */
   syncedTransaction(work: () => void): void {
     const pageCount = this.countLogPages();
@@ -97,7 +103,10 @@ export class StoreDatabase {
     return (this.statements.measureWal.get() as [number, number, number])[1];
   }
 
-  /** Makes all transactions durable without writing a page, so it also works on a full disk. */
+  /**
+   * Fsyncs SQLite's WAL, which makes all transactions durable. It writes no page, so it also works
+   * on a full disk.
+   */
   private syncLog(): void {
     const { name } = this.connection;
     try {
@@ -110,35 +119,36 @@ export class StoreDatabase {
   }
 
   /**
-   * Writes the file anew if most of its pages are free, as after long records were removed or the runs of format 4 were
-   * merged. It shrinks with the next checkpoint.
+   * Vacuums the database if most of its pages are free, for example after large records were
+   * removed or runs of format 4 were compacted. The file shrinks at the next checkpoint.
    */
   dropFreePages(): void {
     const count = (name: string) => this.connection.pragma(name, { simple: true }) as number;
     const freeCount = count('freelist_count');
     const usedCount = count('page_count') - freeCount;
     if (freeCount < Math.max(FREE_PAGES_MIN, usedCount) || usedCount > USED_PAGES_MAX) return;
-    // Otherwise SQLite puts the records into a file outside the data folder.
+    // Without this setting, SQLite would write the records to a temporary file outside the data
+    // directory.
     this.connection.pragma('temp_store = MEMORY');
     this.connection.exec('VACUUM');
   }
 
   /**
-   * Copies the write-ahead log into the file if it has this many pages. One call copies all of it.
+   * Checkpoints all of SQLite's WAL if it has at least `pageCountMin` pages.
    *
-   * SQLite syncs the file here, in this thread. Do not move these syncs into the background: SQLite
-   * takes pages that it has copied for synced, and deletes the log when the database is closed. A
-   * power cut right after that would lose transactions that were durable.
+   * SQLite fsyncs the file here, on this thread. Do not move these fsyncs into the background:
+   * SQLite assumes that checkpointed pages are durable, and deletes its WAL on close. A power loss
+   * right after that would lose transactions that had been durable.
    *
-   * @param isHeld True if a log of this many pages must not be begun anew, because another process
-   * copies the file. Then the log is only synced, which makes its transactions as durable.
-   * @returns `true` if it did either
+   * @param isHeld Returns true if a WAL of this size must be retained because another process is
+   * copying the file. The WAL is then only fsynced, which makes its transactions equally durable.
+   * @returns `true` if the WAL was checkpointed or fsynced
    */
   checkpoint(pageCountMin: number, isHeld?: (pageCount: number) => boolean): boolean {
     const [, pageCount, copiedCount] = this.statements.measureWal.get() as [number, number, number];
     this.walPages = pageCount - this.heldPages;
     if (this.walPages < pageCountMin) return false;
-    // SQLite begins a log anew that it has copied whole, so such a one cannot be held.
+    // SQLite restarts a WAL that is fully checkpointed, so such a WAL cannot be retained.
     if (copiedCount < pageCount && isHeld?.(pageCount) === true) this.holdLog(pageCount);
     else this.checkpointLog(pageCount);
     this.walPages = 0;
@@ -151,7 +161,9 @@ export class StoreDatabase {
     this.isFullyCheckpointed = false;
   }
 
-  /** Tells the next opening which pages the file has, or may have: see `sqlite-wal.ts`. */
+  /**
+   * Runs a checkpoint, and records its start and completion for the next open (`sqlite-wal.ts`).
+   */
   private checkpointLog(pageCount: number): void {
     this.heldPages = 0;
     const log = readSqliteWalId(this.connection.name);
@@ -164,15 +176,18 @@ export class StoreDatabase {
       this.recordCheckpoint({ ...log, pageCount, isDone: true });
   }
 
-  /** On a full disk the former note stays. It accuses no sound log. */
+  /**
+   * Records a checkpoint in the mark file. On a full disk the previous record stays, which never
+   * makes an intact WAL look truncated.
+   */
   private recordCheckpoint(checkpoint: WalCheckpoint): void {
     tryWrite(() => this.markFile.writeWalCheckpoint(checkpoint));
   }
 }
 
-/** SQLite's answer to a checkpoint. */
+/** The result row of SQLite's `wal_checkpoint` pragma. */
 interface CheckpointResult {
-  /** How many pages of the log are in the file. */
+  /** The number of WAL pages that have been copied into the database file. */
   readonly checkpointed: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The meaning of SQLite's and the file system's errors for a store, and the errors that it throws
- * itself.
+ * Classifies the errors of SQLite and the file system, converts them for users, and defines the
+ * store's own error classes.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -15,12 +15,12 @@ import {
   RingletError,
 } from '../../lib/core/errors.ts';
 
-/** The content of a store file is damaged. The caller sets the file aside. */
+/** Reports that a store file is corrupt. The caller quarantines the file. */
 export class CorruptFileError extends Error {
   override readonly name = 'CorruptFileError';
 }
 
-/** Rows are not in the order of their keys, so the file is damaged. */
+/** Reports that rows are not sorted by key, which means that the store is corrupt. */
 export class RowOrderError extends Error {
   override readonly name = 'RowOrderError';
 
@@ -29,7 +29,7 @@ export class RowOrderError extends Error {
   }
 }
 
-/** The file of blocks does not have what SQLite's file says it has. */
+/** Reports that the block file does not contain the blocks that the SQLite file refers to. */
 export class CorruptBlockError extends Error {
   override readonly name = 'CorruptBlockError';
 
@@ -39,8 +39,8 @@ export class CorruptBlockError extends Error {
 }
 
 /**
- * True if an error means that the file is damaged. SQLite reports a file that ends within a page as
- * an I/O error.
+ * Returns true if an error means that the store is corrupt. That includes a short read, which is
+ * how SQLite reports a file that ends inside a page.
  */
 export function isCorruption(error: unknown): boolean {
   const code = sqliteCodeOf(error);
@@ -53,25 +53,33 @@ export function isCorruption(error: unknown): boolean {
   );
 }
 
-/** The codes of SQLite and the system for a write that failed because of a full disk or quota. */
+/** The SQLite and system error codes for a write that failed because of a full disk or quota. */
 const outOfSpaceCodes = ['SQLITE_FULL', 'ENOSPC', 'EDQUOT'];
 
-/** A probe writes enough not to fit into the few blocks that a full quota may still allow. */
+/**
+ * The size of a probe write, which must not fit into the few blocks that a full quota may still
+ * allow.
+ */
 const PROBE_BYTES = 256 * 1024;
 
-/** True if a write was refused, and the existing content is sound. */
+/** Returns true if a write failed for lack of space, which leaves the existing data intact. */
 export function isOutOfSpace(error: unknown): boolean {
   return outOfSpaceCodes.includes(String(codeOf(error)));
 }
 
-/** As {@link isOutOfSpace}, also for an error that was converted already. */
+/**
+ * Works like {@link isOutOfSpace}, but also recognizes an error that has been converted to a
+ * RingletError.
+ */
 export function isDiskFull(error: unknown): boolean {
   return isOutOfSpace(error) || isRingletError(error, 'RINGLET_DISK_FULL');
 }
 
 /**
- * @param database The SQLite file that `work` writes to, if any. It is needed to recognize a full quota.
- * @returns `false` if the disk takes no writes for now.
+ * Runs a write and returns `false` if the disk is full. Any other error is rethrown.
+ *
+ * @param database The SQLite file that `work` writes to, if any. It is needed to recognize a full
+ * quota.
  */
 export function tryWrite(work: () => void, database?: string): boolean {
   try {
@@ -84,8 +92,9 @@ export function tryWrite(work: () => void, database?: string): boolean {
 }
 
 /**
- * SQLite has one code for every failed write except `ENOSPC`, so a full quota looks like an I/O error.
- * A write to a temporary file next to the database returns the system's own error.
+ * Returns the real cause of a failed SQLite write. SQLite has one code for every write error except
+ * `ENOSPC`, so a full quota looks like an I/O error. A probe write to a temporary file next to the
+ * database reveals the system's own error.
  */
 export function writeReason(error: unknown, database: string): unknown {
   if (codeOf(error) !== 'SQLITE_IOERR_WRITE') return error;
@@ -107,15 +116,17 @@ export function writeReason(error: unknown, database: string): unknown {
 }
 
 /**
- * True if a file could not be synced. The system may have discarded the data that it could not
- * write.
+ * Returns true if the error comes from a failed fsync. The kernel may then have discarded the data
+ * that it could not write.
  */
 export function isSyncFailure(error: unknown): boolean {
   const isOfNode = error instanceof Error && 'syscall' in error && error.syscall === 'fdatasync';
   return isOfNode || sqliteCodeOf(error) === 'SQLITE_IOERR_FSYNC';
 }
 
-/** SQLite's code of an error, such as `SQLITE_FULL`; empty for other errors. */
+/**
+ * Returns the code of a SQLite error, such as `SQLITE_FULL`, or an empty string for other errors.
+ */
 export function sqliteCodeOf(error: unknown): string {
   return error instanceof Database.SqliteError ? error.code : '';
 }
@@ -133,7 +144,7 @@ const adviceByCode: Readonly<Record<string, string>> = {
 
 export const DISK_FULL_ADVICE = 'Free up space on that disk, then retry.';
 
-/** The advice for an error of SQLite or the file system. */
+/** Returns the advice for an error of SQLite or the file system. */
 export function adviceFor(error: unknown): string {
   if (isOutOfSpace(error)) return DISK_FULL_ADVICE;
   return (
@@ -142,18 +153,18 @@ export function adviceFor(error: unknown): string {
   );
 }
 
-/** The error for a store file that cannot grow. */
+/** Creates the error for a store file that cannot grow because the disk is full. */
 export function diskFullError(file: string): RingletError {
   const problem = `Cannot write to ${quote(file)}: the disk is full`;
   return new RingletError('RINGLET_DISK_FULL', problem, { advice: DISK_FULL_ADVICE });
 }
 
-/** True if the process or the machine has as many files open as it may. */
+/** Returns true if the process or the machine has reached its limit of open files. */
 export function isFileLimit(error: unknown): boolean {
   return ['EMFILE', 'ENFILE'].includes(codeOf(error) ?? '');
 }
 
-/** As {@link isFileLimit}, for an error that has come from another thread without its cause. */
+/** Works like {@link isFileLimit} for an error from another thread, which has lost its cause. */
 export function reportsFileLimit(error: unknown): boolean {
   return [adviceByCode.EMFILE!, adviceByCode.ENFILE!].includes(adviceOf(error) ?? '');
 }
@@ -161,8 +172,8 @@ export function reportsFileLimit(error: unknown): boolean {
 /**
  * Converts an error of SQLite or the file system to a RingletError.
  *
- * @param code Unless the disk is full.
- * @param options `definite` defaults to what the code says, and `advice` to {@link adviceFor}.
+ * @param code The error code to use unless the disk is full.
+ * @param options `definite` defaults to the code's usual value, and `advice` to {@link adviceFor}.
  */
 export function fileError(
   error: unknown,
@@ -175,14 +186,17 @@ export function fileError(
   return new RingletError(actual, problem, { cause: error, advice: adviceFor(error), ...options });
 }
 
-/** The error of a store that cannot do something with its file. */
+/** Creates the error for a failed file operation of an open store. */
 export function storeError(error: unknown, action: string, file: string): RingletError {
   const reason = writeReason(error, file);
   const problem = `Cannot ${action} ${quote(file)}: ${messageOf(reason)}`;
   return fileError(reason, 'RINGLET_STORE_FAILED', problem);
 }
 
-/** The error of a store whose file cannot be opened or created. No request has written anything then. */
+/**
+ * Creates the error for a store file that cannot be opened or created. It is definite, because no
+ * request has written anything yet.
+ */
 export function openingError(
   error: unknown,
   action: 'open' | 'create',
@@ -197,11 +211,15 @@ export function openingError(
   });
 }
 
-/** SQLite does not say why it could not open a file. The system does, if it is asked again. */
+/**
+ * Finds out why SQLite could not open a file, which SQLite does not report, by repeating the access
+ * checks.
+ */
 function systemReason(error: unknown, file: string): unknown {
   if (!/^SQLITE_(CANTOPEN|READONLY|PERM)/.test(sqliteCodeOf(error))) return error;
   try {
-    // Not the file itself: to close it would end the locks that this process has on it.
+    // This tests the open file limit on the null device, because closing the store file would
+    // release this process's locks on it.
     fs.closeSync(fs.openSync(os.devNull, 'r'));
     for (const one of [file, `${file}-wal`]) {
       if (fs.existsSync(one)) fs.accessSync(one, fs.constants.R_OK | fs.constants.W_OK);

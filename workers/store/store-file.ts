@@ -1,11 +1,12 @@
 /**
- * Creates, checks and opens a node's SQLite file, and sets it aside if it is damaged.
+ * Creates, checks and opens a node's SQLite file, and quarantines it if it is corrupt.
  *
  * Invariants:
- * 1. A file under its final name is complete: it is built under another name and renamed.
- * 2. A file that is damaged or not ours is renamed. It is never opened for writing and never
- *    deleted.
- * 3. All SQL is made of constant text.
+ * 1. A file under its final name is complete, because it is built under a temporary name and then
+ *    renamed.
+ * 2. A file that is corrupt or belongs to another application is renamed. It is never opened for
+ *    writing and never deleted.
+ * 3. All SQL is built from constant strings.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -22,42 +23,43 @@ import { CorruptFileError, isCorruption, openingError, sqliteCodeOf } from './st
 import { createTables, findTableProblem, formatOf, STORE_FORMAT_VERSION } from './store-format.ts';
 
 /**
- * `Rngl` in ASCII, in SQLite's header. It distinguishes our files from those of other applications.
+ * The application ID in SQLite's header, `Rngl` in ASCII. It distinguishes Ringlet's files from
+ * those of other applications.
  */
 const APPLICATION_ID = 0x526e676c;
 
 /**
- * The size that was fastest in `bench/micro/store.bench.ts`: with larger pages, fewer of them are
- * written for each slice of the ordered tables.
+ * The SQLite page size that was fastest in `bench/micro/store.bench.ts`. With larger pages, each
+ * flushed slice writes fewer of them.
  */
 export const PAGE_SIZE = 8192;
 
 const CACHE_KIB = 16 * 1024;
 
 /**
- * How long to wait for another connection. It can only belong to a thread that has ended and is
- * just closing it.
+ * How long to wait for the lock of another connection. Only a thread that is exiting should still
+ * hold it.
  */
 const BUSY_TIMEOUT_MS = 2000;
 
-/** The file's row of meta data, which has a checksum. */
+/** The store's metadata, which is one checksummed row in the SQLite file. */
 export interface StoreMeta {
   readonly clusterId: string;
   readonly nodeId: string;
   readonly incarnation: number;
-  /** The durability with which the store was last open. */
+  /** The durability setting of the store's last session. */
   readonly durability: SessionDurability;
-  /** True after the store was closed in good order, until it is opened again. */
+  /** True from a clean shutdown until the store is opened again. */
   readonly isClean: boolean;
-  /** The boot of the machine during which the store was last open. */
+  /** The machine's boot ID during the store's last session. */
   readonly bootId: string;
-  /** The last row of the journal that is in the ordered tables. */
+  /** The number of the last commit that has been flushed to the runs or ordered tables. */
   readonly writtenNumber: number;
 }
 
 let builtInVersion: string | null = null;
 
-/** The version of the SQLite that is built into better-sqlite3. */
+/** Returns the version of the SQLite library that is built into better-sqlite3. */
 export function sqliteVersion(): string {
   if (builtInVersion !== null) return builtInVersion;
   const database = new Database(':memory:');
@@ -70,7 +72,7 @@ export function sqliteVersion(): string {
 }
 
 /**
- * Refuses a SQLite with known bugs that lose data: before 3.51.3, and the withdrawn 3.52.0.
+ * Rejects SQLite versions with known data-loss bugs: those before 3.51.3, and the withdrawn 3.52.0.
  *
  * @throws {RingletError} RINGLET_SQLITE_VERSION
  */
@@ -89,8 +91,8 @@ export function checkSqliteVersion(version: string): void {
 }
 
 /**
- * Creates a complete, closed store file with mode 0600. Its content is durable when this returns, its
- * name with the next sync of the folder.
+ * Creates a complete, closed store file with mode 0600. Its content is durable when this returns,
+ * and its name after the next fsync of the directory.
  *
  * @throws {RingletError} RINGLET_DISK_FULL, RINGLET_STORE_FAILED
  */
@@ -99,7 +101,7 @@ export function createStoreFile(file: string, meta: StoreMeta): void {
   fs.rmSync(unfinished, { force: true });
   fs.rmSync(`${unfinished}-journal`, { force: true });
   try {
-    // SQLite's -wal file inherits the mode and the owner.
+    // SQLite's `-wal` file inherits the mode and the owner of this file.
     createPrivateFile(unfinished, emptyStore(meta));
     syncFile(unfinished);
     renameFile(unfinished, file);
@@ -108,16 +110,19 @@ export function createStoreFile(file: string, meta: StoreMeta): void {
   }
 }
 
-/** A store without records, as {@link emptyStore} left it. Each thread creates several. */
+/**
+ * The cached image of an empty store for {@link emptyStore}, since each thread creates several
+ * stores.
+ */
 let template: Buffer | null = null;
 
-/** Two bytes of SQLite's header say how the file is written; 2 stands for a write-ahead log. */
+/** The offsets of the two version bytes in SQLite's header. The value 2 selects WAL mode. */
 const WRITE_VERSION = 18;
 const READ_VERSION = 19;
 
 /**
- * Returns the bytes of a file without records. It is put together in memory: SQLite would write each
- * table to the disk by itself.
+ * Returns the bytes of an empty store file. The file is built in memory, because SQLite would write
+ * each table to disk separately.
  */
 function emptyStore(meta: StoreMeta): Buffer {
   const database = new Database(template ?? ':memory:');
@@ -144,12 +149,12 @@ export interface OpenStoreFile {
 }
 
 /**
- * Opens an existing file, and makes the checks whose duration does not depend on the file's size.
- * The connection is exclusive. Its durability is `synchronous = FULL` until the caller changes it.
+ * Opens an existing store file, and runs those checks whose duration does not depend on its size.
+ * The connection is exclusive, and uses `synchronous = FULL` until the caller changes that.
  *
- * @param checkpoint What its high-water mark tells of SQLite's write-ahead log.
- * @param bootId The present boot of the machine.
- * @throws {CorruptFileError} if it is no SQLite file, not ours, or fails a check
+ * @param checkpoint The last checkpoint of SQLite's WAL, as recorded in the mark file.
+ * @param bootId The machine's current boot ID.
+ * @throws {CorruptFileError} if the file is not a Ringlet store or fails a check
  * @throws {RingletError} RINGLET_FORMAT_NEWER, RINGLET_DATADIR_LOCKED, RINGLET_STORE_FAILED
  */
 export function openStoreFile(
@@ -157,21 +162,21 @@ export function openStoreFile(
   checkpoint: WalCheckpoint | null,
   bootId: string,
 ): OpenStoreFile {
-  // This check comes before SQLite opens the file, because opening another application's file would
-  // already change it.
+  // The header is checked before SQLite opens the file, because merely opening another
+  // application's file would modify it.
   checkHeader(file);
   let database: Database.Database | null = null;
   try {
     const lacksPages = removeTruncatedWal(file, checkpoint);
     database = new Database(file, { fileMustExist: true, timeout: BUSY_TIMEOUT_MS });
-    // The lock must be exclusive before the first access. Only then SQLite keeps the index of the
-    // write-ahead log in memory and not in a -shm file.
+    // The locking mode must be exclusive before the first access. Only then does SQLite keep its
+    // WAL index in memory instead of in a `-shm` file.
     database.pragma('locking_mode = EXCLUSIVE');
     database.pragma('journal_mode = WAL');
     database.pragma('wal_autocheckpoint = 0');
     database.pragma('synchronous = FULL');
-    // On macOS a normal sync leaves data in the drive's cache. Node.js uses the full one for its
-    // own files.
+    // On macOS, a normal fsync leaves data in the drive's cache. Node.js also uses the full fsync
+    // for its own files.
     database.pragma('fullfsync = ON');
     database.pragma('checkpoint_fullfsync = ON');
     database.pragma('mmap_size = 0');
@@ -180,8 +185,8 @@ export function openStoreFile(
     database.pragma(`cache_size = -${CACHE_KIB}`);
     checkTables(database, file);
     const meta = readMeta(database);
-    // After a loss of power the pages may never have been there. SQLite syncs the log before it copies
-    // anything.
+    // After a power loss, the missing WAL pages may never have reached the disk. That is harmless,
+    // because SQLite fsyncs its WAL before it checkpoints any page.
     if (lacksPages && isSameBoot(meta.bootId, bootId)) {
       throw new CorruptFileError('the write-ahead log was truncated during a checkpoint');
     }
@@ -203,17 +208,18 @@ export function openStoreFile(
   }
 }
 
-/** The highest version that SQLite writes into its header. 2 stands for a write-ahead log. */
+/**
+ * The highest file format version that SQLite writes into its header. The value 2 means WAL mode.
+ */
 const SQLITE_FORMAT_MAX = 2;
 
-/** The highest format of its schema. */
+/** The highest schema format number that SQLite writes into its header. */
 const SCHEMA_FORMAT_MAX = 4;
 
 /**
- * Checks the header, the first 100 bytes of every SQLite file. The offsets are those of SQLite's
- * file format.
+ * Checks the 100-byte header of a SQLite file. The offsets come from SQLite's file format.
  *
- * @throws {CorruptFileError} if it is no SQLite file or not ours
+ * @throws {CorruptFileError} if the file is not a SQLite database or belongs to another application
  * @throws {RingletError} RINGLET_FORMAT_NEWER
  */
 export function checkHeader(file: string): void {
@@ -228,7 +234,8 @@ export function checkHeader(file: string): void {
   if (header.toString('latin1', 0, 16) !== 'SQLite format 3\0') {
     throw new CorruptFileError('the file is not a SQLite database');
   }
-  // SQLite would open the file for reading only, or not at all, and call neither damage.
+  // With these values, SQLite would open the file read-only or not at all, without reporting
+  // corruption.
   if (header[18]! > SQLITE_FORMAT_MAX || header.readUInt32BE(44) > SCHEMA_FORMAT_MAX) {
     throw new CorruptFileError('the file header is corrupt');
   }
@@ -248,21 +255,24 @@ function refuseNewerFormat(version: number, file: string): void {
 }
 
 /**
- * @throws {CorruptFileError} if the tables are not those of the file's format
+ * Checks that the file has the tables that its format version requires.
+ *
+ * @throws {CorruptFileError} if the tables do not match
  * @throws {RingletError} RINGLET_FORMAT_NEWER
  */
 function checkTables(database: Database.Database, file: string): void {
-  // The header of the file may be older than the log, which SQLite has read by now.
+  // The version is checked again, because SQLite has now read its WAL, which may be newer than the
+  // file's header.
   refuseNewerFormat(formatOf(database), file);
   const problem = findTableProblem(database);
   if (problem !== null) throw new CorruptFileError(problem);
 }
 
 /**
- * Runs SQLite's full check. The quick one takes as long, and does not notice rows that are out of
- * order. Such rows would not be found by their keys.
+ * Runs SQLite's full integrity check. The quick check takes as long and misses rows that are out of
+ * order, which lookups would not find.
  *
- * @throws {CorruptFileError} if SQLite finds damage
+ * @throws {CorruptFileError} if SQLite finds corruption
  */
 export function checkPages(database: Database.Database): void {
   const result = database.pragma('integrity_check(1)', { simple: true });
@@ -280,7 +290,11 @@ interface MetaRow {
   readonly checksum: number;
 }
 
-/** Reads the row of meta data. @throws {CorruptFileError} if it is missing or damaged */
+/**
+ * Reads the store's metadata row.
+ *
+ * @throws {CorruptFileError} if the row is missing or corrupt
+ */
 export function readMeta(database: Database.Database): StoreMeta {
   const row = database.prepare<[], MetaRow>('SELECT * FROM meta').get();
   if (row === undefined) throw new CorruptFileError('the metadata row is missing');
@@ -317,7 +331,7 @@ export class MetaWriter {
   }
 }
 
-/** In the order of the columns. */
+/** Returns the metadata values in the order of the table's columns. */
 function valuesOf(meta: StoreMeta): (string | number | boolean)[] {
   const { clusterId, nodeId, incarnation, durability, isClean, bootId, writtenNumber } = meta;
   return [clusterId, nodeId, incarnation, durability, isClean, bootId, writtenNumber];
@@ -328,8 +342,8 @@ function checksumOf(meta: StoreMeta): number {
 }
 
 /**
- * A checksum that changes when a file is changed or replaced; 0 if there is no file. Two states
- * have the same one only by a rare accident.
+ * Returns a fingerprint that changes when a file is modified or replaced, or 0 if the file is
+ * missing. Collisions are possible but rare.
  */
 export function fileStateOf(file: string): number {
   const status = fs.statSync(file, { bigint: true, throwIfNoEntry: false });
@@ -337,15 +351,19 @@ export function fileStateOf(file: string): number {
   return crc32(`${status.ino} ${status.size} ${status.mtimeNs}`) || 1;
 }
 
-/** True if there are files of a database, even if the database itself is missing. */
+/**
+ * Returns true if any of a store's auxiliary files exist, even if the SQLite file itself is
+ * missing.
+ */
 export function hasCompanion(file: string): boolean {
   return companionSuffixes.some((suffix) => fs.existsSync(file + suffix));
 }
 
 /**
- * Renames a database and the files beside it to the first free `<file>.<reason>-<n>`.
+ * Quarantines a store by renaming its SQLite file and auxiliary files to the first free
+ * `<file>.<reason>-<n>`.
  *
- * @returns the new name
+ * @returns the new name of the SQLite file
  */
 export function setAside(file: string, reason: 'corrupt' | 'removed' = 'corrupt'): string {
   const suffixes = ['', ...companionSuffixes];

@@ -1,16 +1,16 @@
 /**
- * The format of a store file: its tables, its version number, and the migration from each older
- * format.
+ * The format of a store's SQLite file: its schema, its version number, and the migrations from
+ * older formats.
  *
- * To change the format, add a step at the end of {@link steps}, and a test that opens an archive of
- * the format before it (`test/unit/store/store-format.test.ts`). Never change a step that was
+ * To change the format, append a step to {@link steps}, and add a test that opens an archive of the
+ * previous format (`test/unit/store/store-format.test.ts`). Never change a step that has been
  * released.
  *
  * Invariants:
- * 1. A new file is created by the same steps by which an old one is migrated.
- * 2. A file can be read before it is migrated, because on a full disk it cannot be migrated.
- * 3. Tables, views and indexes that others have added are accepted, unless they change what is
- *    written.
+ * 1. A new file is created by the same steps that migrate an old one.
+ * 2. A file can be read before it is migrated, because a full disk prevents the migration.
+ * 3. Tables, views and indexes that others have added are accepted, unless they interfere with
+ *    writes.
  */
 import Database from 'better-sqlite3';
 import type { LogRecord } from '../wal/log-file.ts';
@@ -30,31 +30,34 @@ const firstTables = [
 ];
 
 /**
- * The first step migrates format 1 to format 2, and so on. Each step must also work if a part of it
- * was done before.
+ * The migrations. The first one upgrades format 1 to format 2, and so on. Each must also work if it
+ * was partly applied before.
  */
 const steps: readonly ((database: Database.Database, walRecords: readonly LogRecord[]) => void)[] =
   [
-    // Long records get a table of their own. Those that are in an ordered table are moved when they
+    // Format 2 adds an overflow table for large records. Existing ones are moved there after they
     // are read.
     (database) => database.exec(createLargeTableSql),
-    // The journal is in files of its own.
+    // Format 3 moves the WAL from the `journal` table to separate files.
     (database, walRecords) => {
-      // A new file has none, and the tables would prepare all their statements.
+      // A new file has no records to move, so it skips the cost of preparing the tables'
+      // statements.
       if (walRecords.length > 0) {
         const tables = new OrderedTables(database);
         for (const record of walRecords) tables.write(record);
       }
       database.exec('DROP TABLE journal');
     },
-    // Full buffers become runs.
+    // Format 4 flushes full write buffers to sorted runs.
     (database) => database.exec(createRunTablesSql),
-    // The blocks of new runs are in a file of their own. Those of older runs stay where they are.
+    // Format 5 keeps the blocks of new runs in the block file. The blocks of older runs stay in
+    // their table.
     (database) => database.exec(createListTableSql),
   ];
 
 /**
- * The present format. It is stored in SQLite's `user_version`. A file of a newer format is refused.
+ * The current store format, which is stored in SQLite's `user_version`. A file with a newer format
+ * is rejected.
  */
 export const STORE_FORMAT_VERSION = 1 + steps.length;
 
@@ -66,10 +69,10 @@ export function createTables(database: Database.Database, version = STORE_FORMAT
 }
 
 /**
- * Takes all steps that a file still lacks. The caller must have begun a transaction, so that either
- * all of them take effect or none.
+ * Applies all migrations that a file still lacks. The caller must have begun a transaction, which
+ * makes them atomic.
  *
- * @param walRecords What an old journal holds, in the order of places and keys.
+ * @param walRecords The records of a legacy WAL table, sorted by keyspace ID and key.
  */
 export function migrate(
   database: Database.Database,
@@ -83,14 +86,14 @@ export function migrate(
 }
 
 /**
- * The format of an open file. The number in the file's header may be older, because the newest one
- * may still be in the log.
+ * Returns the format version of an open file. The file's header may show an older one, because the
+ * latest may still be in SQLite's WAL.
  */
 export function formatOf(database: Database.Database): number {
   return database.pragma('user_version', { simple: true }) as number;
 }
 
-/** @returns why the tables of a file cannot be used; `null` if they can */
+/** Returns the reason why a file's tables cannot be used, or `null` if they can. */
 export function findTableProblem(database: Database.Database): string | null {
   const version = formatOf(database);
   if (version < 1) return 'the file has no format version';
@@ -103,7 +106,7 @@ export function findTableProblem(database: Database.Database): string | null {
     : `the file has ${foreign} that Ringlet did not create and that interferes with writes`;
 }
 
-/** Finds triggers, and unique indexes that others have added. */
+/** The query that finds triggers and unique indexes that Ringlet did not create. */
 const SELECT_INTERFERING =
   "SELECT 'a trigger' FROM sqlite_schema WHERE type = 'trigger' UNION ALL " +
   "SELECT 'an index' FROM sqlite_schema AS t, pragma_index_list(t.name) AS i " +
@@ -111,7 +114,7 @@ const SELECT_INTERFERING =
 
 const needed = new Map<number, readonly string[]>();
 
-/** The result of {@link columnsOf} for a new file of a format. */
+/** Returns the result of {@link columnsOf} for a new file of the given format. */
 function neededColumns(version: number): readonly string[] {
   let columns = needed.get(version);
   if (columns === undefined) {
@@ -125,7 +128,7 @@ function neededColumns(version: number): readonly string[] {
 }
 
 /**
- * Describes each column of each table by one string. Two tables with the same strings can be read
+ * Describes each column of each table as one string. Two tables with the same strings can be read
  * and written in the same way.
  */
 function columnsOf(database: Database.Database): string[] {

@@ -1,9 +1,13 @@
 /**
- * A session: the time from the opening of a store to its end. Judges the last one, claims the file,
- * and keeps what the file and its high-water mark say about the present one.
+ * A store session, which lasts from opening a store until closing it. This class checks the
+ * previous session for data loss, marks the file as in use, and maintains the metadata row and the
+ * high-water mark.
  *
- * Invariant: the mark is never ahead of the store, unless that lacks commits and its node has not
- * noted it yet. It is never of an incarnation that the file does not have, unless it was announced.
+ * Invariants:
+ * 1. The mark is never ahead of the store, unless the store has lost commits and its node has not
+ *    recorded that loss yet.
+ * 2. The mark never has a different incarnation than the file, unless that incarnation was
+ *    announced first.
  */
 import { dirname } from 'node:path';
 import { messageOf, quote, RingletError } from '../../lib/core/errors.ts';
@@ -37,13 +41,16 @@ export class StoreSession {
   private readonly log: WriteAheadLog;
   private readonly markFile: HighWaterMarkFile;
   private readonly metaWriter: MetaWriter;
-  /** The incarnation of the last session until this one can write. */
+  /**
+   * The incarnation that is stored in the file. It is the previous session's until this session can
+   * write.
+   */
   private incarnationInFile: number;
-  /** See {@link minHighWaterMark}. */
+  /** The lowest commit number that this session may write to the mark. See {@link leastMarkOf}. */
   private leastMark = 0;
-  /** The file was created for this session, and says from the start that it is in use. */
+  /** True if the file was created for this session, and is therefore already marked as in use. */
   private isNew = false;
-  /** The disk has taken a write of this session. */
+  /** True once a write of this session has succeeded. */
   private hasWritten = false;
 
   constructor(
@@ -62,13 +69,13 @@ export class StoreSession {
     this.incarnationInFile = meta.incarnation;
   }
 
-  /** The mark that belongs to the file, as the last session left it. */
+  /** The high-water mark that the previous session left for the file's incarnation. */
   get mark(): HighWaterMark | null {
     return this.markFile.markOf(this.meta.incarnation);
   }
 
   /**
-   * Judges the last session. Call this before anything is written.
+   * Checks whether commits of the previous session were lost. Call this before anything is written.
    *
    * @throws {RingletError} RINGLET_STORE_ROLLED_BACK
    */
@@ -89,8 +96,10 @@ export class StoreSession {
   }
 
   /**
-   * @param report On the last session.
-   * @param isNew The file was just created.
+   * Starts the session in memory, with a new incarnation if commits may have been lost.
+   *
+   * @param report The result of checking the previous session.
+   * @param isNew True if the file was just created.
    */
   begin(report: OpenReport, isNew: boolean, lastNumber: number): void {
     const { meta } = this;
@@ -107,23 +116,25 @@ export class StoreSession {
   }
 
   /**
-   * Marks the file as in use, in the present format, and proves that the disk takes writes. May be
-   * called again if it has failed.
+   * Marks the file as in use and migrates it, which also proves that the disk accepts writes. It
+   * can be retried after a failure.
    *
-   * @param buffer What the journal holds.
-   * @returns the buffer that goes on
+   * @param buffer The records that were replayed from the WAL.
+   * @returns the write buffer to continue with
    */
   startWriting(buffer: WriteBuffer): WriteBuffer {
     const { isSuspect = false } = this.options;
     try {
       this.log.begin(isSuspect);
       const left = this.claimFile(buffer);
-      // Records that the last session could not write or sync are written anew.
+      // The checkpoint rewrites the pages that the previous session may have failed to write or
+      // fsync.
       if (isSuspect) this.database.checkpoint(0);
       this.hasWritten = true;
       return left;
     } catch (error) {
-      // A suspect store that has promised nothing yet has nothing to lose: it tries again.
+      // A suspect store that has acknowledged nothing yet has nothing to lose, so it may retry a
+      // failed fsync.
       const isHarmless = isSuspect && !this.hasWritten;
       const hasSyncFailed =
         isSyncFailure(error) || (error instanceof Error && isSyncFailure(error.cause));
@@ -135,15 +146,18 @@ export class StoreSession {
   }
 
   /**
-   * The claim is durable whatever the durability: were it lost, a lost end of the journal would look
-   * like a clean close. The records of an old journal go to the tables, because its table goes.
+   * Marks the file as in use. This is fsynced under every durability setting, because without it, a
+   * truncated WAL would look like a clean shutdown. The records of a legacy WAL table are flushed,
+   * because the migration drops that table.
    */
   private claimFile(buffer: WriteBuffer): WriteBuffer {
     const { connection } = this.database;
     const { commitNumber } = this.log;
-    // A later claim probes a disk that was full. By then the tables may have changes that are not durable.
+    // Only the first claim of a new file skips the transaction. A later one probes a disk that was
+    // full, and by then the tables may have changes that are not durable.
     if (this.isNew && !this.hasWritten) {
-      // The names of all files must be durable before the mark, which would tell of a lost store.
+      // The directory entries of all files must be durable before the mark is, or the mark could
+      // report a lost store.
       syncDirectory(dirname(this.options.path));
       this.database.beginLog();
       this.syncMark(commitNumber);
@@ -163,14 +177,17 @@ export class StoreSession {
     return isOld ? new WriteBuffer() : buffer;
   }
 
-  /** Call this in a transaction. If that fails, {@link meta} has to be set back. */
+  /**
+   * Updates the metadata row in the caller's transaction. If that transaction fails, the caller
+   * must restore {@link meta}.
+   */
   writeMeta(change: Partial<StoreMeta>): void {
     const meta = { ...this.meta, ...change };
     this.metaWriter.write(meta);
     this.meta = meta;
   }
 
-  /** Changes the file's row durably, or changes nothing. */
+  /** Updates the metadata row atomically and durably. */
   private commitMeta(change: Partial<StoreMeta>): void {
     const meta = { ...this.meta, ...change };
     this.database.syncedTransaction(() => this.metaWriter.write(meta));
@@ -180,11 +197,15 @@ export class StoreSession {
   renewIncarnation(incarnation: number, commitNumber: number): void {
     this.markFile.announce(incarnation, this.meta.incarnation);
     this.commitMeta({ incarnation });
-    // A mark of the incarnation before would accuse the store after a power loss.
+    // The mark is fsynced, because a mark of the old incarnation would make the store look rolled
+    // back after a power loss.
     this.syncMark(commitNumber);
   }
 
-  /** Notes that a loss of power may take copies that others have been told of. */
+  /**
+   * Durably records that a power loss may drop replica writes that the node has already
+   * acknowledged.
+   */
   allowLoss(): void {
     this.commitMeta({ durability: 'early' });
   }
@@ -199,11 +220,14 @@ export class StoreSession {
     this.markFile.sync();
   }
 
-  /** Where there is no space the mark stays behind, as it may. */
+  /**
+   * Advances the high-water mark without an fsync. On a full disk the mark stays behind, which is
+   * safe.
+   */
   writeMark(commitNumber: number): void {
     const { incarnation } = this.meta;
-    // A new incarnation that is not in the file yet: the mark must go on telling that the old one
-    // is retired.
+    // Until the new incarnation is in the file, the mark must keep showing that the old one is
+    // retired.
     if (incarnation !== this.incarnationInFile) return;
     try {
       this.markFile.write({ commitNumber: Math.max(commitNumber, this.leastMark), incarnation });
@@ -219,7 +243,10 @@ export class StoreSession {
     };
   }
 
-  /** Call this after the last change of a damaged file. The next opening sets it aside. */
+  /**
+   * Records that the store file is corrupt, so that the next open quarantines it. Call this after
+   * the last change to the file.
+   */
   markFileCorrupt(commitNumber: number): void {
     const mark = this.markAt(commitNumber);
     try {

@@ -1,12 +1,12 @@
 /**
- * Refuses a Node.js that is too old. This must be checked before the native module is loaded, which
- * would end the process without a message.
+ * Checks the Node.js version. The check must run before the native module is loaded, which would
+ * crash an old Node.js without a message.
  */
 
 import { checkNodeVersion } from '../../lib/core/base/node-version.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 
-/** @throws {RingletError} RINGLET_NODE_VERSION */
+/** Throws RINGLET_NODE_VERSION if this version of Node.js is not supported. */
 export function assertNodeVersion(): void {
   const problem = checkNodeVersion(process.versions.node);
   if (problem !== null) throw new RingletError('RINGLET_NODE_VERSION', problem);

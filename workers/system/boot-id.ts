@@ -1,6 +1,6 @@
 /**
- * Identifies the current boot of the machine. After another boot a store may lack commits that were
- * not synced.
+ * Identifies the current boot of the machine. After a reboot, a store may lack the commits that
+ * were not fsynced.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -9,15 +9,15 @@ import { hostTime } from './host-time.ts';
 import { randomBytes } from './random.ts';
 
 /**
- * The name of the boot, for {@link isSameBoot}. On Linux the system has one; elsewhere it is made
- * of the boot's time. Where that is unknown too, each call gives another name, as if the machine
- * had been restarted.
+ * Returns the boot ID, for {@link isSameBoot}. Linux provides one, and elsewhere it is derived from
+ * the boot time. If that is unknown too, each call returns a new ID, as if the machine had
+ * rebooted.
  */
 export function readBootId(): string {
   return systemBootId() ?? nameByTime();
 }
 
-/** The system's own name for the boot; `null` if it has none. */
+/** Returns the operating system's own boot ID, or `null` if it has none. */
 export function systemBootId(): string | null {
   if (process.platform !== 'linux') return null;
   try {

@@ -1,6 +1,6 @@
 /**
- * Copies a file that somebody else may shorten meanwhile. `fs.copyFile` never ends then, on Linux: it
- * goes on asking for the bytes that the file had at first.
+ * Copies a file that another process may truncate concurrently. On Linux, `fs.copyFile` would then
+ * hang, because it keeps requesting the bytes that the file originally had.
  */
 import fs from 'node:fs';
 import { codeOf } from '../../lib/core/errors.ts';
@@ -8,13 +8,17 @@ import { inheritOwner } from './file-owner.ts';
 
 const SLICE_BYTES = 1024 * 1024;
 
-/** Copies no more bytes than the source has at first. Where the file system can, the copy shares its blocks. */
+/**
+ * Copies at most as many bytes as the source initially has. It uses a copy-on-write clone if the
+ * file system supports that.
+ */
 export async function copyChangingFile(source: string, target: string): Promise<void> {
   try {
     await fs.promises.copyFile(source, target, fs.constants.COPYFILE_FICLONE_FORCE);
   } catch (error) {
     if (codeOf(error) === 'ENOSPC') throw error;
-    // Systems have many codes for "not supported". If the files are the reason, this fails too.
+    // Systems use many codes for "cloning is not supported". If the files themselves caused the
+    // error, the fallback fails too.
     await copyBytes(source, target);
   }
 }

@@ -23,7 +23,8 @@ export function inheritOwner(descriptor: number, file: string, model = path.dirn
     if (status.uid !== 0 || (!status.isDirectory() && status.nlink > 1)) return;
     fs.fchownSync(descriptor, uid, gid);
   } catch {
-    // Some file systems and containers do not allow it. This process can use the file regardless.
+    // Some file systems and containers do not allow changing the owner. This process can use the
+    // file regardless.
   }
 }
 

@@ -1,9 +1,9 @@
 /**
- * The real clocks and timers for the application's thread, taken when the package is loaded. Tests
- * replace the global ones by fakes (`mock.timers` of node:test, `vi.useFakeTimers`,
- * `jest.useFakeTimers`, Sinon). A cluster must go on running then, or no request would end.
+ * The real clocks and timers, captured when the package is loaded. Applications' tests replace the
+ * global ones with fakes (`mock.timers` of node:test, `vi.useFakeTimers`, `jest.useFakeTimers`,
+ * Sinon). A cluster must keep running then, or no request would complete.
  *
- * All code that runs in the application's thread imports them from here, under their usual names.
+ * All code that runs on the application's thread imports them from here, under their usual names.
  * `test/tidy.test.ts` enforces this.
  */
 import { performance as nodePerformance } from 'node:perf_hooks';
@@ -11,9 +11,9 @@ import timers from 'node:timers';
 import { runInNewContext } from 'node:vm';
 import type { HostTime } from '../../lib/core/base/time.ts';
 
-/** The result of `setTimeout`. */
+/** The timer handle that this file's `setTimeout` returns. */
 export interface HostTimer {
-  /** Lets the process end although the timer is pending. */
+  /** Lets the process exit even though the timer is pending. */
   unref(): HostTimer;
 }
 
@@ -30,33 +30,36 @@ export const { setTimeout, clearTimeout, setImmediate } = areFakes
   : (timers as TimerFunctions);
 
 /**
- * Calls back when the time is over, and the messages that have arrived until then are read. A thread
- * that was busy would otherwise give up what it was answered in time.
+ * Sets a timeout whose callback runs only after the messages that have arrived by then were read.
+ * Otherwise a thread that was busy would time out requests whose responses came in time.
  */
 export function setDeadline(callback: () => void, delayMs: number): HostTimer {
   return setTimeout(() => setImmediate(callback), delayMs);
 }
 
-/** True if a thread runs on while a timer of this file is set. */
+/** True if a pending timer from this file keeps its thread alive. */
 export const timersKeepRunning = !areFakes;
 
-/** Fakes replace `now` on the object, not on its class. In Bun only the object has it. */
+/**
+ * The prototype of `performance`, which keeps the real `now` when a fake replaces it on the object.
+ * In Bun, only the object has it.
+ */
 const ownClass = Object.getPrototypeOf(nodePerformance) as Partial<typeof nodePerformance>;
 const { now = nodePerformance.now } = ownClass;
 
 export const performance = { now: now.bind(nodePerformance) };
 
-/** `Date.now` may be a fake already. A new context of the engine has an original one. */
+/** The real `Date.now`. If the global one is already a fake, it is taken from a new V8 context. */
 const dateNow = isNative(Date.now) ? Date.now : (runInNewContext('Date.now') as typeof Date.now);
 
 const { Date: RealDate } = globalThis;
 
-/** A date of the class that was there when the package was loaded. */
+/** Creates a date with the `Date` class that existed when the package was loaded. */
 export function dateAt(wallMs: number): Date {
   return new RealDate(wallMs);
 }
 
-/** The clocks for code in `lib/`, which may not use those of Node.js. */
+/** The clocks for the code in `lib/`, which must not use those of Node.js directly. */
 export const hostTime: HostTime = {
   get nowMs() {
     return performance.now();
@@ -72,8 +75,8 @@ export const hostTime: HostTime = {
 };
 
 /**
- * True if the timers were fakes before the package was loaded. Node.js does not list the timers
- * that fakes start.
+ * Returns true if the timers were already fakes when the package was loaded. Node.js does not list
+ * a fake timer among its active resources.
  */
 function areReplaced({ setTimeout, clearTimeout }: TimerFunctions): boolean {
   const count = () => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length;
@@ -85,8 +88,8 @@ function areReplaced({ setTimeout, clearTimeout }: TimerFunctions): boolean {
 }
 
 /**
- * Timers made from `Atomics.waitAsync`, which no test library replaces. They do not keep the
- * process running, but the threads of an open cluster do.
+ * Returns timers built on `Atomics.waitAsync`, which no test library replaces. They do not keep the
+ * process alive, but the threads of an open cluster do.
  */
 function engineTimers(): TimerFunctions {
   const never = new Int32Array(new SharedArrayBuffer(4));

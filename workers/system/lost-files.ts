@@ -1,6 +1,6 @@
 /**
- * Detects files that are missing, or that were deleted or replaced while they are open. The system
- * goes on accepting writes to such a file, and all of them are lost when it is closed.
+ * Detects files that are missing, or that were deleted or replaced while open. The operating system
+ * keeps accepting writes to such a file, and all of them are lost when it is closed.
  */
 import fs from 'node:fs';
 import { codeOf } from '../../lib/core/errors.ts';
@@ -11,11 +11,13 @@ interface OpenFile {
   readonly dev: number;
 }
 
-/** Remembers which files are at these paths now. */
+/**
+ * Remembers the inodes that a set of paths currently refer to, in order to detect later changes.
+ */
 export class OpenFiles {
   private readonly files: readonly OpenFile[];
 
-  /** Paths without a file are ignored. */
+  /** Paths at which no file exists are ignored. */
   constructor(paths: readonly string[]) {
     this.files = paths.flatMap((path) => {
       const status = fs.statSync(path, { throwIfNoEntry: false });
@@ -23,7 +25,9 @@ export class OpenFiles {
     });
   }
 
-  /** Takes a few microseconds. @throws {Error} if a file was deleted or replaced */
+  /**
+   * Throws if one of the files has been deleted or replaced. The check takes a few microseconds.
+   */
   check(): void {
     for (const { path, ino, dev } of this.files) {
       const status = fs.statSync(path, { throwIfNoEntry: false });
@@ -34,7 +38,7 @@ export class OpenFiles {
   }
 }
 
-/** Opens or reads a file that may be missing. @returns `null` if it is */
+/** Runs an operation on a file, and returns `null` if the file does not exist. */
 export function ifExists<Result>(use: () => Result): Result | null {
   try {
     return use();

@@ -1,53 +1,59 @@
 /**
- * Asks the system about processes: whether one is running, when it started, and which files it has
- * open.
+ * Queries the operating system about processes: whether one is running, when it started, and which
+ * files it has open.
  */
 import fs from 'node:fs';
 import { codeOf } from '../../lib/core/errors.ts';
 import { systemBootId } from './boot-id.ts';
 
-/** On Windows, paths such as `/proc` are ordinary directories of the current drive. */
+/**
+ * Returns true on Windows, where `/proc` must not be read because it would be an ordinary
+ * directory.
+ */
 function isWindows(): boolean {
   return process.platform === 'win32';
 }
 
-/** True if a process with this pid is running, whoever owns it. */
+/** Returns true if a process with this PID is running, regardless of its owner. */
 export function isRunning(pid: number): boolean {
   try {
     process.kill(pid, 0);
     return true;
   } catch (error) {
-    // The process exists and belongs to another user.
+    // `EPERM` means that the process exists but belongs to another user.
     return codeOf(error) === 'EPERM';
   }
 }
 
-/** The processor time in milliseconds that this process has used, all its threads together. */
+/** Returns the CPU time in milliseconds that all threads of this process have used. */
 export function cpuTimeMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1000;
 }
 
 interface ProcessStatus {
-  /** The program's name, at most 15 characters of it. */
+  /** The name of the executable, truncated to 15 characters. */
   readonly name: string;
-  /** The parent's pid. */
+  /** The PID of the parent process. */
   readonly parent: number;
-  /** It has ended, and its parent has not taken notice yet. */
+  /** True if the process has exited but its parent has not reaped it yet. */
   readonly isZombie: boolean;
-  /** In clock ticks since boot. */
+  /** The start time of the process in clock ticks since boot. */
   readonly startTicks: string | null;
 }
 
-/** The status of a process in /proc; `null` where there is no /proc, or if the process has ended. */
+/**
+ * Reads the status of a process from /proc. Returns `null` if there is no /proc or the process has
+ * exited.
+ */
 export function statusOf(pid: number): ProcessStatus | null {
   if (isWindows()) return null;
   try {
-    // In a container that sees the /proc of another one, the own pid belongs to a different process
-    // there.
+    // In a container that sees another container's /proc, this process's PID refers to a different
+    // process there.
     const directory = pid === process.pid ? 'self' : String(pid);
     const status = fs.readFileSync(`/proc/${directory}/stat`, 'utf8');
-    // The second field is the program's name in parentheses, which may contain spaces. What follows
+    // The second field is the executable's name in parentheses, which may contain spaces. The rest
     // starts with the third field, and the start time is the 22nd.
     const end = status.lastIndexOf(')');
     const fields = status.slice(end + 2).split(' ');
@@ -63,15 +69,18 @@ export function statusOf(pid: number): ProcessStatus | null {
   }
 }
 
-/** The start time of a process in clock ticks since boot; `null` where /proc does not tell it. */
+/**
+ * Returns the start time of a process in clock ticks since boot, or `null` if /proc does not
+ * provide it.
+ */
 export function startTicksOf(pid: number): string | null {
   return statusOf(pid)?.startTicks ?? null;
 }
 
 /**
- * The start time of a process, in the form that the system gives. It distinguishes processes with
- * the same pid, because pids are reused, in a new container at once. `null` if no such process is
- * running, or if the system does not tell.
+ * Returns the start time of a process in a system-specific form, or `null` if it is not running or
+ * the time is unavailable. The time distinguishes processes with the same PID, which a new
+ * container reuses immediately.
  */
 export function startOf(pid: number): string | null {
   // Windows has neither /proc nor `ps`.
@@ -82,12 +91,12 @@ export function startOf(pid: number): string | null {
   return ownStart;
 }
 
-/** The start time of this process. It is determined once, because `ps` has to be run for it. */
+/** The start time of this process, which is cached because finding it requires running `ps`. */
 let ownStart: string | null = null;
 
-/** The wall-clock time at which a process started, to the second; `null` if none is running. */
+/** Returns the wall-clock start time of a process to the second, or `null` if it is not running. */
 export function startTimeOf(pid: number): string | null {
-  // Few systems need the module, which takes memory in each program that imports it.
+  // The module is loaded lazily, because few systems need it and importing it costs memory.
   const { execFileSync } = process.getBuiltinModule('node:child_process');
   try {
     const text = execFileSync('ps', ['-o', 'lstart=', '-p', String(pid)], {
@@ -102,7 +111,10 @@ export function startTimeOf(pid: number): string | null {
   }
 }
 
-/** Identifies the pid namespace of this process; empty where the system has only one. */
+/**
+ * Returns the ID of this process's PID namespace, or an empty string if the system has no
+ * namespaces.
+ */
 export function containerName(): string {
   try {
     return fs.readlinkSync('/proc/self/ns/pid');
@@ -111,12 +123,12 @@ export function containerName(): string {
   }
 }
 
-/** Tells a process from all others, also from later ones with its pid. */
+/** Identifies a process uniquely, even among later processes that reuse its PID. */
 export interface ProcessName {
   readonly pid: number;
-  /** See {@link startOf}. */
+  /** The start time of the process, from {@link startOf}. */
   readonly start: string | null;
-  /** The boot of the machine and the container, in which the pid means something. */
+  /** The boot ID and PID namespace within which the PID is meaningful. */
   readonly scope: string;
 }
 
@@ -128,7 +140,10 @@ export function ownProcessName(): ProcessName {
   return ownName;
 }
 
-/** `null` if the process cannot be seen from here, or told from another one with its pid. */
+/**
+ * Returns whether a process is alive, or `null` if it is not visible from here or cannot be
+ * distinguished from another with the same PID.
+ */
 export function isAlive({ pid, start, scope }: ProcessName): boolean | null {
   if (scope !== ownProcessName().scope) return null;
   if (!isRunning(pid) || statusOf(pid)?.isZombie === true) return false;
@@ -136,15 +151,15 @@ export function isAlive({ pid, start, scope }: ProcessName): boolean | null {
   return start === null || present === null ? null : present === start;
 }
 
-/** Identifies a file independently of its names. */
+/** Identifies a file by device and inode, independently of its names. */
 export interface FileIdentity {
   readonly dev: bigint;
   readonly ino: bigint;
 }
 
 /**
- * True if a process has the file open; `null` if the system does not tell, as for another user's
- * process.
+ * Returns whether a process has the file open, or `null` if the system does not reveal that, as for
+ * another user's process.
  */
 export function hasOpen(pid: number, { dev, ino }: FileIdentity): boolean | null {
   if (isWindows()) return null;
@@ -164,16 +179,19 @@ export function hasOpen(pid: number, { dev, ino }: FileIdentity): boolean | null
         : fs.statSync(`${directory}/${name}`, { bigint: true });
       return status.dev === dev && status.ino === ino;
     } catch {
-      // The descriptor was closed meanwhile.
+      // The descriptor was closed after the directory was listed.
       return false;
     }
   });
 }
 
-/** Finds another process that has the file open. Only Linux tells, and not of all processes. */
+/**
+ * Returns the PID of another process that has the file open, or `null`. This works only on Linux,
+ * and not for all processes.
+ */
 export function findOpener(file: FileIdentity): number | null {
   if (process.platform !== 'linux' || !fs.existsSync('/proc/self')) return null;
-  // In a container that sees the /proc of another one, this process has another number there.
+  // In a container that sees another container's /proc, this process has a different PID there.
   const own = [process.pid, Number(fs.readlinkSync('/proc/self'))];
   const pids = fs.readdirSync('/proc').map(Number).filter(Number.isInteger);
   return pids.find((pid) => !own.includes(pid) && hasOpen(pid, file) === true) ?? null;

@@ -1,7 +1,7 @@
 /**
- * Random numbers of the operating system. Many programs have no other use for `node:crypto`, which takes
- * five megabytes and a tenth of the time in which a cluster opens. So it is loaded only where the system
- * has no file of random bytes.
+ * Random numbers from the operating system. Many applications have no other use for `node:crypto`,
+ * which costs 5 MB and 10% of a cluster's startup time. It is therefore loaded only if
+ * `/dev/urandom` is unavailable.
  */
 import fs from 'node:fs';
 
@@ -11,12 +11,12 @@ export function randomBytes(count: number): Buffer {
   return readSource(count) ?? process.getBuiltinModule('node:crypto').randomBytes(count);
 }
 
-/** Returns a whole number from 0 to 2^47 - 1, for seeds and ids. */
+/** Returns a random integer from 0 to 2^47 - 1, for seeds and IDs. */
 export function randomNumber(): number {
   return randomBytes(6).readUIntBE(0, 6) % 2 ** 47;
 }
 
-/** @returns `null` if the file is missing or gives too little */
+/** Reads random bytes from `/dev/urandom`, or returns `null` if it is missing or yields too few. */
 function readSource(count: number): Buffer | null {
   // On Windows, the path is an ordinary file that any user could create.
   if (process.platform === 'win32') return null;

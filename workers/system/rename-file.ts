@@ -12,7 +12,10 @@ import { hostTime } from './host-time.ts';
 /** The errors with which Windows reports a file that is in use. */
 const IN_USE_CODES: readonly unknown[] = ['EPERM', 'EACCES', 'EBUSY'];
 
-/** The delay before each retry. They add up to about two seconds. */
+/**
+ * The backoff delay before each retry of a rename on Windows. The delays add up to about two
+ * seconds.
+ */
 const WINDOWS_DELAYS_MS = [1, 2, 5, 10, 20, 50, 100, 100, 200, 200, 300, 500, 500];
 
 const SYSTEM_DELAYS_MS = process.platform === 'win32' ? WINDOWS_DELAYS_MS : [];

@@ -1,6 +1,6 @@
 /**
- * SHA-256 (FIPS 180-4) of short texts. That of `node:crypto` is faster, but to load it costs more than all
- * that is hashed here: see `random.ts`.
+ * SHA-256 (FIPS 180-4) for short strings. The implementation in `node:crypto` is faster, but
+ * loading it costs more than all the hashing done here (see `random.ts`).
  */
 
 /** The first 32 bits of the fractional parts of the cube roots of the first 64 primes. */
@@ -9,7 +9,7 @@ const BLOCK_BYTES = 64;
 
 export function sha256(text: string): Buffer {
   const content = Buffer.from(text);
-  // After the text come a bit, zeros, and its length in bits, at the end of a block.
+  // The padding consists of a 1 bit, zeros, and the message length in bits at the end of a block.
   const blockCount = Math.ceil((content.length + 9) / BLOCK_BYTES);
   const padded = Buffer.alloc(blockCount * BLOCK_BYTES);
   content.copy(padded);
@@ -57,7 +57,7 @@ function rotate(word: number, bits: number): number {
   return (word >>> bits) | (word << (32 - bits));
 }
 
-/** The first 32 bits of the fractional parts of these powers of the first primes. */
+/** Returns the first 32 fractional bits of each of the first `count` primes raised to `power`. */
 function fractions(count: number, power: number): Uint32Array {
   const primes: number[] = [];
   for (let number = 2; primes.length < count; number++) {

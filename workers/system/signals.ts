@@ -1,6 +1,8 @@
 /** The signals that ask a process to shut down. The CLI and job workers treat them alike. */
 
-/** Sent by Ctrl-C, by a supervisor, and by a terminal that closes. */
+/**
+ * The shutdown signals, which are sent by Ctrl-C, by a supervisor and by a terminal that closes.
+ */
 export const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 export type StopSignal = (typeof stopSignals)[number];

@@ -1,11 +1,17 @@
-/** Opens files that are this program's own, and makes files and their names durable. */
+/**
+ * Creates and opens private files, and makes file contents and directory entries durable with
+ * fsync.
+ */
 import fs from 'node:fs';
 import path from 'node:path';
 import { codeOf } from '../../lib/core/errors.ts';
 import { inheritDirectoryOwner, inheritOwner } from './file-owner.ts';
 import { renameFile, renameFileAsync } from './rename-file.ts';
 
-/** Opens a file for reading and writing, or creates it for this user alone. Follows no link. */
+/**
+ * Opens a file for reading and writing, or creates it with owner-only access. It does not follow a
+ * symbolic link.
+ */
 export function openPrivateFile(file: string): number {
   const { O_RDWR, O_CREAT, O_NOFOLLOW } = fs.constants;
   const descriptor = fs.openSync(file, O_RDWR | O_CREAT | (O_NOFOLLOW ?? 0), 0o600);
@@ -34,16 +40,18 @@ export function createPrivateDirectory(directory: string, model = path.dirname(d
   inheritDirectoryOwner(directory, model);
 }
 
-/** Gives a complete file its name, durably. It replaces the file that has the name. */
+/**
+ * Atomically and durably renames a complete file to its final name, replacing any existing file.
+ */
 export function publishFile(complete: string, name: string): void {
   syncFile(complete);
   renameFile(complete, name);
   syncDirectory(path.dirname(name));
 }
 
-/** Makes changes of file names in a folder durable. */
+/** Fsyncs a directory, which makes the creation, renaming and deletion of its files durable. */
 export function syncDirectory(directory: string): void {
-  // Windows cannot open a folder. There the file system itself keeps renames in order.
+  // Windows cannot open a directory, but its file system keeps renames in order by itself.
   if (process.platform === 'win32') return;
   const descriptor = fs.openSync(directory, 'r');
   try {
@@ -55,12 +63,15 @@ export function syncDirectory(directory: string): void {
   }
 }
 
-/** A file system that cannot fsync directories reports EINVAL. Any other error may mean lost data. */
+/**
+ * Ignores EINVAL, which means that the file system cannot fsync directories. Any other error may
+ * mean lost data.
+ */
 function ignoreUnsupported(error: unknown): void {
   if (codeOf(error) !== 'EINVAL') throw error;
 }
 
-/** Makes the content of a file durable, if the file exists. */
+/** Fsyncs the content of a file, if the file exists. */
 export function syncFile(file: string): void {
   if (!fs.existsSync(file)) return;
   const descriptor = fs.openSync(file, 'r+');
@@ -72,11 +83,12 @@ export function syncFile(file: string): void {
 }
 
 /**
- * Replaces a file, atomically and durably, without making this thread wait for the disk.
+ * Replaces a file atomically and durably, without blocking this thread on the disk.
  *
- * @param unfinished The name of the new file until it is complete, on the same disk.
- * @param mayContinue Asked of the folder before anything is made in it, and of the new file before it gets the name.
- * @returns the new file; `null` if `mayContinue` has said no
+ * @param unfinished The temporary name of the new file, on the same disk.
+ * @param mayContinue Called with the status of the directory before anything is created in it, and
+ * with that of the new file before the rename.
+ * @returns the status of the new file, or `null` if `mayContinue` returned false
  */
 export async function publishInBackground(
   { name, unfinished }: { readonly name: string; readonly unfinished: string },

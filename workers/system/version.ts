@@ -1,14 +1,14 @@
-/** The version of the package. */
+/** Reads the package's version from its package.json. */
 import { readFileSync } from 'node:fs';
 
 export function readVersion(): string {
-  // package.json is two folders above this source, and three above the built file.
+  // The package.json is two directories above this source file, and three above the built file.
   for (const path of ['../../package.json', '../../../package.json']) {
     try {
       const text = readFileSync(new URL(path, import.meta.url), 'utf8');
       return String((JSON.parse(text) as { version: unknown }).version);
     } catch {
-      // Try the next path.
+      // The package.json is not at this path, so the next one is tried.
     }
   }
   return 'unknown';

@@ -1,20 +1,21 @@
 /**
- * Refuses to run in a bundle, or in a copy of the package that lacks files. Threads and the native module are
- * loaded from files beside this one. This check has to run before they are loaded, because they would fail
- * with errors that do not name the cause.
+ * Detects that Ringlet was bundled, or that its installed package lacks files. Worker threads and
+ * the native module are loaded from files next to this one. The check must run before they load,
+ * because their own errors would not explain the cause.
  */
 import fs from 'node:fs';
 import { codeOf, messageOf, RingletError } from '../../lib/core/errors.ts';
 
 /**
- * The address of this module. A CommonJS bundle cannot tell it; then it is `null`.
+ * Throws unless the entry file of the worker threads is next to this module.
  *
+ * @param moduleUrl The URL of this module, which is `null` in a CommonJS bundle.
  * @throws {RingletError} RINGLET_BUNDLED, RINGLET_FILES_MISSING
  */
 export function assertUnbundled(moduleUrl: string | null = import.meta.url ?? null): void {
   const exists = (name: string) => moduleUrl !== null && fs.existsSync(new URL(name, moduleUrl));
   if (exists('thread-entry.js') || exists('thread-entry.ts')) return;
-  // A module of a bundle may have the address that it had before, but the package is not there then.
+  // A bundled module may keep its original URL, but then the package itself does not exist there.
   const isPackage = PACKAGE_ADDRESS.test(moduleUrl ?? '') && exists('../../../package.json');
   throw isPackage ? filesMissingError() : bundledError();
 }
@@ -29,21 +30,21 @@ function filesMissingError(): RingletError {
   return new RingletError('RINGLET_FILES_MISSING', problem, { advice });
 }
 
-/** The error of a thread that does not find its files. */
+/** Matches the error message of a worker thread that cannot find its entry file. */
 const MISSING_FILE = /(?:Cannot find module|Failed to resolve module specifier) .*thread-entry/s;
 
 const missingCodes = [
   'MODULE_NOT_FOUND',
   'ERR_MODULE_NOT_FOUND',
-  // Webpack makes an address for browsers of the one that the thread has.
+  // This code occurs because webpack turns the thread's file URL into a browser URL.
   'ERR_UNSUPPORTED_RESOLVE_REQUEST',
 ];
 
 /**
- * Explains why a thread did not start. Next.js gives modules of a bundle the addresses that they had
- * before, where {@link assertUnbundled} finds all files, but threads look for them elsewhere.
+ * Explains a thread's failure to start if bundling caused it. Next.js keeps the original URLs of
+ * bundled modules, so {@link assertUnbundled} finds all files, but threads look for them elsewhere.
  *
- * @returns `null` if it has another reason
+ * @returns `null` if the error has another cause
  */
 export function explainMissingFile(error: unknown): RingletError | null {
   const isMissing = missingCodes.includes(codeOf(error) ?? '');

@@ -1,9 +1,4 @@
-/**
- * The reports of a thread about its nodes: their gauges and counters, pages of their stores, and
- * news of the ring.
- *
- * Invariant: the host hears only such news of the ring as the node's store already holds durably.
- */
+/** Collects the statistics and the state of a node, which its thread reports to the host. */
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import type { NodeState, NodeStats } from '../transport/thread-messages.ts';
 import { nodeOf } from './open-node.ts';

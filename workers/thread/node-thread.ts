@@ -1,5 +1,11 @@
 /**
- * A thread that runs nodes. This file runs the turns, and carries out the control calls of the host.
+ * The runtime of one thread that hosts nodes. It starts and stops the nodes, schedules their turns,
+ * and executes the host's control calls. Its mailbox router (`mailbox-router.ts`) delivers the
+ * messages.
+ *
+ * The thread is event-driven. A turn is scheduled when a message arrives, an fsync releases held
+ * messages or a timer is due. Each turn runs the nodes (`lib/core/runtime/turn.ts`), sends their
+ * frames and starts the fsyncs. A backup can suspend all turns briefly to get a consistent cut.
  */
 
 import type { MessagePort } from 'node:worker_threads';
@@ -53,22 +59,25 @@ import { StoreBackups } from './store-backups.ts';
 import { VerdictCollector } from './verdict-collector.ts';
 
 /**
- * The longest time for which a backup can hold the turns. Nodes that are silent for two seconds are
- * taken for dead by the others, and the host may have died meanwhile.
+ * The longest time for which a backup can suspend the turns. The limit is needed because the host
+ * may die, and other nodes consider a node down after two seconds of silence.
  */
 const HOLD_MS_MAX = 500;
 
 /**
- * After a turn with no more messages than this, the next one follows at once if nodes of this thread
- * have sent each other something and clients wait for them. Otherwise it waits for the event loop to
- * read the frames that have arrived, since larger turns cost less for each message.
+ * The maximum number of messages in a light turn. After a light turn, the next one runs immediately
+ * if local nodes have messaged each other and clients are waiting. Otherwise the event loop first
+ * reads the arrived frames, because larger turns cost less per message.
  */
 const LIGHT_TURN_COUNT = 16;
 
-/** The most turns in a row. */
+/** The maximum number of consecutive turns before the thread yields to the event loop. */
 const TURN_COUNT_MAX = 4;
 
-/** The calls of the host: every public method of a thread. They take and return plain data. */
+/**
+ * The control calls that the host can make, which are all public methods of a thread. They take and
+ * return plain data.
+ */
 export type ThreadApi = Omit<NodeThread, never>;
 
 export class NodeThread {
@@ -80,25 +89,31 @@ export class NodeThread {
   private readonly router: MailboxRouter;
   private readonly random: Prng;
   /**
-   * The number that the host gave to the last start of each node. Notices carry it, so that the
-   * host can ignore outdated ones.
+   * The generation number that the host assigned to each node's latest start. Notices include it,
+   * so the host can ignore stale ones.
    */
   private readonly lives = new Map<ActorAddress, number>();
   private readonly verdicts: VerdictCollector;
   private readonly backups = new StoreBackups();
   private readonly fsyncScheduler = new FsyncScheduler();
-  /** Set while a backup holds the turns. It lets them continue if the host does not. */
+  /**
+   * The timer that resumes the turns if the host fails to. It is set while a backup has suspended
+   * them.
+   */
   private hold: HostTimer | null = null;
   private isTurnScheduled = false;
-  /** The last turn had few messages. */
+  /** True if the last turn handled at most {@link LIGHT_TURN_COUNT} messages. */
   private isLight = true;
   private timer: HostTimer | null = null;
   private timerDueMs = Number.POSITIVE_INFINITY;
 
-  /** What nodes in memory keep when they are killed. Those in a worker lose it, as programs expect of them. */
+  /**
+   * The data that in-memory nodes keep when they are killed, if they run on the application's
+   * thread. Nodes on worker threads lose their data, as applications expect.
+   */
   private readonly images = new Map<ActorAddress, MemoryImage>();
 
-  /** @param storeOptionsOf Changes to the options of a node's store, for tests. */
+  /** @param storeOptionsOf Returns overrides for the options of a node's store, for tests. */
   constructor(
     task: ThreadTask,
     storeOptionsOf: (address: ActorAddress) => Partial<NodeStoreOptions> = () => ({}),
@@ -110,8 +125,8 @@ export class NodeThread {
     this.router = new MailboxRouter(task, this.scheduleTurn);
     this.runner = new TurnRunner(config.limits, {
       route: this.router.route,
-      // Frames are sent at the end of a turn, so one is needed even if there is no message to
-      // handle.
+      // Frames are sent at the end of a turn, so released messages need a turn even if no node has
+      // input.
       onReleased: this.scheduleTurn,
       onCellFailed: this.onCellFailed,
     });
@@ -134,7 +149,9 @@ export class NodeThread {
     cell.store.discard();
   }
 
-  /** Opens a node's store and starts the node. If the node is running it is killed first. */
+  /**
+   * Opens a node's store and starts the node. If the node is already running, it is killed first.
+   */
   startNode(start: NodeStart): NodeStartReport {
     const { address } = start.node;
     this.killNode(address);
@@ -156,7 +173,8 @@ export class NodeThread {
     this.lives.set(address, start.life);
     this.ringNotifier.forget(address);
     this.scheduleTurn();
-    // So far the node has only been told who is down, and those may be starting together with it.
+    // The node's down peers are omitted: so far it only has the host's list, and those peers may be
+    // starting too.
     const state = { ...stateOf(this.cell(address), start.life), downPeers: [] };
     return { address, open: store.openReport, state, ring: actor.gossip.record.state };
   }
@@ -167,7 +185,7 @@ export class NodeThread {
     return image;
   }
 
-  /** Removes what a killed node has in memory. */
+  /** Discards the retained data of an in-memory node that was killed. */
   forgetNode(address: ActorAddress): void {
     this.images.delete(address);
   }
@@ -181,15 +199,15 @@ export class NodeThread {
     this.scheduleTurn();
   }
 
-  /** Makes a node's wall clock wrong by this many milliseconds. */
+  /** Skews a node's wall clock by this many milliseconds. */
   skewClock(address: ActorAddress, skewMs: number): void {
     this.cell(address).wallSkewMs = skewMs;
   }
 
   /**
-   * Pauses, resumes or ends a node's transfer of a partition.
+   * Pauses, resumes or aborts a node's transfer of a partition.
    *
-   * @returns `false` if there is none in progress
+   * @returns `false` if no such transfer is in progress
    */
   controlTransfer(address: ActorAddress, partition: PartitionId, action: TransferAction): boolean {
     return nodeOf(this.cell(address)).transfers.control(partition, action);
@@ -204,8 +222,8 @@ export class NodeThread {
   }
 
   private readonly onCellFailed = ({ self }: NodeCell, error: unknown): void => {
-    // The node's last replies must leave before the news: a client that hears first that the node
-    // is down gives up its requests.
+    // The node's last replies must be sent before the failure notice, because a client fails its
+    // requests to a node as soon as it learns that the node is down.
     this.router.flush();
     this.notify({
       type: 'node-failed',
@@ -224,9 +242,9 @@ export class NodeThread {
     });
   }
 
-  // ---------------------------------------------------------------------------------- router
+  // ------------------------------------------------------------- control calls for the router
 
-  /** Tells the thread on which thread a node runs. */
+  /** Records in the mailbox router on which thread a node runs. */
   assignNode(address: ActorAddress, threadIndex: number): void {
     this.router.assignNode(address, threadIndex);
   }
@@ -250,7 +268,7 @@ export class NodeThread {
   // ---------------------------------------------------------------------------------- turns
 
   /**
-   * Runs the next turn after the event loop has read the frames that have arrived. They make up its
+   * Schedules a turn for after the event loop has read the arrived frames, so that they form one
    * batch.
    */
   private readonly scheduleTurn = (): void => {
@@ -275,11 +293,12 @@ export class NodeThread {
       if (this.isLight) this.fsyncScheduler.isBatching = true;
       runner.run(nowMs, hostTime.wallMs);
       router.flush();
-      // A quiet network has no observers.
+      // A quiet network has no observers, so it has no verdicts to send.
       if (!router.network.canBypass) this.verdicts.send(this.notifyVerdicts);
       this.isLight = runner.messageCount - messageCount <= LIGHT_TURN_COUNT;
       if (!this.isLight) break;
-      // Otherwise what the next turn stores is synced with this one's changes.
+      // The fsync is deferred if another turn can follow immediately, so that one fsync covers both
+      // turns.
       if (runner.isAwaitingFsync || router.arrivalMs === null) this.runSyncs();
       if (router.arrivalMs === null || !this.hasRequests) break;
     }
@@ -289,12 +308,15 @@ export class NodeThread {
     else this.setTimer(nowMs);
   };
 
-  /** Syncs what the turn has stored, and sends what has waited for it. */
+  /**
+   * Starts the batched fsyncs. If they complete inline, it sends the messages that were waiting for
+   * them.
+   */
   private runSyncs(): void {
     if (this.fsyncScheduler.run(this.isLight)) this.router.flush();
   }
 
-  /** Clients wait for nodes of this thread. */
+  /** True if a node of this thread is coordinating a client's request. */
   private get hasRequests(): boolean {
     for (const { actor } of this.runner.all()) if (actor.queueDepth > 0) return true;
     return false;
@@ -309,8 +331,9 @@ export class NodeThread {
     }
     if (dueMs === Number.POSITIVE_INFINITY) return;
     this.timerDueMs = dueMs;
-    // Node.js rounds both the present time and the delay down. A timer that fires too early finds
-    // nothing to do, and the thread wakes twice. Its ports keep the thread running.
+    // The delay is rounded up, because Node.js rounds both the current time and the delay down, and
+    // a timer that fires early wakes the thread twice. The ports keep the thread alive, so the
+    // timer need not.
     this.timer = setTimeout(this.onTimer, Math.ceil(dueMs - nowMs) + 1).unref();
   }
 
@@ -355,12 +378,15 @@ export class NodeThread {
     return [...this.runner.all()].map((cell) => nodeOf(cell).ringReport);
   }
 
-  /** While paused, the thread's nodes start nothing that moves records to new owners. */
+  /**
+   * Pauses or resumes rebalancing. While it is paused, the thread's nodes start no transfers to new
+   * replica nodes.
+   */
   pauseTransfers(isPaused: boolean): void {
     for (const cell of this.runner.all()) nodeOf(cell).pauseTransfers(isPaused);
   }
 
-  /** Reads the next few rows of a node's store after the key `after`. */
+  /** Lists the next page of a node's replicas or hints after the key `after`. */
   listRecords(
     address: ActorAddress,
     space: ListedSpace,
@@ -370,11 +396,12 @@ export class NodeThread {
     return this.readStore(address, (store) => listReplicas(store, space, partition, after));
   }
 
-  /** Reads a record of a node's store. */
+  /** Reads one record directly from a node's store. */
   readRecord(address: ActorAddress, partition: PartitionId, key: RecordKey) {
     return this.readStore(address, (store) => {
       const found = store.get(partition, key);
-      // The store's own bytes are part of a large buffer, which would be sent as a whole.
+      // The record is copied because it is a view of a large buffer, which `postMessage` would send
+      // in full.
       const record = found instanceof Uint8Array ? copyBytes(found) : null;
       return { record, isDamaged: found === CORRUPT };
     });
@@ -391,7 +418,7 @@ export class NodeThread {
 
   // ------------------------------------------------------------------------------------------- backup
 
-  /** Begins to copy the stores of these nodes to new files. */
+  /** Starts backing up the stores of these nodes to new files. */
   beginBackup(targets: ReadonlyMap<ActorAddress, StoreFiles>): void {
     const stores = [...targets].map(
       ([address, files]) => [address, this.cell(address).store as NodeStore, files] as const,
@@ -400,30 +427,29 @@ export class NodeThread {
   }
 
   /**
-   * Reports the progress of the copies, at once when they are done, otherwise after a moment.
-   * Throws if one has failed.
+   * Reports the backup's progress as soon as the current phase is done, or otherwise after a short
+   * wait. It rejects if the backup of a store has failed.
    */
   awaitBackup(): Promise<BackupProgress & { isDone: boolean }> {
     return this.backups.wait();
   }
 
-  /** Completes each copy with the commits up to this one. */
+  /** Completes the backup of each store with its commits up to the given number. */
   finishBackup(commitNumbers: ReadonlyMap<ActorAddress, number>): void {
     this.backups.finish(commitNumbers);
   }
 
   /**
-   * Ends the backup, whether it is complete or not.
+   * Ends the backup, whether or not it is complete.
    *
-   * @returns `false` if a file is still being written to: call again
+   * @returns `false` if a file is still being written, in which case the caller must call again
    */
   endBackup(): Promise<boolean> {
     return this.backups.end();
   }
 
   /**
-   * Starts no turn until {@link releaseTurns} is called, or until the host has been silent for too
-   * long.
+   * Suspends all turns until {@link releaseTurns} is called, or for at most {@link HOLD_MS_MAX}.
    */
   holdTurns(): void {
     this.hold ??= setTimeout(() => this.resumeTurns(), HOLD_MS_MAX);
@@ -448,8 +474,8 @@ export class NodeThread {
     this.notify({ type: 'verdicts', id, events });
 
   /**
-   * Call this during long synchronous work. A posted message leaves even while the thread is
-   * busy, and keeps the host from taking the thread for dead.
+   * Sends a heartbeat during long synchronous work, so that the host does not consider the thread
+   * hung. A posted message is delivered even while the thread is busy.
    */
   private readonly reportProgress = (): void => this.task.noticePort.postMessage(PROGRESS);
 
@@ -457,17 +483,18 @@ export class NodeThread {
     this.task.noticePort.postMessage(notice);
   }
 
-  // ---------------------------------------------------------------------------------- the end
+  // ---------------------------------------------------------------------------------- shutdown
 
   /**
-   * Closes all stores and the ports of the thread, which ends then. If some stores cannot be closed, the others are
-   * closed all the same, and the first error is thrown.
+   * Shuts the thread down by closing all stores and ports. If a store fails to close, the others
+   * are still closed, and the first error is thrown.
    */
   stop(): void {
     this.backups.stop();
     if (this.hold !== null) clearTimeout(this.hold);
     if (this.timer !== null) clearTimeout(this.timer);
-    // The answer to this call must leave before its port is closed, and a host in this thread must have read it.
+    // The ports close later, because the response to this call must first be sent, and read by a
+    // host on the same thread.
     const closePorts = () => {
       this.router.close();
       this.task.controlPort.close();
@@ -477,7 +504,7 @@ export class NodeThread {
     this.closeStores();
   }
 
-  /** Closes all stores, even if some of them fail. @throws {RingletError} the first error */
+  /** Closes all stores, even if some of them fail, and then throws the first error. */
   private closeStores(): void {
     const errors: unknown[] = [];
     for (const cell of [...this.runner.all()]) {

@@ -1,4 +1,4 @@
-/** Opens the store of a node and creates the node on it. */
+/** Opens a node's store and creates the node actor on top of it. */
 import { Node } from '../../actors/node.ts';
 import { memoryOf } from '../../lib/api/client/host-read-caches.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
@@ -14,29 +14,29 @@ import type { NodeStart, ThreadTask } from '../transport/thread-messages.ts';
 import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 
 /**
- * A node reads all that it has stored soon after its start, and the first requests would wait for that: after a kill, with
- * 100,000 items, the first answer took twice as long.
+ * The delay before a node's startup scrub, which reads all stored data and would slow the first
+ * requests. After a crash with 100,000 items, the first response took twice as long without the
+ * delay.
  */
 const SCRUB_DELAY_MS = 1000;
 
-/** The parts that a node gets from its thread. */
+/** The dependencies that a node gets from its thread. */
 interface NodeEnvironment {
   readonly task: ThreadTask;
   readonly rings: RingCache;
-  /** True for a node on another thread. */
+  /** Returns true if the given node runs on another thread. */
   readonly needsOtherThread: (other: ActorAddress) => boolean;
-  /** Syncs the logs of all the thread's stores. */
+  /** The scheduler that fsyncs the WALs of all stores on the thread. */
   readonly fsyncScheduler: FsyncScheduler;
-  /** Called again and again while the store is opened or closed. */
+  /** Called periodically while the store is being opened or closed. */
   readonly onProgress: () => void;
-  /** Changes to the options of the store, for tests. */
+  /** Overrides for the store's options, for tests. */
   readonly storeOptions: Partial<NodeStoreOptions>;
 }
 
 /**
- * Opens a store, and creates its node, which reads its notes and hints from it. If the node meets
- * damage there, the store is opened a second time as suspect: it is then checked, and set aside or
- * refused.
+ * Opens a store and creates its node, which loads its metadata and hints. If that read fails, the
+ * store is reopened once as suspect, so that it is checked and then quarantined or rejected.
  */
 export function openNode(
   start: NodeStart,
@@ -91,7 +91,7 @@ function openStore(
   });
 }
 
-/** The node in a cell. */
+/** Returns the node actor that a cell runs. */
 export function nodeOf({ actor }: NodeCell): Node {
   assert(actor instanceof Node, 'threads run nodes');
   return actor;

@@ -1,4 +1,6 @@
-/** Lists the replicas in a store. */
+/**
+ * Lists the replicas in a node's store as digests, so that the host can compare them across nodes.
+ */
 import { decodeHint } from '../../actors/replica/hint-table.ts';
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
@@ -10,12 +12,10 @@ import {
   type StoreEntry,
 } from '../../lib/core/store/partition-store.ts';
 
-/** Rows of a page. The thread does nothing else while it reads them. */
+/** The maximum number of rows in a page of a listing. Reading a page blocks the thread. */
 const PAGE_COUNT_MAX = 64;
 
-/**
- * Reads a page of a store's records or hints, so that the copies of several nodes can be compared.
- */
+/** Reads one page of a store's records or hints, and returns the key and digest of each. */
 export function listReplicas(
   store: PartitionStore,
   space: ListedSpace,

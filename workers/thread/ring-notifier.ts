@@ -1,22 +1,26 @@
-/** Notifies the host of ring changes. */
+/**
+ * Notifies the host when a node of this thread has a new view of the ring, or has completed a ring
+ * change. The host needs this to save the membership and to retire nodes that have left.
+ *
+ * Invariant: the host is notified only of ring state that is already durable in the node's store.
+ */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { MembershipState, MembershipView } from '../../lib/core/ring/membership.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import { nodeOf } from './open-node.ts';
 
-/** Nodes are checked at most this often, because checking whether one is at rest takes time. */
+/**
+ * The minimum interval between checks of the nodes, because checking whether a ring change is
+ * complete is expensive.
+ */
 const CHECK_INTERVAL_MS = 50;
 
-/** The last news of a node that the host was told. */
+/** The ring state of a node that was last reported to the host. */
 interface RingNotice {
   readonly view: MembershipView;
   readonly isAtRest: boolean;
 }
 
-/**
- * Tells the host when a node of this thread has learned something about the ring, or has completed
- * a ring change. The host needs this to save the membership and to retire nodes that have left.
- */
 export class RingNotifier {
   private readonly notify: (
     address: ActorAddress,
@@ -24,14 +28,17 @@ export class RingNotifier {
     isAtRest: boolean,
   ) => void;
   private readonly notified = new Map<ActorAddress, RingNotice>();
-  /** When {@link send} is to be called next. */
+  /** The time at which {@link send} should be called next. */
   dueMs = 0;
 
   constructor(notify: RingNotifier['notify']) {
     this.notify = notify;
   }
 
-  /** Call this before a turn. Nodes with a commit that is not synced yet are left for the next time. */
+  /**
+   * Reports each node whose ring state has changed. Call this before a turn. Nodes with a commit
+   * that is not durable yet wait for a later call.
+   */
   send(nowMs: number, cells: Iterable<NodeCell>): void {
     this.dueMs = nowMs + CHECK_INTERVAL_MS;
     for (const cell of cells) {
@@ -40,7 +47,8 @@ export class RingNotifier {
       const actor = nodeOf(cell);
       const view = actor.ring.current;
       const notified = this.notified.get(address);
-      // A node at rest stays so until its view changes, so the slow check below is not needed.
+      // A node that has completed its ring change stays in that state until its view changes, so
+      // the slow check below is skipped.
       if (notified?.view === view && notified.isAtRest) continue;
       const isAtRest = actor.isRingAtRest;
       if (notified?.view === view && !isAtRest) continue;
@@ -49,7 +57,10 @@ export class RingNotifier {
     }
   }
 
-  /** Call this when a node starts: the host then knows nothing of its new life. */
+  /**
+   * Forgets what was reported for a node, so that its state is reported again. Call this when the
+   * node starts.
+   */
   forget(address: ActorAddress): void {
     this.notified.delete(address);
   }

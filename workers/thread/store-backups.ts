@@ -1,5 +1,6 @@
 /**
- * This thread's part of a backup: one copy of a store for each of its nodes, made between turns.
+ * One thread's part of a cluster backup. It copies the store of each of the thread's nodes between
+ * turns.
  */
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
@@ -8,12 +9,12 @@ import { hostTime } from '../system/host-time.ts';
 import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts';
 
 /**
- * Pages of all stores together that are copied between two turns: half a mebibyte. More would delay
+ * The number of pages (512 KiB) that all stores together copy between two turns. More would delay
  * requests.
  */
 const SLICE_PAGES = 64;
 
-/** How long a call waits for the copies before it reports their progress. */
+/** How long a call waits for the store backups before it reports their progress. */
 const REPORT_INTERVAL_MS = 100;
 
 export class StoreBackups {
@@ -29,9 +30,10 @@ export class StoreBackups {
   }
 
   /**
-   * Waits until all copies are done with what was asked for, or for a moment.
+   * Waits until all store backups have finished their current phase, or for
+   * {@link REPORT_INTERVAL_MS}.
    *
-   * @throws why a copy has failed
+   * @throws the error of a backup that has failed
    */
   async wait(): Promise<BackupProgress & { readonly isDone: boolean }> {
     const isDone = await this.areIdle();
@@ -44,8 +46,7 @@ export class StoreBackups {
   }
 
   /**
-   * Resolves with `true` when no copy is being written to, with `false` after
-   * {@link REPORT_INTERVAL_MS}.
+   * Resolves to `true` once no backup is writing, or to `false` after {@link REPORT_INTERVAL_MS}.
    */
   private areIdle(): Promise<boolean> {
     const work = [...this.backups.values()].map((backup) => backup.work);
@@ -53,15 +54,15 @@ export class StoreBackups {
     return Promise.race([Promise.all(work).then(() => true), soon]);
   }
 
-  /** Has each copy end with the given commit of its store. */
+  /** Completes each store's backup with its commits up to the given number. */
   finish(commitNumbers: ReadonlyMap<ActorAddress, number>): void {
     for (const [address, backup] of this.backups) backup.finish(commitNumbers.get(address)!);
   }
 
   /**
-   * Stops all copies and forgets them.
+   * Stops and discards all store backups.
    *
-   * @returns `false` if a file is still being written to: call again
+   * @returns `false` if a file is still being written, in which case the caller must call again
    */
   async end(): Promise<boolean> {
     this.stop();

@@ -1,5 +1,5 @@
 /**
- * The file with which each thread begins. The thread ends when the host has told it to stop. The Node.js
+ * The entry point of each worker thread, which runs until the host tells it to stop. The Node.js
  * version is checked before the native module is loaded.
  */
 import { assertNodeVersion } from '../system/assert-node-version.ts';
@@ -9,5 +9,6 @@ assertNodeVersion();
 const { NodeThread } = await import('./node-thread.ts');
 const task = await firstTask;
 new NodeThread(task);
-// A module that the program preloads may have a timer or a port open, which would keep the thread running.
+// The thread exits explicitly, because a module that the application preloads may keep a timer or
+// port open.
 task.controlPort.once('close', () => process.exit());

@@ -1,14 +1,14 @@
 /**
- * Collects the verdicts that observers of the network asked for, and hands them out after each
- * turn.
+ * Buffers the verdicts of the simulated network (deliver, delay, drop and so on) for its observers,
+ * and passes them on after each turn.
  */
 
 import type { Network } from '../../lib/core/network/network.ts';
 import type { VerdictEvent, VerdictFilter } from '../../lib/core/network/observers.ts';
 
 /**
- * Verdicts of one turn for one observer. More are dropped, so that observing cannot exhaust the
- * memory.
+ * The maximum number of verdicts per turn and observer. Further ones are dropped, so that observing
+ * cannot exhaust memory.
  */
 const VERDICT_COUNT_MAX = 10_000;
 
@@ -38,7 +38,7 @@ export class VerdictCollector {
     this.observers.delete(id);
   }
 
-  /** Hands out what was collected since the last call. */
+  /** Passes each observer's verdicts since the last call to `notify`. */
   send(notify: (id: number, events: readonly VerdictEvent[]) => void): void {
     for (const [id, { events }] of this.observers) {
       if (events.length > 0) notify(id, events.splice(0));

@@ -1,21 +1,20 @@
 /**
- * Calls over a link. Each end may offer methods and call those of the other, also while it carries
- * out a call itself: the cluster's thread asks a client what becomes of an item that the client is
- * changing. Calls of the host to its own threads go through comlink, see `control.ts`; it would
- * open a channel for each function that is called back.
+ * Bidirectional remote procedure calls (RPC) over a message link. Each side can offer methods and
+ * call those of the other, even while it is serving a call. For example, the cluster's thread calls
+ * back a client to compute the new value of an item that the client is updating. The host's calls
+ * to its worker threads use comlink instead (`control.ts`), which would open a channel for each
+ * callback here.
  *
  * Invariants:
- * 1. Every call ends once: with its answer, at its deadline, when its signal is aborted, or when
- *    the link closes.
- * 2. A deadline counts from the call, or from the last sign that the other end is working: see
- *    {@link PendingCalls.recordProgress}.
- * 3. A method learns by its signal that nobody waits for it any more.
+ * 1. Every call settles exactly once: with its response, at its deadline, when its signal is
+ *    aborted, or when the link closes (`pending-calls.ts`).
+ * 2. A method's signal is aborted when its caller has stopped waiting.
  */
 import { decodeError, type ErrorData, encodeError } from '../../lib/core/error-serialization.ts';
 import type { MessageLink } from './message-link.ts';
 import { type CallWait, PendingCalls } from './pending-calls.ts';
 
-/** The messages of both ends. */
+/** The messages that the two sides of a call port exchange. */
 export type CallMessage =
   | {
       readonly type: 'call';
@@ -23,16 +22,19 @@ export type CallMessage =
       readonly method: string;
       readonly request: unknown;
     }
-  /** The caller no longer waits. */
+  /** Cancels a call whose caller has stopped waiting. */
   | { readonly type: 'abandon'; readonly id: number }
   | { readonly type: 'answer'; readonly id: number; readonly value: unknown }
   | { readonly type: 'failure'; readonly id: number; readonly error: ErrorData };
 
-/** Methods take plain data, and promise plain data. */
+/** A set of remote methods, each of which takes plain data and resolves to plain data. */
 // biome-ignore lint/suspicious/noExplicitAny: the request of an arbitrary method; callers see the exact types.
 type Methods<Names> = { [Name in keyof Names]: (request: any) => Promise<unknown> };
 
-/** Methods as an end carries them out. @param signal Is aborted when nobody waits any more. */
+/**
+ * The implementations of remote methods. Each also gets a signal that is aborted when the caller
+ * stops waiting.
+ */
 type Served<Offered extends Methods<Offered>> = {
   [Name in keyof Offered]: (
     request: Parameters<Offered[Name]>[0],
@@ -43,12 +45,15 @@ type Served<Offered extends Methods<Offered>> = {
 export class CallPort<Offered extends Methods<Offered>, Called extends Methods<Called>> {
   private readonly port: Pick<MessageLink, 'postMessage'>;
   private readonly methods: Served<Offered>;
-  /** Calls of this end that have no answer yet. */
+  /** The outgoing calls that are waiting for a response. */
   private readonly pending: PendingCalls;
-  /** Calls of the other end that are being carried out. */
+  /** The abort controllers of the incoming calls that are being served, by call ID. */
   private readonly served = new Map<number, AbortController>();
 
-  /** The owner of the port hands its messages to {@link receive}, and calls {@link close} at its end. */
+  /**
+   * The port's owner must pass incoming messages to {@link receive}, and call {@link close} when
+   * the port closes.
+   */
   constructor(port: Pick<MessageLink, 'postMessage'>, methods: Served<Offered>) {
     this.port = port;
     this.methods = methods;
@@ -59,7 +64,10 @@ export class CallPort<Offered extends Methods<Offered>, Called extends Methods<C
     return this.pending.count;
   }
 
-  /** Calls a method of the other end. @throws what the method throws, or what `errorOf` makes */
+  /**
+   * Calls a method on the other side. It rejects with the method's error, or with the error from
+   * `wait.errorOf`.
+   */
   call<Method extends keyof Called & string>(
     method: Method,
     request: Parameters<Called[Method]>[0],
@@ -68,10 +76,10 @@ export class CallPort<Offered extends Methods<Offered>, Called extends Methods<C
     return this.pending.make(wait, (id) => this.post({ type: 'call', id, method, request }));
   }
 
-  /** Handles what the other end has sent. */
+  /** Handles a message from the other side. */
   receive(message: CallMessage): void {
     const { id } = message;
-    // Calls that were given up may still be answered, and answered ones given up.
+    // Unknown IDs are ignored, because a response and a cancellation can cross in transit.
     if (message.type === 'answer') this.pending.resolve(id, message.value);
     else if (message.type === 'failure') this.pending.reject(id, decodeError(message.error));
     else if (message.type === 'abandon') this.served.get(id)?.abort();
@@ -83,7 +91,8 @@ export class CallPort<Offered extends Methods<Offered>, Called extends Methods<C
     this.served.set(id, aborter);
     let response: CallMessage;
     try {
-      // Messages are also read in the middle of other work, where no code of an application may run.
+      // The method is deferred, because messages are also read in the middle of other work, where
+      // application code must not run.
       await null;
       if (!Object.hasOwn(this.methods, method))
         throw new Error(`Unknown remote method ${String(method)}`);
@@ -99,7 +108,7 @@ export class CallPort<Offered extends Methods<Offered>, Called extends Methods<C
     this.port.postMessage(message);
   }
 
-  /** Ends all calls of both ends. */
+  /** Rejects all outgoing calls and aborts all incoming ones. */
   close(): void {
     this.pending.close();
     for (const aborter of this.served.values()) aborter.abort();

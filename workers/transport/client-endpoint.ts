@@ -1,8 +1,8 @@
 /**
- * A client's end of the data path, in the application's own thread. It has a port to each thread
- * with nodes, and a timer that ends requests whose deadline has passed.
+ * The client side of the data path, which runs on the application's thread. It has a frame port to
+ * each thread that hosts nodes, and a timer that expires requests at their deadlines.
  *
- * Requests that are made in one round of the event loop leave in one frame per thread.
+ * Requests that are made in one iteration of the event loop are batched into one frame per thread.
  */
 
 import { Client, type ClientLink } from '../../lib/api/client/client.ts';
@@ -23,7 +23,7 @@ import type { MessageLink } from './message-link.ts';
 import { RequestLatencies } from './request-latencies.ts';
 import type { ClientNotice, ClientStart } from './thread-messages.ts';
 
-/** How often deadlines are checked while there are requests. */
+/** The interval at which deadlines are checked while requests are in flight. */
 const SWEEP_MS = 20;
 
 export class ClientEndpoint implements ClientLink {
@@ -33,24 +33,31 @@ export class ClientEndpoint implements ClientLink {
   private direct: DirectReads | null;
   private threads: number[];
   private readonly ports = new Map<number, FramePort>();
-  /** Members whose status the present host has sent. {@link arrive} has an older one, and leaves them alone. */
+  /**
+   * The members whose status the current host has sent. {@link arrive} skips them, because its own
+   * status is older.
+   */
   private readonly noticed = new Set<ActorAddress>();
   private isFlushScheduled = false;
-  /** Callbacks for the next round of the event loop. */
+  /** The callbacks to run in the next iteration of the event loop. */
   private delayed: (() => void)[] = [];
   private sweepTimer: HostTimer | null = null;
-  /** Its requests are made for others, and do not show that this process has something to do. */
+  /**
+   * True if the client makes its requests on behalf of others, so they must not keep this process
+   * alive.
+   */
   isInBackground = false;
   /**
-   * Called when a message is for a node whose thread is not known. The notice about that node may
-   * not have been read yet.
+   * Called before sending to a node whose thread is unknown, so that unread notices from the host
+   * can be processed first.
    */
   onUnknownNode = () => {};
 
   /**
-   * Links a client with the threads of a host.
+   * Connects a client to the threads of a host.
    *
-   * @param former A client that had another host until now. Its requests wait for {@link arrive}.
+   * @param former The endpoint to reuse after a failover. Its requests stay queued until
+   * {@link arrive} is called.
    */
   static attach(start: ClientStart, former: ClientEndpoint | null = null): ClientEndpoint {
     const endpoint = former ?? new ClientEndpoint(start);
@@ -76,8 +83,8 @@ export class ClientEndpoint implements ClientLink {
   }
 
   /**
-   * The host has gone, and another one will run the nodes. Requests wait for it, or for their deadlines; writes
-   * under way end as if their nodes had stopped.
+   * Disconnects from a host that is gone, for a failover. Requests wait for the next host or their
+   * deadlines. Writes in flight fail as if their nodes had stopped.
    */
   leave(): void {
     for (const threadIndex of [...this.ports.keys()]) this.detachThread(threadIndex);
@@ -92,7 +99,10 @@ export class ClientEndpoint implements ClientLink {
     this.client.updateRing(ring);
   }
 
-  /** Sends what has waited. */
+  /**
+   * Completes a failover by applying the new host's member statuses, which releases the queued
+   * requests.
+   */
   arrive({ ring, down }: ClientStart): void {
     for (const { address } of ring.members) {
       if (this.noticed.has(address)) continue;
@@ -103,8 +113,7 @@ export class ClientEndpoint implements ClientLink {
   private attachThread(threadIndex: number, port: MessageLink): void {
     const framePort = new FramePort(port, this.config.limits, {
       deliver: (source, _target, message) => this.client.receive(source, message),
-      // An unreadable frame counts as lost, as in a network. The requests in it end at their
-      // deadlines.
+      // A malformed frame counts as lost, as on a network, so the affected requests time out.
       malformed: () => {},
     });
     this.ports.set(threadIndex, framePort);
@@ -115,7 +124,7 @@ export class ClientEndpoint implements ClientLink {
     this.ports.delete(threadIndex);
   }
 
-  /** Follows what the host tells of its threads and nodes. */
+  /** Applies a notice from the host about its threads, nodes or ring. */
   onNotice(notice: ClientNotice): void {
     switch (notice.type) {
       case 'attach':

@@ -1,13 +1,13 @@
 /**
- * Control calls from the host to its threads, made with comlink over a message port. They are too
- * slow for the data path, because each call costs proxies and structured clones.
+ * Control calls from the host to its worker threads, made with comlink over a message port. They
+ * are too slow for the data path, because each call costs proxies and structured clones.
  *
  * Invariants:
  * 1. Errors that the thread throws keep their codes.
- * 2. Calls are carried out in the order in which they were made. So an answer gives all later calls
- *    their whole time anew.
- * 3. A thread gives no sign while it loads. On a very busy machine that takes long, although nothing
- *    is wrong. So until its first sign the processor's time counts: see {@link LOADING_FACTOR}.
+ * 2. Calls are executed in the order in which they were made, so each response restarts the
+ *    timeouts of all later calls.
+ * 3. A thread sends no heartbeat while it loads, which can take long on a busy machine. Until its
+ *    first sign of progress, timeouts are therefore measured in CPU time ({@link LOADING_FACTOR}).
  */
 import type { MessagePort } from 'node:worker_threads';
 import { type Endpoint, expose, type Remote, releaseProxy, transfer, wrap } from 'comlink';
@@ -19,7 +19,10 @@ import { type AbandonReason, PendingCalls } from './pending-calls.ts';
 // biome-ignore lint/suspicious/noExplicitAny: the parameters of an arbitrary method; callers see the exact types.
 type ControlMethods<Api> = { [Name in keyof Api]: (...parameters: any[]) => unknown };
 
-/** Errors travel as data, because comlink loses their code and cause. */
+/**
+ * The result of a control call. Errors are sent as plain data, because comlink would lose their
+ * code and cause.
+ */
 type CallOutcome = { readonly value: unknown } | { readonly error: ErrorData };
 
 interface Dispatcher {
@@ -41,9 +44,9 @@ export function exposeControl<Api extends ControlMethods<Api>>(api: Api, port: M
 }
 
 /**
- * Adapts a port for comlink. Ports have an `addEventListener` of their own, but with it Node.js
- * makes an event of each message, and loads its whole HTTP client to get the class for that. This
- * took a third of the time in which a thread starts.
+ * Adapts a port for comlink. With the port's own `addEventListener`, Node.js wraps each message in
+ * an event, and loads its whole HTTP client to get the class for that. This took a third of a
+ * thread's startup time.
  */
 function endpointOf(port: MessagePort): Endpoint {
   const listeners = new Map<unknown, (data: unknown) => void>();
@@ -61,11 +64,11 @@ function endpointOf(port: MessagePort): Endpoint {
 }
 
 /**
- * A thread that loads has as much processor time as it has time otherwise, and so many times that
- * before it is ended in any case: it may wait for something that never comes.
+ * While a thread loads, its timeout counts CPU time. It still times out after this multiple of the
+ * timeout in elapsed time, because it may be waiting for something that never happens.
  */
 const LOADING_FACTOR = 10;
-/** The pause until a thread that loads is looked at again. */
+/** The minimum interval between timeout checks for a thread that is still loading. */
 const POLL_MS_MIN = 50;
 
 /** Calls the methods that a thread offers with {@link exposeControl}. */
@@ -76,12 +79,12 @@ export class Control<Api extends ControlMethods<Api>> {
   private readonly remote: Remote<Dispatcher>;
   private readonly pending: PendingCalls;
   private isClosed = false;
-  /** The processor time that the process has used, while the thread loads; then `null`. */
+  /** Returns the CPU time of the process. It is `null` once the thread has loaded. */
   private cpuTimeMs: (() => number) | null;
 
   /**
-   * @param onTimeout Called when a call has reached its deadline.
-   * @param cpuTimeMs The processor time that the process has used, if the thread is still to load.
+   * @param onTimeout Called when a call has timed out.
+   * @param cpuTimeMs Returns the CPU time of the process. Pass it if the thread has not loaded yet.
    */
   constructor(
     port: MessagePort,
@@ -100,10 +103,9 @@ export class Control<Api extends ControlMethods<Api>> {
   }
 
   /**
-   * Calls a method.
+   * Calls a method of the thread.
    *
-   * @throws {RingletError} RINGLET_NODE_STOPPED if the thread ended, RINGLET_TIMEOUT at the
-   * deadline
+   * @throws {RingletError} RINGLET_NODE_STOPPED if the thread has exited, or RINGLET_TIMEOUT
    */
   call<Name extends keyof Api & string>(
     name: Name,
@@ -112,7 +114,7 @@ export class Control<Api extends ControlMethods<Api>> {
     return this.transferCall(name, [], ...parameters);
   }
 
-  /** As {@link call}, and transfers ports that occur in the parameters. */
+  /** Works like {@link call}, and also transfers the given ports, which occur in the parameters. */
   transferCall<Name extends keyof Api & string>(
     name: Name,
     ports: readonly MessagePort[],
@@ -154,7 +156,11 @@ export class Control<Api extends ControlMethods<Api>> {
     else this.pending.resolve(id, outcome.value);
   }
 
-  /** @param usedMs The processor time that the process had used when the call was made. */
+  /**
+   * Returns the time that remains before a call times out.
+   *
+   * @param usedMs The CPU time of the process when the call was made.
+   */
   private leftMs(waitedMs: number, usedMs: number): number {
     const { timeoutMs, cpuTimeMs } = this;
     const isPatient = cpuTimeMs !== null && waitedMs < LOADING_FACTOR * timeoutMs;
@@ -163,7 +169,9 @@ export class Control<Api extends ControlMethods<Api>> {
     return leftMs <= 0 ? leftMs : Math.max(POLL_MS_MIN, leftMs);
   }
 
-  /** See {@link PendingCalls.recordProgress}. */
+  /**
+   * Restarts the timeouts of the calls in flight, because the thread has loaded and shown progress.
+   */
   recordProgress(completedId?: number): void {
     this.cpuTimeMs = null;
     this.pending.recordProgress(completedId);
@@ -172,7 +180,8 @@ export class Control<Api extends ControlMethods<Api>> {
   close(): void {
     if (this.isClosed) return;
     this.isClosed = true;
-    // Comlink would keep a call without an answer, and whatever its caller has.
+    // The proxy is released, because comlink would otherwise retain each unanswered call and
+    // whatever its caller references.
     this.remote[releaseProxy]();
     this.port.close();
     this.pending.close();

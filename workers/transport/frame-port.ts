@@ -1,13 +1,15 @@
 /**
- * Frames over a message port: one for each peer and turn, and credits, because Node.js
- * itself has no back-pressure between threads. Shared memory would be faster only if the receiver slept in
- * `Atomics.wait`, which a thread with files, timers and ports cannot.
+ * Batches messages into frames over a message link, with credit-based flow control. Each turn sends
+ * at most one frame to each peer. Credits provide the backpressure that Node.js lacks between
+ * threads. Shared memory would be faster only if the receiver slept in `Atomics.wait`, which a
+ * thread with files, timers and ports cannot do.
  *
  * Invariants:
- * 1. A frame leaves only while less than `linkCreditBytes` are in flight: sent and not yet acknowledged by the peer.
- * 2. No more than about `linkBacklogBytes` wait here; what exceeds them is refused, never queued. Of answers to reads
- *    that much is left that they are asked for again.
- * 3. A peer that receives acknowledges before its sender runs out of credit, so nobody waits for ever.
+ * 1. A frame is sent only while fewer than `linkCreditBytes` are in flight, meaning sent but not
+ *    yet acknowledged.
+ * 2. At most about `linkBacklogBytes` are queued here, and further messages are rejected. Read
+ *    responses are instead stripped of their records, so that the reader retries.
+ * 3. The receiver acknowledges before the sender runs out of credit, so there is no deadlock.
  */
 import { MessagePort } from 'node:worker_threads';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
@@ -28,15 +30,20 @@ export interface FramePortLimits {
   readonly linkBacklogBytes: number;
 }
 
-/** A peer that has received this share of the credit gives it back at once. */
+/**
+ * A receiver acknowledges immediately once it has received this fraction of the sender's credit.
+ */
 const ACKNOWLEDGE_FRACTION = 0.25;
 
-/** Messages that may wait leave with the next that may not, or after this time: each frame wakes its receiver. */
+/**
+ * The longest time for which deferrable messages wait to share a frame with an urgent one. Batching
+ * matters because each frame wakes its receiver.
+ */
 const WAIT_MS_MAX = 4;
 
 /**
- * Frames up to this size go to another thread as strings, longer ones as transferred buffers. A buffer is
- * allocated outside the heap, which costs more than copying a short string twice.
+ * Frames up to this size go to another thread as strings, and larger ones as transferred buffers. A
+ * buffer is allocated outside the heap, which costs more than copying a short string twice.
  */
 const TEXT_BYTES_MAX = 4096;
 
@@ -45,21 +52,27 @@ export class FramePort {
   private readonly limits: FramePortLimits;
   private readonly sink: FrameSink;
   private readonly builder = new FrameBuilder();
-  /** Bytes that may still leave. The last frame may go beyond them. */
+  /** The remaining send credit in bytes. The last frame may overdraw it. */
   private creditBytes: number;
-  /** Bytes of frames that have arrived and were not acknowledged yet. */
+  /** The number of received bytes that have not been acknowledged yet. */
   private unackedBytes = 0;
-  /** This many bytes are acknowledged even if there is nothing else to send. */
+  /**
+   * The number of unacknowledged bytes that triggers an acknowledgment even if there is nothing
+   * else to send.
+   */
   private readonly unackedBytesMax: number;
-  /** When the oldest message of the next frame was added. */
+  /** The time at which the first message was added to the pending frame. */
   private firstMs = 0;
-  /** All messages of the next frame may wait for others. */
+  /** True if all messages in the pending frame can be deferred. */
   private isWaiting = true;
-  /** The least difference between the clocks of both ends that a frame has shown. They have different origins. */
+  /**
+   * The smallest difference seen between a frame's timestamp and its arrival. It estimates the
+   * offset between the two clocks, which have different origins.
+   */
   private clockOffsetMs = Number.POSITIVE_INFINITY;
   /**
-   * How long the frame that is being read was on its way, or waited to leave, beyond the fastest one.
-   * Receivers count it as time in the mailbox, so that late requests are refused.
+   * How much longer the current incoming frame was queued and in transit than the fastest frame.
+   * Receivers count this as time in the mailbox, so that late requests are rejected.
    */
   delayMs = 0;
 
@@ -72,10 +85,14 @@ export class FramePort {
     port.on('message', this.receive);
   }
 
-  /** Adds a message to the next frame. @returns `false` if too much waits already: the message was not taken. */
+  /**
+   * Adds a message to the pending frame. Returns `false` if the backlog is full and the message was
+   * dropped.
+   */
   send(source: ActorAddress, target: ActorAddress, message: Message): boolean {
     const { builder } = this;
-    // An empty frame takes a message of any size: one larger than the limit must still get through.
+    // An empty frame accepts a message of any size, because one that exceeds the limit must still
+    // get through.
     if (builder.count === 0) this.firstMs = performance.now();
     const isFull = builder.count > 0 && builder.size >= this.limits.linkBacklogBytes;
     const taken = isFull ? withoutRecords(message) : message;
@@ -85,13 +102,19 @@ export class FramePort {
     return true;
   }
 
-  /** When {@link flush} has to be called although nothing else was added; Infinity: never. */
+  /**
+   * The time at which {@link flush} must be called to send the deferred messages, or Infinity if
+   * there is no need.
+   */
   get dueMs(): number {
     const isDue = this.isWaiting && this.builder.count > 0 && this.creditBytes > 0;
     return isDue ? this.firstMs + WAIT_MS_MAX : Number.POSITIVE_INFINITY;
   }
 
-  /** Sends what was added and may not wait, if there is credit. The rest leaves when the peer acknowledges. */
+  /**
+   * Sends the pending frame if there is credit and the frame cannot be deferred. Without credit,
+   * the frame is sent when the peer acknowledges.
+   */
   flush(): void {
     const { builder } = this;
     if (builder.count > 0 && this.creditBytes > 0) {
@@ -99,12 +122,12 @@ export class FramePort {
       this.isWaiting = true;
       this.creditBytes -= this.post(builder, this.firstMs);
     } else if (this.unackedBytes >= this.unackedBytesMax) {
-      // It needs no credit: else two peers without any would wait for each other.
+      // A pure acknowledgment needs no credit. Otherwise two peers without credit would deadlock.
       this.post(new FrameBuilder(0), 0);
     }
   }
 
-  /** @returns the size of the frame */
+  /** Posts a frame together with the pending acknowledgment, and returns its size. */
   private post(builder: FrameBuilder, firstMs: number): number {
     const { port, unackedBytes } = this;
     const { size } = builder;
@@ -122,7 +145,7 @@ export class FramePort {
     const frame = new FrameReader(bytesOfFrame(sent));
     const hadCredit = this.creditBytes > 0;
     this.creditBytes += frame.acknowledgedBytes;
-    // Frames of nothing but an acknowledgement are not acknowledged, or they would never end.
+    // Pure acknowledgments are not acknowledged themselves, or the exchange would never end.
     if (frame.count > 0) {
       this.unackedBytes += sent.length;
       const differenceMs = performance.now() - frame.firstMs;
@@ -130,9 +153,10 @@ export class FramePort {
       this.delayMs = differenceMs - this.clockOffsetMs;
       frame.deliver(this.sink);
     }
-    // Late messages that have waited for credit leave now: no timer was set for them.
+    // Deferred messages that were waiting for credit are sent now, because no timer was set for
+    // them.
     if (!hadCredit) this.isWaiting = false;
-    // Otherwise the next frame of this end brings the acknowledgement.
+    // In all other cases, the next outgoing frame carries the acknowledgment.
     if (!hadCredit || this.unackedBytes >= this.unackedBytesMax) this.flush();
   };
 

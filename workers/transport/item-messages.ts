@@ -1,6 +1,7 @@
 /**
- * The messages between a client in another thread and the cluster's thread about items of maps: see
- * `remote-items.ts` and `item-server.ts`.
+ * The RPC messages for map items between a remote client (`remote-items.ts`) and the cluster's
+ * thread (`item-server.ts`). They also travel between processes, so their field and method names
+ * must not change.
  */
 
 import type { IndexAccess } from '../../lib/api/map/index/index-access.ts';
@@ -16,17 +17,23 @@ import type { Replication } from '../../lib/core/config/replication.ts';
 import type { ErrorData } from '../../lib/core/error-serialization.ts';
 
 export interface ItemRequest {
-  /** Names the request in errors. */
+  /** The name of the map operation, for error messages. */
   readonly operation: string;
   readonly locations: readonly ItemLocation[];
   readonly replication: Replication;
   readonly timeoutMs: number;
-  /** When that time began, by the client's clock. Clients in processes with earlier builds do not say it. */
+  /**
+   * The time at which the timeout started, by the client's clock. Client processes with earlier
+   * releases omit it.
+   */
   readonly sentMs?: number;
   readonly coordinator: string | undefined;
 }
 
-/** As {@link NewValue}. `indexer` is the number of a function of the client. */
+/**
+ * A {@link NewValue} as it is sent to the cluster's thread, with its `indexer` function replaced by
+ * an ID.
+ */
 export interface SentValue extends Omit<NewValue, 'indexer'> {
   readonly indexer: number | undefined;
 }
@@ -36,37 +43,45 @@ export interface SetRequest extends ItemRequest {
 }
 
 export interface SetManyRequest extends ItemRequest {
-  /** For each of the locations its value. */
+  /** The new value for each of the request's locations. */
   readonly next: readonly SentValue[];
-  /** The number of the first one, for errors. */
+  /**
+   * The index of this message's first write within the whole `setMany` call, for error messages.
+   */
   readonly firstIndex: number;
 }
 
 export interface ChangeRequest extends ItemRequest {
-  /** The client's number of the change, which {@link ClientMethods.decide} is given. */
+  /** The client's ID for this change, which is passed back to {@link ClientMethods.decide}. */
   readonly change: number;
 }
 
 export interface ReadManyRequest extends ItemRequest {
-  /** The client's number of the batch, which {@link ClientMethods.endReads} is given. */
+  /** The client's ID for this batch, which is passed back to {@link ClientMethods.endReads}. */
   readonly batch: number;
 }
 
-/** How reads of a batch have ended: see `read-batches.ts`. */
+/** The results of some or all reads of a batch, in the compact encoding of `read-batches.ts`. */
 export interface ReadResults {
   readonly numbers: readonly number[];
-  /** The values of the items, one after the other. */
+  /** The concatenated values of the items. */
   readonly values: Uint8Array;
   readonly failures: readonly { readonly index: number; readonly error: ErrorData }[];
 }
 
 export interface ItemResponse<Result> {
   readonly result: Result;
-  /** From now on nodes can be asked for items: see `OwnItems`. */
+  /**
+   * True once the in-doubt writes of an earlier process are resolved, so the client may read from
+   * the nodes directly.
+   */
   readonly isSettled: boolean;
 }
 
-/** Methods of the cluster's thread. Changes return the tickets of their items. */
+/**
+ * The item methods that the cluster's thread offers. Writes return the sequence numbers of their
+ * items.
+ */
 export interface ItemMethods {
   read(request: ItemRequest): Promise<ItemResponse<Item>>;
   readMany(request: ReadManyRequest): Promise<ItemResponse<ReadResults>>;
@@ -75,7 +90,7 @@ export interface ItemMethods {
   change(request: ChangeRequest): Promise<ItemResponse<readonly number[]>>;
   ready(request: ItemRequest): Promise<ItemResponse<boolean>>;
   index(request: IndexRequest): Promise<ItemResponse<unknown>>;
-  /** Returns the keeper's term. */
+  /** Marks or unmarks an item as ephemeral, and returns the sequencer's epoch. */
   tie(request: TieRequest): Promise<ItemResponse<number>>;
 }
 
@@ -83,43 +98,49 @@ export interface TieRequest extends ItemRequest {
   readonly isTied: boolean;
 }
 
-/** A call of {@link IndexAccess}. */
+/** A remote call of a method of {@link IndexAccess}. */
 export interface IndexRequest extends ItemRequest {
   readonly method: keyof IndexAccess;
   readonly parameters: readonly unknown[];
-  /** The number of a function of the client, if the method takes one. */
+  /** The ID of the client's indexer function, or `null` if the method takes none. */
   readonly indexer: number | null;
 }
 
-/** The same for changes: see `ChangeSource`. Each watch has a number of the client's. */
+/** The watch methods that the cluster's thread offers. The client assigns an ID to each watch. */
 export interface WatchMethods {
-  /** Begins to collect changes for the client. */
+  /** Starts collecting changes for one of the client's watches. */
   watch(
     request: ItemRequest & { readonly watch: number; readonly wanted: WatchRequest },
   ): Promise<void>;
-  /** Waits for changes: see `ChangeSource`. */
+  /** Waits for the next changes of a watch, and returns `null` once the watch is closed. */
   takeChanges(watch: number): Promise<readonly StoredChange[] | null>;
   endWatch(watch: number): Promise<void>;
 }
 
-/** Methods of the client. */
+/** The callbacks that a client offers to the cluster's thread. */
 export interface ClientMethods {
-  /** Decides what becomes of the items of a change. Nobody else changes them meanwhile. */
+  /**
+   * Computes the new values for the items of an update. No other write can change those items in
+   * the meantime.
+   */
   decide(request: {
     readonly change: number;
     readonly items: readonly Item[];
   }): Promise<readonly (SentValue | null)[]>;
-  /** Reads what indexes want of a value: see `Indexer`. */
+  /** Extracts the index entries from a value, using the client's indexer function. */
   readIndexed(request: {
     readonly indexer: number;
     readonly value: Uint8Array;
     readonly indexes: readonly MapIndex[];
   }): Promise<ItemEntries | null>;
-  /** Takes reads that have ended before the others of their batch. */
+  /** Receives the results of reads that have completed before the rest of their batch. */
   endReads(request: { readonly batch: number; readonly ends: ReadResults }): Promise<null>;
 }
 
-/** As {@link withOwnBuffer}: small values share their buffers. */
+/**
+ * Gives a value its own buffer before it is sent, because small values are views of a larger shared
+ * buffer.
+ */
 export function sendable<Value extends { readonly value: Uint8Array | null }>(held: Value): Value {
   if (held.value === null) return held;
   const value = withOwnBuffer(held.value);

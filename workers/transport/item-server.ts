@@ -1,9 +1,10 @@
 /**
- * Lets a client in another thread read and change items through the cluster's one keeper. What
- * becomes of an item is decided in the client's thread, where the application's function is.
+ * The server side of remote map access. It lets a client in another thread or process read and
+ * write items through the cluster's single sequencer. New values are computed on the client, where
+ * the application's callback is.
  *
- * Invariant: a client that is silent holds up the other changes of a key until its own one's deadline
- * at most, and one that has gone does not hold them up at all.
+ * Invariant: an unresponsive client blocks other updates of a key at most until its own update's
+ * deadline, and a disconnected client does not block them at all.
  */
 
 import type { RequestSettings } from '../../lib/api/client/client.ts';
@@ -39,16 +40,21 @@ import type { AbandonReason, CallWait } from './pending-calls.ts';
 import { gatherReads } from './read-batches.ts';
 
 /**
- * Ends requests that come after their deadlines, because this thread was busy or its process suspended. Their clients
- * have given them up, and others may have written to the same items since.
+ * Rejects requests that arrive after their deadlines, because this thread was busy or its process
+ * was suspended. Their clients have timed them out, and others may have written to the same items
+ * since.
  *
- * The clocks of two threads have different origins. So a request counts as late by what it took longer than the
- * fastest one.
+ * The clocks of two threads have different origins, so a request's delay is measured relative to
+ * the fastest request so far.
  */
 class Deadlines {
   private clockOffsetMs = Number.POSITIVE_INFINITY;
 
-  /** @returns the request with the time that it has left @throws {RingletError} RINGLET_TIMEOUT */
+  /**
+   * Returns the request with its timeout reduced by its delay.
+   *
+   * @throws {RingletError} RINGLET_TIMEOUT if no time remains
+   */
   check<Request extends ItemRequest>(request: Request): Request {
     const { operation, sentMs, timeoutMs } = request;
     if (sentMs === undefined) return request;
@@ -62,11 +68,14 @@ class Deadlines {
   }
 }
 
-/** Serves what comes through a client's port, until that closes. */
+/** Serves a client's map requests until its port closes. */
 export function serveItems(port: MessageLink, items: OwnItems): void {
   const watches = new Map<number, ChangeSource>();
   const tied = new Map<string, ItemLocation>();
-  /** A function of the client. It has as long as the request for which the client gave it. */
+  /**
+   * Creates a proxy for one of the client's indexer functions, with the same timeout as its
+   * request.
+   */
   const indexerOf =
     (indexer: number, request: ItemRequest, signal: AbortSignal): Indexer =>
     (value, indexes) => {
@@ -80,7 +89,10 @@ export function serveItems(port: MessageLink, items: OwnItems): void {
   ): NewValue =>
     indexer === undefined ? next : { ...next, indexer: indexerOf(indexer, request, signal) };
   const deadlines = new Deadlines();
-  /** A method that refuses late requests, and whose answer says whether the items are settled. */
+  /**
+   * Wraps a method so that it rejects late requests, and reports whether in-doubt writes have been
+   * resolved.
+   */
   const withDeadline =
     <Request extends ItemRequest, Result>(
       work: (request: Request, signal: AbortSignal) => Promise<Result>,
@@ -95,7 +107,7 @@ export function serveItems(port: MessageLink, items: OwnItems): void {
     ),
     readMany: withDeadline((request: ReadManyRequest, signal) => {
       const { locations, batch } = request;
-      // Reads change nothing and end at their deadline, so none of them listens to the signal.
+      // Reads change nothing and expire at their deadline, so they do not need the abort signal.
       const settings = settingsOf(request, null);
       const reads = locations.map((location) => items.read(location, settings));
       const wait = { ...waitOf(request, signal), signal: null };
@@ -158,7 +170,7 @@ export function serveItems(port: MessageLink, items: OwnItems): void {
   });
 }
 
-/** How long the keeper waits for one of the client's functions. */
+/** Returns the timeout and errors for the sequencer's call to one of the client's callbacks. */
 function waitOf(
   { operation, timeoutMs }: Pick<ItemRequest, 'operation' | 'timeoutMs'>,
   signal: AbortSignal,

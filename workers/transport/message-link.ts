@@ -1,15 +1,15 @@
 /**
- * A link carries messages in both directions. Frames (`frame-port.ts`), calls (`call-port.ts`) and
- * notices travel through links, and do not know which kind they have:
+ * A message link, which is a bidirectional channel. Frames (`frame-port.ts`), calls
+ * (`call-port.ts`) and notices use links without knowing their kind:
  *
  * | between | link |
  * | --- | --- |
  * | two threads | a `MessagePort` |
- * | two processes | a channel of a socket: see `workers/shared/wire.ts` |
- * | two parts of one thread | {@link createLocalLink} |
+ * | two processes | a channel of a socket (`workers/shared/wire.ts`) |
+ * | two components on one thread | {@link createLocalLink} |
  *
- * Invariant: a message arrives after the code that has sent it. Within one thread it arrives before
- * the event loop goes on.
+ * Invariant: a message is delivered asynchronously, after the sending code has finished. Within one
+ * thread, it is delivered in a microtask, before the event loop continues.
  */
 import type { Transferable } from 'node:worker_threads';
 
@@ -19,23 +19,26 @@ export interface MessageLink {
   on(event: 'message', listener: (message: any) => void): unknown;
   once(event: 'close', listener: () => void): unknown;
   close(): void;
-  /** Lets the process end although the link is open. */
+  /** Lets the process exit even though the link is open. */
   unref(): unknown;
 }
 
 /**
- * An end of a link within one thread. A port of Node.js would copy each message, and wake the event
- * loop for it.
+ * One side of a link within a single thread. A `MessagePort` would copy each message and wake the
+ * event loop for it.
  */
 class LocalPort implements MessageLink {
-  /** Set at once by {@link createLocalLink}. */
+  /** The other side of the link, which {@link createLocalLink} sets right after construction. */
   other!: LocalPort;
   private listener: ((message: unknown) => void) | null = null;
   private readonly closeListeners: (() => void)[] = [];
   private waiting: unknown[] = [];
   private isClosed = false;
 
-  /** The sender must not change the message any more. */
+  /**
+   * Queues a message for the other side without copying it, so the sender must not modify it
+   * afterwards.
+   */
   postMessage(message: unknown): void {
     const { other } = this;
     if (other.waiting.push(message) === 1) other.deliverSoon();
@@ -67,7 +70,7 @@ class LocalPort implements MessageLink {
     this.other.close();
   }
 
-  /** It keeps nothing running. */
+  /** Does nothing, because a local link never keeps the process alive. */
   unref(): void {}
 }
 

@@ -1,47 +1,57 @@
-/** Tracks the calls that are in flight. */
+/**
+ * Tracks the remote calls that are in flight, with their timeouts and abort signals. `call-port.ts`
+ * and `control.ts` send the calls and pass in the responses.
+ *
+ * Invariants:
+ * 1. Every call settles exactly once: with its response, at its deadline, when its signal is
+ *    aborted, or on close.
+ * 2. A timeout counts from the call, or from the last sign of progress on the other side
+ *    ({@link PendingCalls.recordProgress}).
+ */
 import { clearTimeout, performance, setDeadline } from '../system/host-time.ts';
 
-/** Why a call has ended without an answer. */
+/** The reason why a call was abandoned without a response. `late` means that it timed out. */
 export type AbandonReason = 'late' | 'aborted' | 'closed';
 
-/** How long a call waits for its answer. */
+/** The settings that control how long a call waits for its response. */
 export interface CallWait {
   readonly timeoutMs: number;
   readonly signal: AbortSignal | null;
-  /** Makes the error of a call that ends without an answer. */
+  /** Creates the error for a call that is abandoned without a response. */
   readonly errorOf: (end: AbandonReason) => unknown;
   /**
-   * The time that is left after a wait of `waitedMs`, 0 or less if the call has to end.
+   * Returns the time that remains after waiting for `waitedMs`. A result of 0 or less times the
+   * call out.
    *
-   * @default what is left of `timeoutMs`
+   * @default the remainder of `timeoutMs`
    */
   readonly leftMs?: (waitedMs: number) => number;
-  /** The call is made for others, and does not show that this process has something to do. @default false */
+  /**
+   * True if the call is made on behalf of others, so its timer must not keep this process alive.
+   *
+   * @default false
+   */
   readonly isInBackground?: boolean;
 }
 
 interface PendingCall {
-  /** When the call was made, or when the other thread last showed progress. */
+  /** The time at which the call was made, or at which the other side last showed progress. */
   sinceMs: number;
-  /** Takes the call's deadline and signal away. */
+  /** Clears the call's timer and removes its abort listener. */
   readonly finish: () => void;
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: unknown) => void;
   readonly abandon: (end: AbandonReason) => void;
 }
 
-/**
- * The calls of this end that have no answer yet. {@link CallPort} and `control.ts` carry them to
- * the other end, and bring the answers.
- */
 export class PendingCalls {
-  /** The calls without an answer, under their ids, oldest first. */
+  /** The calls in flight by ID, oldest first. */
   private readonly calls = new Map<number, PendingCall>();
   private readonly onAbandoned: (id: number, error: unknown) => void;
   private lastId = 0;
   private isClosed = false;
 
-  /** @param onAbandoned Called when a call has ended without an answer. */
+  /** @param onAbandoned Called when a call has been abandoned without a response. */
   constructor(onAbandoned: PendingCalls['onAbandoned']) {
     this.onAbandoned = onAbandoned;
   }
@@ -51,10 +61,10 @@ export class PendingCalls {
   }
 
   /**
-   * Makes a call, and waits for its end.
+   * Makes a call and waits for its result.
    *
-   * @param send Sends it to the other thread. Its answer has the same id.
-   * @throws what `send` or `errorOf` says, or the error that {@link reject} is given
+   * @param send Sends the call to the other side, whose response must carry the same ID.
+   * @throws the error from `send` or `errorOf`, or the one passed to {@link reject}
    */
   make<Answer>(
     {
@@ -78,7 +88,7 @@ export class PendingCalls {
       };
       const onAbort = () => abandon('aborted');
       const onDeadline = () => {
-        // The answer may have come after the timer had run out.
+        // The response may have arrived between the timer firing and this callback.
         if (!this.calls.has(id)) return;
         const restMs = leftMs(performance.now() - call.sinceMs);
         if (restMs > 0) timer = setDeadline(onDeadline, restMs);
@@ -102,12 +112,12 @@ export class PendingCalls {
     });
   }
 
-  /** Ends a call with its answer, unless it was given up. */
+  /** Resolves a call with its response, unless the call has been abandoned. */
   resolve(id: number, value: unknown): void {
     this.take(id)?.resolve(value);
   }
 
-  /** Ends a call with an error, unless it was given up. */
+  /** Rejects a call with an error, unless the call has been abandoned. */
   reject(id: number, error: unknown): void {
     this.take(id)?.reject(error);
   }
@@ -120,16 +130,16 @@ export class PendingCalls {
   }
 
   /**
-   * Restarts the deadlines of waiting calls, because the other thread has shown that it is working.
+   * Restarts the timeouts of the calls in flight, because the other side has shown progress.
    *
-   * @param completedId Only later calls than this one get more time.
+   * @param completedId The call that has just completed. Only later calls get more time.
    */
   recordProgress(completedId = 0): void {
     const nowMs = performance.now();
     for (const [id, call] of this.calls) if (id > completedId) call.sinceMs = nowMs;
   }
 
-  /** Ends all calls, and those that are made later. */
+  /** Rejects all calls in flight and all future calls. */
   close(): void {
     this.isClosed = true;
     for (const { abandon } of [...this.calls.values()]) abandon('closed');

@@ -1,10 +1,13 @@
 /**
- * Reads of items that another process makes in one round of its event loop, as one call. A message of its own costs a
- * read many times what the keeper needs for it.
+ * Batches the item reads that a client process makes in one iteration of its event loop into a
+ * single call. A separate message would cost many times as much as the sequencer's work for the
+ * read.
  *
  * Invariants:
- * 1. Each read is carried out after it was made, and for itself. So it finds every change that had ended before.
- * 2. A read that has ended does not wait for the others of its batch, which may wait for changes of their items.
+ * 1. Each read is executed individually, after it was issued, so it sees every write that completed
+ *    before it.
+ * 2. A completed read does not wait for the rest of its batch, which may be blocked by updates of
+ *    other items.
  */
 
 import type { RequestSettings } from '../../lib/api/client/client.ts';
@@ -16,10 +19,16 @@ import { decodeError, encodeError } from '../../lib/core/error-serialization.ts'
 import { setImmediate } from '../system/host-time.ts';
 import type { ReadResults } from './item-messages.ts';
 
-/** With more the keeper's process would begin later, and do nothing else for longer. */
+/**
+ * The maximum number of reads in a batch. Larger batches would reach the host process later and
+ * block it for longer.
+ */
 export const BATCH_COUNT_MAX = 128;
 
-/** For each item: its index in the batch, its ticket, its end, and the length of its value or -1. */
+/**
+ * The count of numbers that encode each result: its index in the batch, sequence number, expiry
+ * time, and value length or -1.
+ */
 const NUMBER_COUNT = 4;
 
 interface Reader {
@@ -27,19 +36,22 @@ interface Reader {
   reject(error: unknown): void;
 }
 
-/** Reads with the same settings. */
+/** A batch of reads that share the same request settings. */
 interface Batch {
   readonly settings: RequestSettings;
   readonly locations: ItemLocation[];
   readonly readers: Reader[];
 }
 
-/** How reads get to the keeper. */
+/** The transport that sends reads to the sequencer. */
 interface ReadSender {
-  /** True if requests are under way. */
+  /** Returns true if other requests are in flight. */
   isBusy(): boolean;
   readOne(location: ItemLocation, settings: RequestSettings): Promise<Item>;
-  /** @returns the reads whose ends were not given to {@link ReadBatches.end} */
+  /**
+   * Sends a batch, and resolves to the results that were not already passed to
+   * {@link ReadBatches.end}.
+   */
   readMany(
     batch: number,
     locations: readonly ItemLocation[],
@@ -47,26 +59,30 @@ interface ReadSender {
   ): Promise<ReadResults>;
 }
 
-/** The end of the process that reads. */
+/** The client side of batched reads, which collects reads and distributes their results. */
 export class ReadBatches {
   private readonly sender: ReadSender;
   private open: Batch | null = null;
   private isScheduled = false;
   private readonly sent = new Map<number, Batch>();
   private lastBatch = 0;
-  /** Reads that are under way and have no call of their own. */
+  /**
+   * The number of reads that are queued or in flight, not counting one for each call that carries
+   * them.
+   */
   count = 0;
 
   constructor(sender: ReadSender) {
     this.sender = sender;
   }
 
-  /** @param settings Without a signal. */
+  /** Adds a read to the open batch. The settings must not have an abort signal. */
   read(location: ItemLocation, settings: RequestSettings): Promise<Item> {
     if (this.open !== null && !fits(this.open, settings)) this.send();
     this.open ??= { settings, locations: [], readers: [] };
     const { locations, readers } = this.open;
-    // Reads that come one at a time do not wait for the end of the round.
+    // If nothing else is in flight, the batch is sent in a microtask, so sequential reads do not
+    // wait for the event loop.
     if (!this.isScheduled) (this.sender.isBusy() ? setImmediate : queueMicrotask)(this.onScheduled);
     this.isScheduled = true;
     this.count++;
@@ -79,7 +95,9 @@ export class ReadBatches {
     this.send();
   };
 
-  /** Sends the reads that wait. Call this before any other request, so that all keep their order. */
+  /**
+   * Sends the queued reads. Call this before any other request, so that all requests stay in order.
+   */
   send(): void {
     const batch = this.open;
     if (batch === null) return;
@@ -101,7 +119,7 @@ export class ReadBatches {
     try {
       this.end(id, await response);
     } catch (error) {
-      // Each caller gets an error of its own, which it may change.
+      // Each caller gets its own error object, because callers may modify it.
       const data = encodeError(error);
       for (const { reject } of readers) reject(decodeError(data));
     } finally {
@@ -110,14 +128,15 @@ export class ReadBatches {
     }
   }
 
-  /** Ends reads of a batch, unless that was given up. */
+  /** Settles reads of a batch with their results, unless the batch has been abandoned. */
   end(batch: number, { numbers, values, failures }: ReadResults): void {
     const readers = this.sent.get(batch)?.readers;
     if (readers === undefined) return;
     let offset = 0;
     for (let at = 0; at < numbers.length; at += NUMBER_COUNT) {
       const length = numbers[at + 3]!;
-      // A copy, because a program that keeps one value would keep all.
+      // The value is copied, because an application that retains one view would retain the whole
+      // batch.
       const value = length < 0 ? null : values.slice(offset, offset + length);
       offset += Math.max(0, length);
       readers[numbers[at]!]!.resolve({
@@ -139,7 +158,7 @@ function fits({ settings, readers }: Batch, other: RequestSettings): boolean {
   );
 }
 
-/** Each map has an object of its own. */
+/** Compares replication settings by value, because each map has its own settings object. */
 function isSameReplication(one: Replication, other: Replication): boolean {
   return (
     one === other ||
@@ -148,10 +167,11 @@ function isSameReplication(one: Replication, other: Replication): boolean {
 }
 
 /**
- * The keeper's end: waits for the reads of a batch.
+ * Waits for the reads of a batch on the sequencer's side.
  *
- * @param sendEarly Gets the reads that have ended in a round of the event loop after which others are still under way.
- * @returns the rest
+ * @param sendEarly Receives the results that are ready at the end of an event loop iteration while
+ * other reads are still in flight.
+ * @returns the remaining results
  */
 export function gatherReads(
   reads: readonly Promise<Item>[],
@@ -179,7 +199,10 @@ export function gatherReads(
   return promise;
 }
 
-/** Objects and byte arrays cost a message much more than numbers do. */
+/**
+ * Encodes read results as one array of numbers and one of bytes, which is much cheaper to send than
+ * many objects.
+ */
 function pack(found: readonly (readonly [number, Item])[]): Omit<ReadResults, 'failures'> {
   const values = new Uint8Array(
     found.reduce((sum, [, { value }]) => sum + (value?.length ?? 0), 0),

@@ -1,9 +1,9 @@
 /**
- * Clients outside the cluster's thread. Each has one link to the host, for its notices and for
- * calls about items, and talks to the threads with the nodes directly.
+ * Clients that run outside the cluster's thread. Each has one link to the host for notices and map
+ * calls, and sends its other requests directly to the threads that host the nodes.
  *
- * {@link attachClient} serves threads and processes alike. {@link RemoteClient} is the client that
- * an application's thread gets for a port of `cluster.client()`.
+ * {@link attachClient} serves both threads and processes. {@link RemoteClient} is the client that
+ * an application thread gets for a port from `cluster.client()`.
  */
 import { MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { Bucket, type BucketEnvironment } from '../../lib/api/bucket/bucket.ts';
@@ -32,15 +32,18 @@ import type { LatencyReport } from './request-latencies.ts';
 import type { ClientNotice, OpenNotice } from './thread-messages.ts';
 
 interface AttachOptions {
-  /** Called when the host says that it closes. */
+  /** Called when the host announces that it is closing. */
   readonly onClose: () => void;
-  /** See {@link ClientEndpoint.attach}. */
+  /** The endpoint to reuse after a failover. See {@link ClientEndpoint.attach}. */
   readonly former?: ClientEndpoint | null;
-  /** See {@link RemoteItems}. */
+  /** True if the host is another process that accepts batched reads. See {@link RemoteItems}. */
   readonly takesBatches?: boolean;
 }
 
-/** Sets a client up by the first notice on its link to the host. Hand all later ones to `receive`. */
+/**
+ * Sets up a client from the host's first notice. The caller must pass all later notices to
+ * `receive`.
+ */
 export function attachClient(
   port: MessageLink,
   open: OpenNotice,
@@ -64,7 +67,7 @@ export function attachClient(
   return { endpoint, items, receive };
 }
 
-/** Ports that a client was already connected with. Each port serves one client. */
+/** The ports that already have a client, because each port can serve only one. */
 const usedPorts = new WeakSet<MessagePort>();
 
 /**
@@ -112,7 +115,8 @@ export class RemoteClient extends MapAccess {
         port.off('message', onMessage);
         if (notice.type !== 'open') return onClose();
         const client = new RemoteClient(port, notice);
-        // If the cluster has closed since then, its notice came right after this one.
+        // Resolving is deferred, because if the cluster has already closed, its close notice
+        // follows right after this one.
         setImmediate(() => {
           if (client.isClosed) return onClose();
           end();
@@ -155,7 +159,8 @@ export class RemoteClient extends MapAccess {
       receive(later);
       if (later.type === 'attach') unrefPort(later.port);
     };
-    // A reply may name a node that was just added, and the host's notice about it may still be waiting.
+    // A reply may mention a newly added node before the host's notice about it has been read, so
+    // the port is drained.
     endpoint.onUnknownNode = () => {
       for (let next = receiveMessageOnPort(port); next; next = receiveMessageOnPort(port)) {
         onNotice(next.message as ClientNotice);
@@ -210,8 +215,8 @@ export class RemoteClient extends MapAccess {
 }
 
 /**
- * An idle client lets its thread end. While there are requests, their timers keep it running. Call
- * this after the port has got its listener, which would undo it.
+ * Unrefs a port, so that an idle client lets its thread exit. The timers of requests in flight keep
+ * the thread alive. Call this after adding the port's listener, which would ref it again.
  */
 function unrefPort(port: MessageLink): void {
   if (timersKeepRunning) port.unref();

@@ -1,9 +1,9 @@
 /**
- * Reads and changes items of maps from another thread than the cluster's. The nodes answer plain
- * reads. All else goes through the cluster's one keeper (`item-server.ts`), which asks this thread
- * what becomes of an item, because the application's function is here.
+ * The client side of map access from another thread or process. In the cluster's process, plain
+ * reads can go directly to the nodes. Everything else goes through the cluster's single sequencer
+ * (`item-server.ts`), which calls back for new values because the application's callback is here.
  *
- * Invariant: a call that has ended is never carried out later if its error is definite.
+ * Invariant: a call that has failed with a definite error is never executed later.
  */
 
 import type { Client, RequestSettings } from '../../lib/api/client/client.ts';
@@ -36,30 +36,37 @@ import type { AbandonReason, CallWait } from './pending-calls.ts';
 import { ReadBatches } from './read-batches.ts';
 
 interface RemoteItemsOptions {
-  /** The client's end of the port that the host's thread serves. */
+  /** The client's side of the port to the host's thread. */
   readonly port: Pick<MessageLink, 'postMessage'>;
   readonly client: Pick<Client, 'get'>;
   readonly limits: Pick<Limits, 'clientCountMax' | 'clientHeldBytesMax'>;
-  /** See `OwnItems`; `null` in another process, where all reads are the keeper's. */
+  /**
+   * A shared-memory filter of the keys with unfinished writes. It is `null` in another process,
+   * where all reads go through the sequencer.
+   */
   readonly unfinishedKeys: Int32Array | null;
-  /** The keeper is in another process, and takes several reads in one call. @default false */
+  /**
+   * True if the sequencer is in another process and accepts batched reads.
+   *
+   * @default false
+   */
   readonly takesBatches?: boolean;
 }
 
-/** A change that has not ended. */
+/** An update that is in flight. */
 interface Change {
   readonly decide: Decide;
   readonly indexers: RequestIndexers;
-  /** The keeper may write something for it. */
+  /** True once the callback has returned a new value, which the sequencer may write. */
   mayWrite: boolean;
-  /** The error that the application's function has thrown. */
+  /** The error that the application's callback threw, or `null` if it has not thrown. */
   thrown: { readonly error: unknown } | null;
 }
 
-/** The error of a call that the end of the client or the cluster has ended. */
+/** The sentinel error of a watch call that ended because the client or the cluster closed. */
 const CLOSED = new Error('closed');
 const HOUR_MS = 3_600_000;
-/** How long to wait for changes. Each hour the wait begins anew. */
+/** The wait settings for watch calls, which never time out. Their timer is renewed every hour. */
 const ENDLESS: CallWait = {
   timeoutMs: HOUR_MS,
   signal: null,
@@ -67,11 +74,14 @@ const ENDLESS: CallWait = {
   leftMs: () => HOUR_MS,
 };
 
-/** Writes of `map.setMany` that go to the keeper in one message, and the bytes of their values. */
+/** The limits on the number of writes and on their value bytes in one message of `map.setMany`. */
 const PART_COUNT_MAX = 1024;
 const PART_BYTES_MAX = 1024 * 1024;
 
-/** The keeper ends a call at its deadline. Its answer has this time to get here. */
+/**
+ * The extra time that the client waits after a deadline, so that the sequencer's own timeout
+ * response can arrive.
+ */
 const GRACE_MS = 100;
 
 export class RemoteItems implements ItemAccess {
@@ -81,9 +91,12 @@ export class RemoteItems implements ItemAccess {
   private readonly indexers = new SharedIndexers();
   private lastChange = 0;
   private lastWatch = 0;
-  /** Bytes of values that were sent and not answered yet. */
+  /** The total size of the values in single writes that are in flight. */
   private sentBytes = 0;
-  /** True once the writes that an earlier process has left are settled. Before that, reads of nodes may miss them. */
+  /**
+   * True once the in-doubt writes of an earlier process are resolved. Until then, direct reads from
+   * nodes may miss them.
+   */
   private isSettled = false;
   private isClosed = false;
   private callCount = 0;
@@ -107,7 +120,10 @@ export class RemoteItems implements ItemAccess {
     });
   }
 
-  /** Requests that the keeper has not answered. Those for changes wait for ever, and do not count. */
+  /**
+   * The number of requests that are waiting for the sequencer. Watch calls wait indefinitely and
+   * are not counted.
+   */
   get inFlightCount(): number {
     return this.callCount + this.batches.count;
   }
@@ -132,7 +148,10 @@ export class RemoteItems implements ItemAccess {
     );
   }
 
-  /** @returns `null` if the keeper must be asked */
+  /**
+   * Tries a quorum read from the nodes, and returns `null` if the read must go through the
+   * sequencer instead.
+   */
   private async readDirectly(
     { partition, recordKey }: ItemLocation,
     settings: RequestSettings,
@@ -163,7 +182,7 @@ export class RemoteItems implements ItemAccess {
     }
   };
 
-  /** The writes of one message are under way at the same time. */
+  /** Sends the writes in consecutive messages. The writes within one message run concurrently. */
   readonly setMany: ItemAccess['setMany'] = async (writes, settings, firstIndex = 0) => {
     let index = firstIndex;
     const indexers = this.indexers.open();
@@ -196,12 +215,16 @@ export class RemoteItems implements ItemAccess {
     }
   };
 
-  /** Has the application's function decide. The keeper hears that it threw an error, and writes nothing. */
+  /**
+   * Runs the application's callback for an update. If the callback throws, the sequencer receives
+   * the error and writes nothing.
+   */
   private async decide(
     change: Change | undefined,
     items: readonly Item[],
   ): Promise<readonly (SentValue | null)[]> {
-    // The keeper hears that the change was given up before it gets this decision.
+    // The update was abandoned, and the sequencer receives that cancellation before this empty
+    // result.
     if (change === undefined) return [];
     try {
       const decision = await change.decide(items);
@@ -244,7 +267,10 @@ export class RemoteItems implements ItemAccess {
     }
   }
 
-  /** The keeper's thread collects the changes, and this one asks for them. */
+  /**
+   * Starts a watch. The sequencer's thread collects the changes, and this client long-polls for
+   * them.
+   */
   readonly watch: ItemAccess['watch'] = (wanted, settings) => {
     const watch = ++this.lastWatch;
     const request = { ...requestOf('watch', [], settings), watch, wanted };
@@ -273,12 +299,12 @@ export class RemoteItems implements ItemAccess {
     return { term, isBeside: this.options.unfinishedKeys !== null };
   };
 
-  /** Handles what the keeper's thread has sent. */
+  /** Handles a message from the sequencer's thread. */
   receive(message: CallMessage): void {
     this.calls.receive(message);
   }
 
-  /** Ends all calls. */
+  /** Rejects all calls in flight and all future calls. */
   close(): void {
     this.batches.send();
     this.isClosed = true;
@@ -286,10 +312,11 @@ export class RemoteItems implements ItemAccess {
   }
 
   /**
-   * Asks the keeper.
+   * Calls a method of the sequencer and returns its result.
    *
-   * @param mayWrite True if the keeper may write something for the request.
-   * @param bytes The size of the value in it.
+   * @param mayWrite Returns true if the sequencer may write for this request, so that a failure is
+   * not definite.
+   * @param bytes The size of the values in the request.
    */
   private async callSequencer<Method extends keyof ItemMethods>(
     method: Method,
@@ -322,13 +349,13 @@ export class RemoteItems implements ItemAccess {
     }
   }
 
-  /** @throws {RingletError} definite */
+  /** Throws a definite error if the client is closed or overloaded, or if the signal is aborted. */
   private checkMayCall(operation: string, bytes: number, signal: AbortSignal | null): void {
     if (this.isClosed) throw closedError(operation);
     if (signal?.aborted === true) throw abortError(callName(operation), signal, true);
     const { clientCountMax, clientHeldBytesMax } = this.options.limits;
     const pendingCount = this.calls.pendingCount + this.batches.count;
-    // One value may always be sent, whatever its size.
+    // A single value is always allowed, regardless of its size.
     const isFull = bytes > 0 && this.sentBytes > bytes && this.sentBytes > clientHeldBytesMax;
     if (!isFull && pendingCount < clientCountMax) return;
     const limit = isFull
@@ -341,7 +368,7 @@ export class RemoteItems implements ItemAccess {
   }
 }
 
-/** Divides writes into messages. No more are taken than the next message has. */
+/** Splits writes into messages. It consumes the iterable lazily, one message at a time. */
 export function* partsOf(writes: Iterable<PlannedWrite>): Generator<PlannedWrite[], void, void> {
   let part: PlannedWrite[] = [];
   let bytes = 0;
@@ -364,7 +391,9 @@ type ResultOf<Method extends keyof ItemMethods> = Awaited<
   ReturnType<ItemMethods[Method]>
 >['result'];
 
-/** The errors of requests that the keeper has not answered. */
+/**
+ * The code, message and advice of the errors for requests that get no response from the sequencer.
+ */
 const failures = {
   late: [
     'RINGLET_TIMEOUT',
@@ -394,22 +423,25 @@ function requestOf(
   };
 }
 
-/** A location may have more members, and a message would carry them all. */
+/**
+ * Strips a location down to its two fields, because a message would carry any additional properties
+ * too.
+ */
 function plain({ partition, recordKey }: ItemLocation): ItemLocation {
   return { partition, recordKey };
 }
 
-/** The functions that the keeper may call for one request. */
+/** The indexer functions that the sequencer may call back during one request. */
 interface RequestIndexers {
   send(next: NewValue): SentValue;
   numberOf(indexer: Indexer): number;
-  /** The request has ended. */
+  /** Unregisters the request's indexer functions. Call this when the request has completed. */
   close(): void;
 }
 
 /**
- * Lets the cluster's thread read what indexes want of values that a client in another thread writes. Only
- * the client has their codec.
+ * A registry of indexer functions, with which the cluster's thread extracts index entries from the
+ * values that a remote client writes. Only the client has the codec for those values.
  */
 class SharedIndexers {
   private readonly indexers = new Map<number, Indexer>();
@@ -437,7 +469,10 @@ class SharedIndexers {
     };
   }
 
-  /** The keeper asks. It no longer needs the answer if the request has ended. */
+  /**
+   * Runs an indexer for the sequencer. If its request has already completed, the result is empty
+   * and unused.
+   */
   async read(
     number: number,
     value: Uint8Array,

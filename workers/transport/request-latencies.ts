@@ -1,6 +1,6 @@
 /**
- * Records how long requests take, from the call to its end. Failed requests count too: without
- * those that timed out the figures would look better than what applications experience.
+ * Records request latencies, from the call to its completion. Failed requests count too, because
+ * without the timeouts, the figures would look better than what applications experience.
  */
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 import type { ClientOperation } from '../../lib/api/client/client-link.ts';
@@ -35,27 +35,32 @@ export interface LatencySummary {
 /** The result of `cluster.latencies()`: latency statistics for reads (`get`) and writes (`put`). */
 export type LatencyReport = Readonly<Record<MeasuredOperation, LatencySummary>>;
 
-/** Upper bounds of a monitor's histogram. A longer request is in its total count only. */
+/**
+ * The upper bounds of the buckets in the latency histogram for metrics. Slower requests appear only
+ * in the total count.
+ */
 export const latencyBoundsMs = [
   0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000,
 ] as const;
 
-/** Latencies of one kind of request, as a histogram for monitors. */
+/** The latencies of one kind of request, as a cumulative histogram for metrics. */
 interface LatencyBuckets {
-  /** For each of {@link latencyBoundsMs}, the requests that took no longer. */
+  /**
+   * For each bound in {@link latencyBoundsMs}, the number of requests that took at most that long.
+   */
   readonly counts: readonly number[];
   readonly count: number;
   readonly sumMs: number;
   readonly failedCount: number;
 }
 
-/** The histogram of Node.js takes whole numbers, here microseconds. */
+/** The Node.js histogram accepts only integers, so latencies are recorded in microseconds. */
 const UNITS_PER_MS = 1000;
 
-/** One day. No request lasts longer. */
+/** The highest latency that the histogram can record, which is one day. No request takes longer. */
 const UNITS_MAX = 24 * 60 * 60 * 1000 * UNITS_PER_MS;
 
-/** Latencies of requests of one kind. */
+/** Records the latencies of one kind of request. */
 export class LatencyRecorder {
   private readonly histogram: RecordableHistogram = createHistogram({ highest: UNITS_MAX });
   private readonly bucketCounts = latencyBoundsMs.map(() => 0);
@@ -71,7 +76,7 @@ export class LatencyRecorder {
     if (hasFailed) this.failedCount++;
   }
 
-  /** Adds everything that another recorder has. */
+  /** Merges the measurements of another recorder into this one. */
   add(other: LatencyRecorder): void {
     this.histogram.add(other.histogram);
     for (const [index, count] of other.bucketCounts.entries()) this.bucketCounts[index]! += count;
@@ -106,14 +111,14 @@ export class LatencyRecorder {
   }
 }
 
-/** Latencies of one client's reads and writes. */
+/** Records the latencies of one client's reads and writes. */
 export class RequestLatencies {
   private readonly operations: Readonly<Record<MeasuredOperation, LatencyRecorder>> = {
     get: new LatencyRecorder(),
     put: new LatencyRecorder(),
   };
 
-  /** Called when a request has ended. */
+  /** Records a completed request. Operations other than gets and puts are ignored. */
   readonly record = (operation: ClientOperation, latencyMs: number, hasFailed: boolean): void => {
     if (operation === 'get' || operation === 'put') {
       this.operations[operation].record(latencyMs, hasFailed);

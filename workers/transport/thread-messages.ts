@@ -1,6 +1,6 @@
 /**
- * The messages of the host, its threads and its clients outside the data path: the task with which a
- * thread starts, what its control methods take and return, and the notices that are sent unasked.
+ * The control messages between the host, its worker threads and its clients: a thread's startup
+ * task, the parameters and results of control calls, and unsolicited notices.
  */
 
 import type { MessagePort } from 'node:worker_threads';
@@ -23,7 +23,7 @@ import type { StoreStats } from '../../lib/core/store/partition-store.ts';
 import type { CallMessage } from './call-port.ts';
 import type { MessageLink } from './message-link.ts';
 
-/** The files of a node's store. */
+/** The paths of a node's SQLite file and high-water mark. */
 export interface StoreFiles {
   readonly storePath: string;
   readonly markPath: string;
@@ -37,50 +37,58 @@ export interface BackupProgress {
   readonly totalBytes: number;
 }
 
-/** How a node's store writes to disk. */
+/** The settings that control how a node's store writes to disk. */
 export interface StoreSettings {
   readonly durability: Durability;
-  /** See `NodeStoreOptions` in `workers/store/open-store.ts`. */
+  /**
+   * True if every commit bypasses the write buffer. See `NodeStoreOptions` in
+   * `workers/store/node-store.ts`.
+   */
   readonly writesDirectly: boolean;
 }
 
-/** A node that a thread is to run. */
+/** The identity and store settings of a node that a thread should run. */
 export interface NodeTask extends StoreSettings {
   readonly address: ActorAddress;
   readonly id: string;
   readonly storePath: string;
-  /** The file of the store's high-water mark. */
+  /** The path of the store's high-water mark. */
   readonly markPath: string;
-  /** `null` if the node has never started. */
+  /**
+   * The state that the cluster has recorded for the node's store, or `null` if the node has never
+   * started.
+   */
   readonly note: RecordedState | null;
 }
 
-/** The task with which a thread starts. */
+/** The configuration that a thread receives when it starts. */
 export interface ThreadTask {
   readonly threadIndex: number;
   readonly config: ClusterConfig;
-  /** The thread of each node by its address. */
+  /** The index of each node's thread, by node address. */
   readonly threadOf: readonly number[];
   readonly clusterId: string;
   readonly bootId: string;
   /**
-   * A new one for each start of the thread. Otherwise request ids would repeat, and late replies
-   * would match the wrong requests.
+   * A seed that differs for each start of the thread. Otherwise request IDs would repeat, and late
+   * replies would match the wrong requests.
    */
   readonly randomSeed: number;
-  /** The network commands that are in force when the thread starts. */
+  /**
+   * The commands that recreate the simulated network faults that are active when the thread starts.
+   */
   readonly networkCommands: readonly NetworkCommand[];
   readonly controlPort: MessagePort;
   readonly noticePort: MessagePort;
 }
 
 /**
- * Whether other nodes have what a node's store may lack:
+ * Whether other nodes have the data that a node's store may have lost:
  *
- * - `none`: there are no other nodes.
- * - `unsure`: it has not been checked yet. A store that has lost something is refused then, and
- *   left as it is.
- * - `some`: they have it. A store that has lost something may be replaced.
+ * - `none`: There are no other nodes.
+ * - `unsure`: This has not been checked yet. A store that has lost data is rejected and left
+ *   untouched.
+ * - `some`: Other nodes have the data, so a store that has lost data may be replaced.
  */
 export type Peers = 'none' | 'unsure' | 'some';
 
@@ -89,38 +97,48 @@ export interface NodeStart {
   readonly node: NodeTask;
   readonly membership: MembershipRecord;
   readonly peers: Peers;
-  /** See {@link ThreadApi.pauseTransfers}. */
+  /**
+   * True if the node starts with partition transfers paused. See {@link ThreadApi.pauseTransfers}.
+   */
   readonly arePaused: boolean;
-  /** The number of this start. Notices about the node carry it. */
+  /** The generation number of this start of the node. Notices about the node include it. */
   readonly life: number;
   readonly down: readonly ActorAddress[];
-  /** The store's last session ended with a disk error, so its file must be checked. */
+  /** True if the store's last session ended with a disk error, so its file must be checked. */
   readonly isSuspect: boolean;
-  /** Writes may have been acknowledged without the node's whole disk, so it compares all partitions first. */
+  /**
+   * True if writes may have been acknowledged without any node on this node's disk, so it first
+   * runs anti-entropy on all partitions.
+   */
   readonly isBehind: boolean;
-  /** The cluster is new, and all nodes start for the first time. */
+  /** True if the cluster is new, so all nodes are starting for the first time. */
   readonly isFounding: boolean;
-  /** The memory that all threads share, including the node's own part; `null` if there is none. */
+  /**
+   * The shared-memory read cache of all threads, including this node's part, or `null` if there is
+   * none.
+   */
   readonly memory: SharedMemory | null;
 }
 
-/** The result of a node's start. */
+/** The result of starting a node. */
 export interface NodeStartReport {
   readonly address: ActorAddress;
   readonly open: OpenReport;
   readonly state: NodeState;
-  /** The membership that is saved in its store. */
+  /** The ring membership that is saved in the node's store. */
   readonly ring: MembershipState;
 }
 
-/** The facts about a node by which the host looks after its disk. */
+/** The state of a node that the host uses to monitor the node's disk. */
 export interface NodeState extends NonNullable<NodeCondition['stats']> {
   readonly address: ActorAddress;
-  /** See {@link NodeStart.life}. */
+  /** The generation number of the node's latest start. See {@link NodeStart.life}. */
   readonly life: number;
-  /** The last durable commit of its store; `null` while that is read-only. */
+  /** The last durable commit of the node's store, or `null` while the store is read-only. */
   readonly progress: HighWaterMark | null;
-  /** Since its start it has learnt from other nodes that its store was set back. */
+  /**
+   * True if the node has learned from its peers since it started that its store was rolled back.
+   */
   readonly hasForgotten: boolean;
 }
 
@@ -194,9 +212,12 @@ export interface ThreadStats {
   readonly nodes: readonly NodeStats[];
 }
 
-/** The last commit of each store of a thread, at the moment when its turns were released. */
+/**
+ * One thread's part of a backup's consistent cut: the last commit of each store when the turns were
+ * resumed.
+ */
 export interface CutReport {
-  /** No turn has run since the turns were held, so nothing has changed. */
+  /** True if the turns stayed suspended until they were released, so no store has changed. */
   readonly wasHeld: boolean;
   readonly commitNumbers: ReadonlyMap<ActorAddress, number>;
 }
@@ -206,47 +227,62 @@ export type ThreadNotice =
   | {
       readonly type: 'node-failed';
       readonly address: ActorAddress;
-      /** See {@link NodeStart.life}. */
+      /** The generation number of the node that failed. See {@link NodeStart.life}. */
       readonly life: number;
       readonly error: ErrorData;
     }
   | {
-      /** The node has durably learned something about the ring, or has completed a ring change. */
+      /**
+       * Reports that the node has durably stored a new view of the ring, or has completed a ring
+       * change.
+       */
       readonly type: 'ring';
       readonly address: ActorAddress;
       readonly life: number;
       readonly state: MembershipState;
-      /** The node uses that ring alone, and holds nothing of partitions that others own. */
+      /**
+       * True if the node uses only this ring, and holds no data for partitions that it does not
+       * replicate.
+       */
       readonly isAtRest: boolean;
     }
   | { readonly type: 'verdicts'; readonly id: number; readonly events: readonly VerdictEvent[] };
 
-/** The message that shows during a long call that the thread is still working. */
+/** The heartbeat that a thread sends during a long call to show that it is still working. */
 export const PROGRESS = 'progress';
 
-/** All that a client learns of its host in the beginning. */
+/** The initial state that a client receives from its host. */
 export interface ClientStart<Port = MessageLink> {
   readonly address: ActorAddress;
-  /** The client's ends of its links to the threads that run now. */
+  /** The client's ports to the threads that are currently running. */
   readonly links: readonly { readonly threadIndex: number; readonly port: Port }[];
   readonly config: ClusterConfig;
   readonly ring: Ring;
-  /** The thread of each node by its address. In the host's thread this is the host's own array. */
+  /**
+   * The index of each node's thread, by node address. On the host's thread, this is the host's own
+   * array.
+   */
   readonly threadOf: number[];
   readonly down: readonly ActorAddress[];
   readonly randomSeed: number;
-  /** `null` if there is no shared memory. Then every read is a message. */
+  /**
+   * The shared-memory read cache, or `null` if there is none, in which case every read is a
+   * message.
+   */
   readonly memory: SharedMemory | null;
 }
 
 /** The first notice to a client in another thread or process. */
 export interface OpenNotice<Port = MessageLink> extends ClientStart<Port> {
   readonly type: 'open';
-  /** See `OwnItems` in `lib/api/map/item-access.ts`; `null` in another process. */
+  /**
+   * A shared-memory filter of the map keys with unfinished writes, or `null` for a client in
+   * another process.
+   */
   readonly unfinishedKeys: Int32Array | null;
 }
 
-/** The notices of the host to its clients. On a socket a `Port` is the number of a channel. */
+/** The notices that the host sends to its clients. Over a socket, a `Port` is a channel number. */
 export type ClientNotice<Port = MessageLink> =
   | OpenNotice<Port>
   | { readonly type: 'attach'; readonly threadIndex: number; readonly port: Port }
@@ -255,16 +291,16 @@ export type ClientNotice<Port = MessageLink> =
       readonly type: 'node';
       readonly address: ActorAddress;
       readonly threadIndex: number;
-      /** The node's part of the shared memory; `null` if there is none. */
+      /** The node's part of the shared-memory read cache, or `null` if there is none. */
       readonly copies: SharedArrayBuffer | null;
     }
   | { readonly type: 'ring'; readonly ring: Ring }
   | { readonly type: 'member'; readonly member: ActorAddress; readonly status: NodeStatus }
   | { readonly type: 'close' }
-  /** About items of maps: see `item-messages.ts`. */
+  /** Calls for map items share this link (`item-messages.ts`). */
   | CallMessage;
 
-/** The same notice, with each of its links to threads replaced. */
+/** Returns the notice with each of its ports to threads converted by `replace`. */
 export function withPorts<From, To>(
   notice: ClientNotice<From>,
   replace: (port: From) => To,

@@ -1,18 +1,23 @@
-/** The names of a store's files. Each has the name of the store and one of these ends. */
+/**
+ * The names of a store's files, which consist of the SQLite file's name and one of these suffixes.
+ */
 
-/** The journal: see `write-ahead-log.ts`. */
+/** The suffixes of the two files of the write-ahead log (`write-ahead-log.ts`). */
 export const logSuffixes = ['-log0', '-log1'] as const;
 
-/** The blocks of runs: see `workers/store/block-file.ts`. */
+/** The suffix of the block file, which holds the sorted runs (`workers/store/block-file.ts`). */
 export const blocksSuffix = '-blocks';
 
-/** The files that hold what has left the journal, in the order in which they are copied. */
+/** The suffixes of the files that hold flushed data, in the order in which they must be copied. */
 export const tableSuffixes = ['', '-wal', blocksSuffix] as const;
 
-/** The files that hold what is stored. */
+/** The suffixes of all files that hold a store's data. */
 export const contentSuffixes = [...tableSuffixes, ...logSuffixes] as const;
 
-/** Files beside that of the store: those of SQLite, the blocks, and the journal. */
+/**
+ * The suffixes of all files next to the SQLite file: SQLite's own, the block file and the WAL
+ * files.
+ */
 export const companionSuffixes = [
   '-wal',
   '-shm',

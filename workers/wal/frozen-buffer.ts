@@ -1,7 +1,9 @@
 /**
- * An object buffer on its way into the ordered tables: no more puts, and a position up to which it is written.
+ * A frozen write buffer (an immutable memtable) that is being flushed to a sorted run or to the
+ * ordered tables. It accepts no more puts, and tracks how far the flush has come.
  *
- * Invariant: slices come in (place, key) order, so each page of a table is touched once.
+ * Invariant: slices are sorted by keyspace ID and key, so a flush touches each page of a table only
+ * once.
  */
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
@@ -9,25 +11,31 @@ import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
 import type { LogRecord } from './log-file.ts';
 import type { WriteBuffer } from './write-buffer.ts';
 
-/** A slice ends after this many bytes: the turn that writes it takes no longer where records are long. */
+/**
+ * The size at which a flushed slice ends, so that large records do not make the turn that writes it
+ * longer.
+ */
 export const SLICE_BYTES_MAX = 1024 * 1024;
 
-/** Keys of a part. Sorting one takes about a third of a millisecond. */
+/** The minimum number of keys that are sorted as one part. Sorting this many takes about 0.3 ms. */
 const PART_COUNT_MIN = 1024;
 
-/** No place has more parts, since each key is compared with the next ones of all parts. */
+/**
+ * The maximum number of sorted parts per keyspace, because merging compares each key with the head
+ * of every part.
+ */
 const PARTS_MAX = 64;
 
 export class FrozenBuffer {
   readonly buffer: WriteBuffer;
-  /** The last row of the journal whose records are in the buffer. */
+  /** The number of the last commit whose records are in the buffer. */
   readonly lastNumber: number;
-  /** Records written. */
+  /** The number of records that have been flushed. */
   writtenCount = 0;
   private readonly keyspaceIds: readonly KeyspaceId[];
   private keyspaceIndex = 0;
   private keyIndex = 0;
-  /** Keys of places that are not written yet, by the numbers of the places. */
+  /** The keys of the keyspaces that have not been flushed yet, by their index in `keyspaceIds`. */
   private readonly keys = new Map<number, KeyspaceKeys>();
 
   constructor(buffer: WriteBuffer, lastNumber: number) {
@@ -37,12 +45,13 @@ export class FrozenBuffer {
   }
 
   /**
-   * Sorts some of the keys that the next slices need. Otherwise {@link slice} does that.
+   * Sorts one part of the keys that the next slices need, which {@link slice} would otherwise sort
+   * all at once.
    *
-   * @returns `false` if they were sorted
+   * @returns `false` if those keys were already sorted
    */
   sortNext(): boolean {
-    // A slice may end in the place after the present one.
+    // A slice may extend into the next keyspace, so that one is sorted too.
     for (const index of [this.keyspaceIndex, this.keyspaceIndex + 1]) {
       if (index < this.keyspaceIds.length && this.keysAt(index).sortNext()) return true;
     }
@@ -58,7 +67,10 @@ export class FrozenBuffer {
     return keys;
   }
 
-  /** The next records, at least one, at most `countMax`. Does not move the position: a transaction may yet fail. */
+  /**
+   * Returns the next records to flush, at least one and at most `countMax`. It does not advance the
+   * position, because their transaction may still fail.
+   */
   slice(countMax: number, bytesMax = SLICE_BYTES_MAX): LogRecord[] {
     const slice: LogRecord[] = [];
     let bytes = 0;
@@ -77,12 +89,12 @@ export class FrozenBuffer {
     return slice;
   }
 
-  /** All records that are not written yet. */
+  /** Returns all records that have not been flushed yet. */
   all(): LogRecord[] {
     return this.slice(Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY);
   }
 
-  /** Moves the position past a slice that was written. */
+  /** Advances the position past a slice that has been flushed. */
   advance(slice: readonly LogRecord[]): void {
     assert(this.writtenCount + slice.length <= this.buffer.count, 'more written than held');
     this.writtenCount += slice.length;
@@ -101,20 +113,20 @@ export class FrozenBuffer {
 
 interface SortedPart {
   readonly keys: readonly RecordKey[];
-  /** The keys before this one are merged. */
+  /** The index of the first key of this part that has not been merged yet. */
   next: number;
 }
 
 /**
- * The keys of one place of a full buffer, in order. They are sorted in parts, and the parts are merged
- * as far as somebody reads: sorting the keys of a large place at once stops the thread for many milliseconds.
+ * The sorted keys of one keyspace of a frozen buffer. They are sorted in parts, which are merged
+ * lazily, because sorting a large keyspace at once would block the thread for many milliseconds.
  */
 class KeyspaceKeys {
   private readonly buffer: WriteBuffer;
   private readonly partCount: number;
   private readonly parts: SortedPart[] = [];
   private readonly merged: RecordKey[] = [];
-  /** The next entry of the buffer that is in no part; -1 if there is none. */
+  /** The buffer's next index entry that is not in a sorted part yet, or -1 if there is none. */
   private nextEntry: number;
 
   constructor(buffer: WriteBuffer, keyspaceId: KeyspaceId) {
@@ -123,7 +135,7 @@ class KeyspaceKeys {
     this.nextEntry = buffer.lastEntryOf(keyspaceId);
   }
 
-  /** Sorts another part. @returns `false` if all were sorted */
+  /** Sorts one more part, or returns `false` if all keys are already in sorted parts. */
   sortNext(): boolean {
     if (this.nextEntry < 0) return false;
     const { keys, nextEntry } = this.buffer.keysFrom(this.nextEntry, this.partCount);
@@ -132,7 +144,7 @@ class KeyspaceKeys {
     return true;
   }
 
-  /** The key with this number, from 0; `undefined` after the last one. */
+  /** Returns the key at this index in sorted order, or `undefined` after the last key. */
   at(index: number): RecordKey | undefined {
     while (this.merged.length <= index) {
       while (this.sortNext());
@@ -143,7 +155,7 @@ class KeyspaceKeys {
     return this.merged[index];
   }
 
-  /** The part with the least key that is not merged. */
+  /** Returns the part with the smallest key that has not been merged yet. */
   private firstPart(): SortedPart | null {
     let first: SortedPart | null = null;
     for (const part of this.parts) {

@@ -1,66 +1,78 @@
-/** Schedules the fsyncs of a thread. */
+/**
+ * The fsync scheduler, which syncs the WAL files of all stores on a thread in one of two ways:
+ *
+ * - In the background, the Node.js thread pool fsyncs all files in parallel while this thread
+ *   continues.
+ * - Inline, this thread fsyncs one file after another. That takes half the CPU time, because no
+ *   thread has to be woken for each file or each result. However, it blocks the thread: with many
+ *   requests in flight, write throughput falls by more than half, and on a busy machine each fsync
+ *   also waits for a CPU.
+ *
+ * A lightly loaded thread therefore batches the fsyncs of its turns. After the turn's messages have
+ * been sent, and while other threads handle them, it fsyncs inline if recent fsyncs have been fast.
+ */
 import fs from 'node:fs';
 import { performance } from '../system/host-time.ts';
 
-/** The default limit for the time in which a thread stands still for its syncs. */
+/** The default limit for how long inline fsyncs may block the thread. */
 const STALL_MS_MAX = 2;
 
-/** The share of the last sync in {@link FsyncScheduler.usualMs}. */
+/** The weight of the latest fsync in the moving average {@link FsyncScheduler.averageMs}. */
 const SMOOTHING_FACTOR = 1 / 8;
 
-/** A sync that takes longer counts as this long. A disk that hangs once is not slow for ever. */
+/**
+ * The cap on the duration of one fsync in the moving average, so that a single stall does not mark
+ * the disk as slow for long.
+ */
 const COUNTED_MS_MAX = 5;
 
 /**
- * While the disk is too slow, each run takes this part off the estimate, until the thread tries again.
- * Syncs in the background tell nothing: they wait for each other, and for this thread.
+ * The fraction by which the average fsync time decays per batch while it is too high, so that
+ * inline fsyncs are eventually tried again. Background fsyncs cannot be measured, because they wait
+ * for each other and for this thread.
  */
 const DECAY = 1 / 256;
 
 export interface FsyncRequest {
-  /** The sync begins. @returns the files to sync; none if that is no longer wanted */
+  /**
+   * Called when the fsync starts. Returns the file descriptors to sync, or none if the request is
+   * canceled.
+   */
   begin(): readonly number[];
-  /** They are synced, or one of them has failed. Not called if there were none. */
+  /**
+   * Called when all files have been fsynced or one has failed, but not if `begin` returned no
+   * files.
+   */
   end(error: Error | null): void;
 }
 
-/**
- * Syncs the log files of a thread's stores, in one of two ways:
- *
- * - In the background: the threads of Node.js's pool sync all files at the same time, and this thread
- *   goes on.
- * - In the thread itself, one file after the other. That takes half of the processor time, because no
- *   thread is woken for each file, nor this one for each answer. But the thread stands still. With many
- *   requests under way less than half as many writes get done, and on a busy machine each sync waits
- *   for its turn at the processor.
- *
- * So a thread with little to do has the syncs of its turns gathered. Once the messages of the turn have
- * left, and other threads work on them, it syncs itself if that is quick.
- */
 export class FsyncScheduler {
   private readonly stallMsMax: number;
   private batch: FsyncRequest[] = [];
-  /** Syncs wait for the next {@link run}, which sets this back. */
+  /** True if new fsync requests wait for the next {@link run}, which resets this flag. */
   isBatching = false;
-  /** How long a store's sync has taken lately. */
+  /** The moving average of the time that one store's inline fsync takes. */
   private averageMs = 0;
 
-  /** @param stallMsMax Syncs that usually take longer than this together run in the background. */
+  /**
+   * @param stallMsMax A batch of fsyncs that is expected to take longer than this runs in the
+   * background.
+   */
   constructor(stallMsMax = STALL_MS_MAX) {
     this.stallMsMax = stallMsMax;
   }
 
-  /** Begins a sync, at once or with the next {@link run}. */
+  /** Starts an fsync in the background, or adds it to the batch for the next {@link run}. */
   add(sync: FsyncRequest): void {
     if (this.isBatching) this.batch.push(sync);
     else this.syncInBackground(sync);
   }
 
   /**
-   * Begins all syncs that have waited.
+   * Starts all batched fsyncs.
    *
-   * @param mayStall The thread has little else to do.
-   * @returns `true` if some have ended already
+   * @param mayStall True if the thread is lightly loaded, so it may block on them.
+   * @returns `true` if the fsyncs ran inline and have already completed
    */
   run(mayStall: boolean): boolean {
     this.isBatching = false;

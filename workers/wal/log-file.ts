@@ -1,24 +1,25 @@
 /**
- * A log file: a first row without records, then a row for each commit. Other rows may lie behind
- * the last one, from an earlier use of the file. They have another salt.
+ * The format of a write-ahead log file: a header row without records, followed by one row for each
+ * commit. Stale rows from an earlier use of the file may follow the last row, but they have a
+ * different salt.
  *
- * A row has all that one turn put and removed. Its head has the fields below, numbers in
- * little-endian order. Then follow place, key and record of each record, each number in seven-bit
- * groups and each string with its length before it. A record that was removed is empty here.
+ * A row holds all puts and removals of one turn. Its header has the little-endian fields below.
+ * After it come the keyspace ID, key and record of each write. Numbers are varints, and byte
+ * strings are prefixed with their length. A removal is an empty record.
  *
- * | offset | bytes | field                                                                        |
- * | ------ | ----- | ---------------------------------------------------------------------------- |
- * | 0      | 4     | checksum of what follows, which begins with a number of the store's own      |
- * | 4      | 4     | bytes of the row, head included                                              |
- * | 8      | 4     | salt: a random number for all rows that were written since the file was begun |
- * | 12     | 4     | rows before this one that were not synced yet when it was written            |
- * | 16     | 8     | number of the commit                                                         |
+ * | offset | bytes | field                                                                  |
+ * | ------ | ----- | ---------------------------------------------------------------------- |
+ * | 0      | 4     | checksum of the rest of the row, with a seed that is unique per store  |
+ * | 4      | 4     | size of the row in bytes, including the header                         |
+ * | 8      | 4     | salt, a random number that changes each time the file is reused        |
+ * | 12     | 4     | commit number minus the last fsynced commit number at the time         |
+ * | 16     | 8     | commit number                                                          |
  *
  * Invariants:
- * 1. A row is read whole or not at all. Rows of another store, and those that a file had before it
- *    was begun anew, do not count.
- * 2. The file has bytes on the disk for more than its rows. So a sync has only the rows to write
- *    and not the size of the file too, which would cost several times as much.
+ * 1. A row is read completely or not at all. Rows of another store or from an earlier use of the
+ *    file are ignored.
+ * 2. The file is preallocated beyond its rows. An fsync therefore writes only the rows and not the
+ *    file size, which would cost several times as much.
  */
 import fs from 'node:fs';
 import { crc32 } from 'node:zlib';
@@ -36,34 +37,47 @@ export const SALT = 8;
 const UNSYNCED = 12;
 const COMMIT_NUMBER = 16;
 
-/** Bytes before the first record of a row. */
+/** The size of a WAL row's header, which precedes its first record. */
 export const ROW_HEAD_BYTES = 24;
 
 const UINT32_MAX = 2 ** 32 - 1;
 
-/** A record's place and its two lengths: three numbers in seven-bit groups, each below 2^32. */
+/**
+ * The maximum overhead of a record in a row: three 32-bit varints for the keyspace ID and the two
+ * lengths.
+ */
 export const RECORD_HEAD_BYTES_MAX = 15;
 
-/** Bytes that are copied at a time, unless a row is longer. */
+/** The number of bytes that a backup copies at a time, unless a single row is longer. */
 const COPY_SLICE_BYTES = 512 * 1024;
 
-/** A file grows by as much as it has, within these bounds: most logs of an idle cluster are small. */
+/**
+ * The bounds of one preallocation. Within them a WAL file doubles, because most files of an idle
+ * cluster stay small.
+ */
 const GROWTH_BYTES_MIN = 64 * 1024;
 const GROWTH_BYTES_MAX = 1024 * 1024;
 
 /**
- * A log grows by writes of this size. Linux keeps what one write has added in one piece, and looks at each
- * block of the piece whenever a row is written into it.
+ * The zeros with which a WAL file is preallocated, one small write at a time. Linux caches the data
+ * of one write as one unit, and visits every block of that unit whenever a row is written into it.
  */
 const zeros = new Uint8Array(16 * 1024);
 
-/** A row's number, and the last one that was synced when it was written. */
+/**
+ * A row's commit number, and the number of the last commit that had been fsynced when the row was
+ * written.
+ */
 interface RowNumbers {
   readonly commitNumber: number;
   readonly syncedNumber: number;
 }
 
-/** Writes the head of a row that is otherwise complete. @param seed The seed of the store's checksums. */
+/**
+ * Writes the header and checksum of a row whose records are complete.
+ *
+ * @param seed The store's checksum seed.
+ */
 export function sealRow(
   row: Uint8Array,
   seed: number,
@@ -78,24 +92,24 @@ export function sealRow(
   head.setUint32(0, crc32(row.subarray(LENGTH), seed), true);
 }
 
-/** How long the row is that begins at `start`, if it is sound. */
+/** Returns the length of the row at `start`, without verifying its checksum. */
 export function lengthAt(file: Uint8Array, start: number): number {
   return new DataView(file.buffer, file.byteOffset + start).getUint32(LENGTH, true);
 }
 
-/** The number of the row that begins at `start`, if it is sound. */
+/** Returns the commit number of the row at `start`, without verifying its checksum. */
 export function commitNumberAt(file: Uint8Array, start: number): number {
   return new DataView(file.buffer, file.byteOffset + start).getFloat64(COMMIT_NUMBER, true);
 }
 
-/** A sound row, and where in its file it is. */
+/** The header fields and file offsets of an intact WAL row. */
 export interface LogRow extends RowNumbers {
   readonly salt: number;
   readonly start: number;
   readonly end: number;
 }
 
-/** The row that begins at `start`; `null` if there is none that can be vouched for. */
+/** Returns the row at `start`, or `null` if it is incomplete or fails its checksum. */
 export function rowAt(file: Uint8Array, start: number, seed: number): LogRow | null {
   if (start + ROW_HEAD_BYTES > file.length) return null;
   const head = new DataView(file.buffer, file.byteOffset + start, ROW_HEAD_BYTES);
@@ -111,11 +125,13 @@ export function rowAt(file: Uint8Array, start: number, seed: number): LogRow | n
 export interface LogRecord {
   readonly keyspaceId: KeyspaceId;
   readonly key: RecordKey;
-  /** A `REMOVAL` if it was removed. */
+  /** The encoded record, or `REMOVAL` if the key was removed. */
   readonly record: Uint8Array;
 }
 
-/** The records in `bytes`, as views of it; `null` if it is malformed. */
+/**
+ * Decodes the records of a WAL row as views of `bytes`, or returns `null` if the row is malformed.
+ */
 export function readRecords(bytes: Uint8Array): LogRecord[] | null {
   try {
     const reader = new ByteReader(bytes);
@@ -135,36 +151,43 @@ export function readRecords(bytes: Uint8Array): LogRecord[] | null {
 
 export class LogFile {
   readonly path: string;
-  /** The commit before its rows. Only a file that was begun has one. */
+  /**
+   * The number of the commit that precedes the file's first one. It is valid only while the file is
+   * in use.
+   */
   firstNumber = 0;
-  /** The number of its last row; 0 if there is none. */
+  /** The commit number of the file's last row, or 0 if there is none. */
   lastNumber = 0;
-  /** Where the next row goes; 0 if the file is yet to be begun. */
+  /** The offset of the next row, or 0 if the file has no header row yet. */
   end = 0;
-  /** More would count as a full disk. */
+  /** The size limit with which tests simulate a full disk. */
   bytesMax = Number.POSITIVE_INFINITY;
   private readonly seed: number;
   private salt = 0;
   private size = 0;
   private openDescriptor: number | null = null;
 
-  /** Opens no file yet: {@link open} does. @param seed The seed of the store's checksums. */
+  /**
+   * Does not open the file. {@link open} opens it.
+   *
+   * @param seed The store's checksum seed.
+   */
   constructor(path: string, seed: number) {
     this.path = path;
     this.seed = seed;
   }
 
-  /** For syncs. */
+  /** The descriptor of the open file, for fsync. */
   get descriptor(): number {
     return this.openDescriptor!;
   }
 
-  /** True if the open file has no name any more: it was deleted or replaced. */
+  /** True if the open file has been deleted or replaced. */
   get isUnlinked(): boolean {
     return fs.fstatSync(this.descriptor).nlink === 0;
   }
 
-  /** All sound rows, the first one included. */
+  /** Reads the file and returns all of its intact rows, including the header row. */
   read(): { readonly bytes: Buffer; readonly rows: readonly LogRow[] } {
     const bytes = ifExists(() => fs.readFileSync(this.path)) ?? Buffer.alloc(0);
     const first = rowAt(bytes, 0, this.seed);
@@ -173,7 +196,10 @@ export class LogFile {
     return { bytes, rows };
   }
 
-  /** Looks for the salt where there is no sound row: others may lie behind a damaged one. */
+  /**
+   * Returns the next intact row. After a corrupt row, it searches for the salt, because intact rows
+   * may follow.
+   */
   private rowAfter(bytes: Buffer, before: LogRow): LogRow | null {
     const next = rowAt(bytes, before.end, this.seed);
     if (next !== null && isNext(next, before)) return next;
@@ -186,7 +212,7 @@ export class LogFile {
     return null;
   }
 
-  /** Goes on behind a row that {@link read} gave. */
+  /** Sets the write position to the end of a row that {@link read} returned. */
   continueAfter(row: LogRow): void {
     if (this.end === 0) this.firstNumber = row.commitNumber - 1;
     this.end = row.end;
@@ -195,9 +221,9 @@ export class LogFile {
   }
 
   /**
-   * Opens the file, or creates it, and cuts off what is behind the last row.
+   * Opens or creates the file, and truncates everything after the last accepted row.
    *
-   * @returns `true` if there was something to cut off, or something is left
+   * @returns `true` if the file was not empty before
    */
   open(): boolean {
     if (this.openDescriptor === null) {
@@ -210,7 +236,12 @@ export class LogFile {
     return hadContent;
   }
 
-  /** Forgets all rows. @param numbers Of the last commit, which is in another file or in the tables. */
+  /**
+   * Starts the file over with a new salt, which invalidates all of its rows.
+   *
+   * @param numbers The numbers of the last commit, which is in the other WAL file or has been
+   * flushed.
+   */
   reset(numbers: RowNumbers): void {
     this.salt = drawSalt();
     this.firstNumber = numbers.commitNumber;
@@ -218,7 +249,7 @@ export class LogFile {
     this.append(new Uint8Array(ROW_HEAD_BYTES), numbers);
   }
 
-  /** Writes a row that is complete but for its head. */
+  /** Fills in the header of a row and appends the row to the file. */
   append(row: Uint8Array, numbers: RowNumbers): void {
     sealRow(row, this.seed, this.salt, numbers);
     if (this.end + row.length > this.size) this.reserve(row.length);
@@ -227,7 +258,7 @@ export class LogFile {
     this.lastNumber = numbers.commitNumber;
   }
 
-  /** Makes sure that the disk has room for this many more bytes. */
+  /** Preallocates disk space for at least `byteCount` more bytes. */
   reserve(byteCount: number): void {
     while (this.end + byteCount > this.size) {
       const usual = Math.min(GROWTH_BYTES_MAX, Math.max(GROWTH_BYTES_MIN, this.size));
@@ -249,7 +280,7 @@ export class LogFile {
     this.size = end;
   }
 
-  /** Writes all rows anew, in case the system has dropped what it could not write to the disk. */
+  /** Writes all rows again, in case the kernel discarded them after a failed write to the disk. */
   rewrite(): void {
     const bytes = Buffer.alloc(this.end);
     fs.readSync(this.descriptor, bytes, 0, bytes.length, 0);
@@ -271,7 +302,7 @@ export class LogFile {
     } catch (error) {
       // An I/O error does not go away when space is freed, so it stops the store.
       if (codeOf(error) === 'EIO') throw error;
-      // Whatever the reason, the commit is not in the file.
+      // Any other error counts as a full disk, since in every case the commit is not in the file.
       const problem = `Cannot write to ${JSON.stringify(this.path)}: ${messageOf(error)}`;
       throw new RingletError('RINGLET_DISK_FULL', problem, {
         cause: error,
@@ -287,22 +318,25 @@ export class LogFile {
 }
 
 /**
- * A number that earlier uses of a file hardly had. The time makes it another one even where random
- * numbers repeat. `node:crypto` would take a megabyte in each thread.
+ * Returns a nonzero salt that is very unlikely to match an earlier one of the same file. The time
+ * keeps it unique even if `Math.random` repeats. Loading `node:crypto` would cost a megabyte per
+ * thread.
  */
 export function drawSalt(): number {
   return crc32(`${hostTime.wallMs} ${performance.now()} ${Math.random()}`) || 1;
 }
 
-/** True for a row of the same use of the file. */
+/**
+ * Returns true if `row` is later than `before` and was written since the same reset of the file.
+ */
 function isNext(row: LogRow, before: LogRow): boolean {
   return row.salt === before.salt && row.commitNumber > before.commitNumber;
 }
 
 /**
- * Copies a log file while its store goes on writing to it.
+ * Copies the rows of a WAL file up to `lastNumber`, while its store keeps appending to it.
  *
- * @param check Called between two slices. May throw.
+ * @param check Called between slices. It may throw to abort the copy.
  */
 export async function copyRows(
   source: Pick<LogFile, 'path' | 'end'>,
@@ -332,7 +366,7 @@ export async function copyRows(
   }
 }
 
-/** Bytes of the rows up to `lastNumber` that are whole in a slice. */
+/** Returns the total size of the complete rows in a slice, up to commit `lastNumber`. */
 function wholeRows(slice: Buffer, lastNumber: number): number {
   let end = 0;
   while (end + ROW_HEAD_BYTES <= slice.length && commitNumberAt(slice, end) <= lastNumber) {

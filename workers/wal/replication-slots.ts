@@ -1,9 +1,12 @@
 /**
- * The notes that followers (`workers/follow/`) leave beside the high-water marks. A note says which
- * commits of each store a follower has, and which store's file it is copying. A store reads the notes
- * only when it is about to reuse or delete a log, so they cost nothing at rest and nothing for a put.
+ * Replication slots, with which the followers of a continuous backup (`workers/follow/`) ask a
+ * store to retain its WAL. A slot is a JSON file next to the high-water marks. It records which
+ * commits of each store the follower has, and which store's file it is copying. A store reads the
+ * slots only when it is about to reuse or delete a log, so they cost nothing for a put or while it
+ * is idle.
  *
- * Invariant: a note is a wish. A store follows it within limits, and never waits for a follower.
+ * Invariant: a slot is advisory. A store honors it within limits of age and disk space, and never
+ * waits for a follower.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -11,32 +14,46 @@ import { hostTime } from '../system/host-time.ts';
 
 export const SLOT_PREFIX = 'follower-';
 
-/** A note that was not renewed for this long no longer counts. Its follower has ended for good. */
+/**
+ * A slot that has not been renewed for this long is ignored, because its follower is presumed to be
+ * gone.
+ */
 export const SLOT_AGE_MS_MAX = 86_400_000;
 
-/** The same for the wish to leave a file as it is, which costs the store more. */
+/**
+ * The time after which a slot's `copying` request expires. It is short because that request blocks
+ * checkpoints.
+ */
 export const COPYING_MS_MAX = 10_000;
 
-/** The disk must have this many times the room that is kept for followers. Other stores keep as much. */
+/**
+ * Slots are honored only if the disk has this many times the retained size free, because other
+ * stores retain as much.
+ */
 const FREE_SPACE_FACTOR = 16;
 
 export interface ReplicationSlot {
-  /** For each node the last commit in each of the follower's copies. */
+  /** For each node, the last commit in each of the follower's copies of its store. */
   readonly commits: readonly (readonly [nodeId: string, commitNumber: number])[];
-  /** The node whose file is being copied. */
+  /** The ID of the node whose store file the follower is copying, or `null`. */
   readonly copying: string | null;
 }
 
-/** The wishes of all followers for one store. */
+/** What the replication slots of all followers ask one store to retain. */
 export interface WalRetention {
-  /** The commits after each of these are yet to be read. */
+  /** The last commit in each follower's copy. The later commits have not been read yet. */
   readonly commitNumbers: readonly number[];
   readonly isCopying: boolean;
 }
 
 export const NO_RETENTION: WalRetention = { commitNumbers: [], isCopying: false };
 
-/** @param retainedBytes The size of the log that would be kept. Without room for more, no wish counts. */
+/**
+ * Reads all replication slots and returns what they ask one store to retain.
+ *
+ * @param retainedBytes The size of the log that would be retained. If the disk is nearly full, all
+ * slots are ignored.
+ */
 export function readRetention(
   markPath: string,
   nodeId: string,
@@ -54,7 +71,8 @@ export function readRetention(
       isCopying: slots.some(({ isCopying }) => isCopying),
     };
   } catch {
-    // A follower notices what it has missed, and copies the store anew.
+    // Ignoring the slots is safe, because a follower detects missed commits and copies the store
+    // again.
     return NO_RETENTION;
   }
 }
@@ -69,7 +87,7 @@ function readSlot(file: string, nodeId: string): WalRetention {
       isCopying: copying === nodeId && ageMs <= COPYING_MS_MAX,
     };
   } catch {
-    // One note that is damaged or just being replaced does not hide the others.
+    // A slot that is corrupt or is being replaced is skipped, so that the other slots still count.
     return NO_RETENTION;
   }
 }

@@ -1,10 +1,10 @@
 /**
- * Reads the journal of a store: the commits whose records are not in the ordered tables yet.
+ * WAL replay, which recovers the commits that had not been flushed when a store was last open.
  *
- * In store files up to format 2 the journal is a table with a row for each commit: a checksum (4
- * bytes), which begins with the number of the row, and then its records, as in
- * `workers/wal/log-file.ts`. When such a file is opened its records go to the ordered tables,
- * and the table is dropped.
+ * Up to store format 2, the WAL was the SQLite table `journal`, with one row per commit. Such a row
+ * has a 4-byte checksum that is seeded with the commit number, followed by the records in the
+ * format of `log-file.ts`. Opening such a file flushes those records to the ordered tables and
+ * drops the table.
  */
 
 import { crc32 } from 'node:zlib';
@@ -21,25 +21,25 @@ import type { WalRow, WriteAheadLog } from './write-ahead-log.ts';
 
 const CHECKSUM_SIZE = 4;
 
-/** Damaged rows that are listed. Further ones are only counted. */
+/** The maximum number of corrupt rows that are listed. Further ones are only counted. */
 const LISTED_COUNT_MAX = 20;
 
-/** The content of a journal. */
+/** A summary of the rows that a WAL replay has found. */
 export interface WalContent {
   readonly rowCount: number;
   readonly bytes: number;
   /** The number of the last commit. */
   readonly lastNumber: number;
-  /** Rows that are damaged or missing. */
+  /** The number of rows that are corrupt or missing. */
   readonly damagedCount: number;
-  /** The first of these rows. */
+  /** The commit numbers of the first few corrupt or missing rows. */
   readonly damaged: readonly number[];
 }
 
 /**
- * Puts the records of a journal into a buffer. Damaged rows are left out.
+ * Replays WAL rows into a buffer, skipping and counting the corrupt ones.
  *
- * @param writtenNumber The last commit before the first row.
+ * @param writtenNumber The number of the commit before the first row.
  * @param onRow Called after each row.
  */
 export function replay(
@@ -71,12 +71,16 @@ export function replay(
   return { rowCount, bytes, lastNumber, damagedCount, damaged };
 }
 
-/** True for a file whose journal is a table: up to format 2, which SQLite's `user_version` tells. */
+/** Returns true if the file's WAL is a SQLite table, as it was up to store format 2. */
 export function hasLegacyWal(database: Database.Database): boolean {
   return (database.pragma('user_version', { simple: true }) as number) < 3;
 }
 
-/** @param bootId The present boot of the machine. */
+/**
+ * Returns the commits that have not been flushed, from the WAL files or the legacy WAL table.
+ *
+ * @param bootId The machine's current boot ID, which shows whether the power may have failed.
+ */
 export function readWal(
   database: Database.Database,
   log: WriteAheadLog,
@@ -89,7 +93,8 @@ export function readWal(
 }
 
 function* readLegacyWal(database: Database.Database, after: number): Generator<WalRow> {
-  // One at a time, because a connection does nothing else while a statement has rows left.
+  // Rows are fetched one at a time, because a connection can run nothing else while an iterator is
+  // open.
   const next = database
     .prepare<[number], [number, unknown]>(
       'SELECT seq, batch FROM journal WHERE seq > ? ORDER BY seq LIMIT 1',

@@ -1,29 +1,40 @@
-/** Tracks the fsyncs of one write-ahead log. */
+/**
+ * Tracks the fsyncs of one write-ahead log. An fsync takes longer than a turn, so all commits that
+ * arrive during one fsync share the next (group commit). The thread's `FsyncScheduler` decides when
+ * and on which thread an fsync runs.
+ *
+ * The state moves from `idle` to `requested` when a commit needs an fsync, to `syncing` when the
+ * scheduler starts it, and then to `idle` or permanently to `failed`.
+ *
+ * Invariants:
+ * 1. A WAL has at most one fsync in flight. A commit is durable only through an fsync that started
+ *    after it.
+ * 2. Each requested fsync starts once and completes once. A failed fsync is never retried, because
+ *    the kernel may have discarded the data that it could not write.
+ */
 import type { FsyncRequest, FsyncScheduler } from './fsync-scheduler.ts';
 
-/** Told how the syncs end. */
+/** Receives the outcome of each fsync of a WAL. */
 export interface FsyncListener {
-  /** All commits up to this number are on the disk. */
+  /** Called when all commits up to this number are durable. */
   onSynced(commitNumber: number): void;
-  /** The sync failed; there will be no other. */
+  /** Called when an fsync has failed. No further fsync follows. */
   onFailed(error: unknown): void;
 }
 
-/**
- * Has a store's log synced to the disk. A sync costs more than a turn, and one covers all turns
- * that were committed before it began. {@link FsyncScheduler} decides when it begins, and on which
- * thread.
- */
 export class WalSyncer implements FsyncRequest {
   private readonly fsyncScheduler: FsyncScheduler;
   private readonly listener: FsyncListener;
-  /** Files with commits that no sync covers yet. */
+  /** The descriptors of the WAL files with commits that no fsync covers yet. */
   private descriptors: number[] = [];
   private wantedNumber = 0;
-  /** The last commit that the present sync covers. */
+  /** The last commit that the fsync in flight covers. */
   private coveredNumber = 0;
   private state: 'idle' | 'requested' | 'syncing' | 'failed' = 'idle';
-  /** Called once the files may be closed; `null` until {@link close}. */
+  /**
+   * The callback that closes the files once no fsync uses them, or `null` until {@link close} is
+   * called.
+   */
   private onIdle: (() => void) | null = null;
 
   constructor(fsyncScheduler: FsyncScheduler, listener: FsyncListener) {
@@ -31,14 +42,17 @@ export class WalSyncer implements FsyncRequest {
     this.listener = listener;
   }
 
-  /** Asks for a sync of everything up to a commit, which has been written to this file. */
+  /** Requests an fsync of everything up to a commit that has been written to the given file. */
   request(descriptor: number, commitNumber: number): void {
     if (!this.descriptors.includes(descriptor)) this.descriptors.push(descriptor);
     this.wantedNumber = commitNumber;
     if (this.state === 'idle') this.submit();
   }
 
-  /** Calls `onIdle` once no sync is under way. The listener does not hear how the last one ends. */
+  /**
+   * Calls `onIdle` as soon as no fsync is in flight. The listener is not notified of that last
+   * fsync.
+   */
   close(onIdle: () => void): void {
     this.onIdle = onIdle;
     if (this.state !== 'syncing') onIdle();
@@ -49,7 +63,7 @@ export class WalSyncer implements FsyncRequest {
     this.fsyncScheduler.add(this);
   }
 
-  /** The sync begins. @returns the files; none if they are closed */
+  /** Marks the fsync as started and returns the files to sync, or none if the WAL is closed. */
   begin(): readonly number[] {
     if (this.onIdle !== null) return [];
     const { descriptors } = this;

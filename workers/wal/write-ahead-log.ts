@@ -1,15 +1,26 @@
 /**
- * The journal of a store: two log files beside its SQLite file, and their syncs. Commits go to one of
- * them until the other is free again.
+ * The write-ahead log (WAL) of a store, which makes commits durable before their records are
+ * flushed to the sorted runs or tables. It is separate from SQLite's own WAL (the `-wal` file),
+ * which protects only SQLite's tables.
+ *
+ * All writes of a node's turn form one commit (group commit), which is appended as one checksummed
+ * row (`log-file.ts`). The commit is durable once an fsync covers it, and one fsync can cover many
+ * commits (`wal-syncer.ts`, `fsync-scheduler.ts`). The records also stay in the write buffer, so
+ * the store reads its WAL only when it opens. Crash recovery then replays the rows after the last
+ * flushed commit (`wal-replay.ts`).
+ *
+ * The WAL alternates between two files next to the SQLite file, `-log0` and `-log1`. When the write
+ * buffer is full, the WAL rotates to the other file and overwrites it. Rotation is postponed while
+ * the store, a backup or a follower's replication slot (`replication-slots.ts`) still needs the
+ * rows in that file. A clean shutdown flushes everything and deletes the files that no follower
+ * needs.
  *
  * Invariants:
- * 1. A commit is one row of the current file. Rows have successive numbers.
- * 2. A file is begun anew only when all its rows are in the ordered tables, and durable there.
- * 3. Rows that a session does not accept when it begins are cut off before it writes any.
- * 4. Rows that a follower has yet to read stay, up to {@link RETAINED_BYTES_MAX} in the current file.
- * 5. A log has one sync at a time. A commit counts as synced only by a sync that began after it.
- * 6. Each sync that was asked for begins once, and ends once. One that failed is never tried again:
- *    the system may have dropped what it could not write.
+ * 1. A commit is one row of the current file, and rows have consecutive numbers.
+ * 2. A file is reused only when all of its rows have been flushed and checkpointed.
+ * 3. Any rows that recovery does not accept are truncated before the first new row is written.
+ * 4. Rows that a follower has not read yet are retained until the current file exceeds
+ *    {@link RETAINED_BYTES_MAX}.
  */
 import fs from 'node:fs';
 import { crc32 } from 'node:zlib';
@@ -22,54 +33,69 @@ import { copyRows, LogFile, type LogRecord, ROW_HEAD_BYTES, readRecords } from '
 import { NO_RETENTION, readRetention, type WalRetention } from './replication-slots.ts';
 import { type FsyncListener, WalSyncer } from './wal-syncer.ts';
 
-/** Room that a session must find on the disk before it takes writes. */
+/** The disk space that must be preallocated in the WAL before a store accepts writes. */
 const RESERVED_BYTES = 64 * 1024;
 
-/** Between two looks whether the files still have their names. A look takes longer than a commit. */
+/**
+ * The minimum interval between checks that the store's files still exist. A check takes longer than
+ * a commit.
+ */
 const FILE_CHECK_INTERVAL_MS = 100;
 
-/** How long a file may get that is kept for a backup or a follower. A cluster that opens the copy has all of it in memory. */
+/**
+ * The size up to which a WAL file may grow for a backup or a follower. A cluster that opens the
+ * backup loads the whole file into memory.
+ */
 const RETAINED_BYTES_MAX = 256 * 1024 * 1024;
 
-/** A commit, as it is read from a journal. */
+/** One commit, as read from the WAL. */
 export interface WalRow {
   readonly commitNumber: number;
   readonly bytes: number;
-  /** `null` if the row is damaged. */
+  /** The commit's records, or `null` if the row is corrupt. */
   readonly records: readonly LogRecord[] | null;
 }
 
-/** The number that begins all checksums of a store's log files. */
+/**
+ * Returns the checksum seed of a store's WAL files, which makes the rows of any other store
+ * invalid.
+ */
 export function seedOf(clusterId: string, nodeId: string): number {
   return crc32(JSON.stringify([clusterId, nodeId]));
 }
 
 export class WriteAheadLog implements FsyncListener {
-  /** The last commit. */
+  /** The number of the last commit. */
   commitNumber = 0;
-  /** The last commit that is synced. */
+  /** The number of the last commit that has been fsynced. */
   syncedNumber = 0;
-  /** The last commit that a sync was asked for. */
+  /** The number of the last commit for which an fsync has been requested. */
   private requestedNumber = 0;
-  /** While true, no file is begun anew. Becomes false if the files grow beyond {@link retainedBytesMax}. */
+  /**
+   * True while a backup prevents rotation. It resets itself if the current file exceeds
+   * {@link retainedBytesMax}.
+   */
   isHeldForBackup = false;
-  /** How long a file may get that is kept. */
+  /** The size up to which a WAL file may grow for a backup or a follower. */
   retainedBytesMax = RETAINED_BYTES_MAX;
-  /** The store's high-water mark, beside which followers leave their notes; `null`: none counts. */
+  /**
+   * The path of the store's high-water mark, whose directory holds the replication slots, or `null`
+   * to ignore slots.
+   */
   markPath: string | null = null;
   private readonly storePath: string;
   private readonly nodeId: string;
   private readonly files: readonly [LogFile, LogFile];
   private current: LogFile;
   private readonly syncer: WalSyncer;
-  /** All files of the store, as they were when they were last noted. */
+  /** The identities of the store's files at the last call of {@link trackFiles}. */
   private openFiles: OpenFiles | null = null;
   private nextFileCheckMs = 0;
 
-  /** Told how syncs end. */
+  /** The listener that is notified when an fsync completes or fails. */
   listener: FsyncListener = { onSynced: () => {}, onFailed: () => {} };
 
-  /** Opens no file yet: {@link begin} does. */
+  /** Does not open the WAL files. {@link begin} opens them. */
   constructor(
     storePath: string,
     clusterId: string,
@@ -85,10 +111,11 @@ export class WriteAheadLog implements FsyncListener {
     this.syncer = new WalSyncer(fsyncScheduler, this);
   }
 
-  /** Called when a sync has ended. */
+  /** Handles a completed fsync, and checks that the synced files have not been deleted. */
   onSynced(commitNumber: number): void {
     try {
-      // Programs that delete a folder delete this file too. The others are looked at less often.
+      // The current WAL file is checked after every fsync, which detects a deleted directory. The
+      // other files are checked less often.
       if (this.current.isUnlinked) this.checkFiles();
       this.checkFilesPeriodically();
     } catch (error) {
@@ -99,18 +126,18 @@ export class WriteAheadLog implements FsyncListener {
     this.listener.onSynced(commitNumber);
   }
 
-  /** Called when a sync has failed. */
+  /** Passes a failed fsync on to the listener. */
   onFailed(error: unknown): void {
     this.listener.onFailed(syncFailure(error));
   }
 
   /**
-   * The rows after `after`, in order. After a loss of power there may be rows behind one that is
-   * missing, because the system writes in any order. If the missing one was never synced, it is the
-   * end.
+   * Yields the commits after number `after` in order, for recovery, and positions the WAL behind
+   * them. A power loss can leave rows after a gap, because the kernel writes in any order. If the
+   * missing row was never fsynced, the WAL ends at the gap.
    *
-   * @param syncedNumber The last commit that is known to have been synced. More may be known from the
-   * rows themselves.
+   * @param syncedNumber The last commit that is known to have been fsynced. The rows' headers may
+   * show a later one.
    */
   *read(after: number, syncedNumber: number): Generator<WalRow> {
     const contents = this.files
@@ -124,10 +151,11 @@ export class WriteAheadLog implements FsyncListener {
     );
     let lastNumber = after;
     for (const { file, bytes, rows } of contents) {
-      // The first row has no records.
+      // The first row of a file is a header without records.
       for (const row of rows.slice(1)) {
         if (row.commitNumber > lastNumber + 1 && lastNumber >= neededNumber) return;
-        // Rows up to `after` stay too: the tables have their records, but perhaps not durably yet.
+        // Rows up to `after` are kept too, because their records are flushed but may not be durable
+        // yet.
         file.continueAfter(row);
         this.current = file;
         if (row.commitNumber <= lastNumber) continue;
@@ -139,15 +167,17 @@ export class WriteAheadLog implements FsyncListener {
   }
 
   /**
-   * Prepares the files for writing. May be called again if it has failed. The names of new files are
-   * durable with the next transaction that is synced, because SQLite then syncs the folder.
+   * Prepares the WAL files for writing, and can be retried after a failure. The names of new files
+   * become durable with the next fsynced transaction, because SQLite then fsyncs the directory.
    *
-   * @param isSuspect The system may have dropped what it could not write.
+   * @param isSuspect True if the kernel may have discarded data after a failed write, so the rows
+   * must be rewritten.
    */
   begin(isSuspect: boolean): void {
     const kept = this.files.filter((file) => file.open());
     if (isSuspect) for (const file of kept) file.rewrite();
-    // Records that are served must be durable, also if there is no room for more.
+    // Recovered records must be durable before they are served, even if the disk has no room for
+    // new ones.
     for (const file of kept) fs.fdatasyncSync(file.descriptor);
     this.syncedNumber = this.commitNumber;
     if (this.current.end === 0) this.resetFile(this.current);
@@ -155,18 +185,21 @@ export class WriteAheadLog implements FsyncListener {
     this.trackFiles();
   }
 
-  /** Has {@link checkFiles} look at all files that the store has now. @throws as that */
+  /**
+   * Makes {@link checkFiles} watch all files that the store has now. It throws if an earlier one is
+   * gone.
+   */
   trackFiles(): void {
     this.checkFiles();
     this.openFiles = new OpenFiles(contentSuffixes.map((suffix) => this.storePath + suffix));
   }
 
-  /** Where the next row begins in its file. */
+  /** The offset in the current WAL file at which the next row will be written. */
   get end(): number {
     return this.current.end;
   }
 
-  /** Makes a commit of a row that is complete but for its head. */
+  /** Appends a row as the next commit. The row must be complete except for its header. */
   append(row: Uint8Array): void {
     this.current.append(row, {
       commitNumber: this.commitNumber + 1,
@@ -175,7 +208,7 @@ export class WriteAheadLog implements FsyncListener {
     this.commitNumber++;
   }
 
-  /** Has the last commit synced, and all before it. */
+  /** Requests an fsync of all commits so far, without waiting for it. */
   requestFsync(): void {
     const isCovered = Math.max(this.requestedNumber, this.syncedNumber) >= this.commitNumber;
     if (isCovered) return;
@@ -183,7 +216,7 @@ export class WriteAheadLog implements FsyncListener {
     this.syncer.request(this.current.descriptor, this.commitNumber);
   }
 
-  /** Syncs all commits, and waits for it. */
+  /** Fsyncs all commits, blocking the thread until that is done. */
   sync(): void {
     try {
       for (const file of this.files) fs.fdatasyncSync(file.descriptor);
@@ -193,7 +226,7 @@ export class WriteAheadLog implements FsyncListener {
     this.syncedNumber = this.commitNumber;
   }
 
-  /** {@link checkFiles}, if that was not done lately. */
+  /** Calls {@link checkFiles} at most once per {@link FILE_CHECK_INTERVAL_MS}. */
   checkFilesPeriodically(): void {
     const nowMs = performance.now();
     if (nowMs < this.nextFileCheckMs) return;
@@ -201,15 +234,15 @@ export class WriteAheadLog implements FsyncListener {
     this.checkFiles();
   }
 
-  /** @throws {Error} if a file of the store was deleted or replaced */
+  /** Throws if any of the store's files has been deleted or replaced. */
   checkFiles(): void {
     this.openFiles?.check();
   }
 
   /**
-   * Goes on in the other file, unless that has rows that are still needed.
+   * Switches to the other WAL file, unless the store, a backup or a follower still needs its rows.
    *
-   * @param checkpointedNumber The last commit that is durable in the ordered tables.
+   * @param checkpointedNumber The last commit that is durable in the runs and tables.
    */
   rotate(checkpointedNumber: number): void {
     const other = this.files[this.current === this.files[0] ? 1 : 0];
@@ -220,14 +253,20 @@ export class WriteAheadLog implements FsyncListener {
     this.current = other;
   }
 
-  /** Leaves a file that the last session has kept for a follower. Otherwise it would grow with each session. */
+  /**
+   * Rotates away from a file that the last session retained for a follower. Otherwise that file
+   * would grow with each session.
+   */
   rotateRetainedFile(checkpointedNumber: number): void {
     const isCheckpointed =
       checkpointedNumber === this.commitNumber && this.current.end > ROW_HEAD_BYTES;
     if (isCheckpointed) this.rotate(checkpointedNumber);
   }
 
-  /** The last commit that all followers have. One whose next rows are gone already does not count. */
+  /**
+   * Returns the last commit that all followers have read. A follower whose next rows are already
+   * gone is ignored.
+   */
   private followedNumber(): number {
     const { commitNumbers, isCopying } = this.retention(this.current.end);
     const begun = this.files.filter(({ end }) => end > 0);
@@ -236,7 +275,11 @@ export class WriteAheadLog implements FsyncListener {
     return Math.min(...commitNumbers.filter((number) => number >= firstNumber));
   }
 
-  /** True while a follower copies the store's file. @param retainedBytes What the store cannot free meanwhile. */
+  /**
+   * Returns true while a follower is copying the store's SQLite file.
+   *
+   * @param retainedBytes The disk space that the store cannot free in the meantime.
+   */
   isFileCopied(retainedBytes: number): boolean {
     return this.retention(retainedBytes).isCopying;
   }
@@ -251,9 +294,10 @@ export class WriteAheadLog implements FsyncListener {
   }
 
   /**
-   * Copies all rows up to a commit beside the copy of a store. {@link isHeldForBackup} must be true.
+   * Copies all rows up to a commit into the WAL files of a backup. {@link isHeldForBackup} must be
+   * true.
    *
-   * @param check Called between two slices. May throw.
+   * @param check Called between slices. It may throw to abort the copy.
    */
   async copyTo(storePath: string, lastNumber: number, check: () => void): Promise<void> {
     for (const [index, file] of this.files.entries()) {
@@ -272,7 +316,7 @@ export class WriteAheadLog implements FsyncListener {
     });
   }
 
-  /** Deletes the files, of which the store needs nothing any more, unless a follower does. */
+  /** Deletes the WAL files after a clean shutdown, except those that a follower still needs. */
   remove(): void {
     const followedNumber = this.followedNumber();
     for (const file of this.files) {
@@ -280,7 +324,8 @@ export class WriteAheadLog implements FsyncListener {
       try {
         fs.rmSync(file.path, { force: true });
       } catch {
-        // The tables have all of its commits, so the next session reuses the file.
+        // A failed deletion is harmless: the file's commits are all flushed, and the next session
+        // reuses it.
       }
     }
   }

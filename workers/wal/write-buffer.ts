@@ -1,14 +1,18 @@
 /**
- * The journal in memory, and where in it the newest record of each key is: the paper's object buffer (Dynamo §6.1).
+ * The write buffer (a memtable, or the object buffer of Dynamo §6.1). It holds the recent WAL rows
+ * in memory, with a hash index that points to the newest record of each key.
  *
- * A record stays in the row that it was put into, so keeping it takes no object. That counts: there are hundreds of thousands, and
- * a collector of garbage would have to visit them again and again.
+ * A record stays inside the WAL row that it was written to, and the index uses typed arrays, so a
+ * buffered record needs no JavaScript object. That matters because the garbage collector would
+ * repeatedly visit hundreds of thousands of them.
  *
  * Invariants:
- * 1. What `get` returned does not change. So bytes are written once, but for the head of a row, and a row that outgrows its
- *    block goes on in a copy.
- * 2. Each key has one entry. Entries keep their numbers, and are chained with those of the same {@link KeyspaceId}.
- * 3. Blocks have no more than twice the bytes of what is held, and a little: records leave old blocks while new ones are put.
+ * 1. The bytes that `get` returns never change. Bytes are therefore written only once, except for a
+ *    row's header, and a row that outgrows its memory block continues in a copy.
+ * 2. Each key has one index entry. Entries keep their numbers, and those with the same keyspace ID
+ *    form a linked list.
+ * 3. The memory blocks take at most twice the size of the live records, plus a constant. Later puts
+ *    incrementally move live records out of old blocks.
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { readBinaryString, writeBinaryString } from '../../lib/core/base/bytes.ts';
@@ -23,76 +27,106 @@ import type { StoreEntry } from '../../lib/core/store/partition-store.ts';
 import { keysAfter } from '../../lib/core/store/sorted-records.ts';
 import { RECORD_HEAD_BYTES_MAX, ROW_HEAD_BYTES } from './log-file.ts';
 
-/** Blocks grow from the one to the other: most buffers of an idle cluster are small. */
+/**
+ * The bounds of the memory block size. Blocks start small, because most buffers of an idle cluster
+ * stay small.
+ */
 const BLOCK_BYTES_MIN = 16 * 1024;
 const BLOCK_BYTES_MAX = 1024 * 1024;
 
-/** Full blocks of replaced records that are no reason to move what is beside them. */
+/**
+ * The number of blocks' worth of overwritten records that is tolerated before live records are
+ * moved.
+ */
 const WASTE_BLOCKS = 16;
 
-/** Entries that are looked at with each put while blocks are emptied. */
+/** The number of index entries that each put examines while old memory blocks are being emptied. */
 const MOVE_COUNT = 2;
 
-/** An entry of the table: eight words of 32 bits. */
+/**
+ * The size of an index entry in 32-bit words. The following constants are the offsets of its
+ * fields.
+ */
 const ENTRY_WORDS = 8;
 const HASH = 0;
 const KEYSPACE_ID = 1;
-/** The number of the entry before it of the same place, or -1. */
+/** The field with the number of the previous entry in the same keyspace, or -1. */
 const PREVIOUS = 2;
-/** The number of the block that has the key and the record, and their offsets and lengths in it. */
+/**
+ * The field with the number of the memory block that holds the key and record. Their offsets and
+ * lengths follow.
+ */
 const BLOCK = 3;
 const KEY_START = 4;
 const KEY_LENGTH = 5;
 const RECORD_START = 6;
 const RECORD_LENGTH = 7;
 
-/** With more keys out of order between two lists of a place, its sorted keys are dropped, and read anew. */
+/**
+ * If more keys than this arrive out of order between two scans of a keyspace, its cached sorted
+ * keys are dropped and rebuilt.
+ */
 const UNSORTED_COUNT_MAX = 256;
 
-/** The newest record of each key that was put; one that was removed is in as a `REMOVAL`. */
+/** Holds the newest record of each recently written key. A removed key has the record `REMOVAL`. */
 export class WriteBuffer implements Layer {
-  /** Keys held. */
+  /** The number of distinct keys in the buffer. */
   count = 0;
-  /** Bytes of the keys and records held. */
+  /** The total size of the buffer's keys and their newest records. */
   bytes = 0;
-  /** Bytes of all rows that have ended. */
+  /** The total size of the completed WAL rows, including overwritten records. */
   walBytes = 0;
 
   private readonly blockBytesMax: number;
   private readonly blocks: (Uint8Array | null)[] = [];
   private blockBytes = 0;
-  /** The block with the row that is being put together, its number, where that row begins, and where it ends. */
+  /**
+   * The memory block with the WAL row that is being built. The next fields are its number and the
+   * row's bounds.
+   */
   private block: Uint8Array = new Uint8Array(0);
   private blockNumber = -1;
   private rowStart = 0;
   private rowEnd = ROW_HEAD_BYTES;
 
   private table = new Int32Array(64 * ENTRY_WORDS);
-  /** Open addressing. Pairs: a hash, and the number of its entry plus one; 0 if free. */
+  /**
+   * A hash table with open addressing. Each slot is a pair of a hash and its entry's number plus
+   * one, or 0 if free.
+   */
   private slots = new Int32Array(2 * 128);
-  /** The last question to {@link find} and its answer: a record is mostly read and then written. */
+  /**
+   * The key of the last {@link find}, whose result is cached because a record is usually read and
+   * then written.
+   */
   private foundKey: RecordKey | null = null;
   private foundKeyspaceId = 0;
   private foundHash = 0;
   private foundEntry = -1;
-  /** Where the search ended: the slot of the entry, or a free one. */
+  /** The slot at which the last search ended: the key's own slot, or a free one. */
   private foundSlot = 0;
 
-  /** The last entry of each place. */
+  /** The number of the newest index entry in each keyspace. */
   private readonly lastOf = new Map<KeyspaceId, number>();
-  /** The keys of a place in order, since they were asked for, and those that have come out of order since then. */
+  /**
+   * For each keyspace that has been scanned, its sorted keys and those that have arrived out of
+   * order since.
+   */
   private readonly sorted = new Map<KeyspaceId, { keys: RecordKey[]; unsorted: RecordKey[] }>();
 
-  /** Blocks with lower numbers are being emptied; 0: none. */
+  /** The memory blocks with numbers below this one are being emptied. It is 0 if none are. */
   private emptiedEnd = 0;
-  /** Entries that have left them. */
+  /** The number of index entries that have been moved out of the blocks that are being emptied. */
   private movedCount = 0;
-  /** The block that they move to, its number, and what of it is used. */
+  /**
+   * The memory block that receives the moved records. The next fields are its number and its used
+   * size.
+   */
   private compactionBlock: Uint8Array = new Uint8Array(0);
   private compactionBlockNumber = -1;
   private compactionEnd = 0;
 
-  /** @param blockBytesMax Bytes of a block, unless a row is longer. */
+  /** @param blockBytesMax The maximum size of a memory block, unless a single row needs more. */
   constructor(blockBytesMax = BLOCK_BYTES_MAX) {
     this.blockBytesMax = blockBytesMax;
   }
@@ -108,12 +142,15 @@ export class WriteBuffer implements Layer {
     return block.subarray(start, start + table[entry + RECORD_LENGTH]!);
   }
 
-  /** Adds a record to the row that is being put together. This is the only copy of its bytes on their way to the log. */
+  /**
+   * Adds a record to the WAL row that is being built. This is the only time its bytes are copied on
+   * the way to the WAL.
+   */
   put(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array): void {
     const needed = RECORD_HEAD_BYTES_MAX + key.length + record.length;
     if (this.rowEnd + needed > this.block.length) this.beginBlock(needed);
 
-    // The row has place, key and record, as `log-file.ts` says.
+    // Each record in a row consists of keyspace ID, key and record, in the format of `log-file.ts`.
     this.varint(keyspaceId);
     this.varint(key.length);
     const keyStart = this.rowEnd;
@@ -124,7 +161,7 @@ export class WriteBuffer implements Layer {
     this.block.set(record, recordStart);
     this.rowEnd += record.length;
 
-    // The table tells where they are. The record before is no longer found.
+    // The index entry now points to the new bytes, so the previous record becomes unreachable.
     let entry = this.find(keyspaceId, key);
     if (entry < 0) entry = this.add(keyspaceId, key);
     const { table } = this;
@@ -138,7 +175,9 @@ export class WriteBuffer implements Layer {
     if (isWasteful || this.emptiedEnd > 0) this.emptyBlocks();
   }
 
-  /** @returns where the entry of a key is in the table, or -1 */
+  /**
+   * Returns the offset of a key's entry in the index table, or -1 if the key is not in the buffer.
+   */
   private find(keyspaceId: KeyspaceId, key: RecordKey): number {
     if (key === this.foundKey && keyspaceId === this.foundKeyspaceId) return this.foundEntry;
     const { slots, table } = this;
@@ -166,14 +205,14 @@ export class WriteBuffer implements Layer {
     if (table[entry + KEY_LENGTH] !== key.length) return false;
     const block = this.blocks[table[entry + BLOCK]!]!;
     const start = table[entry + KEY_START]!;
-    // From the end: keys begin alike.
+    // The comparison runs backward, because keys often share a prefix.
     for (let index = key.length - 1; index >= 0; index--) {
       if (block[start + index] !== key.charCodeAt(index)) return false;
     }
     return true;
   }
 
-  /** Adds an entry for the key that {@link find} has just missed. */
+  /** Adds an index entry for the key that {@link find} has just failed to find. */
   private add(keyspaceId: KeyspaceId, key: RecordKey): number {
     const number = this.count++;
     const entry = number * ENTRY_WORDS;
@@ -194,7 +233,8 @@ export class WriteBuffer implements Layer {
     this.bytes += key.length;
     const sorted = this.sorted.get(keyspaceId);
     if (sorted === undefined) return entry;
-    // Transfers come in the order of keys, and look between two batches at what is there.
+    // A partition transfer writes keys in order and scans between its batches, so the sorted keys
+    // are kept up to date.
     if (sorted.keys.at(-1)! < key) sorted.keys.push(key);
     else if (sorted.unsorted.push(key) > UNSORTED_COUNT_MAX) this.sorted.delete(keyspaceId);
     return entry;
@@ -215,7 +255,10 @@ export class WriteBuffer implements Layer {
 
   // ---------------------------------------------------------------------------------------- rows
 
-  /** Begins another row. @returns the one before, to be sealed. */
+  /**
+   * Completes the current WAL row and starts a new one. Returns the completed row, whose header is
+   * still blank.
+   */
   endRow(): Uint8Array {
     const row = this.block.subarray(this.rowStart, this.rowEnd);
     this.rowStart = this.rowEnd;
@@ -230,7 +273,10 @@ export class WriteBuffer implements Layer {
     this.block[this.rowEnd++] = rest;
   }
 
-  /** The row goes on in a new block. What was found in the old one stays there. */
+  /**
+   * Continues the current row in a new memory block. Records that point into the old block stay
+   * there.
+   */
   private beginBlock(needed: number): void {
     const row = this.block.subarray(this.rowStart, this.rowEnd);
     const size = this.rowEnd - this.rowStart;
@@ -251,7 +297,10 @@ export class WriteBuffer implements Layer {
     return block;
   }
 
-  /** Lets go of what was replaced: a few records move with each put, so that none takes long. */
+  /**
+   * Reclaims the memory of overwritten records. Each put moves a few live records, so that no put
+   * takes long.
+   */
   private emptyBlocks(): void {
     if (this.emptiedEnd === 0) {
       this.emptiedEnd = this.blockNumber;
@@ -279,7 +328,7 @@ export class WriteBuffer implements Layer {
     table[entry + RECORD_START] = this.take(block, table[entry + RECORD_START]!, recordLength);
   }
 
-  /** Copies bytes of another block into the compaction block. @returns where they are */
+  /** Copies bytes from another block into the compaction block, and returns their new offset. */
   private take(block: Uint8Array, start: number, length: number): number {
     this.compactionBlock.set(block.subarray(start, start + length), this.compactionEnd);
     this.compactionEnd += length;
@@ -294,14 +343,14 @@ export class WriteBuffer implements Layer {
     this.emptiedEnd = 0;
   }
 
-  // ------------------------------------------------------------------------------------ in order
+  // ------------------------------------------------------------------------------- sorted access
 
-  /** Places with keys, in order. */
+  /** Returns the IDs of the keyspaces that have keys, in ascending order. */
   keyspaceIds(): KeyspaceId[] {
     return [...this.lastOf.keys()].sort((a, b) => a - b);
   }
 
-  /** The keys of one place, in order. */
+  /** Returns the keys of one keyspace in ascending order. */
   sortedKeys(keyspaceId: KeyspaceId): readonly RecordKey[] {
     const known = this.sorted.get(keyspaceId);
     if (known !== undefined) {
@@ -320,15 +369,15 @@ export class WriteBuffer implements Layer {
     return keys.sort();
   }
 
-  /** The number of a place's newest entry, or -1. */
+  /** Returns the number of a keyspace's newest index entry, or -1 if it has none. */
   lastEntryOf(keyspaceId: KeyspaceId): number {
     return this.lastOf.get(keyspaceId) ?? -1;
   }
 
   /**
-   * Keys of one place in no order, at most `countMax`.
+   * Returns up to `countMax` unsorted keys of one keyspace, and the entry at which to continue.
    *
-   * @param entry The number of the entry that has the first.
+   * @param entry The number of the index entry to start from.
    */
   keysFrom(entry: number, countMax: number): { keys: RecordKey[]; nextEntry: number } {
     const { table } = this;
@@ -360,7 +409,10 @@ export class WriteBuffer implements Layer {
   }
 }
 
-/** 32 bits. Keys that an application chooses to collide cost time, as in any such table, and nothing else. */
+/**
+ * Returns a 32-bit hash of a keyspace ID and key. Deliberate collisions only slow down lookups, as
+ * in any hash table.
+ */
 export function hashOf(keyspaceId: KeyspaceId, key: RecordKey): number {
   let hash = keyspaceId ^ 0x811c9dc5;
   for (let index = 0; index < key.length; index++) {
