@@ -10,7 +10,7 @@ import { ApiClient, ApiError, UnreachableError } from '../move/api-client.ts';
 import { environmentOptions, type MoveArguments } from '../move/command/arguments.ts';
 import { moveBetween } from '../move/command/maps.ts';
 import { copiedMessage, problemLabels, sayOutcome } from '../move/command/outcome.ts';
-import { isSamePlace, placeOf } from '../move/command/places.ts';
+import { isSameLocation, parseLocation } from '../move/command/store-location.ts';
 import { showKey } from '../move/items.ts';
 import { listTables, type MoveOptions, moveTables, type TableResult } from '../move/move.ts';
 import { ProgressFile, ProgressFileError } from '../move/progress-file.ts';
@@ -61,15 +61,15 @@ function moveOfMaps(
   if (names.length > 0 && given.all === true) {
     throw new InputError('Pass either map names or --all, not both.');
   }
-  const from = placeOf('--from', given.data ?? given.from);
-  const to = placeOf('--to', given.to);
-  if (isSamePlace(from, to)) {
-    const kind = to.kind === 'folder' ? 'data directory' : 'table';
+  const from = parseLocation('--from', given.data ?? given.from);
+  const to = parseLocation('--to', given.to);
+  if (isSameLocation(from, to)) {
+    const kind = to.kind === 'directory' ? 'data directory' : 'table';
     throw new InputError(
       `--from and --to are the same ${kind}. Pass a different target with --to.`,
     );
   }
-  if (from.kind === 'folder') surveyDataDirectory(from.name);
+  if (from.kind === 'directory') surveyDataDirectory(from.name);
   return moveBetween(names, { from, to }, given, terminal);
 }
 

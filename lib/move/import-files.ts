@@ -31,12 +31,12 @@ const FILE_LENGTH = 256 * 1024 * 1024;
  * table.
  */
 export async function writeImportFiles(
-  folder: string,
+  directory: string,
   table: TableDescription,
   pages: AsyncIterable<readonly Item[]>,
 ): Promise<number> {
   const root = `AWSDynamoDB/${table.TableName}`;
-  const absolute = (key: string) => path.join(folder, ...key.split('/'));
+  const absolute = (key: string) => path.join(directory, ...key.split('/'));
   await mkdir(absolute('AWSDynamoDB'), { recursive: true });
   await mkdir(absolute(root));
   try {

@@ -16,7 +16,7 @@ import { MoveRejectedError } from '../table-move.ts';
 import { WrittenItems } from '../written-items.ts';
 import type { MoveArguments } from './arguments.ts';
 import { copiedMessage, problemLabels, sayOutcome } from './outcome.ts';
-import { type OpenPlace, openPlace, type Place } from './places.ts';
+import { type OpenedStore, openLocation, type StoreLocation } from './store-location.ts';
 
 /**
  * Runs the migration and returns the command's exit status.
@@ -25,7 +25,7 @@ import { type OpenPlace, openPlace, type Place } from './places.ts';
  */
 export async function moveBetween(
   names: readonly string[],
-  locations: Sides<Place>,
+  locations: Sides<StoreLocation>,
   given: MoveArguments,
   terminal: Terminal,
 ): Promise<ExitStatus> {
@@ -39,7 +39,7 @@ export async function moveBetween(
 
 async function run(
   names: readonly string[],
-  locations: Sides<Place>,
+  locations: Sides<StoreLocation>,
   { quiet, replace: isReplacing = false, progress: file }: MoveArguments,
   terminal: Terminal,
 ): Promise<ExitStatus> {
@@ -48,10 +48,10 @@ async function run(
   const quietMs = quiet * 1000;
   const progress = ProgressFile.open(file, locations.from.name, locations.to.name);
   using writtenItems = new WrittenItems(`${file}.items`, progress.isResumed);
-  const opening = { ...terminal, returnMs: quietMs };
-  await using from = await openPlace(locations.from, { ...opening, isTarget: false });
+  const opening = { ...terminal, restartWaitMs: quietMs };
+  await using from = await openLocation(locations.from, { ...opening, isTarget: false });
   await checkNames(names, from);
-  await using to = await openPlace(locations.to, { ...opening, isTarget: true });
+  await using to = await openLocation(locations.to, { ...opening, isTarget: true });
   using display = createDisplay(quiet, output);
   const work = moveMaps({
     ...display,
@@ -70,7 +70,7 @@ async function run(
   const seconds = round((performance.now() - startMs) / 1000, 1);
   const status = report({ results, seconds, leftovers: await from.leftovers() }, to, output);
   if (status !== ExitStatus.Ok) return status;
-  if (await from.hasProgram()) {
+  if (await from.isInUse()) {
     // The progress files are kept, so that a later run can copy what the application writes from
     // now on.
     await progress.finish();
@@ -87,7 +87,7 @@ async function run(
  *
  * @throws {InputError}
  */
-async function checkNames(names: readonly string[], { store }: OpenPlace): Promise<void> {
+async function checkNames(names: readonly string[], { store }: OpenedStore): Promise<void> {
   const present = await store.maps();
   if (present.length === 0)
     throw new InputError('The source has no maps to migrate. Check the value of --from.');
@@ -131,7 +131,7 @@ interface Ending {
 
 function report(
   { results, seconds, leftovers }: Ending,
-  { code }: OpenPlace,
+  { code }: OpenedStore,
   output: Output,
 ): ExitStatus {
   for (const result of results) {

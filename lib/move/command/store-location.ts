@@ -23,11 +23,11 @@ import { environmentOptions } from './arguments.ts';
  * The location of a map store. `name` is normalized, so it identifies the store across runs of the
  * command.
  */
-export type Place =
-  | { readonly kind: 'folder'; readonly name: string }
+export type StoreLocation =
+  | { readonly kind: 'directory'; readonly name: string }
   | { readonly kind: 'table'; readonly name: string; readonly url: string; readonly table: string };
 
-export interface OpenPlace extends AsyncDisposable {
+export interface OpenedStore extends AsyncDisposable {
   readonly store: MapStore;
   /** The lines of code with which an application opens this store. */
   readonly code: readonly string[];
@@ -36,7 +36,7 @@ export interface OpenPlace extends AsyncDisposable {
    */
   prepare(): Promise<void>;
   /** True if an application is known to have the store open. */
-  hasProgram(): Promise<boolean>;
+  isInUse(): Promise<boolean>;
   /** Returns warnings about data that a migration from this store leaves behind. */
   leftovers(): Promise<string[]>;
 }
@@ -47,11 +47,11 @@ interface Opening extends Terminal {
    * How long to wait for an application that has exited to restart, before the command runs the
    * nodes itself.
    */
-  readonly returnMs: number;
+  readonly restartWaitMs: number;
 }
 
 /** The poll interval while waiting for an application to restart. */
-const RETURN_PAUSE_MS = 20;
+const RESTART_POLL_MS = 20;
 
 /**
  * Matches the files of which every data directory has at least one from the moment it is created.
@@ -69,11 +69,11 @@ const SOURCE_LIMITS = { keyBytesMax: 65_536 };
  *
  * @throws {InputError}
  */
-export function placeOf(option: string, text: string): Place {
+export function parseLocation(option: string, text: string): StoreLocation {
   // Text such as `localhost:8000` is treated as a URL that is missing its scheme, not as a path.
   if (text !== '' && !/^[a-z][\w+.-]+:(?:\/\/|\d)|^[\d.]+:\d/i.test(text)) {
     checkLocalPath(text);
-    return { kind: 'folder', name: path.resolve(text) };
+    return { kind: 'directory', name: path.resolve(text) };
   }
   const url = URL.parse(text);
   const table = /^\/([\w.-]{3,255})$/.exec(url?.pathname ?? '')?.[1];
@@ -85,9 +85,9 @@ export function placeOf(option: string, text: string): Place {
   );
 }
 
-export function isSamePlace(one: Place, other: Place): boolean {
-  const realName = ({ kind, name }: Place) =>
-    kind === 'folder' && fs.existsSync(name) ? fs.realpathSync(name) : name;
+export function isSameLocation(one: StoreLocation, other: StoreLocation): boolean {
+  const realName = ({ kind, name }: StoreLocation) =>
+    kind === 'directory' && fs.existsSync(name) ? fs.realpathSync(name) : name;
   return realName(one) === realName(other);
 }
 
@@ -97,18 +97,18 @@ export function isSamePlace(one: Place, other: Place): boolean {
  * @throws {InputError} If the location cannot be used for the migration.
  * @throws {RingletError} If the store fails to open.
  */
-export function openPlace(place: Place, opening: Opening): Promise<OpenPlace> {
-  return place.kind === 'folder'
-    ? openFolder(place.name, opening)
-    : openTablePlace(place.url, place.table, opening);
+export function openLocation(location: StoreLocation, opening: Opening): Promise<OpenedStore> {
+  return location.kind === 'directory'
+    ? openDirectory(location.name, opening)
+    : openTableLocation(location.url, location.table, opening);
 }
 
 /**
  * Opens a data directory. The command connects as a client if an application is hosting the
  * directory, and otherwise runs the nodes itself.
  */
-async function openFolder(dataDir: string, opening: Opening): Promise<OpenPlace> {
-  const { isTarget, returnMs, output, signal } = opening;
+async function openDirectory(dataDir: string, opening: Opening): Promise<OpenedStore> {
+  const { isTarget, restartWaitMs, output, signal } = opening;
   const names = isTarget && fs.existsSync(dataDir) ? listWithoutSystemEntries(dataDir) : [];
   if (names.length > 0 && !names.some((name) => OWN_FILE.test(name))) {
     throw new InputError(
@@ -128,35 +128,35 @@ async function openFolder(dataDir: string, opening: Opening): Promise<OpenPlace>
       );
     }
   };
-  let isGuest = await isServed(dataDir);
-  let cluster = await open(!isGuest);
+  let isClient = await isServed(dataDir);
+  let cluster = await open(!isClient);
   // An application that starts after this command becomes its client.
-  const hasProgram = () => (isGuest ? isServed(dataDir) : hasOtherProcesses(dataDir));
+  const isInUse = () => (isClient ? isServed(dataDir) : hasOtherProcesses(dataDir));
   return {
     get store() {
       return cluster;
     },
     code: [`const store = await Cluster.open({ dataDir: ${literal(dataDir)}, shared: true });`],
     async prepare() {
-      const endMs = performance.now() + returnMs;
-      while (isGuest && !(await hasProgram())) {
+      const endMs = performance.now() + restartWaitMs;
+      while (isClient && !(await isInUse())) {
         if (performance.now() < endMs) {
-          await setTimeout(RETURN_PAUSE_MS, undefined, { signal });
+          await setTimeout(RESTART_POLL_MS, undefined, { signal });
           continue;
         }
-        const guest = cluster;
+        const previous = cluster;
         cluster = await open(true);
-        isGuest = false;
-        await guest.close();
+        isClient = false;
+        await previous.close();
         // If the command was interrupted during the reopen, its cleanup has closed only the
         // previous cluster.
         if (signal.aborted) await cluster.close();
       }
     },
-    hasProgram,
+    isInUse,
     async leftovers() {
       const lines = await describeBuckets(cluster);
-      if (!(await hasProgram())) return lines;
+      if (!(await isInUse())) return lines;
       return [
         ...lines,
         'An application still has the source directory open. Stop it, then run this command again to copy its last writes.',
@@ -182,11 +182,11 @@ async function describeBuckets(cluster: Cluster): Promise<string[]> {
   }
 }
 
-async function openTablePlace(
+async function openTableLocation(
   endpoint: string,
   table: string,
   { isTarget }: Opening,
-): Promise<OpenPlace> {
+): Promise<OpenedStore> {
   const { DynamoDBClient } = await import('@aws-sdk/client-dynamodb').catch((error: unknown) => {
     if (codeOf(error) !== 'ERR_MODULE_NOT_FOUND') throw error;
     throw new InputError(
@@ -221,7 +221,7 @@ async function openTablePlace(
       `const store = await openTable({ client, table: ${literal(table)} });`,
     ],
     prepare: async () => {},
-    hasProgram: async () => false,
+    isInUse: async () => false,
     leftovers: async () => [],
     async [Symbol.asyncDispose]() {
       await store.close();

@@ -2,7 +2,7 @@
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { Cluster } from '../../lib/index.ts';
-import { openPlace } from '../../lib/move/command/places.ts';
+import { openLocation } from '../../lib/move/command/store-location.ts';
 import test from '../helpers/runner/serial.ts';
 import { SharedProcess, sharedOptions } from '../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';
@@ -11,8 +11,8 @@ import { temporaryFolder } from '../helpers/store/store-fixture.ts';
 async function openSource(t: ExecutionContext) {
   const dataDir = path.join(temporaryFolder(t), 'data');
   await (await Cluster.open({ ...sharedOptions, dataDir })).close();
-  const opening = { isTarget: false, returnMs: 0 } as Parameters<typeof openPlace>[1];
-  return { dataDir, source: await openPlace({ kind: 'folder', name: dataDir }, opening) };
+  const opening = { isTarget: false, restartWaitMs: 0 } as Parameters<typeof openLocation>[1];
+  return { dataDir, source: await openLocation({ kind: 'directory', name: dataDir }, opening) };
 }
 
 test('the warning about a running application also covers one that started after the command', async (t) => {
