@@ -1,6 +1,6 @@
 /**
- * The project's own rules as tests: layers, forbidden things, comments, dependencies. Every rule first proves on a bad
- * sample that it can fail.
+ * Enforces the project's conventions for layers, forbidden APIs, comments and dependencies. Each
+ * test first proves on a bad sample that its rule can fail.
  */
 import test from 'ava';
 import { isThere, readText } from './helpers/project/project-files.ts';
@@ -35,17 +35,17 @@ import {
 
 const sources = readSources();
 
-/** What package.json exports. */
+/** The source files of the entry points that package.json exports. */
 const publicEntries = Object.values((JSON.parse(readText('package.json')) as Package).exports)
   .filter((entry) => typeof entry !== 'string')
   .map(({ types }) => types.replace(/^\.\/dist\/(.*)\.d\.ts$/, '$1.ts'))
   .map((name) => sources.find(({ path }) => path === name)!);
 
-/** A rule for single files, and files that it must refuse. */
+/** A rule that checks single files, with samples that it must reject. */
 interface FileRule {
   readonly title: string;
   readonly check: (file: SourceFile) => string[];
-  /** Path and text. */
+  /** The path and source text of each bad sample. */
   readonly bad: readonly (readonly [path: string, text: string])[];
 }
 
@@ -73,7 +73,7 @@ const fileRules: readonly FileRule[] = [
   },
   {
     title:
-      'below the host there is no Node.js, package, clock or chance, and nothing waits in actors',
+      'layers below the host use no Node.js, packages, clocks or randomness, and actors never await',
     check: checkForbidden,
     bad: [
       ['lib/core/base/prng.ts', "import { randomInt } from 'node:crypto';"],
@@ -93,7 +93,7 @@ const fileRules: readonly FileRule[] = [
     ],
   },
   {
-    title: 'servers, pages, commands and adapters use the entries of the library',
+    title: 'servers, the web UI, commands and adapters use only the entry points of the library',
     check: checkGuests,
     bad: [
       ['lib/serve/dynamo/service.ts', "import { findItem } from '../../api/map/item.ts';"],
@@ -120,17 +120,17 @@ const fileRules: readonly FileRule[] = [
     ],
   },
   {
-    title: 'there is no any',
+    title: 'the type any is not used',
     check: checkAny,
     bad: [['lib/core/errors.ts', 'export let error: any;']],
   },
   {
-    title: 'there is no enum',
+    title: 'enums are not used',
     check: checkEnums,
     bad: [['lib/core/errors.ts', 'export enum Code { A }']],
   },
   {
-    title: 'no test waits without end',
+    title: 'no test waits without a timeout',
     check: checkWaits,
     bad: [
       ['test/threads/a.test.ts', 'while (!(await isDone()));'],
@@ -138,7 +138,7 @@ const fileRules: readonly FileRule[] = [
     ],
   },
   {
-    title: 'tests draw the same cases in each run',
+    title: 'randomized tests use a fixed seed',
     check: checkSeeds,
     bad: [
       ['test/sim/a.test.ts', 'const firstSeed = Date.now() % 1e9;'],
@@ -147,7 +147,7 @@ const fileRules: readonly FileRule[] = [
     ],
   },
   {
-    title: 'comments silence nothing and leave nothing without an owner',
+    title: 'comments suppress no type errors, and every to-do has an owner',
     check: checkComments,
     bad: [
       ['lib/core/errors.ts', '// FIXME: later'],
@@ -157,12 +157,12 @@ const fileRules: readonly FileRule[] = [
     ],
   },
   {
-    title: 'files that comments name are there',
+    title: 'the files that comments mention exist',
     check: (file) => checkPathsInComments(file, isThere),
     bad: [['lib/core/errors.ts', '/** See `lib/no-such-file.ts`. */']],
   },
   {
-    title: 'every file opens with a block that says what it is',
+    title: 'every file starts with a header comment',
     check: checkFileBlock,
     bad: [['lib/core/errors.ts', "import { a } from './a.ts';\n/** What it is. */"]],
   },
@@ -175,7 +175,7 @@ for (const { title, check, bad } of fileRules) {
   });
 }
 
-test('no file imports itself by way of others', (t) => {
+test('there are no import cycles', (t) => {
   const files = [
     parseSource('lib/a.ts', "import './b.ts';"),
     parseSource('lib/b.ts', "import './c.ts';\nimport './d.ts';"),
@@ -192,7 +192,7 @@ test('every file is used', (t) => {
   t.deepEqual(checkReferences(sources), []);
 });
 
-test('fake timers of an application do not reach what it loads', (t) => {
+test('the code that an application loads is unaffected by its fake timers', (t) => {
   const loaded = parseSource(
     'workers/transport/loaded.ts',
     "import { setTimeout } from '../system/host-time.ts';\nimport 'node:timers';\nsetTimeout(Date.now, 1);\nperformance.now();",
@@ -210,7 +210,7 @@ test('fake timers of an application do not reach what it loads', (t) => {
   t.deepEqual(checkTime(sources, publicEntries), []);
 });
 
-test('all that the public entries export has a docstring', (t) => {
+test('every export of a public entry point has a docstring', (t) => {
   const entry = parseSource('lib/index.ts', "export { type A, b as c } from './a.ts';");
   const declared = parseSource('lib/a.ts', 'export interface A {}\n/** B. */\nexport const b = 1;');
   t.deepEqual(checkPublicDocstrings(entry, [declared]), [
@@ -219,7 +219,7 @@ test('all that the public entries export has a docstring', (t) => {
   for (const own of publicEntries) t.deepEqual(checkPublicDocstrings(own, sources), []);
 });
 
-test('no text names a folder of one machine or a registry', (t) => {
+test('no file mentions a machine-specific path or a registry host', (t) => {
   const folder = ['', 'home', 'someone', 'ringlet'].join('/');
   const host = ['https://registry', 'npmjs.org'].join('.');
   for (const text of [folder, `in ${folder}`, host]) {
@@ -228,7 +228,7 @@ test('no text names a folder of one machine or a registry', (t) => {
   t.deepEqual(readTexts().flatMap(checkMachines), []);
 });
 
-test('dependencies are few, exact and in use', (t) => {
+test('dependencies are few, pinned and in use', (t) => {
   const names = Array.from({ length: 8 }, (_, index) => `package-${index}`);
   const bad = {
     dependencies: Object.fromEntries(names.map((name) => [name, '1.0.0'])),
@@ -242,7 +242,7 @@ test('dependencies are few, exact and in use', (t) => {
   t.deepEqual(checkPackage(JSON.parse(readText('package.json')) as Package, sources), []);
 });
 
-test('the lock files name no host', (t) => {
+test('the lockfiles contain no download URLs', (t) => {
   const lock = { packages: { 'node_modules/ava': { resolved: 'https://example.org/ava.tgz' } } };
   t.is(checkLock(lock).length, 1);
   for (const file of ['package-lock.json', 'bench/peers/package-lock.json']) {

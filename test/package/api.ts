@@ -1,7 +1,7 @@
 /**
- * The public API of the built package, as the records in this directory (every declaration without
- * comments and private members) and as the API reference in `docs/`. Both are generated from the
- * package's type declarations, so they show what TypeScript shows to an application.
+ * Generates the API records in this directory (every public declaration, without comments or
+ * private members) and the API reference in `docs/`. Both come from the built package's type
+ * declarations, so they show what TypeScript shows to an application.
  */
 import path from 'node:path';
 import ts from 'typescript';
@@ -96,7 +96,8 @@ function describe(
 ): string {
   const symbols = new Set(exported);
   const others = new Set<string>();
-  // A set hands out what is added while it is walked: so what a base extends has its turn too.
+  // Iterating over a Set also visits the elements that are added, so base types are followed
+  // transitively.
   for (const symbol of symbols) {
     for (const { node, isBase } of namesIn(declarationsOf(symbol))) {
       const named = symbolAt(node);
@@ -122,12 +123,12 @@ function codeOf(symbols: readonly ts.Symbol[]): string {
   return ['```ts', texts.sort().join('\n\n'), '```'].join('\n');
 }
 
-/** The statements that declare something. */
+/** Returns the statements that declare a symbol. */
 function declarationsOf({ declarations = [] }: ts.Symbol): ts.Node[] {
   return declarations.map((node) => (ts.isVariableDeclaration(node) ? node.parent.parent : node));
 }
 
-/** Types that declarations name. */
+/** Returns the type references in these declarations. */
 function namesIn(declarations: readonly ts.Node[]): { node: ts.Node; isBase: boolean }[] {
   const names: { node: ts.Node; isBase: boolean }[] = [];
   const visit = (node: ts.Node): void => {
@@ -140,7 +141,7 @@ function namesIn(declarations: readonly ts.Node[]): { node: ts.Node; isBase: boo
   return names;
 }
 
-/** A declaration as TypeScript prints it. */
+/** Prints a declaration without its comments and private members. */
 function textOf(declaration: ts.Node): string {
   const { transformed } = ts.transform(declaration, [
     (context) => (root) => {
@@ -153,13 +154,16 @@ function textOf(declaration: ts.Node): string {
   return printer.printNode(ts.EmitHint.Unspecified, transformed[0]!, declaration.getSourceFile());
 }
 
-/** Private members are nobody's business; a private constructor says that there is another way to get an object. */
+/**
+ * Returns true for a private member. A private constructor stays visible, because it shows that
+ * instances are created in another way.
+ */
 function isHidden(node: ts.Node): boolean {
   if (!ts.isClassElement(node) || ts.isConstructorDeclaration(node)) return false;
   return (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Private) !== 0;
 }
 
-/** True for what the package itself declares, type parameters apart. */
+/** Returns true for a symbol that the package itself declares, other than a type parameter. */
 function isOwn({ flags, declarations = [] }: ts.Symbol): boolean {
   if (flags & ts.SymbolFlags.TypeParameter) return false;
   return declarations.some((node) =>

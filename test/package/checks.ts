@@ -1,4 +1,7 @@
-/** What is asked of the package where it is installed. The folder is the one of `test/package/packed.ts`. */
+/**
+ * The checks of the installed package. They run in the project that `test/package/packed.ts`
+ * creates.
+ */
 import assert from 'node:assert/strict';
 import path from 'node:path';
 import { projectFolder } from '../helpers/project/project-files.ts';
@@ -6,21 +9,24 @@ import { type Output, type Run, tool } from './run.ts';
 
 export interface PackageCheck {
   readonly title: string;
-  /** Where to look if it fails. */
+  /** A hint on where to look if the check fails. */
   readonly advice: string;
-  /** @throws {Error} that says what is wrong */
+  /**
+   * Runs the check.
+   * @throws {Error} with a description of the failure
+   */
   readonly check: (run: Run, tarball: string) => Promise<void>;
 }
 
 const typesAdvice =
   'The type declarations must compile without extra compiler options. Check the references at the top of lib/index.ts.';
 
-/** Compiles applications; the JavaScript that comes of it is what {@link moduleChecks} run. */
+/** Compiles the sample applications into the JavaScript that {@link moduleChecks} run. */
 export const typeCheck: PackageCheck = {
   title: 'TypeScript: nodenext, as an ES module and as CommonJS',
   advice: typesAdvice,
-  // TypeScript 7 takes a quarter of the time of TypeScript 6, which {@link otherChecks} ask. What it brings
-  // itself need not be checked.
+  // TypeScript 7 takes a quarter of the time of TypeScript 6, which {@link otherChecks} use. Its
+  // built-in declarations need no checking.
   check: async (run) => {
     const compiler = path.join(projectFolder, 'node_modules/typescript-native/bin/tsc');
     const options = ['--strict', '--target', 'es2024', '--skipDefaultLibCheck', '--types', 'node'];
@@ -38,20 +44,20 @@ export const publintCheck: PackageCheck = {
   },
 };
 
-/** One of the programs that the package brings. */
+/** Runs one of the examples that ship with the package. */
 export const exampleCheck: PackageCheck = {
   title: 'an example runs',
   advice: 'Check `dist/examples` in build.js.',
   check: async (run) => {
     const { stdout } = await run('node', 'node_modules/ringlet/dist/examples/worker.js');
     assert.equal(stdout, '144\n');
-    // The documents lead there.
+    // The docs refer to the example's source file, so the package must include it.
     const read = "require('node:fs').readFileSync('node_modules/ringlet/examples/worker.ts')";
     await run('node', '--eval', read);
   },
 };
 
-/** How modules of both kinds load the package, on any Node.js that is new enough. */
+/** Checks that ES modules and CommonJS can load the package, on every supported Node.js version. */
 export const moduleChecks: readonly PackageCheck[] = [
   exampleCheck,
   {
@@ -92,7 +98,7 @@ export const moduleChecks: readonly PackageCheck[] = [
 
 const commandAdvice = 'Check `bin` in package.json, and lib/cli/main.ts.';
 
-/** The command, on any Node.js that is new enough. */
+/** Checks of the CLI, on every supported Node.js version. */
 export const commandChecks: readonly PackageCheck[] = [
   {
     title: 'npx ringlet --help and --version',
@@ -130,7 +136,10 @@ export const commandChecks: readonly PackageCheck[] = [
   },
 ];
 
-/** What needs the AWS SDK: test runners, each of which loads `ringlet/testing` by one line. */
+/**
+ * Checks that need the AWS SDK, mainly test runners that each load `ringlet/testing` with one line
+ * of configuration.
+ */
 export const runnerChecks: readonly PackageCheck[] = [
   runnerCheck('Jest', 'npx', '--no', 'jest', '--', '--rootDir=runners/jest'),
   runnerCheck('Vitest', 'npx', '--no', 'vitest', '--', 'run', '--root=runners/vitest'),
@@ -165,7 +174,7 @@ function runnerCheck(name: string, ...command: [string, ...string[]]): PackageCh
   };
 }
 
-/** The rest of what does not depend on Node.js. */
+/** The remaining checks, which do not depend on the Node.js version. */
 export const otherChecks: readonly PackageCheck[] = [
   {
     title: 'TypeScript: bundler',
@@ -206,7 +215,7 @@ export const otherChecks: readonly PackageCheck[] = [
   },
 ];
 
-/** Without this nothing else works. */
+/** Checks that the native SQLite addon loads, which all other runtime checks depend on. */
 export const nativeCheck: PackageCheck = {
   title: 'better-sqlite3 has a binary for this Node.js version',
   advice: 'Upgrade better-sqlite3, or drop this Node.js version and say so in the README.',
@@ -215,7 +224,7 @@ export const nativeCheck: PackageCheck = {
   },
 };
 
-/** All that a Node.js which is too old has to do. */
+/** The only check on an unsupported Node.js version. */
 export const refusalCheck: PackageCheck = {
   title: 'this unsupported Node.js version is rejected with a clear error',
   advice:
@@ -232,7 +241,7 @@ function compile(...args: readonly string[]): PackageCheck['check'] {
   };
 }
 
-/** What users would see besides, such as a warning of Node.js, is on stderr. */
+/** Asserts the exact stdout and an empty stderr, where Node.js warnings would appear. */
 function expectOnly(output: Output, stdout: string): void {
   assert.deepEqual({ ...output }, { stdout, stderr: '' });
 }

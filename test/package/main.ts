@@ -1,6 +1,7 @@
 /**
- * `npm run verify -- package`: packs the package, installs it into an empty project and uses it there as its users do, on the present
- * Node.js or on those that `--node` names. Ends with status 1 if anything fails; each failure says what to do.
+ * `npm run verify -- package`: packs the package, installs it into an empty project and uses it as
+ * an application would, on the current Node.js version or on those given with `--node`. Exits with
+ * status 1 if a check fails, and prints advice for each failure.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -59,7 +60,7 @@ if (values.help) {
   }
 }
 
-/** Runs all checks. @returns whether all is well */
+/** Runs all checks, and returns true if they all pass. */
 async function checkPackage(folder: string, versions: readonly string[]): Promise<boolean> {
   const tarball = await packProject(folder, { signal });
   console.log(`${path.basename(tarball)}: ${Math.round(fs.statSync(tarball).size / 1024)} KiB`);
@@ -84,7 +85,10 @@ async function checkPackage(folder: string, versions: readonly string[]): Promis
   return results.every((isGood) => isGood);
 }
 
-/** The last commit, installed from its git URL: npm makes a package of a clone. */
+/**
+ * Installs the last commit from its git URL, which makes npm build the package from a clone, and
+ * checks the result.
+ */
 async function checkGitInstall(folder: string): Promise<boolean> {
   console.log('Installation from a git URL');
   fs.mkdirSync(folder);
@@ -100,7 +104,9 @@ async function checkGitInstall(folder: string): Promise<boolean> {
   return runChecks([install, exampleCheck, ...commandChecks], run, '');
 }
 
-/** On one Node.js: all that runs there, or the refusal if it is too old. */
+/**
+ * Runs the runtime checks on one Node.js version or, if it is too old, checks that it is rejected.
+ */
 async function checkOnNode(run: Run, tarball: string): Promise<boolean> {
   const version = (await run('node', '--version')).stdout.trim();
   console.log(`Node.js ${version}`);
@@ -130,11 +136,14 @@ async function runChecks(
   return isGood;
 }
 
-/** A Node.js from npm. @returns the folder of its binary, or null if npm has none, which it says */
+/**
+ * Installs a Node.js version from npm. Returns the directory of its binary, or prints an error and
+ * returns `null`.
+ */
 async function installNode(version: string, folder: string): Promise<string | null> {
   const own = path.join(folder, `node-${version}`);
   fs.mkdirSync(own);
-  // The package `node` fetches the binary in a script.
+  // The `node` package downloads its binary in an install script, which must be allowed.
   fs.writeFileSync(path.join(own, 'package.json'), '{ "allowScripts": { "node": true } }\n');
   try {
     await createRun(own, { signal })('npm', 'install', '--no-audit', `node@${version}`);
@@ -149,7 +158,10 @@ async function installNode(version: string, folder: string): Promise<string | nu
   }
 }
 
-/** Npm takes better-sqlite3 for a package that is compiled, because its sources are in it. It is not: nothing runs. */
+/**
+ * Returns npm's warnings, except those about install scripts. npm assumes that better-sqlite3 must
+ * be compiled because it includes its sources, but no script needs to run.
+ */
 function unexpectedWarnings(text: string): string[] {
   return text
     .split('\n')

@@ -1,6 +1,7 @@
 /**
- * The package, built and packed once: modules of both kinds use it, TypeScript understands it, and it exports what is recorded.
- * `npm run verify -- package` asks more of it, with npm and on other versions of Node.js; this here needs no network.
+ * Builds and packs the package once, and checks that ES modules and CommonJS can use it, that its
+ * types compile, and that its exports match the API records. These tests need no network. `npm run
+ * verify -- package` checks more, with npm and on other Node.js versions.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -26,7 +27,7 @@ test.before(async () => {
 
 test.after.always(() => fs.rmSync(folder, { recursive: true, force: true }));
 
-// One after the other: the first makes what the others run.
+// The checks run serially, because the first one compiles the programs that the others run.
 for (const { title, advice, check } of [typeCheck, ...moduleChecks, publintCheck]) {
   test.serial(title, async (t) => {
     await t.notThrowsAsync(check(run, tarball), advice);

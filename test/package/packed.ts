@@ -1,13 +1,13 @@
 /**
- * The package as npm would publish it, and an empty project that has it installed. Both are made in a folder that the caller
- * removes; the project's own folder stays as it is.
+ * Builds the package as npm would publish it, and installs it into an empty project. Both are
+ * created in a directory that the caller removes, so the repository is not modified.
  */
 import fs from 'node:fs';
 import path from 'node:path';
 import { isThere, projectFolder, readText } from '../helpers/project/project-files.ts';
 import { createRun, type Run } from './run.ts';
 
-/** What the package is built from. */
+/** The files and directories that the package is built from. */
 const sources = [
   'package.json',
   'tsconfig.json',
@@ -30,25 +30,27 @@ interface Manifest {
 
 const manifest = JSON.parse(readText('package.json')) as Manifest;
 
-/** What an application installs beside the package, if it wants to use all of it. */
+/** The packages that an application installs alongside Ringlet to use all of its features. */
 const companions = [...Object.keys(manifest.peerDependencies), '@types/node'].filter(
   (name) => name in manifest.devDependencies,
 );
 
-/** Test runners, which are too large for this project, and a client that their tests use. */
+/** Test runners that are too large to be dev dependencies, and the client that their tests use. */
 const runners = ['vitest@5', 'jest@30', '@aws-sdk/client-dynamodb'];
 
 interface PackOptions {
-  /** Builds without the scripts that npm runs, as for tests that do not look at these. */
+  /**
+   * True to build without type checking or npm's lifecycle scripts, for tests that do not depend on
+   * those.
+   */
   readonly isQuick?: boolean;
   readonly signal?: AbortSignal | undefined;
 }
 
 /**
- * Builds the package from a copy of the project, in the folder `project`, and packs it.
- *
+ * Copies the project into the subdirectory `project`, and builds and packs it there.
  * @returns the path of the tarball
- * @throws {Error} with what the compiler or npm said
+ * @throws {Error} with the output of the compiler or npm
  */
 export async function packProject(
   folder: string,
@@ -66,7 +68,7 @@ export async function packProject(
   return path.join(folder, fs.readdirSync(folder).find((name) => name.endsWith('.tgz'))!);
 }
 
-/** An empty project into which npm installs the tarball. @returns what npm said that is not its result */
+/** Creates an empty project and installs the tarball with npm. Returns npm's stderr. */
 export async function installPackage(tarball: string, folder: string, run: Run): Promise<string> {
   createConsumer(folder);
   const options = ['--prefer-offline', '--no-audit', '--no-fund'];
@@ -76,7 +78,10 @@ export async function installPackage(tarball: string, folder: string, run: Run):
   return own.stderr;
 }
 
-/** The same without npm and its registry: the tarball is unpacked, and what it depends on is that of this project. */
+/**
+ * Like {@link installPackage}, but without npm or a registry: it unpacks the tarball and links this
+ * project's dependencies.
+ */
 export async function unpackPackage(tarball: string, folder: string, run: Run): Promise<void> {
   createConsumer(folder);
   await run('tar', '-xzf', tarball);
@@ -92,7 +97,7 @@ function createConsumer(folder: string): void {
   fs.writeFileSync(path.join(folder, 'package.json'), '{ "name": "consumer", "private": true }\n');
 }
 
-/** A folder of this project at the same place in another one. */
+/** Symlinks a directory of this project to the same relative path under `folder`. */
 function link(name: string, folder: string): void {
   const target = path.join(folder, name);
   fs.mkdirSync(path.dirname(target), { recursive: true });

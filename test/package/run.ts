@@ -1,4 +1,4 @@
-/** Runs programs in a folder, as somebody would in a shell there. */
+/** Runs programs in a directory, as a user would from a shell. */
 import { type ExecFileException, execFile } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -11,29 +11,29 @@ export interface Output {
 }
 
 /**
- * Runs a program to its end.
- *
- * @throws {Error} with all that it printed, if its status is not 0 or it takes longer than a quarter of an hour
+ * Runs a program to completion.
+ * @throws {Error} with the program's output, if its exit status is not 0 or it runs for more than
+ * 15 minutes
  */
 export type Run = (program: string, ...args: readonly string[]) => Promise<Output>;
 
 interface RunOptions {
-  /** The folder of the Node.js that programs run on; by default the one of this process. */
+  /** The directory of the Node.js binary to use. The default is that of this process. */
   readonly nodeFolder?: string | undefined;
-  /** Ends the program. */
+  /** Kills the program when aborted. */
   readonly signal?: AbortSignal | undefined;
 }
 
 const TIMEOUT_MS = 900_000;
 
-/** A program that this project has as a development dependency. */
+/** Returns the path of an executable from this project's dev dependencies. */
 export function tool(name: string): string {
   return path.join(projectFolder, 'node_modules/.bin', name);
 }
 
 export function createRun(folder: string, options: RunOptions = {}): Run {
   const { nodeFolder = path.dirname(process.execPath), signal } = options;
-  // What a cluster leaves behind that is killed goes with the folder.
+  // TMPDIR is inside the directory, so that the files of a killed cluster are removed with it.
   const temporary = path.join(folder, 'tmp');
   const env = {
     ...process.env,
@@ -49,7 +49,7 @@ export function createRun(folder: string, options: RunOptions = {}): Run {
         env,
         signal,
         timeout: TIMEOUT_MS,
-        // On Windows npm is a script of the shell.
+        // On Windows, npm is a batch script, which needs a shell.
         shell: process.platform === 'win32',
       });
     } catch (error) {

@@ -188,7 +188,7 @@ export class ReplicaMachine {
         .map((entry) => (isDamaged(partition, entry.key) ? { ...entry, record: CORRUPT } : entry));
   }
 
-  // ------------------------------------------------------------------------------ what becomes of the store
+  // ------------------------------------------------------------------------------------- store lifecycle
 
   /** Runs one turn and commits it. */
   turn<T>(step: (parts: ReplicaParts, context: Context) => T): T {
@@ -223,7 +223,7 @@ export class ReplicaMachine {
     this.damaged.add(`${space},${partition},${key}`);
   }
 
-  // ---------------------------------------------------------------------------------- what is in the store
+  // ---------------------------------------------------------------------------------------- store contents
 
   record(partition: PartitionId, key: RecordKey): VersionSet | null {
     return decode(this.parts.replica.read(partition, key));

@@ -252,7 +252,7 @@ export class SyncFixture extends LinkedMachines<SyncNode> {
     return this.sent.flatMap(({ message }) => copiesIn(message).map(({ key }) => key));
   }
 
-  // ----------------------------------------------------------------------------------------- what is true
+  // ------------------------------------------------------------------------------------------ convergence
 
   /** True if all running replica nodes of each partition hold the same records. */
   get isConverged(): boolean {

@@ -68,8 +68,8 @@ export async function atOnce<T>(promise: Promise<T>): Promise<T> {
  * Bounds a pagination loop, which would never end if a page were repeated.
  * @returns a function that returns the loop condition unchanged, and throws after 1,000 pages
  * @example
- * const isPage = limitPages(); do start = await readFrom(start); while (isPage(start !==
- * undefined));
+ * const isPage = limitPages();
+ * do start = await readFrom(start); while (isPage(start !== undefined));
  */
 export function limitPages(): (hasMore: boolean) => boolean {
   let count = 0;

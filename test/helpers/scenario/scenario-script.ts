@@ -1,7 +1,10 @@
 /**
  * Runs scenario scripts, which are data-driven tests in plain text. A block consists of command
- * lines, a `----` line, the expected output and a blank line. `#` starts a comment. For example,
- * the command `put k v coordinator=b` might have the output `put k v: stored by b [b1:1]`.
+ * lines, a `----` line, the expected output and a blank line. `#` starts a comment.
+ *
+ *     put k v coordinator=b
+ *     ----
+ *     put k v: stored by b [b1:1]
  *
  * The commands are in `test/helpers/scenario/scenario-commands.ts`.
  *

@@ -1,31 +1,30 @@
 /**
- * What a command of a scenario script is, and how its words are read. Nodes have names: `a`, `a,b`
- * for several, `*` for all. Times are written as `5ms`, `2s`, `1h`.
+ * The command type of scenario scripts, and parsers for its arguments. Nodes are written as `a`, as
+ * `a,b` for several, or as `*` for all. Durations are written as `5ms`, `2s` or `1h`.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import type { Scenario } from './scenario.ts';
 
-/** The words of a command that have the form `name=value`. */
+/** A command's arguments of the form `name=value`. */
 export type Options = Readonly<Record<string, string>>;
 
 export interface Command {
-  /** The words after the name, as the error message for a wrong use shows them. */
+  /** The argument synopsis that a usage error shows after the command's name. */
   readonly usage: string;
-  /** The fewest and the most words that it takes, options left out. */
+  /** The minimum and maximum number of positional arguments. */
   readonly words: readonly [min: number, max: number];
   /**
-   * Options that it takes. Those of `any` are checked by the cluster or the network.
-   *
+   * The accepted options. With `any`, the cluster or the network validates them.
    * @default none
    */
   readonly options?: readonly string[] | 'any';
   run(scenario: Scenario, words: readonly string[], options: Options): void;
 }
 
-/** For commands that take any number of words. */
+/** The maximum for commands that take any number of arguments. */
 export const MANY = Number.POSITIVE_INFINITY;
 
-/** Separates options from other words. */
+/** Separates options from positional arguments. */
 export function splitOptions(parts: readonly string[]): { words: string[]; options: Options } {
   const words: string[] = [];
   const options: Record<string, string> = {};
@@ -37,14 +36,17 @@ export function splitOptions(parts: readonly string[]): { words: string[]; optio
   return { words, options };
 }
 
-/** A number, `true`, `false`, or the text itself. */
+/** Parses a number or a boolean, and returns any other string unchanged. */
 export function parseValue(text: string): unknown {
   if (text === 'true' || text === 'false') return text === 'true';
   const number = Number(text);
   return Number.isNaN(number) ? text : number;
 }
 
-/** @throws {Error} if there is no such node */
+/**
+ * Parses `*` or a comma-separated list of node names.
+ * @throws {Error} if a node does not exist
+ */
 export function parseNodes(scenario: Scenario, names: string): ActorAddress[] {
   if (names === '*') return [...scenario.world.nodes];
   return names.split(',').map((name) => scenario.node(name));
@@ -52,7 +54,10 @@ export function parseNodes(scenario: Scenario, names: string): ActorAddress[] {
 
 const MS_PER_UNIT: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
 
-/** @throws {Error} if the text is not a time */
+/**
+ * Parses a duration into milliseconds.
+ * @throws {Error} if the text is not a duration
+ */
 export function parseMs(text: string): number {
   const [, count, unit] = /^(\d+(?:\.\d+)?)(ms|s|m|h)$/.exec(text) ?? [];
   if (count === undefined || unit === undefined) {

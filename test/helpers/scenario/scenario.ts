@@ -1,6 +1,6 @@
 /**
- * A world that scripts drive. Requests print how they end; contexts, disk images and nodes have
- * names.
+ * The simulated cluster that a scenario script drives. Requests print their outcomes, and scripts
+ * refer to contexts, disk images and nodes by name.
  *
  * Invariant: the output depends only on the commands.
  */
@@ -44,7 +44,7 @@ import { rotRecord } from '../store/rot-record.ts';
 import { ScenarioNames, scenarioKey } from './scenario-names.ts';
 
 interface ScenarioOptions extends WorldOptions {
-  /** Applies to all writes of the script. */
+  /** True if all writes of the script use last writer wins. */
   readonly lastWriterWins: boolean;
 }
 
@@ -52,37 +52,39 @@ interface ScenarioOptions extends WorldOptions {
 export interface RequestWords {
   /** The name of the context to write with. */
   readonly context?: string | undefined;
-  /** A name for the context in the answer. */
+  /** The name under which the response's context is saved. */
   readonly as?: string | undefined;
   readonly coordinator?: ActorAddress | undefined;
-  /** The session of this name remembers what it sees. */
+  /** The name of the session that the request belongs to. */
   readonly session?: string | undefined;
   readonly timeoutMs?: number | undefined;
   readonly ttlMs?: number | undefined;
   readonly replication: Given<Replication>;
 }
 
-/** What a request brought for a later write. */
+/** The context and coordinator that a request returned, for use by a later write. */
 interface Seen {
   readonly vector: VersionVector;
   readonly coordinator: ActorAddress;
 }
 
-/** A world that is not at rest after this time never will be. */
+/** The virtual time after which a cluster that is still busy is assumed never to become idle. */
 const QUIET_MS_MAX = 600_000;
-/** Virtual time between two tests of a condition that a script waits for. */
+/** The polling interval, in virtual time, for a condition that a script waits for. */
 const POLL_MS = 10;
 
 /**
- * Clients look for overdue requests from time to time, so a request may end so much after its
+ * Clients check deadlines only periodically, so a request may time out this much after its
  * deadline.
  */
 const LATE_MS_MAX = 100;
 
-/** A line of a trace without the number of its step. */
+/** Splits a trace line into its time and text, and drops its step number. */
 const TRACE_LINE = /^\s*\d+\s+([\d.]+) {2}(.*)$/;
 
-/** Lines that `trace on` leaves out, because the messages show the same. */
+/**
+ * Matches the lines that `trace on` omits, because the messages already show the same information.
+ */
 const COMMON_NOISE = /^thread \d+ {2}turn$|committed/;
 
 const encoder = new TextEncoder();
@@ -97,14 +99,17 @@ export class Scenario {
   private pendingCount = 0;
   private ruleCount = 0;
   /**
-   * `null` for a write that left siblings which its writer has not seen: its answer had no context.
+   * The saved contexts by name. A write that left unseen siblings returns no context, so its entry
+   * is `null`.
    */
   private readonly contexts = new Map<string, Seen | null>();
   private readonly images = new Map<string, DiskImage>();
-  /** By name of the session and key. */
+  /** The session state for each combination of session name and key. */
   private readonly sessions = new Map<string, SessionKey>();
 
-  /** Opens a new world and waits until it is at rest. The one before must have had no failure. */
+  /**
+   * Opens a new cluster and waits until it is idle. Throws if the previous cluster had a failure.
+   */
   open({ lastWriterWins, ...options }: ScenarioOptions): void {
     this.end();
     this.lastWriterWins = lastWriterWins;
@@ -131,8 +136,8 @@ export class Scenario {
         if (this.opened !== null || event.type !== 'started') events.observer.onNode?.(event);
       },
       onCommitted: (node, puts) => {
-        // Incarnations are named in the order in which they first write, so every record must pass
-        // here.
+        // Incarnations are named in the order of their first writes, so every committed record is
+        // registered here.
         for (const { space, record } of puts) {
           if (space === 'records') this.names.record(record);
           else if (space === 'hints' && record !== null)
@@ -147,7 +152,10 @@ export class Scenario {
     return world;
   }
 
-  /** @throws {Error} if a node failed although nobody asked for it, or a request has not ended */
+  /**
+   * Checks that the cluster is in a clean final state.
+   * @throws {Error} if a node failed unexpectedly, or a request is still in flight
+   */
   end(): void {
     const [failure] = this.opened?.failures ?? [];
     if (failure !== undefined) throw failure.error;
@@ -169,7 +177,7 @@ export class Scenario {
     return this.output.splice(0);
   }
 
-  /** @param filter Chooses the lines that are printed from now on; `null`: none */
+  /** Sets the filter for the trace lines that are printed from now on. `null` turns tracing off. */
   trace(filter: TraceFilter | 'messages' | null): void {
     this.traceFilter =
       filter === 'messages' ? (text, noise) => noise === null && !COMMON_NOISE.test(text) : filter;
@@ -181,7 +189,7 @@ export class Scenario {
     this.world.runUntil(this.world.nowMs + durationMs);
   }
 
-  /** Lets time pass until nothing is under way. */
+  /** Advances the clock until nothing is in flight. */
   quiet(): void {
     const { world } = this;
     world.runUntil(world.nowMs + QUIET_MS_MAX, () => world.isAtRest);
@@ -189,9 +197,8 @@ export class Scenario {
   }
 
   /**
-   * Lets time pass until a condition holds.
-   *
-   * @param problem What is wrong as long as it does not, for the message
+   * Advances the clock until a condition holds.
+   * @param problem The error message if the condition does not hold in time.
    */
   until(problem: string, durationMs: number, condition: () => boolean): void {
     const { world } = this;
@@ -202,9 +209,7 @@ export class Scenario {
     }
   }
 
-  /**
-   * Lets time pass until all running replicas agree and no hint is left that could be delivered.
-   */
+  /** Advances the clock until all running replicas agree and no deliverable hint remains. */
   converge(durationMs: number): void {
     const { world } = this;
     const isEqual = () => storedKeys(world).every((stored) => isEqualEverywhere(world, stored));
@@ -212,7 +217,10 @@ export class Scenario {
     this.until('replicas still differ, or hints are left', durationMs, hasConverged);
   }
 
-  /** Lets time pass until no running node has a key that is deleted or has expired. */
+  /**
+   * Advances the clock until garbage collection has removed all deleted and expired keys from the
+   * running nodes.
+   */
   collect(durationMs: number): void {
     const { world } = this;
     const hasTombstone = (node: ActorAddress) =>
@@ -223,7 +231,10 @@ export class Scenario {
 
   // ------------------------------------------------------------------------------- requests
 
-  /** Begins a write; `null` deletes. @returns a function that waits for the end */
+  /**
+   * Starts a write, or a delete if `value` is `null`. Returns a function that waits for the
+   * outcome.
+   */
   put(key: string, value: string | null, words: RequestWords): () => void {
     const title = value === null ? `delete ${key}` : `put ${key} ${value}`;
     const seen = words.context === undefined ? null : this.contextOf(words.context);
@@ -251,7 +262,7 @@ export class Scenario {
     });
   }
 
-  /** Begins a read. @returns a function that waits for the end */
+  /** Starts a read, and returns a function that waits for the outcome. */
   get(key: string, fanout: 'quorum' | 'all', words: RequestWords): () => void {
     const { world } = this;
     const { partition, recordKey } = this.locate(key);
@@ -271,9 +282,8 @@ export class Scenario {
   }
 
   /**
-   * Begins to read the first page of a key's partition.
-   *
-   * @returns a function that waits for the end
+   * Starts a scan of the first page of a key's partition, and returns a function that waits for the
+   * outcome.
    */
   scan(key: string, countMax: number, keysOnly: boolean, words: RequestWords): () => void {
     const { world } = this;
@@ -329,7 +339,7 @@ export class Scenario {
     return seen;
   }
 
-  /** What a session has seen of a key; `null` outside sessions. */
+  /** Returns a session's state for a key, or `null` if the request has no session. */
   private sessionOf(name: string | undefined, key: string): SessionKey | null {
     if (name === undefined) return null;
     const id = `${name} ${key}`;
@@ -339,9 +349,8 @@ export class Scenario {
   }
 
   /**
-   * Starts many requests at once and waits for all.
-   *
-   * @returns how many ended in each way, such as `3 stored`, in alphabetical order
+   * Starts many requests at once and waits for all of them.
+   * @returns the count of each outcome, such as `3 stored`, in alphabetical order
    */
   flood(count: number, key: string, value: string | null, words: RequestWords): string {
     const { world } = this;
@@ -381,7 +390,7 @@ export class Scenario {
     return outcomes.map(([how, times]) => `${times} ${how}`).join(', ');
   }
 
-  /** Compares a key's partition at all its owners now. */
+  /** Immediately runs anti-entropy for a key's partition on all of its replica nodes. */
   repair(key: string): void {
     const { world } = this;
     const { partition } = this.locate(key);
@@ -445,7 +454,7 @@ export class Scenario {
     return image;
   }
 
-  /** Loses the power of the machine and prints what the disks lost. */
+  /** Simulates a power loss of the machine, and prints how many commits each disk lost. */
   losePower(): void {
     const { world } = this;
     const before = world.nodes.map((node) => world.disk(node).commitCount);
@@ -459,7 +468,7 @@ export class Scenario {
     if (commitCount > 0) this.print(`${describeAddress(node)}  lost ${commitCount} of its commits`);
   }
 
-  /** Damages a node's record of a key, or its hint. */
+  /** Corrupts a node's record or hint for a key. */
   rot(node: ActorAddress, key: string, space: 'records' | 'hints'): void {
     const { partition, recordKey } = this.locate(key);
     if (rotRecord(this.world.disk(node), partition, recordKey, space)) return;
@@ -467,9 +476,7 @@ export class Scenario {
     throw new Error(`${describeAddress(node)} has no ${what} of ${key}`);
   }
 
-  /**
-   * Removes a record from the disk of a node that is down, in a way that the node cannot notice.
-   */
+  /** Removes a record from the disk of a stopped node, in a way that the node cannot detect. */
   wipeRow(node: ActorAddress, key: string): void {
     const { partition, recordKey } = this.locate(key);
     const disk = this.world.disk(node);
@@ -479,12 +486,12 @@ export class Scenario {
     disk.putBack(image, 'file');
   }
 
-  /** A name for a network rule that the script does not name. */
+  /** Generates a name for a network rule that the script did not name. */
   nextRuleName(): string {
     return `rule ${++this.ruleCount}`;
   }
 
-  // ------------------------------------------------------------------------------- what replicas hold
+  // --------------------------------------------------------------------------------- replica contents
 
   private locate(key: string) {
     const full = scenarioKey(key);
@@ -502,7 +509,7 @@ export class Scenario {
     return new Map(found.map(({ node, record }) => [node, record]));
   }
 
-  /** Prints what each replica of a key holds; replicas that agree share a line. */
+  /** Prints each replica of a key. Identical replicas share a line. */
   show(key: string): void {
     const records = this.recordsOf(key);
     const owners = this.ownersOf(key);
@@ -519,7 +526,7 @@ export class Scenario {
     for (const [text, nodes] of groups) this.print(`${nodes.join(' ').padEnd(width)}  ${text}`);
   }
 
-  /** Prints the hints that nodes hold, each with the nodes that it is for. */
+  /** Prints the hints that these nodes hold, each with its target nodes. */
   showHints(nodes: readonly ActorAddress[]): void {
     let count = 0;
     for (const node of nodes) {
@@ -540,8 +547,9 @@ export class Scenario {
   }
 
   /**
-   * @throws {Error} unless every replica of a key is up and holds the same record with exactly
-   * these values
+   * Asserts a key's values.
+   * @throws {Error} unless every replica node is up and holds the same record with exactly these
+   * values
    */
   expectValues(key: string, expected: readonly string[]): void {
     const records = this.recordsOf(key);
@@ -567,7 +575,7 @@ function shownValues(record: Uint8Array, nowMs: number): string[] {
     .map(({ value }) => describeValue(value));
 }
 
-/** The values of a record, sorted, as scripts write them after `expect`. */
+/** Formats a record's values in sorted order, as scripts write them after `expect`. */
 function heldValues(record: StoredRecord): string {
   if (record === CORRUPT) return '(damaged)';
   if (record === null) return '(nothing)';

@@ -1,6 +1,6 @@
-"""A program for boto3, as its documentation teaches it. Its argument is the address of the server.
+"""A boto3 program in the style of boto3's documentation. Its argument is the server's URL.
 
-It ends with an error at the first answer that differs from the service's. Batches leave items over.
+It fails at the first response that differs from DynamoDB's. The server processes batches partially.
 """
 import sys
 from decimal import Decimal
@@ -53,7 +53,7 @@ films.wait_until_exists()
 films.reload()
 assert films.table_status == "ACTIVE", films.table_status
 
-# It sends again what a batch has left over.
+# The batch writer retries unprocessed items.
 with films.batch_writer() as batch:
     for number in range(60):
         batch.put_item(
@@ -112,7 +112,7 @@ assert len(found) == 10, found
 
 
 def replace(title, new_title):
-    """Moves a film, if it is there."""
+    """Moves a film if it exists."""
     client.transact_write_items(
         TransactItems=[
             {

@@ -1,6 +1,8 @@
-/** Settings of the AWS SDK for a server of a test. */
+/** AWS SDK settings for a test's local server. */
 
-/** Everything is given, so that the SDK looks for nothing outside this process. */
+/**
+ * Returns explicit values for all settings, so that the SDK looks up nothing outside this process.
+ */
 export function settingsOf(endpoint: string) {
   const credentials = { accessKeyId: 'test', secretAccessKey: 'test' };
   return { endpoint, region: 'local', credentials };

@@ -1,4 +1,6 @@
-/** A program with a bug: it counts twice if the answer to its request gets lost. */
+/**
+ * An application with a deliberate bug: it increments twice if the response to its request is lost.
+ */
 import { Redis } from 'ioredis';
 
 export async function countTwice(key: string, by: number): Promise<number> {

@@ -1,4 +1,4 @@
-/** A small cluster with DynamoDB's server, for tests of what the server does with bytes. */
+/** A small cluster with a DynamoDB server, for tests of the server at the wire level. */
 import test from 'ava';
 import { Cluster } from '../../../lib/index.ts';
 import { DynamoServer } from '../../../lib/serve/dynamo/server.ts';

@@ -1,4 +1,7 @@
-/** Tests that end their process with a status of 0, although one with a true bug comes before. */
+/**
+ * A test suite whose last test exits the process with status 0, although an earlier test has a real
+ * bug.
+ */
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import test from 'node:test';

@@ -1,4 +1,6 @@
-/** A program without a runner that hangs, or ends with an error, if a visit counts twice. */
+/**
+ * A program without a test runner that hangs or exits with an error if a visit is counted twice.
+ */
 import { Redis } from 'ioredis';
 
 const redis = new Redis(process.env.REDIS_URL!);

@@ -1,4 +1,4 @@
-/** Two tests for `node:test` with the same request, which is not sent again after a fault. */
+/** Two `node:test` tests that send the same request and do not retry it after a fault. */
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { Redis } from 'ioredis';

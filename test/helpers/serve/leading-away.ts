@@ -1,6 +1,6 @@
 /**
- * Tests for `node:test` whose clients have addresses of their own: that of AWS, and that of a container. The program
- * between them and the server has a bug.
+ * `node:test` tests whose clients have hard-coded endpoints: one like that of AWS, and one of a
+ * container. The application code that they call has a bug.
  */
 import assert from 'node:assert/strict';
 import test from 'node:test';

@@ -1,4 +1,7 @@
-/** A program that leaves a server behind, which nobody else can start as long as it is there. */
+/**
+ * A program that leaves an orphaned server process behind. The next run cannot bind the port until
+ * that process is gone.
+ */
 import { fork } from 'node:child_process';
 import net from 'node:net';
 import { fileURLToPath } from 'node:url';

@@ -1,4 +1,4 @@
-/** Tests of somebody's program in `node:test`, for `test/threads/serve/testing.test.ts`. */
+/** A sample application's `node:test` suite, which `test/threads/serve/testing.test.ts` runs. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';

@@ -1,4 +1,7 @@
-/** A program as compilers write it for engines without `await`, whose stack traces end where it waits. It counts twice. */
+/**
+ * Application code as compilers emit it for engines without `await`, so it has no async stack
+ * traces. It increments twice if a response is lost.
+ */
 import { type DynamoDBClient, UpdateItemCommand } from '@aws-sdk/client-dynamodb';
 
 type Steps = Generator<Promise<unknown>, unknown, unknown>;

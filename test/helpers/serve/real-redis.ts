@@ -1,4 +1,4 @@
-/** A real Redis beside Ringlet, to compare their answers. */
+/** Runs a real Redis server, so that tests can compare its replies with Ringlet's. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { connect } from 'node:net';
@@ -7,10 +7,10 @@ import { createInterface } from 'node:readline';
 import type { ExecutionContext } from 'ava';
 import { temporaryFolder } from '../store/store-fixture.ts';
 
-/** Without it there is nothing to compare with. */
+/** True if `redis-server` is installed, which the comparison tests need. */
 export const hasRedis = spawnSync('redis-server', ['--version']).status === 0;
 
-/** @returns the path of its socket */
+/** Starts a Redis server for one test, and returns the path of its Unix socket. */
 export async function openRealRedis(t: ExecutionContext): Promise<string> {
   const socket = path.join(temporaryFolder(t), 'redis.sock');
   const redis = spawn('redis-server', ['--port', '0', '--unixsocket', socket, '--save', '']);
@@ -23,7 +23,9 @@ export async function openRealRedis(t: ExecutionContext): Promise<string> {
 
 type Requests = readonly (readonly string[])[];
 
-/** Sends all requests at once, and returns all that comes back until the server hangs up. */
+/**
+ * Pipelines all requests, and returns everything received until the server closes the connection.
+ */
 export async function ask(address: number | string, requests: Requests): Promise<string> {
   const { socket, replies, closed } = openRaw(address);
   socket.write(encode(requests), 'latin1');
@@ -31,7 +33,10 @@ export async function ask(address: number | string, requests: Requests): Promise
   return replies.join('');
 }
 
-/** The same with several connections, whose requests take turns. @returns what each of them got */
+/**
+ * Sends batches of requests over two connections in the given order, and returns what each
+ * connection received.
+ */
 export async function askInTurns(
   address: number | string,
   turns: readonly { readonly from: number; readonly requests: Requests }[],
@@ -57,7 +62,7 @@ function openRaw(address: number | string) {
   return { socket, replies, closed: once(socket, 'close') };
 }
 
-/** Requests as clients send them, in the encoding `latin1`. */
+/** Encodes requests in RESP, as a string to be written with the `latin1` encoding. */
 export function encode(requests: Requests): string {
   const texts = requests.map((words) => {
     const parts = words.map((word) => `$${word.length}\r\n${word}\r\n`);

@@ -1,4 +1,4 @@
-/** A cluster with a server for Redis's clients, and a raw connection to it. */
+/** A cluster with a Redis server, and a raw TCP connection to that server. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import type { ClusterOptions } from '../../../lib/core/config/cluster-options.ts';
@@ -16,7 +16,7 @@ interface Teardown {
   teardown(work: () => Promise<void>): void;
 }
 
-/** Opens both; they are closed when the test is over. */
+/** Opens a cluster and its Redis server, which are closed in the test's teardown. */
 export async function openRedis(t: Teardown, options: ClusterOptions = {}): Promise<RedisFixture> {
   const cluster = await Cluster.open({
     nodes: 3,
@@ -31,7 +31,7 @@ export async function openRedis(t: Teardown, options: ClusterOptions = {}): Prom
   return { cluster, server, url: server.url, port: Number(new URL(server.url).port) };
 }
 
-/** Sends bytes, and returns all that comes back until the server hangs up. */
+/** Sends raw bytes, and returns everything received until the server closes the connection. */
 export async function exchange(port: number, ...chunks: (string | Uint8Array)[]): Promise<string> {
   const socket = connect(port, '127.0.0.1');
   const replies: Buffer[] = [];

@@ -1,7 +1,10 @@
-/** The cluster behind the servers of most tests. */
+/** The cluster that most server tests use. */
 import { Cluster } from '../../../lib/index.ts';
 
-/** Its nodes answer also if other tests keep the processors busy for a while. */
+/**
+ * Opens a cluster with a long request timeout, so that it responds even while other tests load the
+ * CPUs.
+ */
 export function openServedCluster(): Promise<Cluster> {
   return Cluster.open({
     nodes: 3,

@@ -1,4 +1,4 @@
-/** Connections of Redis over a simulated cluster, for tests that need neither threads nor a port. */
+/** Redis connections on a simulated cluster, for tests that need neither threads nor a port. */
 import { Duplex } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { noFaults } from '../../../lib/serve/faults.ts';
@@ -9,7 +9,10 @@ import { PubSub } from '../../../lib/serve/redis/pub-sub.ts';
 import { Cursors } from '../../../lib/serve/redis/scan-cursors.ts';
 import { openSmallCluster } from '../cluster/interruptions.ts';
 
-/** Rounds of the event loop in which a connection sends what is ready, and begins what follows. */
+/**
+ * The number of event loop iterations that a connection needs to send its replies and start the
+ * next commands.
+ */
 const ROUND_COUNT = 3;
 
 export function openSimulatedRedis() {
@@ -22,7 +25,7 @@ export function openSimulatedRedis() {
   const state: ServerState = { ...shared, keyspace, memory, pubSub, totals };
   let writeCount = 0;
 
-  /** Goes on until neither the cluster nor a connection does anything. */
+  /** Runs until both the cluster and all connections are idle. */
   const rest = async () => {
     for (let restCount = 0; restCount < ROUND_COUNT; ) {
       const before = writeCount + cluster.step;
@@ -50,7 +53,10 @@ export function openSimulatedRedis() {
     return {
       socket,
       send,
-      /** Sends commands, and returns all that has come since the last call, with spaces for line breaks. */
+      /**
+       * Sends commands, and returns all replies since the last call, with line breaks replaced by
+       * spaces.
+       */
       async ask(...commands: string[]): Promise<string> {
         if (commands.length > 0) send(...commands);
         await rest();
@@ -67,7 +73,7 @@ export function openSimulatedRedis() {
   return { ...state, cluster, connect, rest };
 }
 
-/** @param command Its words, with a space between two. */
+/** Encodes a command, given as space-separated words, in RESP. */
 function requestOf(command: string): string {
   const words = command.split(' ');
   return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;

@@ -1,11 +1,14 @@
-/** DynamoDB's operations over a simulated cluster, for tests that need neither threads nor HTTP. */
+/** The DynamoDB operations on a simulated cluster, for tests that need neither threads nor HTTP. */
 import { DynamoService } from '../../../lib/serve/dynamo/service.ts';
 import { noFaults } from '../../../lib/serve/faults.ts';
 import { SimulatedCluster } from '../../../lib/simulator.ts';
 
 export type Call = <T = Record<string, unknown>>(operation: string, request: object) => Promise<T>;
 
-/** Returns what calls an operation of a service of its own. Errors are those of the service. */
+/**
+ * Creates a service and returns a function that calls its operations. Service errors are thrown
+ * unchanged.
+ */
 export function openSimulatedService(): Call {
   const cluster = SimulatedCluster.open({ nodes: 1, limits: { keyBytesMax: 8192 } });
   const service = new DynamoService(cluster, noFaults);
@@ -13,7 +16,9 @@ export function openSimulatedService(): Call {
     (await cluster.settle(service.request(operation, request))) as T;
 }
 
-/** A request for a table whose partition key is `id`, a text, and whose sort key is `at`, a number. */
+/**
+ * Returns a CreateTable request with the string partition key `id` and the numeric sort key `at`.
+ */
 export function tableRequest(TableName: string, more: object = {}) {
   return {
     TableName,

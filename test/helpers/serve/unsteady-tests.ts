@@ -1,4 +1,7 @@
-/** Tests for `node:test`: one that fails always, one that fails in its second run, and one with a true bug. */
+/**
+ * Three `node:test` tests: one always fails, one is flaky and fails in its second run, and one has
+ * a real bug.
+ */
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';

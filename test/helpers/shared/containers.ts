@@ -1,10 +1,10 @@
-/** Runs programs as containers do, in which pids begin anew. */
+/** Runs programs in their own PID namespace, as containers do. */
 import { spawnSync } from 'node:child_process';
 
-/** The command before that of the program. */
+/** The command prefix that runs a program in a new PID namespace. */
 export const inContainer = ['unshare', '--pid', '--fork', '--mount-proc', '--kill-child'];
 
-/** It takes Linux, and the rights of root. */
+/** Returns true if PID namespaces can be created, which requires Linux and root. */
 export function hasContainers(): boolean {
   return spawnSync(inContainer[0]!, [...inContainer.slice(1), 'true']).status === 0;
 }

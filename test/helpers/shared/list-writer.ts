@@ -1,13 +1,14 @@
 /**
- * Changes lists in a map, by updates and by transactions, and prints the lines from which a `SharedLog` in another
- * process knows what has to be there: `try ID LIST...` before a change, and its outcome with `ID` after it.
+ * Appends to lists in a map with updates and transactions. It prints `try ID LIST...` before each
+ * change and `OUTCOME ID` after it, from which a `SharedLog` in another process derives what the
+ * lists must contain.
  */
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { MapStore } from '../../../lib/index.ts';
 import { printLine } from '../crash/print-line.ts';
 import type { Lists, Outcome } from './shared-log.ts';
 
-/** Lists of each round. */
+/** The number of lists in each round. */
 const LIST_COUNT = 16;
 
 export class ListWriter {
@@ -19,8 +20,8 @@ export class ListWriter {
   private changeCount = 0;
 
   /**
-   * @param name No other process has it.
-   * @param outcomeOf Judges the error of a change.
+   * @param name A name that is unique among the processes.
+   * @param outcomeOf Classifies the error of a failed change.
    */
   constructor(store: MapStore, name: string, random: Prng, outcomeOf: (error: unknown) => Outcome) {
     this.store = store;
@@ -30,7 +31,10 @@ export class ListWriter {
     this.lists = store.map<string[]>('lists');
   }
 
-  /** @param lists The lists to which `write` adds the id. */
+  /**
+   * Runs a write under a new ID, and prints the attempt and its outcome.
+   * @param lists The lists to which `write` appends the ID.
+   */
   async change(
     lists: readonly string[],
     write: (id: string) => Promise<unknown>,

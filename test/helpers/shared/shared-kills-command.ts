@@ -1,7 +1,8 @@
 /**
- * `npm run verify -- shared-kills`: processes share a data folder. The one that runs the nodes is killed or suspended, copies the
- * folder, or loses its socket or lock, again and again. Ends with status 1 if anything acknowledged is lost, anything
- * happens twice, two processes run the nodes, or a new process does not get in.
+ * `npm run verify -- shared-kills`: tests failover in a shared data directory. The host process is
+ * repeatedly killed or suspended, copies the directory, or loses its socket or lock file. Exits
+ * with status 1 if an acknowledged write is lost, a write is applied twice, two processes run the
+ * nodes, or a new process cannot open the directory.
  */
 import fs from 'node:fs';
 import os from 'node:os';

@@ -1,7 +1,7 @@
 /**
- * Processes (`shared-writer.ts`) that share a data folder, some of them in containers. In each round the one that runs
- * the nodes meets faults while all of them write, and a new process opens the folder. After each round all of them are
- * asked for what there is.
+ * Runs processes (`shared-writer.ts`) that share a data directory, some of them in containers. In
+ * each round, faults are injected into the host process while all processes write, and a new
+ * process opens the directory. After each round, every process reads the data back.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -18,36 +18,46 @@ import { inContainer } from './containers.ts';
 import { FILLED_MAP, type Lists, SharedLog } from './shared-log.ts';
 import { ask, loadWriter, type WriterProcess } from './writer-process.ts';
 
-/** What the processes load: the sources, or the built package, which is loaded sooner. */
+/**
+ * The library that the processes load: the source files, or the built package, which loads faster.
+ */
 const libraries = { sources: '../../../lib/index.ts', built: '../../../dist/lib/index.js' };
 
 const childFile = fileURLToPath(new URL('./shared-writer.ts', import.meta.url));
 
-/** They write for so long before a kill, and after it. */
+/** The maximum time for which the processes write before a kill, and again after it. */
 const LIFE_MS_MAX = 300;
 
-/** Longer than a new process watches for signs of an owner. */
+/**
+ * The maximum suspension, which is longer than a new process waits for signs of a live lock owner.
+ */
 const SUSPENDED_MS_MAX = 2500;
 
-/** How often to look which processes have the files of the nodes open. */
+/** The polling interval for checking which processes have the nodes' files open. */
 const LOOK_MS = 50;
 
-/** What may happen to the process with the nodes, in this order. `intruder`: the new process first tries to open the folder alone. */
+/**
+ * The faults that can hit the host process, in injection order. With `intruder`, the new process
+ * first tries to open the directory exclusively.
+ */
 const allFaults = ['copied', 'suspended', 'no socket', 'no lock', 'intruder', 'killed'] as const;
 export type Fault = (typeof allFaults)[number];
 
 interface Writer extends WriterProcess {
   readonly isContained: boolean;
-  /** The pid of the writer, as this process sees it. */
+  /** The writer's PID in this process's namespace. */
   readonly pid: number;
 }
 
-/** What a round has found. */
+/** The results of a round. */
 export interface Round {
   readonly problems: readonly string[];
-  /** The process with the nodes was in a container. */
+  /** True if the host process was in a container. */
   readonly wasContained: boolean;
-  /** From the end of the faults to the first answer that a process got, and to the last one's first. */
+  /**
+   * The time from the end of the faults until the first process got a response. `lastMs` is the
+   * time until all had one.
+   */
   readonly firstMs: number;
   readonly lastMs: number;
 }
@@ -62,7 +72,10 @@ export class SharedKills {
   private problems: string[] = [];
   private writerCount = 0;
 
-  /** Creates the folder with its items, and starts the processes. Each container has one more. */
+  /**
+   * Creates and fills the data directory, and starts the processes. Each container runs one
+   * additional process.
+   */
   static async open(
     dataDir: string,
     random: Prng,
@@ -90,7 +103,10 @@ export class SharedKills {
     this.itemCount = itemCount;
   }
 
-  /** Starts a process that does not open the folder yet: loading takes longer than some faults last. */
+  /**
+   * Starts a process without opening the directory yet, because loading takes longer than some
+   * faults last.
+   */
   private async load(isContained: boolean): Promise<Writer> {
     const name = `${isContained ? 'c' : 'p'}${this.writerCount++}`;
     const { dataDir, itemCount, entry } = this;
@@ -118,13 +134,16 @@ export class SharedKills {
     return Promise.all(this.writers.map((writer) => ask(writer, command, answer)));
   }
 
-  /** At least one fault, and any of them together. */
+  /** Picks a random non-empty combination of faults. */
   drawFaults(): readonly Fault[] {
     const faults = allFaults.filter(() => this.random.int(2) === 0);
     return faults.length > 0 ? faults : ['killed'];
   }
 
-  /** The process with the nodes meets faults while all write. A new process replaces it, or another one if it survives. */
+  /**
+   * Injects faults into the host while all processes write. A new process replaces the host or, if
+   * the host survives, a client process.
+   */
   async runRound(round: number, faults: readonly Fault[]): Promise<Round> {
     const name = `r${round}`;
     const host = this.findHost();
@@ -175,7 +194,10 @@ export class SharedKills {
     if (faults.includes('intruder')) await ask(newcomer, 'intrude', 'intruded');
   }
 
-  /** The lock may be missing, and does not name a process of a container. So it is asked only where there is no other way. */
+  /**
+   * Finds the host process by its open files. The lock file is only the fallback, because it may be
+   * missing and does not identify a process in a container.
+   */
   private findHost(): Writer {
     const isHost = ({ pid }: Writer) =>
       process.platform === 'linux'
@@ -184,7 +206,7 @@ export class SharedKills {
     return this.writers.find(isHost)!;
   }
 
-  /** All processes find the same, and that is what was written. */
+  /** Checks that all processes read the same lists, and that these match the writes. */
   async check(round: string): Promise<void> {
     const answers = await this.askAll(`read ${round}`, 'read');
     const found = answers.map((text) => JSON.parse(text.slice('read '.length)) as Lists);
@@ -194,12 +216,16 @@ export class SharedKills {
     this.problems.push(...this.log.check(`${round}.`, found[0]!));
   }
 
-  /** No two processes may have the files of the nodes open. Elsewhere than on Linux nobody looks. */
+  /**
+   * Polls for two processes that have the nodes' files open at once. This check works only on
+   * Linux.
+   */
   private async lookForTwo(writers: readonly Writer[], signal: AbortSignal): Promise<void> {
     if (process.platform !== 'linux') return;
     const isOwner = ({ pid }: Writer) => hasStores(pid, this.dataDir);
     while (!signal.aborted) {
-      // A second look, because one process may have ended and the next one begun during the first.
+      // The filter runs twice, because one host may exit and its successor start during the first
+      // pass.
       const owners = writers.filter(isOwner).filter(isOwner);
       if (owners.length > 1) {
         this.problems.push(`${owners.map(({ name }) => name)} have the folder at once`);
@@ -209,7 +235,7 @@ export class SharedKills {
     }
   }
 
-  /** Checks all rounds once more, and ends the processes. @returns what is wrong */
+  /** Checks all rounds again, kills the processes, and returns the problems found. */
   async close(roundCount: number): Promise<readonly string[]> {
     for (let round = 0; round < roundCount; round++) await this.check(`r${round}`);
     const problems = this.problems.splice(0);
@@ -217,7 +243,7 @@ export class SharedKills {
     return problems;
   }
 
-  /** Ends the processes, also one that is suspended. */
+  /** Kills all processes, including suspended ones. */
   async end(): Promise<void> {
     const running = this.writers.filter(({ process }) => process.connected);
     await Promise.all(running.map((writer) => this.kill(writer)));
@@ -229,7 +255,7 @@ function childOf(parent: number): number {
   return pids.find((pid) => statusOf(pid)?.parent === parent)!;
 }
 
-/** True if a process has the file of a node open. */
+/** Returns true if a process has a node's database open. */
 function hasStores(pid: number, dataDir: string): boolean {
   try {
     const folder = `/proc/${pid}/fd`;
@@ -238,7 +264,7 @@ function hasStores(pid: number, dataDir: string): boolean {
       return path.dirname(file) === dataDir && file.endsWith('.db');
     });
   } catch {
-    // It has closed the file, or has ended.
+    // The process has closed a file or exited during the check.
     return false;
   }
 }

@@ -1,25 +1,29 @@
 /**
- * What several processes have written to the maps that they share, and whether that is there: what was
- * acknowledged exactly once, what was refused never, and the rest once at most.
+ * A checker for the writes of several processes to shared maps. An acknowledged write must appear
+ * exactly once, a rejected write never, and any other write at most once.
  */
 
-/** The map with items that nobody changes. */
+/** The name of the map whose items are never modified. */
 export const FILLED_MAP = 'filled';
 
-/** How a change ended. `unknown`: its error was indefinite, or its process was killed. */
+/**
+ * The outcome of a change. It is `unknown` if the error was indefinite or the process was killed.
+ */
 export type Outcome = 'stored' | 'refused' | 'unknown';
 
-/** The lists of a round. Each change adds its name to one of them, or to two in one transaction. */
+/**
+ * The lists of a round. Each change appends its ID to one list, or to two lists in a transaction.
+ */
 export type Lists = Readonly<Record<string, readonly string[]>>;
 
 export class SharedLog {
   private readonly outcomes = new Map<string, Outcome>();
-  /** The changes of each list. */
+  /** The IDs of the changes that were attempted on each list. */
   private readonly changes = new Map<string, string[]>();
   storedCount = 0;
   unknownCount = 0;
 
-  /** Takes a line of a `ListWriter`. @returns `false` if it is another line */
+  /** Processes a line from a `ListWriter`. Returns `false` for any other line. */
   note(line: string): boolean {
     const [word, id, ...lists] = line.split(' ') as [string, string, ...string[]];
     if (word === 'try') this.try(id, lists);
@@ -49,7 +53,7 @@ export class SharedLog {
     if (outcome === 'stored') this.storedCount++;
   }
 
-  /** @returns what is wrong with the lists of a round */
+  /** Checks the lists of a round, and returns the problems found. */
   check(round: string, lists: Lists): string[] {
     const problems: string[] = [];
     const halves = new Map<string, number>();

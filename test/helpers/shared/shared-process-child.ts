@@ -1,6 +1,6 @@
 /**
- * A process that opens a cluster and calls functions with it, as its parent asks. Argument: the options of the cluster as
- * JSON.
+ * A child process that opens a cluster and runs the functions that its parent sends. Its argument
+ * is the cluster options as JSON.
  */
 import vm from 'node:vm';
 import { Cluster, type ClusterOptions, isRingletError } from '../../../lib/index.ts';

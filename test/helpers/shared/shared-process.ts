@@ -1,4 +1,4 @@
-/** A process of its own that has a shared cluster open, and does with it what a test says. */
+/** Controls a child process that has a shared cluster open and runs a test's functions on it. */
 import { type ChildProcess, execFile, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
@@ -8,10 +8,10 @@ import { askUntil } from '../runner/ask-until.ts';
 
 const childFile = fileURLToPath(new URL('./shared-process-child.ts', import.meta.url));
 
-/** What the process is to do. */
+/** A request to run a function in the child process. */
 export interface Asked {
   readonly id: number;
-  /** The text of a function. */
+  /** The function's source code. */
   readonly task: string;
   readonly parameters: readonly unknown[];
 }
@@ -30,7 +30,7 @@ interface Teardown {
   teardown(work: () => Promise<void>): void;
 }
 
-/** Small clusters, which start sooner. */
+/** Options for a small cluster, which starts faster. */
 export const sharedOptions = {
   shared: true,
   nodes: 3,
@@ -43,7 +43,10 @@ export class SharedProcess {
   private readonly calls = new Map<number, PromiseWithResolvers<unknown>>();
   private lastId = 0;
 
-  /** Starts a process, which ends with the test. @throws what `Cluster.open` throws there */
+  /**
+   * Starts a process that is killed in the test's teardown.
+   * @throws if `Cluster.open` fails in the child
+   */
   static async start(t: Teardown, options: ClusterOptions): Promise<SharedProcess> {
     const started = new SharedProcess({ ...sharedOptions, ...options });
     t.teardown(() => started.kill());
@@ -55,7 +58,8 @@ export class SharedProcess {
     this.process = fork(childFile, [JSON.stringify(options)], {
       execArgv: ['--no-warnings'],
       serialization: 'advanced',
-      // Another one than that of the test: paths must not depend on which process runs the nodes.
+      // The working directory differs from the test's, because paths must not depend on which
+      // process is the host.
       cwd: import.meta.dirname,
     });
     this.process.on('message', ({ id, value, error }: Answer) => {
@@ -76,10 +80,9 @@ export class SharedProcess {
   }
 
   /**
-   * Calls a function in the process.
-   *
-   * @param task Uses nothing but its parameters and global names: only its text gets there.
-   * @throws an error with the code of what it throws
+   * Calls a function in the child process.
+   * @param task May use only its parameters and globals, because only its source code is sent.
+   * @throws an error with the same code as the one that the function throws
    */
   async call<Result, const Parameters extends readonly unknown[]>(
     task: (cluster: Cluster, ...parameters: Parameters) => Result,
@@ -91,11 +94,11 @@ export class SharedProcess {
     return (await answer) as Awaited<Result>;
   }
 
-  /** Resolves when the process has been suspended, by itself or by {@link suspend}. */
+  /** Resolves when the process is stopped, whether by itself or by {@link suspend}. */
   async untilSuspended(): Promise<void> {
     const pid = String(this.process.pid);
     await askUntil(async () => {
-      // The system says `T` for a stopped process.
+      // `ps` reports the state `T` for a stopped process.
       const { stdout } = await promisify(execFile)('ps', ['-o', 'stat=', '-p', pid]);
       return stdout.startsWith('T');
     });
@@ -106,7 +109,7 @@ export class SharedProcess {
     return this.untilSuspended();
   }
 
-  /** Ends the process at once. */
+  /** Kills the process and waits for it to exit. */
   async kill(): Promise<void> {
     const { process } = this;
     if (process.exitCode !== null || process.signalCode !== null) return;

@@ -1,6 +1,6 @@
 /**
- * A server with workers of `node:cluster` that share a folder, and replaces each of them in turn. Arguments: the folder,
- * and `stop first` or `start first`. It prints how often the nodes have moved.
+ * Performs a rolling restart of `node:cluster` workers that share a data directory. Its arguments
+ * are the directory and either `stop first` or `start first`. It prints the number of failovers.
  */
 import cluster, { type Worker } from 'node:cluster';
 import { once } from 'node:events';
@@ -16,7 +16,7 @@ if (cluster.isPrimary) {
     worker.send(command);
     return once(worker, 'message');
   };
-  // All are loaded in advance, so that a busy machine does not make a replacement late.
+  // All workers are loaded in advance, so that a busy machine does not delay a replacement.
   const workers = Array.from({ length: 2 * WORKER_COUNT }, () => cluster.fork());
   await Promise.all(workers.map((worker) => once(worker, 'message')));
   const hosts = new Set<unknown>();

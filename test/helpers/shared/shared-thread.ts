@@ -1,4 +1,7 @@
-/** A thread that opens the shared folder which it is told, writes to it, and tells when it has. */
+/**
+ * A worker thread that opens the shared data directory in its `workerData`, writes to it, and
+ * notifies its parent.
+ */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Cluster } from '../../../lib/index.ts';
 import { sharedOptions } from './shared-process.ts';

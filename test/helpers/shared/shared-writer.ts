@@ -1,11 +1,13 @@
 /**
- * A process that shares a data folder with others and writes, until it is killed. Arguments: the folder, its
- * number, a seed, how many items there are to read, and the library's entry.
+ * A process that writes to a shared data directory until it is killed. Its arguments are the
+ * directory, its name, a seed, the number of prefilled items, and the library's entry point.
  *
- * It prints `loaded`, and waits for `open`; before that its parent may send `intrude`. Then the parent sends `go ROUND`,
- * `pause`, `probe`, `copy` and `read ROUND`. It prints a line for whatever it does: `intruded`, `open`,
- * `try ID LIST...` before a change and `stored`, `refused` or `unknown ID` after it, `paused`, `answered`, `copied`,
- * `read JSON`, and `problem TEXT` for what must not happen.
+ * It prints `loaded` and waits for `open`, before which the parent may send `intrude`. The parent
+ * then sends `go ROUND`, `pause`, `probe`, `copy` and `read ROUND`. The process prints:
+ *
+ * - `intruded`, `open`, `paused`, `answered`, `copied` and `read JSON` in response to commands.
+ * - `try ID LIST...` before a change, and `stored ID`, `refused ID` or `unknown ID` after it.
+ * - `problem TEXT` for each violation.
  */
 import { once } from 'node:events';
 import fs from 'node:fs';
@@ -14,10 +16,10 @@ import { printLine } from '../crash/print-line.ts';
 import { ListWriter } from './list-writer.ts';
 import { FILLED_MAP } from './shared-log.ts';
 
-/** Changes and reads that are under way at the same time. */
+/** The number of concurrent request loops. */
 const WRITER_COUNT = 12;
 
-/** So long that no request of a sound cluster reaches its deadline. */
+/** A timeout that no request to a healthy cluster reaches. */
 const REQUEST_TIMEOUT_MS = 60_000;
 
 const [dataDir, name, seed, itemCount, entry] = process.argv.slice(2) as [
@@ -33,7 +35,7 @@ const { Cluster, isRingletError, json } = (await import(
 const random = new Prng(Number(seed));
 process.on('disconnect', () => process.exit());
 
-/** A program that wants the folder for itself has to be refused. */
+/** Tries to open the directory exclusively, which must be rejected. */
 async function intrude(): Promise<void> {
   try {
     await (await Cluster.open({ dataDir })).close();
@@ -53,18 +55,20 @@ const cluster = await Cluster.open({
   dataDir,
   shared: true,
   requestTimeoutMs: REQUEST_TIMEOUT_MS,
-  // A process that comes during a takeover waits for so long, and on a busy machine that takes a while.
+  // A process that joins during a failover waits up to this long, and failover is slow on a busy
+  // machine.
   controlTimeoutMs: REQUEST_TIMEOUT_MS,
 });
 const lists = new ListWriter(cluster, name, random, (error) => {
   if (!isRingletError(error)) throw error;
-  // A request that has certainly failed is sent again by itself, and none is so slow.
+  // Only an indefinite `RINGLET_NODE_STOPPED` is expected, because definite failures are retried
+  // automatically and no request should time out.
   if (error.definite || error.code !== 'RINGLET_NODE_STOPPED') {
     printLine(`problem a change failed: ${error.code} ${error.definite} ${error.message}`);
   }
   return error.definite ? 'refused' : 'unknown';
 });
-/** Each writer of each process has one that grows. */
+/** One increasing counter for each writer of each process. */
 const clocks = cluster.map<number>('clocks');
 const added = cluster.map<string>('added');
 const filled = cluster.map<number>(FILLED_MAP);
@@ -73,7 +77,10 @@ const bucket = cluster.bucket<number>('clocks', { codec: json<number>() });
 let round = '';
 let isGoing = false;
 let running: Promise<unknown> = Promise.resolve();
-/** The least that the clocks of all processes can be, as far as this one knows. */
+/**
+ * The highest value of each counter that this process has seen, which is a lower bound for later
+ * reads.
+ */
 const known = new Map<string, number>();
 const lastTicks = new Map<string, number>();
 
@@ -83,7 +90,7 @@ async function add(): Promise<void> {
   });
 }
 
-/** A clock never goes back, whoever reads it. */
+/** Increments this writer's counter, and checks that a random known counter has not decreased. */
 async function tick(writer: number): Promise<void> {
   const key = `${name}.${writer}`;
   const next = (lastTicks.get(key) ?? 0) + 1;
@@ -101,7 +108,7 @@ function learn(clock: string, value: number): void {
   known.set(clock, Math.max(value, known.get(clock) ?? 0));
 }
 
-/** The same in a bucket, whose requests go to the nodes themselves. */
+/** Increments and checks a counter in a bucket, whose requests go directly to the nodes. */
 async function tickBucket(writer: number): Promise<void> {
   const key = `${name}.${writer}`;
   const { siblings, context } = await bucket.get(key);
@@ -156,14 +163,16 @@ const commands: Record<string, (parameter: string) => unknown> = {
     await filled.get(key);
     printLine('answered');
   },
-  /** Ends all locks that this process has on the files. */
+  /**
+   * Copies the data directory, which releases all POSIX locks that this process holds on its files.
+   */
   copy() {
     const copy = `${dataDir} copy`;
     const filter = (file: string) => !file.includes('.sock');
     try {
       fs.cpSync(dataDir, copy, { recursive: true, filter });
     } catch (error) {
-      // The nodes have removed a file meanwhile.
+      // The nodes may delete a file during the copy.
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     }
     fs.rmSync(copy, { recursive: true });

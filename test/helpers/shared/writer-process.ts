@@ -1,6 +1,7 @@
 /**
- * A process that writes until it is killed. It takes commands as messages, and prints lines: `loaded` first, `problem TEXT`
- * for what must not happen, notes for a judge, and answers.
+ * Controls a child process that writes until it is killed. The child receives commands as IPC
+ * messages and prints lines: `loaded` first, then `problem TEXT` for violations, events for a
+ * checker, and responses.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -9,18 +10,21 @@ import { Seen } from '../runner/ask-until.ts';
 
 export interface WriterProcess {
   readonly name: string;
-  /** The writer, or its launcher. */
+  /** The writer's process, or that of its launcher. */
   readonly process: ChildProcess;
-  /** Its answers. */
+  /** The lines that the writer printed in response to commands. */
   readonly lines: Seen<string>;
-  /** Resolves when all its lines are read. @param pid That of the writer, if it has a launcher. */
+  /**
+   * Kills the writer, and resolves when all of its output has been read.
+   * @param pid The writer's PID, if it was started through a launcher.
+   */
   kill(pid?: number): Promise<void>;
 }
 
 interface WriterOptions {
-  /** A command that runs Node.js. */
+  /** A command prefix through which Node.js is started. */
   readonly launcher?: readonly string[];
-  /** Returns `true` for a line that is a note. */
+  /** Passes a line to the checker, and returns `true` if the checker consumed it. */
   readonly note: (line: string) => boolean;
   readonly onProblem: (problem: string) => void;
 }
@@ -44,7 +48,7 @@ export async function loadWriter(
     else if (!note(line)) lines.add(line);
   });
   createInterface({ input: child.stderr! }).on('line', (line) => {
-    // `unshare` complains when its child is killed.
+    // `unshare` prints an error when its child is killed, which is not worth reporting.
     if (!isKilled) console.error(`${name}: ${line}`);
   });
   child.once('exit', (code, signal) => {
@@ -63,7 +67,10 @@ export async function loadWriter(
   return writer;
 }
 
-/** @param answer The beginning of the line that is waited for. */
+/**
+ * Sends a command and returns the response.
+ * @param answer The prefix of the expected response line.
+ */
 export async function ask(writer: WriterProcess, command: string, answer: string): Promise<string> {
   writer.process.send(command);
   return answerOf(writer, answer);

@@ -1,4 +1,7 @@
-/** Writes by which a small store makes runs, merges them, uses their pages again and moves its blocks. */
+/**
+ * A write workload that makes a small store create sorted runs, compact them, reuse their pages and
+ * defragment its block file.
+ */
 import fs from 'node:fs';
 import type { ExecutionContext } from 'ava';
 import type { NodeStore, NodeStoreOptions } from '../../../workers/store/open-store.ts';
@@ -10,13 +13,15 @@ import { bytesOf, keyOf, textOf } from './store-fixture.ts';
 const KEY_COUNT = 160;
 const COMMIT_KEYS = 20;
 
-/** Each round has so many commits. */
+/** The number of commits that it takes to overwrite every key once (a round). */
 export const ROUND_COMMITS = KEY_COUNT / COMMIT_KEYS;
 
-/** Syncs of the log end before background work begins, so that a test does the same every time. */
+/**
+ * The scheduler finishes WAL fsyncs before background work starts, which keeps tests deterministic.
+ */
 const syncs = new FsyncScheduler(Number.POSITIVE_INFINITY);
 
-/** A store file in which every second commit leaves a run of some pages. */
+/** Creates a store file in which every second commit produces a sorted run of a few pages. */
 export function createRunFile(t: ExecutionContext, change: Partial<NodeStoreOptions> = {}) {
   const limits = { bufferCountMax: 2 * COMMIT_KEYS, bufferBytesMax: 2 ** 20 };
   const created = createFile(t, {
@@ -30,7 +35,10 @@ export function createRunFile(t: ExecutionContext, change: Partial<NodeStoreOpti
   return { ...created, blocks, blockBytes: () => fs.statSync(blocks).size };
 }
 
-/** Each commit gives some keys a value that names the commit. Every third round makes them short. */
+/**
+ * Returns the value that a commit writes, which starts with the commit's number. Values are short
+ * in every third round.
+ */
 function textIn(commitNumber: number): string {
   const isShort = Math.floor((commitNumber - 1) / ROUND_COMMITS) % 3 === 2;
   return `${commitNumber} `.padEnd(isShort ? 200 : 1500, 'x');
@@ -42,9 +50,8 @@ function keysOf(commitNumber: number): string[] {
 }
 
 /**
- * Makes the next commits. It ends early if the store is read-only.
- *
- * @param rests All background work is done after each commit. Otherwise none is.
+ * Makes the next commits, and stops early if the store becomes read-only.
+ * @param rests True to finish all background work after each commit, or false to do none.
  */
 export function churn(store: NodeStore, commitCount: number, rests = true): void {
   for (let left = commitCount; left > 0 && !store.stats().isReadOnly; left--) {
@@ -60,7 +67,7 @@ export function churn(store: NodeStore, commitCount: number, rests = true): void
   }
 }
 
-/** True if a store has just what its commits have written. */
+/** Returns true if a store contains exactly what its commits wrote. */
 export function isChurned(store: NodeStore): boolean {
   const expected = new Map<string, string>();
   for (let number = 1; number <= store.commitNumber; number++) {

@@ -1,6 +1,7 @@
 /**
- * A process that opens a data folder, fills its stores, prints a line and holds it until its stdin
- * ends or it is killed. Arguments: the folder, and whether it goes on committing meanwhile.
+ * A process that opens a data directory, fills its stores and prints a line. It keeps the directory
+ * open until its stdin ends or it is killed. Its arguments are the directory and whether to keep
+ * committing.
  */
 import { fillStore, openFolder } from './data-folder.ts';
 import { untilDurable } from './store-fixture.ts';
@@ -21,7 +22,7 @@ process.stdin.on('end', () => {
 process.stdin.resume();
 if (isBusy === 'true') work();
 
-/** Commits and writes out in slices, so that the end of stdin is noticed in between. */
+/** Commits and flushes in small steps, so that the end of stdin is noticed between them. */
 function work(): void {
   if (isEnded) return close();
   for (const store of stores.values()) {

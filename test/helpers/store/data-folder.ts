@@ -1,6 +1,6 @@
 /**
- * Data folders with known content, made without a cluster: closed in good order, or held open by
- * `data-folder-child.ts`.
+ * Creates data directories with known contents without running a cluster. They are either closed
+ * cleanly or held open by `data-folder-child.ts`.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -38,17 +38,18 @@ import { bytesOf, keyOf, partitionId, storeOptions, untilDurable } from './store
 
 const childFile = fileURLToPath(new URL('./data-folder-child.ts', import.meta.url));
 
-/** The nodes of these folders, unless a test asks for a single one. */
+/** The default node IDs of these directories. */
 export const folderNodes = ['a', 'b', 'c'] as const;
 
-/** A folder whose stores are open in this process. */
+/** A data directory whose stores are open in this process. */
 interface OpenFolder {
   readonly directory: DataDirectory;
   readonly stores: ReadonlyMap<string, NodeStore>;
 }
 
 /**
- * Opens a folder, and creates it if it is missing. @param opened The nodes whose stores are opened.
+ * Opens a data directory, and creates it if necessary.
+ * @param opened The nodes whose stores are opened.
  */
 export function openFolder(
   folder: string,
@@ -75,8 +76,8 @@ export function openFolder(
 }
 
 /**
- * Fills the stores of a folder with {@link fillStore}, also if they are filled already, and closes
- * them in good order.
+ * Fills the stores of a directory with {@link fillStore}, even if they are already filled, and
+ * closes them cleanly.
  */
 export async function fillFolder(
   folder: string,
@@ -91,16 +92,22 @@ export async function fillFolder(
   directory.close();
 }
 
-/** The records that {@link fillStore} writes. One of them is deleted, and one has two siblings. */
+/**
+ * The number of records that {@link fillStore} writes. One is a tombstone, and one has two
+ * siblings.
+ */
 export const FILLED_COUNT = 12;
 
-/** The partitions over which these records are spread. */
+/** The number of partitions over which {@link fillStore} spreads its records. */
 export const FILLED_PARTITIONS = 4;
 
-/** The commits that {@link fillStore} makes. */
+/** The number of commits that {@link fillStore} makes. */
 export const FILLED_COMMITS = FILLED_COUNT + 3;
 
-/** Commits the records one by one, two hints and a note, and removes one of the hints again. */
+/**
+ * Commits the records one at a time, then two hints and a metadata entry, and finally removes one
+ * hint.
+ */
 export function fillStore(store: PartitionStore): void {
   for (let index = 0; index < FILLED_COUNT; index++) {
     const partition = partitionId(index % FILLED_PARTITIONS);
@@ -117,8 +124,8 @@ export function fillStore(store: PartitionStore): void {
 }
 
 /**
- * Adds items of a map to a closed folder, as the same copies on each node: one that stays, one in a
- * group, one that has expired and one that was deleted. Adds a transaction that is under way, and the tickets.
+ * Adds identical map records to each node of a closed directory: a plain item, an item in a group,
+ * an expired item, a deleted item, a pending transaction's intent, and the sequence number record.
  */
 export async function fillMap(folder: string): Promise<void> {
   const { directory, stores } = openFolder(folder);
@@ -145,12 +152,15 @@ export async function fillMap(folder: string): Promise<void> {
   directory.close();
 }
 
-/** The key of a record. It has a character that must be encoded when it is printed. */
+/**
+ * Returns the key of a record. The key contains a character that must be escaped when it is
+ * printed.
+ */
 export function filledKey(index: number) {
   return recordKey(bucketPrefix('carts'), `cart:${index}`);
 }
 
-/** A value that is easy to find in a file, and that no report may show. */
+/** Returns a value that is easy to find in a file and that no report may reveal. */
 export function secretOf(index: number): string {
   return `<secret ${index}>`;
 }
@@ -163,17 +173,16 @@ function recordOf(index: number): Uint8Array {
   return encodeVersionSet(set);
 }
 
-/** A process that has a folder open. */
+/** A child process that has a data directory open. */
 interface FolderProcess {
   readonly pid: number;
-  /** Kills the process at once. */
+  /** Kills the process and waits for it to exit. */
   kill(): Promise<void>;
 }
 
 /**
- * Starts a process that opens and fills a folder, and keeps it open.
- *
- * @param isBusy It then goes on committing.
+ * Starts a process that opens and fills a data directory, and keeps it open.
+ * @param isBusy True if the process keeps committing afterwards.
  */
 export async function holdFolder(folder: string, isBusy = false): Promise<FolderProcess> {
   const child: ChildProcess = spawn(
@@ -193,7 +202,8 @@ export async function holdFolder(folder: string, isBusy = false): Promise<Folder
 }
 
 /**
- * Everything that must not change: each file and folder with its inode, its times and its content.
+ * Lists every file and directory with its inode, timestamps and content hash, so that a test can
+ * verify that nothing changed.
  */
 export function snapshotOf(folder: string): string[] {
   return ['.', ...fs.readdirSync(folder, { recursive: true, encoding: 'utf8' }).sort()].map(

@@ -1,4 +1,4 @@
-/** Simulated disks for tests, and syncs that end when the test says so. */
+/** Simulated disks for tests, with fsyncs that complete when the test says so. */
 import type { Durability } from '../../../lib/core/config/durability.ts';
 import type { PartitionStore } from '../../../lib/core/store/partition-store.ts';
 import { type OpenDiskOptions, SimulatedDisk } from '../../../lib/sim/disk/disk.ts';
@@ -12,8 +12,8 @@ export function createDisk(durability: Durability = 'full', nodeId = 'a'): Simul
 }
 
 /**
- * Opens a store on a disk. By default commits are durable at once, and each incarnation is one
- * higher than the last.
+ * Opens a store on a disk. By default, commits are immediately durable and incarnations are
+ * consecutive numbers.
  */
 export function openDisk(
   disk: SimulatedDisk,
@@ -28,7 +28,7 @@ export function openDisk(
   });
 }
 
-/** Syncs that have begun and not ended. */
+/** A queue of fsyncs that have started but not completed. */
 export class Syncs {
   private readonly ends: ((error: unknown) => void)[] = [];
 
@@ -40,7 +40,7 @@ export class Syncs {
     return this.ends.length;
   }
 
-  /** Ends the oldest sync. @returns `false` if there is none */
+  /** Completes the oldest fsync. Returns `false` if none is pending. */
   end(error: unknown = null): boolean {
     const done = this.ends.shift();
     done?.(error);
@@ -58,7 +58,7 @@ export function putAndCommit(store: PartitionStore, key: string, value: string):
   store.commit();
 }
 
-/** One commit for each key `k<first>` to `k<end - 1>`. */
+/** Commits the keys `k<first>` to `k<end - 1>`, one per commit. */
 export function fill(store: PartitionStore, end: number, first = 0): void {
   for (let index = first; index < end; index++) putAndCommit(store, `k${index}`, `value ${index}`);
 }
@@ -67,7 +67,7 @@ export function textAt(store: PartitionStore, key: string): string | null {
   return textOf(store.get(partitionId(0), keyOf(key)));
 }
 
-/** The numbers of the keys of {@link fill} that are in the store. */
+/** Returns the numbers of the keys from {@link fill} that are in the store. */
 export function keysFound(store: PartitionStore): number[] {
   return store
     .entries(partitionId(0), null, 10_000)

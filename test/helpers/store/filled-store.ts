@@ -1,4 +1,4 @@
-/** Files of stores that hold ten known values, for the tests of how a store opens and what it keeps. */
+/** Store files with ten known values, for tests of opening and crash recovery. */
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
@@ -18,7 +18,10 @@ import {
 
 export const p0 = partitionId(0);
 
-/** A file with a store, and a folder for the image that a crash would leave. */
+/**
+ * Returns the paths of a store and of its crash image in a temporary directory, with functions that
+ * open them.
+ */
 export function createFile(t: ExecutionContext, change: Partial<NodeStoreOptions> = {}) {
   const folder = temporaryFolder(t);
   const file = path.join(folder, 'a.db');
@@ -42,19 +45,19 @@ export function textAt(store: NodeStore, key: string): string | null {
   return textOf(store.get(p0, keyOf(key)));
 }
 
-/** Ten commits `k0` to `k9` to a store with room for them in its journal. */
+/** Commits the keys `k0` to `k9`, one per commit. The store's WAL must have room for all ten. */
 export function fill(store: NodeStore): void {
   for (let index = 0; index < 10; index++) putAndCommit(store, `k${index}`, valueAt(index));
 }
 
-/** A value that is easy to find in a file. */
+/** Returns a value that is easy to find in a file. */
 export function valueAt(index: number): string {
   return `value-${index}-${'abcdefghij'[index]!.repeat(200)}`;
 }
 
 /**
- * The number of leading keys that a store has; fails the test if any of the ten is wrong, or there
- * after a gap.
+ * Returns how many of the ten keys the store has. Fails the test unless they form a prefix and have
+ * the correct values.
  */
 export function prefixLength(t: ExecutionContext, store: NodeStore): number {
   const found = Array.from({ length: 10 }, (_, index) => textAt(store, `k${index}`));

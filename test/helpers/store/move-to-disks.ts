@@ -1,8 +1,7 @@
 /**
- * Moves each data folder in a folder to two disks while it is written to, and then takes the first disk away.
- * Ends with status 1 if anything is missing afterwards.
- *
- *     npx node test/helpers/store/move-to-disks.ts FOLDER
+ * `npx node test/helpers/store/move-to-disks.ts DIRECTORY`: extends each data directory in
+ * DIRECTORY to a second disk while writing to it, and then removes the first disk. Exits with
+ * status 1 if any data is missing afterwards.
  */
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
@@ -13,7 +12,7 @@ import { eventsOf } from './several-folders.ts';
 const OWN_MAP = 'written while moving';
 const patient = { requestTimeoutMs: 60_000 };
 
-/** All keys that have several copies and do not expire. */
+/** Exports all keys that have several replicas and do not expire. */
 async function linesOf(cluster: Cluster, single: ReadonlySet<string>): Promise<string[]> {
   const lines: string[] = [];
   for await (const line of cluster.export()) lines.push(line);
@@ -24,7 +23,7 @@ async function linesOf(cluster: Cluster, single: ReadonlySet<string>): Promise<s
   return lines.filter(isKept).sort();
 }
 
-/** The buckets that were written with N=1. No second disk has a copy of their keys. */
+/** Returns the buckets that were written with N=1, whose keys have no replica on a second disk. */
 async function singleBuckets(cluster: Cluster): Promise<Set<string>> {
   const single = new Set<string>();
   for (const name of await cluster.buckets()) {

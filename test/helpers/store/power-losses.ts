@@ -1,7 +1,9 @@
 /**
- * The power fails at any moment: between two syncs, or while a store is opened or closed, also after
- * its process was killed. The disk then has what was synced, and perhaps more. A store must have everything that it called durable,
- * and must not claim to know what it may have forgotten.
+ * Simulates power loss at any moment: between two fsyncs, or while a store opens or closes,
+ * including after its process was killed. The disk then holds what was fsynced, and possibly more.
+ *
+ * A recovered store must contain every commit that it reported as durable, and must start a new
+ * incarnation if it may have lost a write.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -26,20 +28,19 @@ const p0 = partitionId(0);
 const TURN_COUNT = 100;
 const KEY_COUNT = 8;
 
-/** The content of a disk after a power failure, and what the store had promised. */
+/** The contents of a disk after a power loss, and what the store had guaranteed at that time. */
 interface Loss {
   readonly image: FolderImage;
-  /** The store must have this state or a later one. */
+  /** The index of the oldest state that the recovered store may have. */
   readonly durableIndex: number;
   readonly lastIndex: number;
-  /** `null` while no store is open. */
+  /** The store's incarnation, or `null` if no store was open. */
   readonly incarnation: number | null;
 }
 
 /**
- * Uses a store, takes an image of its disk at many moments, and opens them all.
- *
- * @returns what is wrong with the first bad one; `null` if there is none
+ * Exercises a store, takes images of its disk at many points, and recovers from each image.
+ * @returns the problem with the first bad image, or `null` if there is none
  */
 export async function losePowerOften(
   t: Teardown,
@@ -66,12 +67,12 @@ class World {
   private readonly losses: Loss[] = [];
   private store: NodeStore | null = null;
   private readonly records = new Map<string, string>();
-  /** The content of the store after each commit, and the number of the commit. */
+  /** The contents of the store after each commit, with the commit's number. */
   private readonly states = [{ content: '', commitNumber: 0 }];
-  /** The last state that was durable when the last session ended. */
+  /** The index of the last state that was durable when the store was last closed or killed. */
   private endedIndex = 0;
   private isWriting = false;
-  /** A slow disk changes nothing here, so that a seed always does the same. */
+  /** The scheduler ignores the real disk's speed, so that a seed always produces the same run. */
   private readonly syncs = new FsyncScheduler(Number.POSITIVE_INFINITY);
 
   constructor(t: Teardown, seed: number, durability: Durability, writesRuns: boolean) {
@@ -81,10 +82,10 @@ class World {
     this.random = new Prng(seed);
     this.folder = temporaryFolder(t);
     this.files = new SyncedFiles(t, this.folder);
-    // Opening, closing and new incarnations are rare and have several steps, so the power always
-    // fails there.
+    // Opening, closing and changing the incarnation are rare multi-step operations, so each of
+    // their fsyncs gets a power loss.
     this.files.onSync = () => this.lose(this.isWriting ? 0.05 : 1);
-    // What a store calls durable must not rest on a sync that is yet to begin.
+    // A commit that is reported as durable must not depend on an fsync that has not started yet.
     this.files.onBegin = () => this.lose(this.isWriting ? 0.05 : 0);
     t.teardown(() => this.store?.discard());
   }
@@ -104,7 +105,8 @@ class World {
       this.kill(this.store);
     } else {
       this.isWriting = true;
-      // A thread with little to do syncs after its turns, in the background or itself.
+      // A lightly loaded thread defers its fsyncs until after its turns, and runs them inline or in
+      // the background.
       if (random.chance(0.5)) this.syncs.isBatching = true;
       this.write(this.store);
       if (random.chance(0.3)) this.write(this.store);
@@ -113,18 +115,19 @@ class World {
       if (random.chance(0.3)) await untilDurable(this.store);
       this.isWriting = false;
     }
-    // At the first write the file is no longer marked as closed, and nothing is synced yet.
+    // After the first write, the file is no longer marked as cleanly closed but nothing is fsynced
+    // yet, so this case is always tested.
     this.lose(isFirst ? 1 : 0.05);
   }
 
-  /** Ends the process. The system still has what it wrote, and has synced no more of it. */
+  /** Simulates a killed process: the page cache keeps its writes, but nothing more is fsynced. */
   private kill(store: NodeStore): void {
     const { files, folder } = this;
     this.endedIndex = this.durableIndex;
     const [synced, written] = [files.image(), files.image(() => true)];
     const { onSync } = files;
     files.onSync = () => {};
-    // This changes files, as the end of a process does not. So they are put back.
+    // `discard` modifies the files, which a real kill would not, so they are restored afterwards.
     store.discard();
     this.store = null;
     writeImage(synced, folder);
@@ -141,19 +144,20 @@ class World {
       store.remove(p0, keyOf(key));
       this.records.delete(key);
     } else {
-      // Some records are long, because these have a table of their own.
+      // Some records are large, because large records are stored in a separate table.
       const length = this.random.chance(0.1) ? 3000 : this.random.int(500);
       const value = `${this.states.length} ${'x'.repeat(length)}`;
       store.put(p0, keyOf(key), bytesOf(value));
       this.records.set(key, value);
     }
-    // During the commit the state may be on the disk, and nothing may rely on it.
+    // During the commit, the new state may already be on disk, but it does not count as durable
+    // yet.
     this.states.push({ content: describe(this.records), commitNumber: Number.POSITIVE_INFINITY });
     store.commit();
     this.states.at(-1)!.commitNumber = store.commitNumber;
   }
 
-  /** The last state that no loss of power may take. */
+  /** The index of the latest state that must survive a power loss. */
   private get durableIndex(): number {
     const durableNumber = this.durability === 'full' ? (this.store?.durableNumber ?? 0) : 0;
     const index = this.states.findLastIndex(({ commitNumber }) => commitNumber <= durableNumber);

@@ -1,4 +1,4 @@
-/** Clusters whose nodes are in several folders, each of which stands for a disk. */
+/** Helpers for clusters whose nodes are in several directories, each of which represents a disk. */
 import fs from 'node:fs';
 import path from 'node:path';
 import { Cluster, type ClusterEvent, type ClusterOptions } from '../../../lib/index.ts';
@@ -16,17 +16,20 @@ export interface SeveralFolders {
 
 const ITEM_COUNT = 40;
 
-/** On a busy machine nodes would take each other for down, and put off their comparisons. */
+/**
+ * Background settings for a busy machine, where nodes would otherwise consider each other down and
+ * postpone anti-entropy.
+ */
 export const patient = { downMs: 60_000, latencyMsMax: 2000 };
 
 /** Options for tests that are not about timeouts or failure detection, and may run on a busy machine. */
 export const unhurried = { requestTimeoutMs: 30_000, background: patient } satisfies ClusterOptions;
 
 /**
- * Makes no folder.
- *
- * @param layout For each folder the ids of its nodes, which are letters: `['ac', 'b']`.
- * @param hasRacks The nodes say that their folders are disks, although all are on one device.
+ * Returns the paths and cluster options for a layout, without creating the directories.
+ * @param layout The single-letter node IDs of each directory, such as `['ac', 'b']`.
+ * @param hasRacks True to declare each directory as a separate disk, although all are on one
+ * device.
  */
 export function planFolders(
   t: Teardown,
@@ -41,14 +44,14 @@ export function planFolders(
   return { folders, options: { nodes, partitions: 8, ...unhurried } };
 }
 
-/** A closed cluster whose items have the value 1. */
+/** Creates a cluster whose items all have the value 1, and closes it. */
 export async function fillFolders(t: Teardown, layout: readonly string[]): Promise<SeveralFolders> {
   const planned = planFolders(t, layout);
   await writeRound(planned.options, 1);
   return planned;
 }
 
-/** Opens a cluster, gives all items a value, and closes it. */
+/** Opens a cluster, sets all items to a value, and closes it. */
 export async function writeRound(options: ClusterOptions, value: number): Promise<void> {
   await using cluster = await Cluster.open(options);
   await setItems(cluster, value);
@@ -60,12 +63,12 @@ export async function setItems(cluster: Pick<Cluster, 'map'>, value: number): Pr
   await Promise.all(keys.map((key) => cluster.map('items').set(key, value)));
 }
 
-/** The different values that the items have. */
+/** Returns the distinct values of the items. */
 export async function valuesOf(cluster: Pick<Cluster, 'map'>): Promise<unknown[]> {
   return [...new Set(await Promise.all(keys.map((key) => cluster.map('items').get(key))))];
 }
 
-/** The events of a cluster, those of its opening included. */
+/** Records a cluster's events, including those emitted while it opened. */
 export function eventsOf({ events }: Cluster): Seen<ClusterEvent> {
   const seen = new Seen<ClusterEvent>();
   events.recent.forEach(seen.add);
@@ -76,7 +79,10 @@ export function eventsOf({ events }: Cluster): Seen<ClusterEvent> {
 export const isNews = (type: 'folder' | 'disks', status: string) => (event: ClusterEvent) =>
   event.type === type && event.status === status;
 
-/** Writes until that succeeds for all items. Some fail while the cluster has not noticed a loss. */
+/**
+ * Sets all items, and retries until that succeeds. Some writes fail until the cluster detects a
+ * lost disk.
+ */
 export const setInTheEnd = (cluster: Cluster, value: number) =>
   askUntil(() =>
     setItems(cluster, value).then(
@@ -85,7 +91,9 @@ export const setInTheEnd = (cluster: Cluster, value: number) =>
     ),
   );
 
-/** Takes a folder away as an unmounted disk does. @returns a function that brings it back */
+/**
+ * Makes a directory disappear, as if its disk were unmounted. Returns a function that restores it.
+ */
 export function unmount(folder: string): () => void {
   const away = `${folder}-away`;
   fs.renameSync(folder, away);
@@ -95,14 +103,20 @@ export function unmount(folder: string): () => void {
   };
 }
 
-/** Destroys a folder that is in use. It is renamed first, because nodes add files while it is deleted. */
+/**
+ * Deletes a directory that is in use. It is renamed first, because nodes keep creating files during
+ * the deletion.
+ */
 export function destroy(folder: string): void {
   const doomed = `${folder}-destroyed`;
   fs.renameSync(folder, doomed);
   fs.rmSync(doomed, { recursive: true });
 }
 
-/** Copies a folder that is not in use. @returns a function that sets the folder back to the copy */
+/**
+ * Copies a directory that is not in use. Returns a function that rolls the directory back to the
+ * copy.
+ */
 export function snapshot(folder: string): () => void {
   const copy = `${folder}-snapshot`;
   fs.cpSync(folder, copy, { recursive: true });

@@ -1,11 +1,12 @@
-/** Mounts a small disk, for tests of what happens when a disk is full. */
+/** Mounts a small tmpfs, for tests of a full disk. */
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 
 /**
- * @returns the path of the disk; `null` if this process may not mount one. The caller removes it.
+ * Mounts a disk and returns its path, or `null` if this process may not mount one. The caller
+ * removes the disk.
  */
 export function mountSmallDisk(size: string): string | null {
   if (process.platform !== 'linux' || process.getuid?.() !== 0) return null;
@@ -21,7 +22,7 @@ export function removeSmallDisk(folder: string): void {
   fs.rmdirSync(folder);
 }
 
-/** Writes to a file until the disk has no byte left. */
+/** Writes to a file until the disk is completely full. */
 export function fillDisk(folder: string): void {
   const file = fs.openSync(path.join(folder, 'fill'), 'a');
   for (const size of [65_536, 4096, 1]) {

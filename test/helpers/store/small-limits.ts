@@ -1,4 +1,4 @@
-/** Limits so small that tests reach each of them at once. */
+/** Limits so small that tests reach each of them almost immediately. */
 import { defaultLimits, type Limits } from '../../../lib/core/config/limits.ts';
 
 export const smallLimits: Limits = Object.freeze({

@@ -1,9 +1,8 @@
 /**
- * Archives of a store's files in `test/data/`, one for each format that was released. Tests open
- * them.
+ * Archives of store files in `test/data/`, one for each released format, for compatibility tests.
  *
  * `npx node test/helpers/store/store-archive.ts PROJECT` creates the archive for the format that
- * the code in PROJECT writes. Never create an archive again that was released.
+ * the code in PROJECT writes. Never regenerate the archive of a released format.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -33,8 +32,8 @@ interface ArchivedRecord {
 }
 
 /**
- * The content of every archived store. Half of it is in the journal, and half in the tables and, from
- * format 4 on, in runs. Some records are long.
+ * Returns the contents of every archived store. Half of the records are in the WAL, and half are in
+ * the tables and, from format 4 on, in sorted runs. Some records are large.
  */
 export function archivedRecords(): ArchivedRecord[] {
   const own = Array.from({ length: 60 }, (_, index) => {
@@ -52,7 +51,7 @@ function longRecord(index: number): Uint8Array {
   return new Uint8Array(3000 * (index + 1)).fill(index);
 }
 
-/** Unpacks the store of a format. @returns its file */
+/** Unpacks the archived store of a format, and returns the path of its database. */
 export function unpackStore(format: number, folder: string): string {
   const packed = fs.readFileSync(path.join(FOLDER, `store-format-${format}.json.br`));
   const files: Record<string, string> = JSON.parse(brotliDecompressSync(packed).toString());
@@ -69,7 +68,7 @@ function put(store: PartitionStore, records: readonly ArchivedRecord[]): void {
   }
 }
 
-/** Fills a store, and copies its files while it is open, as a killed process would leave them. */
+/** Fills a store and archives its files while it is open, as a killed process would leave them. */
 async function packStore(project: string): Promise<void> {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-archive-'));
   const source = pathToFileURL(path.join(path.resolve(project), 'workers/store/open-store.ts'));
@@ -80,7 +79,7 @@ async function packStore(project: string): Promise<void> {
   const limits = { bufferCountMax: 1000, bufferBytesMax: 2 ** 25 };
   const options = storeOptions(file, { durability: 'normal', limits });
   const records = archivedRecords();
-  // The first session fills the tables, and each of the next ones leaves a run.
+  // The first session fills the tables, and each later one writes a sorted run.
   for (const rest of [0, 2, 4]) {
     const earlier = openNodeStore({ ...options, writesRuns: rest > 0 });
     put(
@@ -109,6 +108,6 @@ async function packStore(project: string): Promise<void> {
   console.log(`${target}: ${fs.statSync(target).size} bytes`);
 }
 
-// There is no `await` here, because small tests of a folder are loaded by `require`, which does not
+// Top-level `await` is avoided, because small test files are loaded with `require`, which does not
 // allow it.
 if (import.meta.main) packStore(process.argv[2] ?? '.');

@@ -1,4 +1,4 @@
-/** Stores, keys and files for the tests of partition stores. */
+/** Stores, keys and files for tests of partition stores. */
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -19,17 +19,17 @@ import { smallLimits } from './small-limits.ts';
 export const clusterId = 'c'.repeat(32);
 export const bootId = 'boot-1';
 
-/** What the names of a store's files have after that of the store. */
+/** The suffixes that a store's files add to its path. */
 export const storeSuffixes = [...contentSuffixes, '.mark'];
 
-/** Creates a folder that is removed when the test is over. */
+/** Creates a directory that is removed in the test's teardown. */
 export function temporaryFolder(t: { teardown(work: () => void): void }): string {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-test-'));
   t.teardown(() => fs.rmSync(folder, { recursive: true, force: true }));
   return folder;
 }
 
-/** Options of a SQLite store with tiny limits, each incarnation one higher than the last. */
+/** Returns options for a SQLite store with tiny limits and consecutive incarnation numbers. */
 export function storeOptions(
   file: string,
   change: Partial<NodeStoreOptions> = {},
@@ -49,13 +49,13 @@ export function storeOptions(
 
 let openCount = 0;
 
-/** Waits until all commits are synced and are in the high-water mark. */
+/** Waits until all commits are fsynced and recorded in the high-water mark. */
 export async function untilDurable(store: PartitionStore): Promise<void> {
   while (store.durableNumber < store.commitNumber) await setImmediate();
 }
 
 /**
- * Copies the files of an open store between two of its calls, as a killed process would leave them.
+ * Copies the files of an open store between two operations, as a killed process would leave them.
  */
 export function copyStoreFiles(from: string, to: string): void {
   for (const suffix of storeSuffixes) {
@@ -64,13 +64,13 @@ export function copyStoreFiles(from: string, to: string): void {
   }
 }
 
-/** The size of a store's file together with that of its blocks. */
+/** Returns the combined size of a store's database and block file. */
 export function storedBytes(store: string): number {
   const blocks = fs.statSync(store + blocksSuffix, { throwIfNoEntry: false });
   return fs.statSync(store).size + (blocks?.size ?? 0);
 }
 
-/** Cuts off all rows behind a commit from the log files of a store of node a. */
+/** Truncates the WAL files of node a's store after the given commit. */
 export function cutLogs(store: string, lastNumber: number): void {
   for (const file of logSuffixes.map((suffix) => store + suffix)) {
     if (!fs.existsSync(file)) continue;
@@ -89,7 +89,10 @@ export function flipByte(file: string, offset: number): void {
   fs.writeFileSync(file, bytes);
 }
 
-/** Damages a text wherever the files of a store have it; pages that are free again may have it too. */
+/**
+ * Corrupts every occurrence of a string in a store's files, because freed pages may also contain
+ * it.
+ */
 export function damageText(store: string, text: string): void {
   for (const file of ['', blocksSuffix, ...logSuffixes].map((suffix) => store + suffix)) {
     const bytes = fs.existsSync(file) ? fs.readFileSync(file) : Buffer.alloc(0);
@@ -111,12 +114,12 @@ export function bytesOf(text: string): Uint8Array {
   return new TextEncoder().encode(text);
 }
 
-/** One of a store's spaces, by its name. */
+/** Returns one of a store's record spaces by name. */
 export function spaceOf(store: PartitionStore, name: SpaceName): RecordSpace {
   return name === 'records' ? store : store[name];
 }
 
-/** The result of a read in a form that a test can compare and print. */
+/** Converts the result of a read to a string that a test can compare and print. */
 export function textOf(record: StoredRecord): string | null {
   if (record === null) return null;
   return typeof record === 'symbol' ? 'CORRUPT' : new TextDecoder().decode(record);

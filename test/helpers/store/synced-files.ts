@@ -1,20 +1,20 @@
 /**
- * Simulates power failures: records which content of a folder's files was synced. Killing a process
- * does not show that, because the system keeps what the process wrote.
+ * Simulates power loss by recording which contents of a directory's files have been fsynced.
+ * Killing a process cannot test this, because the page cache keeps what the process wrote.
  *
- * It watches the syncs of this thread. Those of Node.js are seen when they are called. Those of
- * SQLite follow from its rules: with a write-ahead log it syncs each commit that changed a page if
- * `synchronous` is FULL, and it syncs both files when it copies the log.
+ * Only this thread's fsyncs are observed. Those of Node.js are intercepted, and those of SQLite are
+ * inferred from its rules: in WAL mode it fsyncs each commit that changed a page if `synchronous`
+ * is FULL, and it fsyncs both files at a checkpoint.
  */
 import fs from 'node:fs';
 import { open } from 'node:fs/promises';
 import path from 'node:path';
 import Database from 'better-sqlite3';
 
-/** Files by their paths in the folder. */
+/** File contents by path, relative to the directory. */
 export type FolderImage = ReadonlyMap<string, Buffer>;
 
-/** `synchronous` of a SQLite connection. */
+/** Values of SQLite's `synchronous` pragma. */
 const NORMAL = 1;
 const FULL = 2;
 
@@ -22,14 +22,14 @@ const watched = new Set<SyncedFiles>();
 
 export class SyncedFiles {
   private readonly folder: string;
-  /** By inode, because files are renamed. */
+  /** The fsynced contents, keyed by inode because files get renamed. */
   private readonly contents = new Map<number, { readonly order: number; readonly bytes: Buffer }>();
-  /** What each folder had when it was synced last: inodes by path. */
+  /** The entries of each directory at its last fsync, as inodes by path. */
   private readonly names = new Map<string, ReadonlyMap<string, number>>();
   private beginCount = 0;
-  /** Called before each sync. */
+  /** Called before each fsync. */
   onBegin: () => void = () => {};
-  /** Called after each sync. */
+  /** Called after each fsync. */
   onSync: () => void = () => {};
 
   constructor(t: { teardown(work: () => void): void }, folder: string) {
@@ -39,9 +39,8 @@ export class SyncedFiles {
   }
 
   /**
-   * The files that would survive a power failure now.
-   *
-   * @param hasMore True for a file of which the system has written more than it was asked to sync.
+   * Returns the file contents that would survive a power loss now.
+   * @param hasMore Returns true for a file whose unsynced writes happened to reach the disk too.
    */
   image(hasMore: (name: string) => boolean = () => false): FolderImage {
     const images = this.files().map(({ name, file, inode }) => {
@@ -52,8 +51,8 @@ export class SyncedFiles {
   }
 
   /**
-   * The files that would survive a power failure now if the system has kept no change of a folder
-   * that it was not asked to sync. {@link image} has all names.
+   * Returns the files that would survive a power loss now if all unsynced directory changes were
+   * lost. In contrast, {@link image} keeps all file names.
    */
   namedImage(): FolderImage {
     const named = [...this.names].flatMap(([, names]) => [...names]);
@@ -68,9 +67,8 @@ export class SyncedFiles {
   }
 
   /**
-   * Reads files that are about to be synced in one step.
-   *
-   * @returns a function to call when they are synced
+   * Captures the contents of files that are about to be fsynced together.
+   * @returns a function to call when the fsync completes
    */
   begin(inodes: readonly number[]): () => void {
     const order = this.beginCount++;
@@ -83,7 +81,7 @@ export class SyncedFiles {
     return () => {
       if (!watched.has(this)) return;
       for (const { inode, bytes } of read) {
-        // A sync that began later may have ended earlier.
+        // An fsync that started later may have completed first, and its contents are newer.
         if ((this.contents.get(inode)?.order ?? -1) < order) {
           this.contents.set(inode, { order, bytes });
         }
@@ -93,8 +91,8 @@ export class SyncedFiles {
   }
 
   /**
-   * To be called when files may have been deleted. New files may get their inodes, and a sync that
-   * is still running does not apply to those.
+   * Forgets deleted files. A new file may reuse an inode, and an fsync still in flight must not
+   * apply to it.
    */
   forgetMissing(): void {
     const present = new Set(this.files().map(({ inode }) => inode));
@@ -121,7 +119,7 @@ export class SyncedFiles {
   }
 }
 
-/** Writes an image into an empty folder. */
+/** Replaces the contents of a directory with an image. */
 export function writeImage(image: FolderImage, folder: string): void {
   fs.rmSync(folder, { recursive: true, force: true });
   for (const [name, content] of image) {
@@ -138,7 +136,7 @@ function beginAll(inodes: readonly number[]): () => void {
   };
 }
 
-/** Records that SQLite has synced these files, if they exist. */
+/** Records that SQLite has fsynced these files, if they exist. */
 function syncedByName(...names: readonly string[]): void {
   if (watched.size === 0) return;
   const found = names.filter((name) => fs.existsSync(name));
@@ -161,7 +159,7 @@ fs.fdatasyncSync = (descriptor) => {
   end();
 };
 
-/** Only what was written before the sync began counts as synced. */
+/** Wraps an asynchronous fsync. Only data that was written before the call counts as durable. */
 function watchCalls(original: typeof fs.fsync): typeof fs.fsync {
   const call = (descriptor: number, callback: fs.NoParamCallback) => {
     const end = beginAll([fs.fstatSync(descriptor).ino]);
@@ -178,7 +176,10 @@ fs.fdatasync = watchCalls(fdatasync);
 
 let handleWatch: Promise<void> | null = null;
 
-/** Has the syncs of `node:fs/promises` watched too, whose class is known only by a file that is open. */
+/**
+ * Intercepts the fsyncs of `node:fs/promises` too. This is asynchronous, because the `FileHandle`
+ * class is reachable only through an open file.
+ */
 export function watchHandles(): Promise<void> {
   handleWatch ??= watchHandlesOnce();
   return handleWatch;
@@ -212,14 +213,20 @@ function synchronousOf(database: Database.Database): number {
   return row.synchronous;
 }
 
-/** The write-ahead log of each connection at the start of its transaction, if that is to be synced. */
+/**
+ * The contents of each connection's WAL at the start of its transaction, if the commit will be
+ * fsynced.
+ */
 const logsAtBegin = new WeakMap<Database.Database, Buffer>();
 
 function readLog({ name }: Database.Database): Buffer {
   return fs.existsSync(`${name}-wal`) ? fs.readFileSync(`${name}-wal`) : Buffer.alloc(0);
 }
 
-/** @param isWriting The statement commits unless a transaction is open. */
+/**
+ * Infers SQLite's fsyncs from a statement that was executed.
+ * @param isWriting True if the statement commits when no transaction is open.
+ */
 function onExecuted(database: Database.Database, sql: string, isWriting: boolean): void {
   if (watched.size === 0 || !database.open || database.memory) return;
   if (database.inTransaction) {
@@ -258,7 +265,7 @@ Database.prototype.exec = function (sql) {
   return this;
 };
 
-/** The last connection that is closed copies the log into the file, and deletes the log. */
+/** Closing the last connection checkpoints the WAL into the database and deletes the WAL. */
 Database.prototype.close = function () {
   const isSynced = this.open && !this.memory && !this.readonly && synchronousOf(this) >= NORMAL;
   close.call(this);

@@ -1,8 +1,8 @@
 /**
- * A request handler for the SDK, with the faults of the way to a server. It works with any server.
+ * A request handler for the AWS SDK that injects network faults. It works with any server.
  *
- * Invariant: the connection of a write stays open if its sender gives up. A busy server may carry the write out much
- * later, and only its answer tells when that is over.
+ * Invariant: a write's connection stays open after its sender gives up. A busy server may apply the
+ * write much later, and only its response shows when that can no longer happen.
  */
 import { once } from 'node:events';
 import type { Readable } from 'node:stream';
@@ -11,12 +11,13 @@ import { setTimeout } from 'node:timers/promises';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 
 /**
- * | fault | the server gets the request | the sender gets |
- * | --- | --- | --- |
- * | `silentAnswers` | at once | nothing, until it gives up |
- * | `cutAnswers` | at once | a broken connection |
- * | `lateRequests` | after the sender has given up | one of these two |
- * | `doubleRequests` | twice | one of the answers |
+ * A network fault.
+ *
+ * - `silentAnswers`: the server gets the request, but the sender gets no response and times out.
+ * - `cutAnswers`: the server gets the request, but the sender's connection is reset.
+ * - `lateRequests`: the server gets the request only after the sender has seen a timeout or a
+ *   reset.
+ * - `doubleRequests`: the server gets the request twice, and the sender gets one of the responses.
  */
 export type WayFault = 'silentAnswers' | 'cutAnswers' | 'lateRequests' | 'doubleRequests';
 
@@ -38,7 +39,9 @@ export interface RequestHandler {
 
 type Shares = readonly (readonly [WayFault, number])[];
 
-/** Silence is rare, since each costs its sender a second or more. */
+/**
+ * The fault rates for writes. Timeouts are rare, because each costs the sender a second or more.
+ */
 const writeShares: Shares = [
   ['silentAnswers', 0.004],
   ['cutAnswers', 0.02],
@@ -50,14 +53,17 @@ const readShares: Shares = [
   ['cutAnswers', 0.005],
 ];
 
-/** Long enough for several other changes of an item. */
+/** The maximum injected delay, which is long enough for several other writes to the same item. */
 const LATE_MS_MAX = 500;
 
 export class FaultyHandler implements RequestHandler {
   private readonly inner: RequestHandler;
   private readonly random: Prng;
   private readonly onMet: (fault: WayFault) => void;
-  /** Writes that the server has not answered, also those that are still to be sent late. */
+  /**
+   * The writes that the server has not responded to, including delayed writes that are not yet
+   * sent.
+   */
   private readonly open = new Set<Promise<unknown>>();
   private isOn = true;
 
@@ -67,18 +73,21 @@ export class FaultyHandler implements RequestHandler {
     this.onMet = onMet;
   }
 
-  /** Ends all faults. */
+  /** Stops injecting faults. */
   heal(): void {
     this.isOn = false;
   }
 
-  /** Waits until the server has answered the writes so far, also those that were given up or are late. */
+  /**
+   * Waits until the server has responded to all writes so far, including abandoned and delayed
+   * ones.
+   */
   async awaitWrites(): Promise<void> {
     await Promise.allSettled(this.open);
   }
 
   async handle(request: Request, sending: Sending = {}): Promise<Answer> {
-    // The SDK makes its next attempt also if the request was given up during its pause.
+    // The SDK retries even if the request was aborted during the backoff.
     if (sending.abortSignal?.aborted) return silence(sending);
     const shares = isWrite(request) ? writeShares : readShares;
     const [fault] = (this.isOn && shares.find(([, share]) => this.random.chance(share))) || [];
@@ -92,7 +101,7 @@ export class FaultyHandler implements RequestHandler {
     await this.send(request, sending);
     this.onMet(fault);
     if (fault === 'silentAnswers') return silence(sending);
-    // Others should get to write the item before the sender tries again.
+    // The delay lets other writers change the item before the sender retries.
     if (isWrite(request)) await setTimeout(this.random.int(LATE_MS_MAX));
     return cut();
   }
@@ -118,7 +127,7 @@ export class FaultyHandler implements RequestHandler {
   private sendLater(request: Request, fault: WayFault, after: Promise<unknown>): void {
     const sent = Promise.allSettled([after]).then(async () => {
       await setTimeout(this.random.int(LATE_MS_MAX));
-      // The server may have closed an idle connection just now.
+      // Errors are ignored, because the server may have just closed an idle connection.
       await this.send(request).then(
         () => this.onMet(fault),
         () => {},
@@ -127,7 +136,10 @@ export class FaultyHandler implements RequestHandler {
     this.keepOpen(sent);
   }
 
-  /** A refusal never stands for a write that takes place: no client could know better. */
+  /**
+   * Sends a request twice. The sender never gets a plain rejection for a write that is applied,
+   * because no client could detect that.
+   */
   private async sendTwice(request: Request, sending: Sending): Promise<Answer> {
     const first = await this.send(request, sending);
     if (first.response.statusCode !== 200 || !this.isOn) return first;
@@ -137,7 +149,8 @@ export class FaultyHandler implements RequestHandler {
     }
     const second = await this.send(request, sending);
     this.onMet('doubleRequests');
-    // A failed condition that brings the item along is no mere refusal.
+    // A failed condition that returns the item is not a plain rejection, so the sender may receive
+    // it.
     return String(second.response.body).includes('"Item"') ? second : first;
   }
 }

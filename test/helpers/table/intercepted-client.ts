@@ -1,4 +1,4 @@
-/** A client of the SDK whose requests and answers a test sees, delays, drops or replaces. */
+/** An AWS SDK client whose requests and responses a test can observe, delay, drop or replace. */
 import { Readable } from 'node:stream';
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { clientOf } from './table-servers.ts';
@@ -9,7 +9,10 @@ export interface Answer {
   readonly body: Readable;
 }
 
-/** Gets each attempt: its operation, such as `PutItem`, its JSON, and a function that sends it. */
+/**
+ * Called for each attempt with its operation (such as `PutItem`), its JSON body, and a function
+ * that sends it.
+ */
 export type Interceptor = (
   operation: string,
   body: string,
@@ -27,7 +30,7 @@ interface Handler {
 
 export class InterceptedClient {
   readonly client: DynamoDBClient;
-  /** The operations of all attempts, also those for streams. */
+  /** The operation names of all attempts, including stream requests. */
   readonly operations: string[] = [];
   intercept: Interceptor = (_operation, _body, send) => send();
 
@@ -37,7 +40,7 @@ export class InterceptedClient {
       const operation = request.headers['x-amz-target']!.split('.')[1]!;
       const { body } = request;
       const text = typeof body === 'string' ? body : new TextDecoder().decode(body);
-      // Without the signal, so that an attempt which was given up may still arrive.
+      // The abort signal is not passed on, so that an abandoned attempt can still reach the server.
       const send = async () => (await inner.handle(request)).response;
       this.operations.push(operation);
       return { response: await this.intercept(operation, text, send) };
@@ -60,12 +63,12 @@ export function answerOf(statusCode: number, content: object): Answer {
   return { statusCode, headers, body: Readable.from([Buffer.from(JSON.stringify(content))]) };
 }
 
-/** A refusal as the service words it. */
+/** Builds an error response in DynamoDB's format. */
 export function refusal(type: string, message: string): Answer {
   return answerOf(400, { __type: `com.amazonaws.dynamodb.v20120810#${type}`, message });
 }
 
-/** Sends an attempt, and then loses its answer. */
+/** Sends an attempt, and then drops its response by resetting the connection. */
 export async function withoutAnswer(
   send: () => Promise<Answer>,
   meanwhile: () => Promise<unknown> = async () => {},

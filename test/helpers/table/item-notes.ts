@@ -1,26 +1,28 @@
 /**
- * What the processes of `npm run verify -- table-kills` tell their judge about items.
+ * The events about items that the processes of `npm run verify -- table-kills` report to the
+ * checker.
  *
- * The judges of a cluster need tickets that grow, and those of a table are random. So each value has the time at which
- * it was decided, by the monotonic clock that all processes of a machine share. A change decides after it has found the
- * value before, so these times grow as tickets do.
+ * The cluster's checkers need increasing sequence numbers, but a table's etags are random. Each
+ * value therefore carries the time at which it was computed, from the monotonic clock that all
+ * processes on a machine share. A change computes its value after reading the previous one, so
+ * these times increase like sequence numbers.
  */
 import { printLine } from '../crash/print-line.ts';
 
-/** The option of the table. Late requests arrive within half of it, mostly. */
+/** The table's `indexDelayMs` option. Most delayed requests arrive within half of this time. */
 export const INDEX_DELAY_MS = 2000;
 
 export interface Value {
-  /** The change that wrote it. */
+  /** The ID of the change that wrote the value. */
   readonly id: string;
   readonly sequenceNumber: number;
-  /** The field of the index. */
+  /** The indexed field. */
   readonly shade: string;
-  /** The change that gave the item this shade. */
+  /** The ID of the change that gave the item this shade. */
   readonly shadedBy: string;
 }
 
-/** `null` if there is no such item. */
+/** The result of reading an item, which is `null` if it does not exist. */
 export type Found = Value | null;
 
 /** One attempt of a change. */
@@ -30,14 +32,14 @@ export interface Decision {
   readonly beganUs: number;
   readonly sequenceNumber: number;
   readonly keys: readonly string[];
-  /** `null` if the change does not look at its items. */
+  /** The values that the attempt read, or `null` for a blind write. */
   readonly found: readonly Found[] | null;
   readonly writes: readonly string[];
-  /** They are among the writes. */
+  /** The deleted keys, which are a subset of `writes`. */
   readonly deletes: readonly string[];
 }
 
-/** Items as of one moment. */
+/** A consistent snapshot of some items. */
 export interface Reading {
   readonly type: 'read';
   readonly beganUs: number;
@@ -46,7 +48,9 @@ export interface Reading {
   readonly found: readonly Found[];
 }
 
-/** The index has not listed an item that was the same before and after the query. */
+/**
+ * An index query that missed an item, although the item was the same before and after the query.
+ */
 export interface Miss {
   readonly type: 'missed';
   readonly key: string;
@@ -54,7 +58,7 @@ export interface Miss {
   readonly beganUs: number;
 }
 
-/** A change as a watch has told it. */
+/** A change as a watch reported it. */
 export interface Told {
   readonly type: 'told';
   readonly key: string;
@@ -69,7 +73,7 @@ export type ItemNote =
   | Told
   | { readonly type: 'acknowledged'; readonly id: string; readonly endedUs: number }
   | { readonly type: 'declared'; readonly endedUs: number }
-  /** A watch begins, also after one that has failed. */
+  /** A watch has started, possibly to replace one that failed. */
   | { readonly type: 'watching' };
 
 export function nowUs(): number {

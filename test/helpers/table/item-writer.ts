@@ -1,4 +1,7 @@
-/** Changes, reads, queries and watches the items of one map, and prints the notes from which a `TableLedger` judges that. */
+/**
+ * Changes, reads, queries and watches the items of one map, and prints the events that a
+ * `TableLedger` checks.
+ */
 import { setTimeout } from 'node:timers/promises';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import type { ItemOptions, MapStore } from '../../../lib/index.ts';
@@ -7,19 +10,27 @@ import { listOf } from '../runner/list-of.ts';
 import type { ListWriter } from '../shared/list-writer.ts';
 import { type Found, nowUs, printNote, type Value } from './item-notes.ts';
 
-/** Items that all processes change. Steps with several take them from one row, so that they meet. */
+/**
+ * The number of items in each row of shared items. Multi-item operations pick from one row, so that
+ * they conflict.
+ */
 const COLUMN_COUNT = 3;
 
-/** So few that an item often gets an entry again that is still being deleted. */
+/**
+ * There are so few index values that an item often regains an entry that is still being deleted.
+ */
 const SHADE_COUNT = 2;
 
-/** One change in eight is given up so soon, at any point of its way. */
+/** The maximum timeout of the one change in eight that is abandoned early, at any stage. */
 const IMPATIENT_MS_MAX = 150;
 
-/** The judge tells what is missing if a watch has not caught up by then. */
+/** The time that a watch gets to catch up, after which the checker reports the missing changes. */
 const CATCH_UP_MS_MAX = 30_000;
 
-/** Notes an attempt of a change, and returns its values. `keep` leaves an item as it is, `renew` its shade. */
+/**
+ * Logs an attempt of a change and returns its new values. `keep` leaves an item unchanged, and
+ * `renew` rewrites it with the same shade.
+ */
 type Decide = (
   found: readonly (Value | undefined)[] | null,
   fates: readonly ('write' | 'renew' | 'delete' | 'keep')[],
@@ -31,11 +42,11 @@ export class ItemWriter {
   private readonly random: Prng;
   private readonly rowCount: number;
   private readonly items;
-  /** The items as the watch has told them. */
+  /** The items as the watch has reported them. */
   private readonly watched = new Map<string, Value>();
   private isWatching = false;
 
-  /** @param lists Names the changes, and prints their outcomes. */
+  /** @param lists Assigns IDs to changes and prints their outcomes. */
   constructor(store: MapStore, lists: ListWriter, random: Prng, rowCount: number) {
     this.rowCount = rowCount;
     this.store = store;
@@ -104,7 +115,7 @@ export class ItemWriter {
     );
   }
 
-  /** Writes or deletes some items in one step. The third one is only looked at. */
+  /** Writes or deletes several items in a transaction. The third item is only read. */
   transact(count: number): Promise<void> {
     const keys = this.drawKeys(count);
     const fatesOf = (found: readonly (Value | undefined)[]) =>
@@ -114,11 +125,12 @@ export class ItemWriter {
     );
   }
 
-  /** Reads an item, and replaces or deletes it unless it has changed since. */
+  /** Reads an item, and then replaces or deletes it with compare-and-set. */
   async replace(): Promise<void> {
     const [key] = this.drawKeys(1) as [string];
     const { value, version: ifVersion } = await this.items.entry(key);
-    // All missing items have the same version, so others could come and go unnoticed.
+    // All missing items have the same version, so a concurrent create and delete would go
+    // undetected (the ABA problem).
     if (value === undefined) return;
     await this.change([key], async (decide, options) => {
       const [next] = decide([value], [this.random.chance(0.5) ? 'delete' : 'write']);
@@ -129,7 +141,10 @@ export class ItemWriter {
     });
   }
 
-  /** @param key Nobody else writes it. */
+  /**
+   * Writes an item without reading it first.
+   * @param key A key that no other writer uses.
+   */
   async set(key: string): Promise<void> {
     await this.change([key], (decide, options) =>
       this.items.set(key, decide(null, ['write'])[0]!, options),
@@ -137,7 +152,11 @@ export class ItemWriter {
     if (this.random.chance(0.3)) await this.read([key]);
   }
 
-  /** @param key Nobody writes it before or after, so a new index has it from its fill alone. */
+  /**
+   * Adds an item.
+   * @param key A key that is written only this once, so a new index can get its entry only from the
+   * backfill.
+   */
   add(key: string): Promise<void> {
     return this.change([key], async (decide, options) => {
       const value = decide([undefined], ['write'])[0]!;
@@ -165,7 +184,7 @@ export class ItemWriter {
     return found;
   }
 
-  /** Declares the index. Writes go on by a map that was opened without it. */
+  /** Declares the index. Writes continue through a map that was opened without it. */
   async declare(): Promise<void> {
     await this.store.map('items', { indexes: { shade: 'shade' } }).indexNames();
     printNote({ type: 'declared', endedUs: nowUs() });
@@ -175,7 +194,7 @@ export class ItemWriter {
     await this.items.count({ index: 'shade', limit: 1 });
   }
 
-  /** Looks for an item in the index. */
+  /** Checks that the index lists a random item. */
   async query(): Promise<void> {
     const [key] = this.drawKeys(1) as [string];
     const [value] = await this.read([key]);
@@ -186,7 +205,7 @@ export class ItemWriter {
     if (after?.id === value.id) printNote({ type: 'missed', key, value, beganUs });
   }
 
-  /** Follows the items until the store is closed. */
+  /** Watches the items until the store is closed. */
   async watch(): Promise<void> {
     this.isWatching = true;
     this.watched.clear();
@@ -200,7 +219,10 @@ export class ItemWriter {
     }
   }
 
-  /** Lists all items while nobody writes, also by the index, and waits until the watch has told as much. */
+  /**
+   * Lists all items while no writes are in flight, compares them with the index, and waits for the
+   * watch to catch up.
+   */
   async list(): Promise<Record<string, Value>> {
     const beganUs = nowUs();
     const all = (await listOf(this.items.entries())) as [string, Value][];

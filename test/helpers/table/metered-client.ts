@@ -59,7 +59,7 @@ export class MeteredClient {
     return usage;
   }
 
-  /** Returns the usage from the next request that matches a pattern until the one after it. */
+  /** Returns the usage between the next two requests that match a pattern. */
   measureCycle(first: RegExp): Promise<Usage> {
     const usage = { readUnits: 0, writeUnits: 0, listedCount: 0 };
     return new Promise((resolve) => {

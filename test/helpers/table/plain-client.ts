@@ -1,4 +1,7 @@
-/** Sends the commands of the SDK as they are: no signature, no steps in between, no second attempt. That costs a fraction. */
+/**
+ * A minimal client that sends AWS SDK commands without signing, middleware or retries, at a
+ * fraction of the CPU cost.
+ */
 import type { Readable } from 'node:stream';
 import type { RequestHandler } from './faulty-handler.ts';
 
@@ -6,7 +9,7 @@ interface Command {
   readonly input: object;
 }
 
-/** The servers of tests want these headers, and take any signature. */
+/** The test servers require these headers, but accept any signature. */
 const anyCredentials = {
   authorization:
     'AWS4-HMAC-SHA256 Credential=test/20260101/local/dynamodb/aws4_request, SignedHeaders=host, Signature=0',

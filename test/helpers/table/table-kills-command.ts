@@ -1,7 +1,8 @@
 /**
- * `npm run verify -- table-kills`: processes change the same items of a table while one of them is killed again and again, and
- * requests meet faults. Ends with status 1 if a change is lost, happens twice or out of order, a transaction is found in
- * part, an index misses an item, or a watch tells something else than what has happened.
+ * `npm run verify -- table-kills`: several processes change the same items of a table, while one of
+ * them is repeatedly killed and faults are injected into requests. Exits with status 1 if a change
+ * is lost, duplicated or reordered, a read sees a partial transaction, an index misses an item, or
+ * a watch reports the wrong changes.
  */
 import { enableCompileCache } from 'node:module';
 import { Command, Option } from 'commander';
@@ -25,7 +26,7 @@ const options = new Command('npm run verify -- table-kills')
   .parse()
   .opts<{ changes: number; round: number; seed: number; server: ServerKind; light?: true }>();
 
-// Each new process would compile the same sources again.
+// Without a compile cache, each new process would recompile the same source files.
 process.env.NODE_COMPILE_CACHE ??= enableCompileCache().directory;
 
 console.log(`seed ${options.seed}, server ${options.server}`);

@@ -1,10 +1,11 @@
 /**
- * Four processes (`table-writer.ts`) that change the same items of a table while requests meet faults. In each round one
- * of them is killed and replaced, an index is declared, and a watch begins, each at a moment of its own.
+ * Runs four processes (`table-writer.ts`) that change the same items of a table while faults are
+ * injected into their requests. In each round, at independent random times, one process is killed
+ * and replaced, an index is declared, and a watch starts. In every other round, the map archives
+ * its tombstones as the maps of a job queue do.
  *
- * In every other round, the map archives its tombstones as the maps of a job queue do.
- *
- * Each round has a new server and a new judge, so a long run needs no more memory than a short one.
+ * Each round has a new server and a new checker, so memory use does not grow with the length of the
+ * run.
  */
 import { fileURLToPath } from 'node:url';
 import type { Prng } from '../../../lib/core/base/prng.ts';
@@ -19,10 +20,13 @@ export type ServerKind = (typeof serverKinds)[number];
 
 const childFile = fileURLToPath(new URL('./table-writer.ts', import.meta.url));
 
-/** The last one is killed in each round. */
+/** The number of writer processes. The last one is killed in each round. */
 const PROCESS_COUNT = 4;
 
-/** Those of Ringlet's server. Stale reads are met only by a store that forgets to ask for the last write. */
+/**
+ * The faults that Ringlet's server injects. Stale reads affect only a store that fails to request
+ * consistent reads.
+ */
 const faults: FaultOptions = {
   lostAnswers: 0.04,
   conflicts: 0.03,
@@ -35,7 +39,7 @@ export interface TableRound {
   readonly problems: readonly string[];
   readonly storedCount: number;
   readonly counts: ReadonlyMap<string, number>;
-  /** The time that the verdict took. */
+  /** The time that checking the round took. */
   readonly judgeMs: number;
 }
 
@@ -43,16 +47,19 @@ export class TableKills implements AsyncDisposable {
   private readonly kind: ServerKind;
   private readonly random: Prng;
   private readonly isLight: boolean;
-  /** Those that take part in the round, and the one that waits for the kill. */
+  /** The round's writers, plus the spare process that will replace the killed one. */
   private readonly alive = new Set<WriterProcess>();
   private readonly problems: string[] = [];
   private ledger = new TableLedger();
-  /** The count of acknowledged changes after each of them. */
+  /** The running count of acknowledged changes, with one entry for each acknowledgment. */
   private progress = new Seen<number>();
   private writerCount = 0;
   private roundCount = 0;
 
-  /** @param isLight Changes cost a fraction: see `table-writer.ts`. */
+  /**
+   * @param isLight True for a workload that needs much less CPU time per change. See
+   * `table-writer.ts`.
+   */
   constructor(kind: ServerKind, random: Prng, isLight = false) {
     this.isLight = isLight;
     this.kind = kind;
@@ -76,7 +83,7 @@ export class TableKills implements AsyncDisposable {
     if (writer.process.connected) await writer.kill();
   }
 
-  /** @param changeCount The round goes on until so many changes are acknowledged. */
+  /** Runs one round until `changeCount` changes are acknowledged. */
   async runRound(changeCount: number): Promise<TableRound> {
     const { random, alive } = this;
     const ledger = new TableLedger();
@@ -97,13 +104,16 @@ export class TableKills implements AsyncDisposable {
     const verdict = ledger.judge(JSON.parse(answers[0]!.slice('read '.length)));
     const { storedCount, unknownCount } = ledger.log;
     ledger.count('changes with an unknown end', unknownCount);
-    // The answers would pile up in a long run.
+    // The stored responses are cleared, because they would accumulate in a long run.
     for (const { lines } of writers) lines.all.fill('');
     const problems = [...this.problems.splice(0), ...verdict];
     return { problems, storedCount, counts: ledger.counts, judgeMs: performance.now() - startMs };
   }
 
-  /** Lets the processes write, and disturbs them. @returns those that are left; they have paused */
+  /**
+   * Runs the writers while the round's events happen. Returns the surviving writers, which are
+   * paused.
+   */
   private async write(url: string, changeCount: number): Promise<readonly WriterProcess[]> {
     const { random } = this;
     const writers = [...this.alive];

@@ -1,6 +1,7 @@
 /**
- * Reads the lines of `table-writer.ts` for one round, and gives them to the judges of a cluster: lists to a `SharedLog`,
- * changes and reads of items to an `ItemHistory`, and what the watch has told to `WatchChecker`.
+ * Parses one round's output of `table-writer.ts` and feeds it to the checkers that clusters use.
+ * Lists go to a `SharedLog`, item changes and reads to an `ItemHistory`, and watch events to a
+ * `WatchChecker`.
  */
 import { mapPrefix, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
@@ -29,18 +30,18 @@ const outcomes = { stored: 'done', refused: 'failed', unknown: 'open' } as const
 
 export class TableLedger {
   readonly log = new SharedLog();
-  /** How often each fault and each error was met, and how much there was to judge. */
+  /** The number of occurrences of each fault and error, and of the operations that were checked. */
   readonly counts = new Map<string, number>();
   /** The last attempt of each change. */
   private readonly decisions = new Map<string, Decision>();
   private readonly acknowledgedUs = new Map<string, number>();
   private readonly readings: Reading[] = [];
   private readonly misses: Miss[] = [];
-  /** `null` without a watch. */
+  /** The changes that the watch reported, or `null` if there is no watch. */
   private told: Told[] | null = null;
   private declaredUs = 0;
 
-  /** @returns `false` if the line is not for the judge */
+  /** Processes one line of output. Returns `false` if the line is not meant for the checker. */
   note(line: string): boolean {
     if (line.startsWith('met ')) this.count(line.slice('met '.length));
     else if (line.startsWith('{')) this.take(JSON.parse(line));
@@ -62,7 +63,7 @@ export class TableLedger {
     else this.told!.push(note);
   }
 
-  /** @returns what is wrong */
+  /** Checks the round against its final state, and returns the problems found. */
   judge({ lists, items }: TableState): string[] {
     this.count('reads judged', this.readings.length);
     const keys = [...new Set([...this.decisions.values()].flatMap(({ writes }) => writes))];
@@ -95,7 +96,8 @@ export class TableLedger {
       const operation = operations[at]!;
       if (note.type === 'read') operation.end('done', note.endedUs);
       else this.endChange(operation, note);
-      // An attempt may begin with an old value. Only its write shows that the item still had it.
+      // An attempt may start from a stale value. Only a successful write proves that the value was
+      // current.
       const isSure = note.type === 'read' || operation.outcome === 'done' || foundIds.has(note.id);
       if (isSure) operation.found = note.found?.map(foundOf) ?? null;
     }
@@ -106,7 +108,10 @@ export class TableLedger {
     return [[`${verdict.checker}: ${verdict.problem}`, ...stories].join('; ')];
   }
 
-  /** A change that was not acknowledged has no end: its request may come late. */
+  /**
+   * Records a change's outcome. An unacknowledged change has no end time, because its request may
+   * still arrive.
+   */
   private endChange(
     operation: ItemOperation,
     { id, sequenceNumber, writes, deletes }: Decision,
@@ -119,8 +124,9 @@ export class TableLedger {
   }
 
   /**
-   * A write that knew nothing of a new index may arrive after the fill, since requests are later here than
-   * `indexDelayMs` allows. Its writer adds the entry then, so that is only due once the write is acknowledged.
+   * Checks the index misses. Requests here are delayed beyond `indexDelayMs`, so a write that was
+   * unaware of a new index may arrive after the backfill. Its writer then adds the entry, which is
+   * therefore required only once the write is acknowledged.
    */
   private judgeIndex(): string[] {
     const knownUs = this.declaredUs + (1000 * INDEX_DELAY_MS) / 2;
@@ -150,15 +156,17 @@ export class TableLedger {
       judge.onChange({ ...change, recordKey: place.recordKey }, place);
     };
     for (const key of last.keys()) tell(key, 0, null, null);
-    /** The first and the last ticket that was told of each item. */
+    /** The first and last sequence numbers that the watch reported for each item. */
     const spans = new Map<string, readonly [number, number]>();
     for (const { key, value, before } of this.told) {
-      // A delete has no value that could hold its time.
+      // A delete has no value to carry its time, so it is ordered just after the value that it
+      // removed.
       const sequenceNumber = value?.sequenceNumber ?? (before?.sequenceNumber ?? 0) + 0.5;
       tell(key, sequenceNumber, value, before);
       spans.set(key, [spans.get(key)?.[0] ?? sequenceNumber, sequenceNumber]);
     }
-    // An item that came and went would leave no gap between the told changes.
+    // Acknowledged writes are checked too, because a missed create and delete would leave no gap
+    // between the reported changes.
     for (const { id, sequenceNumber, writes, deletes } of this.decisions.values()) {
       for (const key of this.acknowledgedUs.has(id) ? writes : []) {
         const [from, to] = spans.get(key) ?? [0, 0];

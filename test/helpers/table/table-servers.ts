@@ -1,4 +1,4 @@
-/** Servers of DynamoDB's API in the process of a test, and stores on their tables. */
+/** Starts DynamoDB-compatible servers in the test's process, and opens stores on their tables. */
 import { once } from 'node:events';
 import type { Server } from 'node:http';
 import { createRequire } from 'node:module';
@@ -13,7 +13,9 @@ export interface TableServer extends AsyncDisposable {
   readonly url: string;
 }
 
-/** Tests wait little for indexes and streams, and long for a busy machine. */
+/**
+ * Table options with short delays for indexes and streams, and a long timeout for busy machines.
+ */
 export const quickTable = {
   create: true,
   indexDelayMs: 100,
@@ -40,7 +42,7 @@ export async function startOwnServer(
   return { url: served.url, served, [Symbol.asyncDispose]: close };
 }
 
-/** An emulator of other authors. It has no transactions, streams or time to live. */
+/** Starts dynalite, a third-party DynamoDB emulator without transactions, streams or TTL. */
 export async function startDynalite(): Promise<TableServer> {
   const dynalite = createRequire(import.meta.url)('dynalite') as (options: object) => Server;
   const server = dynalite({ createTableMs: 0 }).listen(0, '127.0.0.1');
@@ -58,7 +60,7 @@ export function clientOf(url: string, config: DynamoDBClientConfig = {}): Dynamo
   return new DynamoDBClient({ ...settingsOf(url), ...config });
 }
 
-/** Opens a store with a client of its own, as another process would. */
+/** Opens a store with its own client, as another process would. */
 export function storeOn(
   { url }: Pick<TableServer, 'url'>,
   table: string,

@@ -1,16 +1,19 @@
 /**
- * A process that shares a table with others and writes, until it is killed. Arguments: its name, a seed, the kind of
- * server, and whether the load is light. That has more items, and mostly updates that leave the index as it is.
+ * A process that writes to a shared table until it is killed. Its arguments are its name, a seed,
+ * the kind of server, and whether the workload is light. The light workload has more items, and
+ * consists mostly of updates that do not affect the index.
  *
- * | command | answer | |
- * | --- | --- | --- |
- * | `go URL MODE` | `going` | opens the table of a server, and begins to write; in the mode `archive`, tombstones are archived as in a job queue |
- * | `declare` | `declared` | declares an index |
- * | `query`, `watch` | `querying`, `watching` | from now on it also asks the index, or has a watch |
- * | `pause` | `paused` | no request of it is under way any more that could change an item |
- * | `read` | `read JSON` | all that there is; then it closes the table |
+ * The process accepts these commands, whose responses are in parentheses:
  *
- * Beside the lines of a `ListWriter` and an `ItemWriter` it prints `met NAME` for each fault and each error.
+ * - `go URL MODE` (`going`) opens a server's table and starts writing. In the mode `archive`,
+ *   tombstones are archived as in a job queue.
+ * - `declare` (`declared`) declares an index.
+ * - `query` (`querying`) starts querying the index, and `watch` (`watching`) starts a watch.
+ * - `pause` (`paused`) waits until none of the process's writes is in flight.
+ * - `read` (`read JSON`) reads all data and closes the table.
+ *
+ * In addition to the output of a `ListWriter` and an `ItemWriter`, it prints `met NAME` for each
+ * injected fault and each error.
  */
 
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
@@ -26,7 +29,10 @@ import { INDEX_DELAY_MS } from './item-notes.ts';
 import { ItemWriter } from './item-writer.ts';
 import { plainClient } from './plain-client.ts';
 
-/** A request without an answer is sent again after a third of its time. With less, fills time out on a busy machine. */
+/**
+ * A request without a response is retried after a third of the timeout. With a shorter timeout,
+ * index backfills fail on a busy machine.
+ */
 const options = {
   table: 'kills',
   create: true,
@@ -35,7 +41,7 @@ const options = {
   pollMs: 100,
 };
 
-/** Faults, impatience and other writers explain these. */
+/** The errors that injected faults, early aborts and write conflicts can cause. */
 const expectedCodes = [
   'RINGLET_ABORTED',
   'RINGLET_CONTEXT_STALE',
@@ -46,13 +52,13 @@ const expectedCodes = [
 
 const [name, seed, server, light] = process.argv.slice(2) as [string, string, string, string];
 const isLight = light === 'true';
-/** Changes and reads that are under way at the same time. */
+/** The number of concurrent request loops. */
 const writerCount = isLight ? 40 : 6;
 const hasTransactions = server !== 'dynalite';
 const random = new Prng(Number(seed));
 process.on('disconnect', () => process.exit());
 
-/** Ends the process unless the error is an expected one. */
+/** Reports an expected error. Any other error is rethrown, which ends the process. */
 function noteError(error: unknown): RingletError {
   if (!isRingletError(error) || !expectedCodes.some((code) => code === error.code)) throw error;
   printLine(`met ${error.code}${error.definite ? '' : ', indefinite'}`);
@@ -69,7 +75,10 @@ async function insist<Result>(work: () => Promise<Result>): Promise<Result> {
   }
 }
 
-/** Opens the table and begins to write. @returns the other commands, each of which returns its answer */
+/**
+ * Opens the table and starts writing. Returns the handlers of the other commands, each of which
+ * returns its response.
+ */
 async function go(
   url: string,
   mode: string,
@@ -96,7 +105,8 @@ async function go(
   let addedCount = 0;
 
   function step(writer: number): Promise<unknown> {
-    // Entries are written apart there. One that is missing comes back with the item's next shade.
+    // Without transactions, index entries are written separately. Queries are frequent, because the
+    // item's next shade would hide a missing entry.
     if (!hasTransactions && isQuerying && random.chance(0.3)) return items.query();
     if (isLight && random.chance(0.9)) return items.update(true);
     const draw = random.int(100);
@@ -120,7 +130,7 @@ async function go(
       return 'declared';
     },
     query() {
-      // The first query waits for the fill, during which the writers must go on.
+      // The first query waits for the index backfill, during which the writers must keep running.
       filling = insist(() => items.awaitIndex()).then(() => {
         isQuerying = true;
       });

@@ -17,8 +17,8 @@ const FUNCTION_NAME = EXPORTS + 0x200;
 const TARGET_NAME = EXPORTS + 0x300;
 
 /**
- * The comments give the field names of Microsoft's PE format specification.
- *
+ * Builds the DLL. The inline comments give the field names from Microsoft's PE format
+ * specification.
  * @param target The function that implements the export, as `library.function`.
  */
 export function forwardingDll(dllName: string, functionName: string, target: string): Buffer {

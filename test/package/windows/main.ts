@@ -119,7 +119,7 @@ async function download(wine: Wine, checkout: string, project: string): Promise<
   if (!values['all-dependencies']) {
     const needed = BUILD_DEPENDENCIES.map((name) => [name, manifest.devDependencies[name]]);
     manifest.devDependencies = Object.fromEntries(needed);
-    // The lock file would keep the optional peers.
+    // With peer dependencies declared, the lockfile would keep the optional peers installed.
     manifest.peerDependencies = {};
   }
   fs.writeFileSync(file, JSON.stringify(manifest));
@@ -148,7 +148,10 @@ async function runReadmeExample(wine: Wine, checkout: string, project: string): 
   assert.match(await wine.node(project, 'demo.mts'), /^2$/m);
 }
 
-/** `npm start` runs the sources, and Node.js 22 cannot parse their `using` declarations. */
+/**
+ * Transpiles `using` declarations, because `npm start` runs the source files and Node.js 22 cannot
+ * parse them.
+ */
 function compileUsingDeclarations(checkout: string): void {
   for (const name of fs.globSync('{lib,workers,examples}/**/*.ts', { cwd: checkout })) {
     const file = path.join(checkout, name);
