@@ -31,7 +31,7 @@ import { contentSuffixes } from '../workers/wal/file-names.ts';
 import { positive, readArguments } from './harness/command.ts';
 import { createDataset, type Dataset, indexAt, valueAt } from './harness/dataset.ts';
 import { numbers, OPEN_LOOP_COUNT_MAX, performAll, timerClock } from './harness/phase.ts';
-import { backlogOf, untilAtRest } from './harness/rest.ts';
+import { backlogOf, untilIdle } from './harness/rest.ts';
 
 const BUCKET = 'bench';
 const NODE = 'c';
@@ -95,7 +95,7 @@ class AwayBench {
     const half = Math.floor(keyCount / 2);
     const node = this.cluster.node(NODE);
     await this.load(0, half);
-    await untilAtRest(this.cluster);
+    await untilIdle(this.cluster);
     const before = await this.measure(half, () => setTimeout(seconds * 1000));
     await node.kill();
     await this.load(half, keyCount);
@@ -106,11 +106,11 @@ class AwayBench {
     await node.restart();
     let elapsed = 0;
     const during = await this.measure(keyCount, async () => {
-      await untilAtRest(this.cluster);
+      await untilIdle(this.cluster);
       elapsed = (performance.now() - startMs) / 1000;
     });
     const after = await this.measure(keyCount, () => setTimeout(seconds * 1000));
-    await untilAtRest(this.cluster);
+    await untilIdle(this.cluster);
     const verified = await this.cluster.verify();
     const lackedCount = this.ownedCount(isWiped ? 0 : half, keyCount);
     return {

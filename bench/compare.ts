@@ -55,10 +55,10 @@ function compareFigure(
 ): Difference {
   const [before, after] = [median(old), median(now)];
   const ratio = before === 0 ? null : round(after / before, 3);
-  return { what, metric, before, after, ratio, verdict: judge(metric, old, now) };
+  return { what, metric, before, after, ratio, verdict: verdictOf(metric, old, now) };
 }
 
-function judge(
+function verdictOf(
   metric: MetricName,
   old: readonly number[],
   now: readonly number[],

@@ -65,7 +65,7 @@ const wanted: readonly TableRow[] = [
   row('`GetItem` throughput of `ringlet serve`', '× dynalite', 'ratio.dynamoHttp.get'),
 ];
 
-const placeOf = ({ rounds }: Report) => (rounds === undefined ? 'bench' : 'peers');
+const blockNameOf = ({ rounds }: Report) => (rounds === undefined ? 'bench' : 'peers');
 
 /**
  * Returns the document with updated tables. Each command's table is between `<!-- measured: NAME
@@ -77,15 +77,18 @@ export function withFigures(
   reports: readonly Report[],
   rows: readonly TableRow[] = wanted,
 ): string {
-  return [...Map.groupBy(reports, placeOf)].reduce((text, [name, parts]) => {
-    const place = new RegExp(`(<!-- measured: ${name} -->\n)[^]*?(<!-- end -->)`);
-    if (!place.test(text)) {
+  return [...Map.groupBy(reports, blockNameOf)].reduce((text, [name, parts]) => {
+    const blockPattern = new RegExp(`(<!-- measured: ${name} -->\n)[^]*?(<!-- end -->)`);
+    if (!blockPattern.test(text)) {
       throw new InputError(
         `${PAGE} has no "<!-- measured: ${name} -->" block. Add that line, followed by "<!-- end -->".`,
       );
     }
     const block = [describe(parts), '', ...markdownTable(figuresOf(parts), rows)].join('\n');
-    return text.replace(place, (_, begin: string, end: string) => `${begin}\n${block}\n\n${end}`);
+    return text.replace(
+      blockPattern,
+      (_, begin: string, end: string) => `${begin}\n${block}\n\n${end}`,
+    );
   }, document);
 }
 

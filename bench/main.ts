@@ -169,7 +169,7 @@ await runCommand((signal) => {
 
 async function bench(given: BenchArguments, signal: AbortSignal): Promise<void> {
   const { suite } = given;
-  refuse(suite === 'macro' ? standardOptions : macroOptions, given);
+  rejectOptions(suite === 'macro' ? standardOptions : macroOptions, given);
   if (given.out !== undefined) checkWritable(given.out);
   const output = createOutput(given.json ?? false);
   const run = async (parts: readonly Part[]) => {
@@ -194,7 +194,7 @@ async function bench(given: BenchArguments, signal: AbortSignal): Promise<void> 
  * Rejects options that belong to the other suite, because they would have no effect.
  * @throws {InputError} if any of `options` was given
  */
-function refuse(options: readonly Option[], given: BenchArguments): void {
+function rejectOptions(options: readonly Option[], given: BenchArguments): void {
   const stray = options.find((option) => option.attributeName() in given);
   if (stray === undefined) return;
   const other = given.suite === 'macro' ? 'standard' : 'macro';

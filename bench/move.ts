@@ -28,7 +28,7 @@ import { readArguments } from './harness/command.ts';
 import { KilledMoves, ringlet, type Trip } from './move/killed-moves.ts';
 import { moveMapsAndBack } from './move/maps.ts';
 import { findAbsent } from './peers/presence.ts';
-import { freePorts, startServer, untilItWorks } from './peers/servers.ts';
+import { freePorts, retryUntilSuccess, startServer } from './peers/servers.ts';
 
 const TABLE = 'bench';
 const dynalite = fileURLToPath(import.meta.resolve('./peers/node_modules/dynalite/cli.js'));
@@ -94,7 +94,7 @@ async function openServer(name: ServerName, port: number): Promise<TableAccess> 
     region: 'local',
     signal: new AbortController().signal,
   });
-  await untilItWorks(() => client.request('ListTables', {}));
+  await retryUntilSuccess(() => client.request('ListTables', {}));
   return new TableAccess(client, TABLE, ['id']);
 }
 
@@ -143,7 +143,7 @@ async function keepWriting(table: TableAccess, signal: AbortSignal): Promise<num
  * Returns the migration's progress from 0 to 1, counting the segments that were copied and those
  * that were verified on each side.
  */
-function shareDone(file: string): number {
+function fractionDone(file: string): number {
   let progress: TableProgress;
   try {
     progress = JSON.parse(fs.readFileSync(file, 'utf8')).tables[TABLE];
@@ -179,7 +179,7 @@ async function moveTable(): Promise<Trip> {
   const written = keepWriting(source, writing.signal);
   const move = (from: TableAccess, to: TableAccess) => {
     const words = [TABLE, '--from', from.client.url, '--to', to.client.url];
-    return moves.run(words, shareDone, () => writing.abort());
+    return moves.run(words, fractionDone, () => writing.abort());
   };
   const awaySeconds = await move(source, middle);
   const writeCount = await written;

@@ -36,14 +36,14 @@ import { openHost } from '../workers/host/open-host.ts';
 import type { NodeStats } from '../workers/transport/thread-messages.ts';
 import { positive, readArguments } from './harness/command.ts';
 import { timerClock } from './harness/phase.ts';
-import { untilAtRest } from './harness/rest.ts';
+import { untilIdle } from './harness/rest.ts';
 
 /** The interval at which the progress of a membership change is polled. */
 const POLL_MS = 100;
 /** The timeout for one membership change. */
 const STEP_MS_MAX = 900_000;
 const OPERATION_COUNT = 1e12;
-const COPIES = 3;
+const REPLICA_COUNT = 3;
 
 const steps: Readonly<Record<string, (plan: RingPlan, ids: readonly string[]) => RingPlan>> = {
   'd joins': (plan) => plan.join('d'),
@@ -193,7 +193,7 @@ class RingBench {
 
   async run(onPhase: (phase: PhaseResult) => void) {
     await this.operate(() => this.workload.nextLoad(), null);
-    await untilAtRest(this.cluster);
+    await untilIdle(this.cluster);
     const phases: PhaseResult[] = [];
     const phase = async (name: string, work: () => Promise<PhaseResult['stages']>) => {
       const result = await this.measure(name, work);
@@ -215,7 +215,7 @@ class RingBench {
       this.hasEnded = true;
       await load;
     }
-    await untilAtRest(this.cluster);
+    await untilIdle(this.cluster);
     const lost = await this.client.findLost(clients);
     const { acknowledgedCount } = this.client;
     return { phases, acknowledgedCount, lost, verified: await this.cluster.verify() };
@@ -280,7 +280,7 @@ class RingBench {
 
   private balance(): Balance[] {
     const { members, partitionCount } = this.cluster.ring();
-    const max = Math.floor(partitionCount / COPIES);
+    const max = Math.floor(partitionCount / REPLICA_COUNT);
     const claims = members.map(({ weight }) => ({ weight, maxima: [max], size: 1 }));
     const shares = divide(partitionCount, claims);
     return members.map(({ id, partitionCount: count }, index) => {
@@ -352,7 +352,7 @@ const dataDir = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-ring-'));
 try {
   const opened = await openHost({
     dataDir,
-    nodes: COPIES,
+    nodes: REPLICA_COUNT,
     partitions: options.partitionCount,
     threads: 2,
     durability: 'full',
@@ -387,8 +387,8 @@ try {
       verified,
       nodeVersion: process.version,
     });
-    const isSound = errorCount === 0 && lost.length === 0 && isBalanced;
-    if (!isSound || verified.divergedCount > 0) process.exitCode = 1;
+    const isCorrect = errorCount === 0 && lost.length === 0 && isBalanced;
+    if (!isCorrect || verified.divergedCount > 0) process.exitCode = 1;
   } finally {
     await cluster.close();
   }

@@ -11,7 +11,7 @@ import { Latencies } from '../../lib/terminal/latencies.ts';
 import { round } from '../../lib/terminal/output.ts';
 import type { Measurement } from './measurement.ts';
 import { startMeter } from './meter.ts';
-import { countWakes } from './wakes.ts';
+import { countWakeups } from './wakes.ts';
 
 /**
  * A clock that waits with timers only. An open loop can therefore start an operation up to 1 ms
@@ -81,7 +81,7 @@ export async function measurePhase<Operation>(
   options: PhaseOptions<Operation>,
 ): Promise<Measurement['figures']> {
   await runFor(options.warmUpSeconds ?? options.seconds / 5, options);
-  const wakes = options.hasWakes === true ? countWakes() : () => ({});
+  const wakes = options.hasWakes === true ? countWakeups() : () => ({});
   const meter = startMeter(options.pids);
   const { latencies, errorCount, lastError } = await runFor(options.seconds, options);
   const { seconds, cpuSeconds, othersShare } = meter();

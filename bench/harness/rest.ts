@@ -29,7 +29,7 @@ export async function backlogOf(cluster: RunningCluster<NodeStats>): Promise<Bac
  * Waits until no hints or anti-entropy work are pending.
  * @throws if work is still pending after 30 minutes
  */
-export async function untilAtRest(cluster: RunningCluster<NodeStats>): Promise<void> {
+export async function untilIdle(cluster: RunningCluster<NodeStats>): Promise<void> {
   const endMs = performance.now() + REST_MS_MAX;
   for (;;) {
     const backlog = await backlogOf(cluster);

@@ -26,7 +26,7 @@ interface Thread {
  * @returns a function that returns the wakeups per second since the start, or no metrics on systems
  * other than Linux
  */
-export function countWakes(): () => Measurement['figures'] {
+export function countWakeups(): () => Measurement['figures'] {
   const before = readThreads();
   const startMs = performance.now();
   return () => {

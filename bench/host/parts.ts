@@ -115,7 +115,7 @@ export function remarksOnStores(): string[] {
  * The fraction of the target rate that a valid measurement must reach. Delayed requests share
  * wakeups and fsyncs, which understates the cost of each.
  */
-const RATE_SHARE_MIN = 0.95;
+const RATE_FRACTION_MIN = 0.95;
 
 /**
  * Returns a warning for each measurement that missed its target rate because the machine was busy
@@ -125,7 +125,7 @@ export function remarksOnRates(rows: readonly Row[]): string[] {
   return rows.flatMap(({ name, settings, figures }) => {
     const { perSecond, store, durability } = settings;
     const reached = median(figures.opsPerSecond ?? []);
-    if (perSecond === undefined || reached >= Number(perSecond) * RATE_SHARE_MIN) return [];
+    if (perSecond === undefined || reached >= Number(perSecond) * RATE_FRACTION_MIN) return [];
     const counts = `${formatCount(reached)} of ${formatCount(Number(perSecond))} ops/s`;
     return [
       `${rowTitle(name)}, ${store}, durability ${durability}: reached only ${counts}, so its figures are not valid.`,
@@ -160,7 +160,7 @@ export function summarizeHost(
   const cpuOfPut = (durability: string, store: StoreName = 'cluster') => {
     const settings = { store, durability, perSecond: PER_SECOND };
     const rate = value('put at a rate', 'opsPerSecond', settings);
-    if (rate < PER_SECOND * RATE_SHARE_MIN) return Number.NaN;
+    if (rate < PER_SECOND * RATE_FRACTION_MIN) return Number.NaN;
     return value('put at a rate', 'cpuMicros', settings);
   };
   const writtenWith = (keys: number) => value('put of a random key', 'writtenBytes', { keys });

@@ -4,7 +4,7 @@ import { round } from '../../lib/terminal/output.ts';
 import type { Measurement } from '../harness/measurement.ts';
 import { startMeter } from '../harness/meter.ts';
 import { runAsTrial } from '../harness/trial.ts';
-import { countWakes } from '../harness/wakes.ts';
+import { countWakeups } from '../harness/wakes.ts';
 import { openStore } from './stores.ts';
 
 interface RestOptions {
@@ -21,7 +21,7 @@ interface RestOptions {
 await runAsTrial(async ({ keys, seconds, settleSeconds }: RestOptions) => {
   const { close } = await openStore('cluster', keys, 'full');
   await setTimeout(settleSeconds * 1000);
-  const wakes = countWakes();
+  const wakes = countWakeups();
   const meter = startMeter();
   await setTimeout(seconds * 1000);
   const reading = meter();

@@ -21,7 +21,7 @@ const BUSY_MS = 600_000;
  */
 const YIELD_MS = 10;
 
-interface TakenRow {
+interface ClaimedRow {
   readonly id: number;
   readonly task: string;
 }
@@ -41,7 +41,7 @@ function openQueue(db: Database.Database, name: string): Queue {
     );
     CREATE INDEX IF NOT EXISTS "${name} by due" ON ${table} (due)`);
   const insert = db.prepare(`INSERT INTO ${table} (task, due) VALUES (?, ?)`);
-  const take = db.prepare<[number, number], TakenRow>(`
+  const take = db.prepare<[number, number], ClaimedRow>(`
     UPDATE ${table} SET due = ?, attempts = attempts + 1
     WHERE id = (SELECT id FROM ${table} WHERE due <= ? ORDER BY due, id LIMIT 1)
     RETURNING id, task`);
@@ -54,13 +54,13 @@ function openQueue(db: Database.Database, name: string): Queue {
         for (let index = 0; index < count; index++) add(task);
       })(),
     async work(handle, { concurrency, signal }) {
-      const carryOut = async ({ id, task }: TakenRow) => {
+      const carryOut = async ({ id, task }: ClaimedRow) => {
         await handle(JSON.parse(task) as Task);
         remove.run(id);
       };
       let yieldedMs = performance.now();
       while (!signal.aborted) {
-        const rows: TakenRow[] = [];
+        const rows: ClaimedRow[] = [];
         while (rows.length < concurrency) {
           const nowMs = Date.now();
           const row = take.get(nowMs + LEASE_MS, nowMs);

@@ -17,7 +17,7 @@ import { openCluster } from './open-cluster.ts';
 const BUFFER_COUNT = 512;
 
 /** The fields of an inspector protocol response that this benchmark reads. */
-interface InspectorAnswer {
+interface InspectorResponse {
   readonly id?: number;
   readonly result?: { readonly usedSize?: number; readonly backingStorageSize?: number };
 }
@@ -30,14 +30,14 @@ async function liveBytes(): Promise<number> {
   const session = new Session();
   session.connect();
   const threads: string[] = [];
-  const waiting = new Map<string, (answer: InspectorAnswer) => void>();
+  const waiting = new Map<string, (answer: InspectorResponse) => void>();
   session.on('NodeWorker.attachedToWorker', ({ params }) => threads.push(params.sessionId));
   session.on('NodeWorker.receivedMessageFromWorker', ({ params }) => {
-    const answer = JSON.parse(params.message) as InspectorAnswer;
+    const answer = JSON.parse(params.message) as InspectorResponse;
     waiting.get(`${params.sessionId} ${answer.id}`)?.(answer);
   });
-  const ask = async (sessionId: string, id: number, method: string): Promise<InspectorAnswer> => {
-    const { promise, resolve } = Promise.withResolvers<InspectorAnswer>();
+  const ask = async (sessionId: string, id: number, method: string): Promise<InspectorResponse> => {
+    const { promise, resolve } = Promise.withResolvers<InspectorResponse>();
     waiting.set(`${sessionId} ${id}`, resolve);
     const message = JSON.stringify({ id, method });
     await session.post('NodeWorker.sendMessageToWorker', { sessionId, message });

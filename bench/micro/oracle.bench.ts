@@ -35,7 +35,7 @@ interface Operation {
   readonly put: {
     readonly value: Uint8Array;
     readonly isBlind: boolean;
-    readonly place: number;
+    readonly siblingIndex: number;
   } | null;
 }
 
@@ -79,12 +79,12 @@ class Workload {
       createActorId(random.int(3), 1),
       sibling,
     );
-    const place = updated.siblings.findIndex((other) => other.value === value);
+    const siblingIndex = updated.siblings.findIndex((other) => other.value === value);
     // The values are copied because a real replica does not share buffers with the writer.
     const siblings = updated.siblings.map((other) => ({ ...other, value: other.value!.slice() }));
     const set = { ...updated, siblings };
     sets.set(key, set);
-    return { session, key, set, put: { value, isBlind, place } };
+    return { session, key, set, put: { value, isBlind, siblingIndex } };
   }
 }
 
@@ -92,7 +92,7 @@ class Workload {
  * Reports operations to the oracle as the simulator does: the start and end of each operation, and
  * every committed record.
  */
-class Judge {
+class OracleDriver {
   readonly oracle = new Oracle({
     lastWriterWins: false,
     report: ({ message }) => {
@@ -112,7 +112,7 @@ class Judge {
     }
     const seen = put.isBlind ? [] : this.seen[session]!;
     const write = oracle.beginWrite(key, put.value, seen, timeMs, session);
-    const { actor, counter } = set.siblings[put.place]!;
+    const { actor, counter } = set.siblings[put.siblingIndex]!;
     oracle.bindDot(write, actor, counter, timeMs);
     oracle.checkSet(key, set, 'a commit');
     oracle.endWrite(write, 'ok', timeMs);
@@ -126,9 +126,9 @@ await measure(
   "The simulator's consistency oracle, per operation",
   {
     'check a get or a put': () => {
-      const judge = new Judge();
-      for (const operation of operations) judge.take(operation);
-      return judge.oracle.lostWrites;
+      const driver = new OracleDriver();
+      for (const operation of operations) driver.take(operation);
+      return driver.oracle.lostWrites;
     },
   },
   OPERATION_COUNT,

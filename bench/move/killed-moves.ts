@@ -40,11 +40,11 @@ export class KilledMoves {
 
   /**
    * Runs one migration to completion and returns its duration in seconds, including the restarts.
-   * @param shareDone Reads the progress file and returns the migration's progress from 0 to 1.
+   * @param fractionDone Reads the progress file and returns the migration's progress from 0 to 1.
    */
   async run(
     words: readonly string[],
-    shareDone: (file: string) => number,
+    fractionDone: (file: string) => number,
     onCopied: () => void,
   ): Promise<number> {
     const { file, killsPerMove, random } = this;
@@ -52,7 +52,7 @@ export class KilledMoves {
     const args = ['move', ...words, '--progress', file, '--quiet', '1'];
     // The kills are spread over the migration, with one at a random point in each equal interval of
     // progress.
-    const killShares = Array.from(
+    const killPoints = Array.from(
       { length: killsPerMove },
       (_, index) => (index + random.float()) / killsPerMove,
     );
@@ -66,13 +66,13 @@ export class KilledMoves {
         if (remarks.includes('Stop the applications that write')) onCopied();
       });
       const exited = once(child, 'close') as Promise<[number | null]>;
-      const [share] = killShares;
-      const killed = share !== undefined && killWhen(child, () => shareDone(file) >= share);
+      const [share] = killPoints;
+      const killed = share !== undefined && killWhen(child, () => fractionDone(file) >= share);
       const [status] = await exited;
       const wasKilled = await killed;
       if (status === 0) return (performance.now() - startMs) / 1000;
       if (!wasKilled) throw new Error(`\`ringlet move\` failed: ${remarks}`);
-      killShares.shift();
+      killPoints.shift();
       this.killCount++;
     }
   }

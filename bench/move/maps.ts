@@ -39,12 +39,12 @@ export async function moveMapsAndBack(trip: MapsTrip): Promise<Trip> {
   await inParallel(new Array(itemCount).keys(), 256, (index) => write(source, index, 0));
   const writing = new AbortController();
   const written = keepWriting(source, trip, writing.signal);
-  const shareDone = (file: string) => {
+  const fractionDone = (file: string) => {
     const size = fs.statSync(`${file}.items`, { throwIfNoEntry: false })?.size ?? 0;
     return size / DIGEST_BYTES / itemCount;
   };
   const move = (from: string, to: string) =>
-    moves.run(['--maps', '--from', from, '--to', to], shareDone, () => writing.abort());
+    moves.run(['--maps', '--from', from, '--to', to], fractionDone, () => writing.abort());
   const awaySeconds = await move(home, `${url}/${TABLE}`);
   const writeCount = await written;
   const backSeconds = await move(`${url}/${TABLE}`, back);
@@ -60,14 +60,14 @@ export async function moveMapsAndBack(trip: MapsTrip): Promise<Trip> {
  * Returns the map and key of the item with this index. Every map gets string keys, binary keys and
  * grouped keys.
  */
-function placeOf(store: MapStore, index: number) {
+function itemAt(store: MapStore, index: number) {
   const text = `item ${index}`;
   const keys: ItemKey[] = [text, Buffer.from(`\0\xff${text}`, 'latin1'), [`${index % 97}`, text]];
   return { map: store.map(`map ${index % MAP_COUNT}`), key: keys[index % keys.length]! };
 }
 
 async function write(store: MapStore, index: number, version: number): Promise<void> {
-  const { map, key } = placeOf(store, index);
+  const { map, key } = itemAt(store, index);
   const value = { version, tag: index % 7, text: 'x'.repeat(100) };
   await map.set(key, value, index % 11 === 0 ? { ttlMs: DAY_MS } : {});
 }
@@ -84,7 +84,7 @@ async function keepWriting(
   let count = 0;
   for (; !signal.aborted; await setTimeout(1000 / rate)) {
     const index = random.int(Math.ceil(itemCount * 1.1));
-    const { map, key } = placeOf(store, index);
+    const { map, key } = itemAt(store, index);
     count++;
     await (random.int(5) > 0 ? write(store, index, count) : map.delete(key));
   }

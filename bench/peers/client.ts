@@ -13,7 +13,7 @@ import {
   STEADY,
   STEADY_AFTER,
 } from '../harness/phase.ts';
-import { untilItWorks } from './servers.ts';
+import { retryUntilSuccess } from './servers.ts';
 
 /** The batch size for loading, which is the maximum that DynamoDB accepts. */
 const BATCH = 25;
@@ -94,7 +94,7 @@ export function clientOf<Key>(
  */
 async function loadEach(count: number, write: (index: number) => Promise<unknown>): Promise<void> {
   await performAll(numbers(0, count), async (index) => {
-    await untilItWorks(() => write(index));
+    await retryUntilSuccess(() => write(index));
   });
 }
 

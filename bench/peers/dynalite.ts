@@ -10,7 +10,7 @@ import { createDataset } from '../harness/dataset.ts';
 import { IN_FLIGHT } from '../harness/phase.ts';
 import { runAsTrial } from '../harness/trial.ts';
 import { clientOf, type Entry, importClient, measure, type PeerOptions } from './client.ts';
-import { freePorts, startServer, untilItWorks } from './servers.ts';
+import { freePorts, retryUntilSuccess, startServer } from './servers.ts';
 
 const TABLE = 'bench';
 
@@ -36,7 +36,7 @@ async function createTable(db: DynamoDb): Promise<void> {
     AttributeDefinitions: [{ AttributeName: 'key', AttributeType: 'B' }],
     KeySchema: [{ AttributeName: 'key', KeyType: 'HASH' }],
   });
-  await untilItWorks(async () => {
+  await retryUntilSuccess(async () => {
     const { Table } = await db.describeTable({ TableName: TABLE });
     if (Table.TableStatus !== 'ACTIVE') throw new Error('The dynalite table is not active yet');
   });

@@ -15,7 +15,7 @@ import {
   requestOf,
   startDynamo,
 } from './dynamo-server.ts';
-import { untilItWorks } from './servers.ts';
+import { retryUntilSuccess } from './servers.ts';
 
 interface HttpOptions extends PeerOptions {
   readonly server: DynamoServerName;
@@ -53,7 +53,7 @@ await runAsTrial(async ({ keys, seconds, server }: HttpOptions) => {
     requestOf('GetItem', { TableName: TABLE, Key: { key: { S: name } } }),
   );
   // The first put is retried because the table may not be active yet.
-  await untilItWorks(() => send(puts[0]!, '{}'));
+  await retryUntilSuccess(() => send(puts[0]!, '{}'));
   await performAll(numbers(0, keys), (index) => send(puts[index]!, '{}'), CONNECTION_COUNT);
   const measurements: Measurement[] = [];
   for (const [name, requests, expected] of [

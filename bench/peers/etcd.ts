@@ -7,7 +7,7 @@ import path from 'node:path';
 import { createDataset } from '../harness/dataset.ts';
 import { runAsTrial } from '../harness/trial.ts';
 import { bufferKeysOf, clientOf, importClient, measure, type PeerOptions } from './client.ts';
-import { freePorts, startServer, untilItWorks } from './servers.ts';
+import { freePorts, retryUntilSuccess, startServer } from './servers.ts';
 
 const MEMBER_COUNT = 3;
 
@@ -84,7 +84,7 @@ await runAsTrial(async ({ keys, seconds }: PeerOptions) => {
   const dataset = createDataset(keys);
   const members = await createMembers();
   const pids = await startMembers(members);
-  const etcd = await untilItWorks(() => connectToLeader(module, members));
+  const etcd = await retryUntilSuccess(() => connectToLeader(module, members));
   const client = clientOf(dataset, bufferKeysOf(dataset), {
     put: (key, value) => etcd.kv.put({ key, value }),
     putMany: (entries) => {

@@ -8,7 +8,7 @@ import path from 'node:path';
 import { createDataset } from '../harness/dataset.ts';
 import { runAsTrial } from '../harness/trial.ts';
 import { clientOf, importClient, measure, type PeerOptions, textKeysOf } from './client.ts';
-import { freePorts, startServer, untilItWorks } from './servers.ts';
+import { freePorts, retryUntilSuccess, startServer } from './servers.ts';
 
 const SERVER_COUNT = 3;
 
@@ -65,7 +65,7 @@ await runAsTrial(async ({ keys, seconds }: PeerOptions) => {
   const pids = await startServers(ports);
   const connection = await connect({ servers: `127.0.0.1:${ports[0]}` });
   const manager = new Kvm(jetstream(connection));
-  const bucket = await untilItWorks(() =>
+  const bucket = await retryUntilSuccess(() =>
     manager.create('bench', { replicas: SERVER_COUNT, history: 1, storage: 'file' }),
   );
   const client = clientOf(dataset, textKeysOf(dataset), {

@@ -13,7 +13,7 @@ interface Request {
 
 const items = new Map<string, object>();
 
-function answerTo({ Key, Item }: Request): object {
+function responseTo({ Key, Item }: Request): object {
   if (Key !== undefined) return { Item: items.get(Key.key.S) };
   if (Item === undefined) return { TableDescription: {} };
   items.set(Item.key.S, Item);
@@ -24,7 +24,7 @@ createServer((request, response) => {
   const chunks: Buffer[] = [];
   request.on('data', (chunk: Buffer) => chunks.push(chunk));
   request.on('end', () => {
-    const text = JSON.stringify(answerTo(JSON.parse(Buffer.concat(chunks).toString())));
+    const text = JSON.stringify(responseTo(JSON.parse(Buffer.concat(chunks).toString())));
     response.writeHead(200, {
       'content-type': 'application/x-amz-json-1.0',
       'content-length': Buffer.byteLength(text),

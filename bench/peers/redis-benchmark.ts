@@ -53,8 +53,8 @@ await runAsTrial(async ({ keys, seconds, server }: BenchmarkOptions) => {
       '--redis-port',
       String(redisPort),
     ];
-    const place = { folder: os.tmpdir(), port: redisPort! };
-    await startServer(process.execPath, [ringletCommand, ...parameters], place);
+    const serverOptions = { folder: os.tmpdir(), port: redisPort! };
+    await startServer(process.execPath, [ringletCommand, ...parameters], serverOptions);
   }
   const measurements: Measurement[] = [];
   for (const [name, command] of [

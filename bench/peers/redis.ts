@@ -6,7 +6,7 @@
 import { createDataset } from '../harness/dataset.ts';
 import { runAsTrial } from '../harness/trial.ts';
 import { clientOf, importClient, measure, type PeerOptions, textKeysOf } from './client.ts';
-import { freePorts, startRedis, untilItWorks } from './servers.ts';
+import { freePorts, retryUntilSuccess, startRedis } from './servers.ts';
 
 const WAIT_MS_MAX = 5000;
 
@@ -94,7 +94,7 @@ await runAsTrial(async ({ keys, seconds, variant }: RedisOptions) => {
   const ports = await freePorts(isSingle ? 1 : 3);
   const pids = await startRedis(ports, isSingle ? 'no' : variant);
   const redis = new Redis({ host: '127.0.0.1', port: ports[0], enableAutoPipelining: true });
-  await untilItWorks(async () => {
+  await retryUntilSuccess(async () => {
     const online = (await redis.info('replication')).match(/state=online/g) ?? [];
     if (online.length < ports.length - 1) throw new Error('A Redis replica did not come online');
   });

@@ -57,7 +57,7 @@ export async function startServer(
   await once(server, 'spawn');
   // The server must not keep this process alive.
   server.unref();
-  await untilItWorks(() => connect(port));
+  await retryUntilSuccess(() => connect(port));
   return server.pid!;
 }
 
@@ -98,7 +98,7 @@ export async function freePorts(count: number): Promise<number[]> {
  * Retries `attempt` until it succeeds, typically while a server is starting.
  * @throws the last error if it still fails after one minute
  */
-export async function untilItWorks<T>(attempt: () => Promise<T>): Promise<T> {
+export async function retryUntilSuccess<T>(attempt: () => Promise<T>): Promise<T> {
   const endMs = performance.now() + START_MS_MAX;
   for (;;) {
     try {

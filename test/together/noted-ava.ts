@@ -13,11 +13,12 @@ export interface Declaration {
 
 export const declarations: Declaration[] = [];
 
-function noting(modifiers: readonly string[]): unknown {
+function createRecorder(modifiers: readonly string[]): unknown {
   return new Proxy(() => {}, {
     apply: (_target, _this, given) => void declarations.push({ modifiers, given }),
-    get: (_target, name: string) => (name === 'macro' ? test.macro : noting([...modifiers, name])),
+    get: (_target, name: string) =>
+      name === 'macro' ? test.macro : createRecorder([...modifiers, name]),
   });
 }
 
-export default noting([]);
+export default createRecorder([]);

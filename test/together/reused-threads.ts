@@ -21,7 +21,7 @@ const idle = new Map<string, threads.Worker[]>();
  * A pooled thread with the subset of the `Worker` interface that a cluster uses. It emits `exit`
  * when the thread returns to the pool.
  */
-class LentThread extends EventEmitter {
+class PooledThread extends EventEmitter {
   private worker: threads.Worker | null;
 
   constructor(options: WorkerOptions | undefined) {
@@ -60,7 +60,7 @@ class LentThread extends EventEmitter {
 threads.Worker = new Proxy(Worker, {
   construct: (target, [entry, options], subclass) =>
     String(entry).includes(encodeURIComponent(usualEntry))
-      ? new LentThread(options)
+      ? new PooledThread(options)
       : Reflect.construct(target, [entry, options], subclass),
 });
 syncBuiltinESMExports();
