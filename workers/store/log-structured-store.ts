@@ -397,7 +397,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
   }
 
   backUp(target: StoreFiles, slicePages: number): StoreBackup {
-    assert(this.options.writesDirectly !== true, 'what is committed goes through the journal');
+    assert(this.options.writesDirectly !== true, 'every commit goes through the write-ahead log');
     const source = { database: this.database.connection, log: this.log, runs: this.tables.runs };
     return new StoreBackup(source, target, slicePages);
   }

@@ -242,10 +242,10 @@ export function checkHeader(file: string): void {
   if (header.readUInt32BE(68) !== APPLICATION_ID) {
     throw new CorruptFileError('the file belongs to another application');
   }
-  refuseNewerFormat(header.readUInt32BE(60), file);
+  rejectNewerFormat(header.readUInt32BE(60), file);
 }
 
-function refuseNewerFormat(version: number, file: string): void {
+function rejectNewerFormat(version: number, file: string): void {
   if (version <= STORE_FORMAT_VERSION) return;
   throw new RingletError(
     'RINGLET_FORMAT_NEWER',
@@ -263,7 +263,7 @@ function refuseNewerFormat(version: number, file: string): void {
 function checkTables(database: Database.Database, file: string): void {
   // The version is checked again, because SQLite has now read its WAL, which may be newer than the
   // file's header.
-  refuseNewerFormat(formatOf(database), file);
+  rejectNewerFormat(formatOf(database), file);
   const problem = findTableProblem(database);
   if (problem !== null) throw new CorruptFileError(problem);
 }

@@ -46,7 +46,7 @@ export class StoreSession {
    * write.
    */
   private incarnationInFile: number;
-  /** The lowest commit number that this session may write to the mark. See {@link leastMarkOf}. */
+  /** The lowest commit number that this session may write to the mark. See {@link minHighWaterMark}. */
   private leastMark = 0;
   /** True if the file was created for this session, and is therefore already marked as in use. */
   private isNew = false;

@@ -66,7 +66,7 @@ export class PendingCalls {
    * @param send Sends the call to the other side, whose response must carry the same ID.
    * @throws the error from `send` or `errorOf`, or the one passed to {@link reject}
    */
-  make<Answer>(
+  make<Result>(
     {
       timeoutMs,
       signal,
@@ -75,7 +75,7 @@ export class PendingCalls {
       leftMs = (waitedMs) => timeoutMs - waitedMs,
     }: CallWait,
     send: (id: number) => void,
-  ): Promise<Answer> {
+  ): Promise<Result> {
     return new Promise((resolve, reject) => {
       if (this.isClosed) throw errorOf('closed');
       if (signal?.aborted === true) throw errorOf('aborted');

@@ -51,12 +51,12 @@ export function replay(
   const damaged: number[] = [];
   let [rowCount, bytes, lastNumber, damagedCount] = [0, 0, writtenNumber, 0];
   for (const row of rows) {
-    const firstDamaged = lastNumber + 1;
-    const endDamaged = row.records === null ? row.commitNumber + 1 : row.commitNumber;
-    damagedCount += endDamaged - firstDamaged;
+    const firstCorrupt = lastNumber + 1;
+    const endCorrupt = row.records === null ? row.commitNumber + 1 : row.commitNumber;
+    damagedCount += endCorrupt - firstCorrupt;
     for (
-      let commitNumber = firstDamaged;
-      commitNumber < endDamaged && damaged.length < LISTED_COUNT_MAX;
+      let commitNumber = firstCorrupt;
+      commitNumber < endCorrupt && damaged.length < LISTED_COUNT_MAX;
       commitNumber++
     ) {
       damaged.push(commitNumber);

@@ -73,7 +73,7 @@ class World {
   private endedIndex = 0;
   private isWriting = false;
   /** The scheduler ignores the real disk's speed, so that a seed always produces the same run. */
-  private readonly syncs = new FsyncScheduler(Number.POSITIVE_INFINITY);
+  private readonly fsyncScheduler = new FsyncScheduler(Number.POSITIVE_INFINITY);
 
   constructor(t: Teardown, seed: number, durability: Durability, writesRuns: boolean) {
     this.t = t;
@@ -107,10 +107,10 @@ class World {
       this.isWriting = true;
       // A lightly loaded thread defers its fsyncs until after its turns, and runs them inline or in
       // the background.
-      if (random.chance(0.5)) this.syncs.isBatching = true;
+      if (random.chance(0.5)) this.fsyncScheduler.isBatching = true;
       this.write(this.store);
       if (random.chance(0.3)) this.write(this.store);
-      this.syncs.run(random.chance(0.7));
+      this.fsyncScheduler.run(random.chance(0.7));
       if (random.chance(0.3)) this.store.maintain(2);
       if (random.chance(0.3)) await untilDurable(this.store);
       this.isWriting = false;
@@ -201,8 +201,8 @@ class World {
   }
 
   private open(folder: string, bootId: string): NodeStore {
-    const { durability, writesRuns, syncs } = this;
-    const change = { durability, writesRuns, syncs, bootId };
+    const { durability, writesRuns, fsyncScheduler } = this;
+    const change = { durability, writesRuns, fsyncScheduler, bootId };
     return openNodeStore(storeOptions(path.join(folder, 'a.db'), change));
   }
 }

@@ -10,10 +10,10 @@ import { ROW_HEAD_BYTES, readRecords } from '../../../workers/wal/log-file.ts';
 import { WriteBuffer } from '../../../workers/wal/write-buffer.ts';
 import '../../helpers/runner/same-cases.ts';
 
-const places = [0, 1, 65_537] as KeyspaceId[];
+const keyspaceIds = [0, 1, 65_537] as KeyspaceId[];
 
 const step = fc.record({
-  place: fc.constantFrom(...places),
+  keyspaceId: fc.constantFrom(...keyspaceIds),
   /** Few, so that many are written again; of several lengths, and with bytes of all sizes. */
   key: fc.integer({ min: 0, max: 60 }).map((n) => `\x01\xff${'k'.repeat(n % 5)}${n}` as RecordKey),
   record: fc.oneof(fc.constant(REMOVAL), fc.uint8Array({ minLength: 1, maxLength: 300 })),
@@ -26,27 +26,27 @@ testProp(
   (t, steps, blockBytes) => {
     const [buffer, model] = [new WriteBuffer(blockBytes), new ObjectBuffer()];
     const seen: { found: Uint8Array; copy: Uint8Array }[] = [];
-    let row: { place: KeyspaceId; key: RecordKey; record: Uint8Array }[] = [];
-    for (const { place, key, record, isLast } of steps) {
-      buffer.put(place, key, record);
-      model.put(place, key, record);
-      row.push({ place, key, record });
-      const found = buffer.get(place, key)!;
+    let row: { keyspaceId: KeyspaceId; key: RecordKey; record: Uint8Array }[] = [];
+    for (const { keyspaceId, key, record, isLast } of steps) {
+      buffer.put(keyspaceId, key, record);
+      model.put(keyspaceId, key, record);
+      row.push({ keyspaceId, key, record });
+      const found = buffer.get(keyspaceId, key)!;
       seen.push({ found, copy: found.slice() });
       if (!isLast) continue;
       const written = buffer.endRow();
       t.deepEqual(readRecords(written.subarray(ROW_HEAD_BYTES)), row);
       row = [];
       // Keys that come after a list are put into it.
-      t.deepEqual(buffer.sortedKeys(place), model.sortedKeys(place));
+      t.deepEqual(buffer.sortedKeys(keyspaceId), model.sortedKeys(keyspaceId));
     }
     t.is(buffer.count, model.count);
     t.is(buffer.bytes, model.bytes);
     t.deepEqual(buffer.keyspaceIds(), model.keyspaceIds());
-    for (const place of places) {
-      t.deepEqual(buffer.sortedKeys(place), model.sortedKeys(place));
-      t.deepEqual(buffer.entries(place, null, 1000), model.entries(place, null, 1000));
-      t.is(buffer.get(place, 'none' as RecordKey), null);
+    for (const keyspaceId of keyspaceIds) {
+      t.deepEqual(buffer.sortedKeys(keyspaceId), model.sortedKeys(keyspaceId));
+      t.deepEqual(buffer.entries(keyspaceId, null, 1000), model.entries(keyspaceId, null, 1000));
+      t.is(buffer.get(keyspaceId, 'none' as RecordKey), null);
     }
     // What was given out is as it was.
     t.true(seen.every(({ found, copy }) => isDeepStrictEqual(found, copy)));
