@@ -29,7 +29,7 @@ interface Operation {
   readonly key: string;
   readonly set: VersionSet;
   /**
-   * The details of a put, or `null` for a get. The numeric field is the new sibling's index in
+   * The details of a put, or `null` for a get. `siblingIndex` is the new sibling's index in
    * `set.siblings`.
    */
   readonly put: {
