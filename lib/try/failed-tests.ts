@@ -143,7 +143,7 @@ function errorIn(lines: readonly string[]): string {
     .slice(0, Math.max(end, 0))
     .filter((line) => !/^\s*(?:\+ actual - expected.*)?$/.test(line));
   const [name] = first.split(':', 1);
-  return shown.length === 0 ? first : `${name}: ${told.join(' ').replace(/\s+/g, ' ').trim()}`;
+  return shown.length === 0 ? first : `${name}: ${shown.join(' ').replace(/\s+/g, ' ').trim()}`;
 }
 
 function firstMatch(candidates: readonly RegExp[], line: string): string | undefined {
