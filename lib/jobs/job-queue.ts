@@ -19,7 +19,6 @@ import { Controls } from './controls.ts';
 import { type DoneJob, type Job, type JobState, jobStates } from './job.ts';
 import { currentJob, type JobPageOptions, readJobPage } from './job-pages.ts';
 import { type JobSource, JobStore } from './job-store.ts';
-import { lineLimits } from './line.ts';
 import {
   type AddOptions,
   COUNT_MAX,
@@ -33,6 +32,7 @@ import {
   workOptionNames,
 } from './options.ts';
 import { formatStats, type JobStats, type ListedJob, listJobs, statsOf } from './overview.ts';
+import { prefetchLimits } from './prefetch-queue.ts';
 import { checkEndOn, listenForStop } from './stop-signals.ts';
 import { resultOf, untilEmpty } from './waits.ts';
 import { Worker } from './worker.ts';
@@ -225,7 +225,7 @@ export class JobQueue<Task> {
     checkFunction('handle', handle);
     const signal = checkSignal(given.signal);
     if (signal?.aborted === true) return;
-    const worker = new Worker(this.store, { handle, concurrency, graceMs, limits: lineLimits });
+    const worker = new Worker(this.store, { handle, concurrency, graceMs, limits: prefetchLimits });
     const stopListening = listenForStop(signal, endOn, () => worker.stop());
     await worker.run().finally(stopListening);
   }

@@ -3,7 +3,7 @@ import { inBatches, inParallel } from '../core/base/parallel.ts';
 import { isItemError } from './error-kinds.ts';
 import { isJob, MADE_END, MADE_PREFIX, PLAIN_PREFIX, placeOf } from './job.ts';
 import { type JobStore, LINE_INDEX } from './job-store.ts';
-import type { PageItem } from './line.ts';
+import type { PageItem } from './prefetch-queue.ts';
 
 /** The index of release 0.3.0, which cost each job four more writes. */
 export const FORMER_INDEX = 'due';

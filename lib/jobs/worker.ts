@@ -1,7 +1,7 @@
 /**
  * Takes the jobs of a queue in their order, and has a handler do them.
  *
- * Its {@link Line} says which job is next, its {@link Roster} which workers live and which gates are full. Both may be
+ * Its {@link PrefetchQueue} says which job is next, its {@link Roster} which workers live and which gates are full. Both may be
  * behind: only the step that takes a job decides.
  *
  * Invariant: it has at most one attempt of a job at a time. It stores the end of each, through any outage, unless it
@@ -25,16 +25,16 @@ import {
 import { isJob, type Job, placeOf } from './job.ts';
 import { isAttempt, type JobStore, type Outcome, WORKER_LOST } from './job-store.ts';
 import { adoptAll, FORMER_INDEX, findPriorities, listLane } from './lanes.ts';
+import { PollSchedule } from './poll-schedule.ts';
 import {
   type Entry,
   type Lane,
-  Line,
-  type LineLimits,
+  type PrefetchLimits,
+  PrefetchQueue,
   RUN_PREFIX,
   type Share,
   SUSPECT_GATE,
-} from './line.ts';
-import { PollSchedule } from './poll-schedule.ts';
+} from './prefetch-queue.ts';
 import { Roster } from './roster.ts';
 import { LOOK_MS, RETRY_DELAY_MS, Waiter } from './waiter.ts';
 
@@ -42,7 +42,7 @@ export interface WorkerOptions<Task> {
   readonly handle: (task: Task, job: RunningJob) => unknown;
   readonly concurrency: number;
   readonly graceMs: number;
-  readonly limits: LineLimits;
+  readonly limits: PrefetchLimits;
 }
 
 /** A job from the step that takes it to the one that ends its attempt. */
@@ -69,7 +69,7 @@ export class Worker<Task> {
   private readonly attempts: Attempts<Task>;
   private readonly waiter: Waiter;
   private readonly polls: PollSchedule;
-  private line: Line;
+  private prefetch: PrefetchQueue;
   /** A poll has come due since the line was read. */
   private isOutdated = false;
   /** The line knows which lanes there are. */
@@ -102,12 +102,12 @@ export class Worker<Task> {
     this.options = options;
     this.waiter = new Waiter(time);
     this.polls = new PollSchedule(time, store.environment.queues?.pollMs);
-    this.line = new Line(options.limits);
+    this.prefetch = new PrefetchQueue(options.limits);
     this.attempts = new Attempts(time, store.settings);
     this.offsetMs = time.wallMs - time.nowMs;
     this.roster = new Roster(
       store,
-      (name) => this.open(name),
+      (name) => this.unblock(name),
       (id) => this.runs.has(id) || this.attempts.has(id),
     );
   }
@@ -115,7 +115,7 @@ export class Worker<Task> {
   /** @returns after {@link stop} or the end of the cluster, when no job is left with it */
   async run(): Promise<void> {
     const { signal } = this.over;
-    const follower = { onBegin: () => this.forgetLine(), onChange: this.note };
+    const follower = { onBegin: () => this.resetPrefetch(), onChange: this.note };
     const parts = [follow(this.store.jobs, { signal }, follower), this.roster.run(signal)].map(
       (part) => part.then(() => this.stop(), this.fail),
     );
@@ -139,8 +139,8 @@ export class Worker<Task> {
 
   // --------------------------------------------------------------------------- what it knows
 
-  private forgetLine(): void {
-    this.line = new Line(this.options.limits);
+  private resetPrefetch(): void {
+    this.prefetch = new PrefetchQueue(this.options.limits);
     this.isSurveyed = false;
     for (const id of this.runs.keys()) this.doubt(id);
     this.waiter.wake();
@@ -152,17 +152,17 @@ export class Worker<Task> {
     const isOwn = job?.worker === this.roster.worker;
     if (!isOwn) this.doubt(id);
     if (job !== undefined && placeOf(id, job) === null) this.adopt();
-    this.line.note(id, isOwn ? undefined : job, this.store.wallMs);
+    this.prefetch.update(id, isOwn ? undefined : job, this.store.wallMs);
     if (!isOwn && this.hasRoom) this.waiter.wake();
   };
 
-  private open(name: string): void {
+  private unblock(name: string): void {
     this.refusing.delete(name);
-    this.line.open(name);
+    this.prefetch.unblock(name);
     if (this.hasRoom) this.waiter.wake();
   }
 
-  private async survey(line: Line): Promise<void> {
+  private async survey(prefetch: PrefetchQueue): Promise<void> {
     const { store } = this;
     // Its answer also shows that the watch has begun, which went the same way.
     if ((await store.jobs.indexNames()).includes(FORMER_INDEX)) {
@@ -170,12 +170,13 @@ export class Worker<Task> {
       // Jobs do not wait for this cleanup. If it fails, the next worker that starts retries it.
       store.jobs.removeIndex(FORMER_INDEX).catch(() => {});
     } else this.adopt();
-    await this.findLanes(line);
+    await this.findLanes(prefetch);
   }
 
-  private async findLanes(line: Line): Promise<void> {
-    for (const priority of [null, ...(await findPriorities(this.store))]) line.expect(priority);
-    this.isSurveyed = line === this.line;
+  private async findLanes(prefetch: PrefetchQueue): Promise<void> {
+    for (const priority of [null, ...(await findPriorities(this.store))])
+      prefetch.markUnread(priority);
+    this.isSurveyed = prefetch === this.prefetch;
   }
 
   /** Runs {@link takeDue}, after looking for the changes of other processes if a poll is due. */
@@ -192,8 +193,8 @@ export class Worker<Task> {
     if (!this.isOutdated || !this.isSurveyed || !this.hasRoom) return this.takeDue();
     this.isOutdated = false;
     this.isSurveyed = false;
-    this.line = new Line(this.options.limits);
-    await this.findLanes(this.line);
+    this.prefetch = new PrefetchQueue(this.options.limits);
+    await this.findLanes(this.prefetch);
     const dueMs = await this.takeDue();
     polls.onPolled(startMs);
     return dueMs;
@@ -214,13 +215,13 @@ export class Worker<Task> {
     adoptWanted().catch(this.fail);
   }
 
-  private read(line: Line, lane: Lane): Promise<void> {
+  private read(prefetch: PrefetchQueue, lane: Lane): Promise<void> {
     const list = async (after: string, count: number) => {
       const page = await listLane(this.store, lane.priority, after, count);
       const { worker } = this.roster;
       return page.map((item) => (item.job?.worker === worker ? { ...item, job: undefined } : item));
     };
-    return line.read(lane, list, this.store);
+    return prefetch.read(lane, list, this.store);
   }
 
   // --------------------------------------------------------------------------- taking jobs
@@ -261,20 +262,20 @@ export class Worker<Task> {
   private async takeDue(): Promise<number> {
     this.lookAtClock();
     while (!this.attempts.isStopping) {
-      const { line, roster, store } = this;
+      const { prefetch, roster, store } = this;
       if (!this.isSurveyed) {
-        await this.survey(line);
+        await this.survey(prefetch);
         continue;
       }
-      if (!this.hasRoom || !roster.isListed || this.isHeld(PAUSE_BARRIER)) break;
+      if (!this.hasRoom || !roster.isListed || this.isBlocked(PAUSE_BARRIER)) break;
       const isLimited = gatesOf(undefined, store.settings).length > 0;
       // Asked first: a slot that ends between both would leave nothing to wait for.
       const openingMs = isLimited ? store.rules.openingOf(roster.gate(QUEUE_GATE)) : 0;
-      if (isLimited && this.isHeld(QUEUE_GATE)) return openingMs;
-      const offer = line.offer(store.wallMs, this.isHeld, isLimited ? null : this.share);
-      if ('dueMs' in offer) return offer.dueMs;
-      if ('lane' in offer) await this.read(line, offer.lane);
-      else this.carryOut(offer.entry).catch(this.fail);
+      if (isLimited && this.isBlocked(QUEUE_GATE)) return openingMs;
+      const action = prefetch.next(store.wallMs, this.isBlocked, isLimited ? null : this.share);
+      if ('dueMs' in action) return action.dueMs;
+      if ('lane' in action) await this.read(prefetch, action.lane);
+      else this.carryOut(action.entry).catch(this.fail);
     }
     return Number.POSITIVE_INFINITY;
   }
@@ -282,13 +283,13 @@ export class Worker<Task> {
   /** Reads all moments anew if the clock was set back. Gives records another try that have refused a job. */
   private lookAtClock(): void {
     const { nowMs, wallMs } = this.store.environment.time;
-    if (wallMs - nowMs < this.offsetMs - LOOK_MS) this.forgetLine();
+    if (wallMs - nowMs < this.offsetMs - LOOK_MS) this.resetPrefetch();
     this.offsetMs = wallMs - nowMs;
     if (nowMs - this.refusedMs < LOOK_MS) return;
-    for (const name of this.refusing) this.open(name);
+    for (const name of this.refusing) this.unblock(name);
   }
 
-  private readonly isHeld = (name: string): boolean => {
+  private readonly isBlocked = (name: string): boolean => {
     if (name.startsWith(RUN_PREFIX)) return this.runs.has(name.slice(RUN_PREFIX.length));
     if (this.refusing.has(name)) return true;
     if (name.startsWith(WORKER_PREFIX)) return this.roster.has(name);
@@ -297,7 +298,7 @@ export class Worker<Task> {
     const [entering, inside] = [this.entering.get(name) ?? 0, this.inside.get(name) ?? 0];
     if (name === SUSPECT_GATE) return entering + inside > 0;
     // A gate lacks the jobs of a worker that is back after a silence. And it may be told as free before its job is.
-    const others = this.line
+    const others = this.prefetch
       .workersIn(name)
       .filter((worker) => this.roster.has(workerName(worker)));
     return (
@@ -323,7 +324,7 @@ export class Worker<Task> {
     } finally {
       this.runs.delete(id);
       this.roster.onJobEnded(id);
-      this.open(RUN_PREFIX + id);
+      this.unblock(RUN_PREFIX + id);
       if (this.attempts.isStopping) this.stop();
     }
   }
@@ -373,7 +374,7 @@ export class Worker<Task> {
       const count = (counts.get(name) ?? 0) + step;
       if (count === 0) counts.delete(name);
       else counts.set(name, count);
-      if (step < 0) this.line.open(name);
+      if (step < 0) this.prefetch.unblock(name);
     }
     this.waiter.wake();
   }
@@ -382,7 +383,7 @@ export class Worker<Task> {
     entry: Entry,
     onFailed: () => void,
   ): Promise<{ job: Job<Task>; isSpent: boolean } | null> {
-    const { store, roster, line } = this;
+    const { store, roster, prefetch } = this;
     const { changeCount } = roster;
     let tryCount = 0;
     const step = () =>
@@ -392,12 +393,12 @@ export class Worker<Task> {
       });
     const taking = await this.persist(step, () => this.attempts.isStopping);
     if (taking?.type === 'taken') return taking;
-    if (taking === null) line.putBack(entry, store.wallMs + DAMAGED_MS);
+    if (taking === null) prefetch.putBack(entry, store.wallMs + DAMAGED_MS);
     if (taking?.type === 'changed' && isJob(taking.job))
-      line.suggest(entry.id, taking.job, store.wallMs);
+      prefetch.addIfUnknown(entry.id, taking.job, store.wallMs);
     if (taking?.type === 'changed') this.crowdedMs = store.environment.time.nowMs + CROWDED_MS;
     if (taking?.type === 'held') {
-      line.putBack(entry, 0);
+      prefetch.putBack(entry, 0);
       if (roster.changeCount === changeCount) this.refusing.add(taking.name);
       this.refusedMs = store.environment.time.nowMs;
     }

@@ -3,8 +3,8 @@ import test from 'ava';
 import { JobQueue, type JobSource } from '../../../lib/adapters/jobs.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { EMPTY_GATE, GateRules, keyGateName, QUEUE_GATE } from '../../../lib/jobs/holds.ts';
-import { Line } from '../../../lib/jobs/line.ts';
 import { checkQueueOptions } from '../../../lib/jobs/options.ts';
+import { PrefetchQueue } from '../../../lib/jobs/prefetch-queue.ts';
 import { range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 
 const waiting = { task: null, state: 'waiting', dueMs: 0, attempts: 0, priority: 0 } as const;
@@ -26,22 +26,23 @@ test('times and counts have upper limits', async (t) => {
 });
 
 test('a worker keeps a limited number of the jobs that it is notified of', (t) => {
-  const line = new Line({ pageCount: 10, countMax: 100 });
-  for (const index of range(1000)) line.note(`${index}`, { ...waiting, place: placeOf(index) }, 0);
+  const line = new PrefetchQueue({ pageSize: 10, countMax: 100 });
+  for (const index of range(1000))
+    line.update(`${index}`, { ...waiting, place: placeOf(index) }, 0);
   t.is(line.size, 10);
 });
 
 test('a worker reads limited pages, and stops reading when too many jobs are blocked', async (t) => {
-  const line = new Line({ pageCount: 50, countMax: 200 });
+  const line = new PrefetchQueue({ pageSize: 50, countMax: 200 });
   const pageSizes: number[] = [];
   const list = async (after: string, count: number) => {
     pageSizes.push(count);
     const places = range(count).map((index) => placeOf(Number(after) + index + 1));
     return places.map((place) => ({ id: place, place, job: { ...waiting, place, key: 'k' } }));
   };
-  line.expect(0);
+  line.markUnread(0);
   while (line.size < 1000) {
-    const offer = line.offer(0, (name) => name === keyGateName('k'), null);
+    const offer = line.next(0, (name) => name === keyGateName('k'), null);
     if (!('lane' in offer)) break;
     await line.read(offer.lane, list, { wallMs: 0 });
   }

@@ -72,7 +72,7 @@ function workInSmall<Task>(
     handle,
     concurrency,
     graceMs: 0,
-    limits: { pageCount: 3, countMax: 20 },
+    limits: { pageSize: 3, countMax: 20 },
   });
   void worker.run();
   return worker;

@@ -27,17 +27,17 @@ export interface Lane {
   readonly priority: number | null;
   readonly entries: EntryList;
   /** All jobs up to this place are known. */
-  end: string;
+  readUpTo: string;
   /** No later job is due before this. */
-  endDueMs: number;
+  unreadDueMs: number;
   /** Jobs of its next page. A first job comes sooner with few, and each costs less with many. */
-  pageCount: number;
+  pageSize: number;
   /** Beyond so many entries it forgets its last ones. */
   countMax: number;
 }
 
 /** A lane has to be read, or a job can be taken, or nothing is to do until a moment. */
-export type Offer =
+export type NextAction =
   | { readonly lane: Lane }
   | { readonly entry: Entry }
   | { readonly dueMs: number };
@@ -50,21 +50,21 @@ export interface Share {
   readonly reach: number;
 }
 
-export interface LineLimits {
+export interface PrefetchLimits {
   /** Jobs that are read at once, at most. */
-  readonly pageCount: number;
+  readonly pageSize: number;
   /** No more are read while so many jobs wait for their keys or workers. */
   readonly countMax: number;
 }
 
-export const lineLimits: LineLimits = { pageCount: 1024, countMax: 100_000 };
+export const prefetchLimits: PrefetchLimits = { pageSize: 1024, countMax: 100_000 };
 
 /** Pages by which a lane may grow between two reads. */
 const SPARE_PAGE_COUNT = 2;
-const FIRST_PAGE_COUNT = 32;
+const FIRST_PAGE_SIZE = 32;
 
 /** After all places. */
-const WHOLE = '\uffff';
+const END_OF_LANE = '\uffff';
 
 /** Sorted, with the first entry at the end, where it is cheap to remove. */
 class EntryList {
@@ -104,7 +104,10 @@ class EntryList {
   }
 }
 
-function byRank(one: Pick<Entry, 'lane' | 'place'>, other: Pick<Entry, 'lane' | 'place'>): boolean {
+function ranksBefore(
+  one: Pick<Entry, 'lane' | 'place'>,
+  other: Pick<Entry, 'lane' | 'place'>,
+): boolean {
   const lead = (one.lane.priority ?? 0) - (other.lane.priority ?? 0);
   return lead === 0 ? one.place < other.place : lead > 0;
 }
@@ -115,22 +118,22 @@ export const RUN_PREFIX = 'job ';
 /** A worker has one suspect at a time. Otherwise a job that kills it would use up the attempts of those beside it. */
 export const SUSPECT_GATE = 'suspect';
 
-export class Line {
-  private readonly limits: LineLimits;
+export class PrefetchQueue {
+  private readonly limits: PrefetchLimits;
   private readonly lanes = new Map<number | null, Lane>();
   private readonly entries = new Map<string, Entry>();
-  private readonly ready = new EntryList(byRank);
-  private readonly later = new EntryList((one, other) => one.dueMs < other.dueMs);
+  private readonly ready = new EntryList(ranksBefore);
+  private readonly delayed = new EntryList((one, other) => one.dueMs < other.dueMs);
   /** Jobs that are due, by the name of the worker, gate or attempt that holds them up. */
-  private readonly parked = new Map<string, EntryList>();
-  /** Names in `parked` that may have become free. */
-  private readonly opened = new Set<string>();
+  private readonly blocked = new Map<string, EntryList>();
+  /** Names in `blocked` that may have become free. */
+  private readonly unblocked = new Set<string>();
   /** The jobs that other workers have, by the names of their gates. */
   private readonly running = new Map<string, Set<Entry>>();
   /** While a page is read: the jobs whose changes were told meanwhile. The page may be older. */
-  private told: Set<string> | null = null;
+  private changedIds: Set<string> | null = null;
 
-  constructor(limits: LineLimits) {
+  constructor(limits: PrefetchLimits) {
     this.limits = limits;
   }
 
@@ -138,23 +141,23 @@ export class Line {
     return this.entries.size;
   }
 
-  private get firstPageCount(): number {
-    return Math.min(FIRST_PAGE_COUNT, this.limits.pageCount);
+  private get firstPageSize(): number {
+    return Math.min(FIRST_PAGE_SIZE, this.limits.pageSize);
   }
 
   /** The queue has jobs of this priority. A lane of which this is never said has only those that are told. */
-  expect(priority: number | null): void {
-    this.cut(this.laneOf(priority), '', 0);
+  markUnread(priority: number | null): void {
+    this.truncate(this.laneOf(priority), '', 0);
   }
 
   /** Takes note of a job as it is now; `undefined` if there is nothing to take. */
-  note(id: string, job: Job<unknown> | undefined, wallMs: number): void {
-    this.told?.add(id);
+  update(id: string, job: Job<unknown> | undefined, wallMs: number): void {
+    this.changedIds?.add(id);
     this.replace(id, job, wallMs);
   }
 
   /** Takes note of a waiting job as a step has found it, unless something is known that may be newer. */
-  suggest(id: string, job: Job<unknown>, wallMs: number): void {
+  addIfUnknown(id: string, job: Job<unknown>, wallMs: number): void {
     if (!this.entries.has(id) && job.state === 'waiting') this.replace(id, job, wallMs);
   }
 
@@ -164,36 +167,37 @@ export class Line {
   }
 
   /** Something has changed that may have held up jobs. */
-  open(name: string): void {
-    if (this.parked.has(name)) this.opened.add(name);
+  unblock(name: string): void {
+    if (this.blocked.has(name)) this.unblocked.add(name);
   }
 
   /** Returns an entry that was offered and not taken, unless something newer is known. */
   putBack(entry: Entry, dueMs: number): void {
     if (this.entries.has(entry.id) || this.lanes.get(entry.lane.priority) !== entry.lane) return;
     entry.dueMs = dueMs;
-    this.insert(entry, this.later);
+    this.insert(entry, this.delayed);
   }
 
-  /** An entry that is offered has left the line. @param isHeld See `parked`. */
-  offer(wallMs: number, isHeld: (name: string) => boolean, share: Share | null): Offer {
-    const { later, ready, limits } = this;
-    while (later.first !== undefined && later.first.dueMs <= wallMs) this.move(later.first, ready);
-    const entry = this.firstFree(isHeld);
-    let dueMs = later.first?.dueMs ?? Number.POSITIVE_INFINITY;
+  /** An entry that is offered has left the line. @param isBlocked See `blocked`. */
+  next(wallMs: number, isBlocked: (name: string) => boolean, share: Share | null): NextAction {
+    const { delayed, ready, limits } = this;
+    while (delayed.first !== undefined && delayed.first.dueMs <= wallMs)
+      this.move(delayed.first, ready);
+    const entry = this.firstUnblocked(isBlocked);
+    let dueMs = delayed.first?.dueMs ?? Number.POSITIVE_INFINITY;
     let unread: { lane: Lane; place: string } | undefined;
     for (const lane of this.lanes.values()) {
-      const hasRoom = this.size < limits.countMax || lane.entries.size < this.firstPageCount;
-      if (lane.end === WHOLE || !hasRoom) continue;
-      const rest = { lane, place: lane.end };
+      const hasRoom = this.size < limits.countMax || lane.entries.size < this.firstPageSize;
+      if (lane.readUpTo === END_OF_LANE || !hasRoom) continue;
+      const rest = { lane, place: lane.readUpTo };
       const best = unread ?? entry;
-      if (lane.endDueMs > wallMs) dueMs = Math.min(dueMs, lane.endDueMs);
-      else if (best === undefined || byRank(rest, best)) unread = rest;
+      if (lane.unreadDueMs > wallMs) dueMs = Math.min(dueMs, lane.unreadDueMs);
+      else if (best === undefined || ranksBefore(rest, best)) unread = rest;
     }
     if (unread !== undefined) return { lane: unread.lane };
     if (entry === undefined) return { dueMs };
     const isShared = share !== null && entry === ready.first;
-    const chosen = (isShared ? this.firstIn(share, entry, isHeld) : undefined) ?? entry;
+    const chosen = (isShared ? this.firstIn(share, entry, isBlocked) : undefined) ?? entry;
     this.remove(chosen);
     return { entry: chosen };
   }
@@ -202,31 +206,31 @@ export class Line {
   private firstIn(
     share: Share,
     first: Entry,
-    isHeld: (name: string) => boolean,
+    isBlocked: (name: string) => boolean,
   ): Entry | undefined {
     for (let index = 0; index < share.reach; index++) {
       const entry = this.ready.at(index);
       const isFree = entry !== undefined && entry.key === undefined && entry.worker === undefined;
       if (!isFree || (entry.lane.priority ?? 0) !== (first.lane.priority ?? 0)) break;
       const isOwn = hashString(entry.place, 0) % share.count === share.index;
-      if (isOwn && !namesOf(entry).some(isHeld)) return entry;
+      if (isOwn && !blockersOf(entry).some(isBlocked)) return entry;
     }
     return undefined;
   }
 
-  private firstFree(isHeld: (name: string) => boolean): Entry | undefined {
+  private firstUnblocked(isBlocked: (name: string) => boolean): Entry | undefined {
     for (;;) {
       let best = this.ready.first;
-      for (const name of this.opened) {
-        const first = this.parked.get(name)?.first;
-        if (first === undefined) this.parked.delete(name);
-        if (first === undefined || isHeld(name)) this.opened.delete(name);
-        else if (best === undefined || byRank(first, best)) best = first;
+      for (const name of this.unblocked) {
+        const first = this.blocked.get(name)?.first;
+        if (first === undefined) this.blocked.delete(name);
+        if (first === undefined || isBlocked(name)) this.unblocked.delete(name);
+        else if (best === undefined || ranksBefore(first, best)) best = first;
       }
-      const name = best && namesOf(best).find(isHeld);
+      const name = best && blockersOf(best).find(isBlocked);
       if (name === undefined) return best;
-      if (!this.parked.has(name)) this.parked.set(name, new EntryList(byRank));
-      this.move(best!, this.parked.get(name)!);
+      if (!this.blocked.has(name)) this.blocked.set(name, new EntryList(ranksBefore));
+      this.move(best!, this.blocked.get(name)!);
     }
   }
 
@@ -240,24 +244,25 @@ export class Line {
     list: (after: string, count: number) => Promise<readonly PageItem[]>,
     time: { readonly wallMs: number },
   ): Promise<void> {
-    const { end, endDueMs, pageCount } = lane;
-    lane.pageCount = Math.min(4 * pageCount, this.limits.pageCount);
-    const told = new Set<string>();
-    this.told = told;
+    const { readUpTo, unreadDueMs, pageSize } = lane;
+    lane.pageSize = Math.min(4 * pageSize, this.limits.pageSize);
+    const changedIds = new Set<string>();
+    this.changedIds = changedIds;
     // The page may miss a job that comes meanwhile.
-    lane.end = WHOLE;
-    lane.countMax = lane.entries.size + SPARE_PAGE_COUNT * this.limits.pageCount;
+    lane.readUpTo = END_OF_LANE;
+    lane.countMax = lane.entries.size + SPARE_PAGE_COUNT * this.limits.pageSize;
     try {
-      const page = await list(end, pageCount);
-      const last = page[pageCount - 1];
+      const page = await list(readUpTo, pageSize);
+      const last = page[pageSize - 1];
       if (last !== undefined)
-        this.cut(lane, last.place, last.job ? dueOf(last.job, time.wallMs) : 0);
-      for (const { id, job } of page) if (job && !told.has(id)) this.replace(id, job, time.wallMs);
+        this.truncate(lane, last.place, last.job ? dueOf(last.job, time.wallMs) : 0);
+      for (const { id, job } of page)
+        if (job && !changedIds.has(id)) this.replace(id, job, time.wallMs);
     } catch (error) {
-      this.cut(lane, end, endDueMs);
+      this.truncate(lane, readUpTo, unreadDueMs);
       throw error;
     } finally {
-      this.told = null;
+      this.changedIds = null;
     }
   }
 
@@ -268,7 +273,7 @@ export class Line {
     if (place === null) return;
     const { priority = null, key, worker, problem } = job!;
     const dueMs = dueOf(job!, wallMs);
-    const list = dueMs > wallMs ? this.later : this.ready;
+    const list = dueMs > wallMs ? this.delayed : this.ready;
     const isSuspect = worker !== undefined && problem === WORKER_LOST;
     this.insert(
       { id, place, key, worker, isSuspect, lane: this.laneOf(priority), dueMs, list },
@@ -278,7 +283,7 @@ export class Line {
 
   private insert(entry: Entry, list: EntryList): void {
     const { lane } = entry;
-    if (entry.place > lane.end) return;
+    if (entry.place > lane.readUpTo) return;
     this.entries.set(entry.id, entry);
     lane.entries.add(entry);
     entry.list = list;
@@ -288,15 +293,15 @@ export class Line {
     }
     if (lane.entries.size <= lane.countMax) return;
     this.remove(lane.entries.last!);
-    this.cut(lane, lane.entries.last!.place, lane.entries.last!.dueMs);
+    this.truncate(lane, lane.entries.last!.place, lane.entries.last!.dueMs);
   }
 
   /** Forgets the jobs after a place. */
-  private cut(lane: Lane, place: string, dueMs: number): void {
-    if (place >= lane.end) return;
-    lane.end = place;
+  private truncate(lane: Lane, place: string, dueMs: number): void {
+    if (place >= lane.readUpTo) return;
+    lane.readUpTo = place;
     // The keys of plain jobs say nothing about when the next one is due.
-    lane.endDueMs = lane.priority === null ? 0 : dueMs;
+    lane.unreadDueMs = lane.priority === null ? 0 : dueMs;
     while ((lane.entries.last?.place ?? '') > place) this.remove(lane.entries.last!);
   }
 
@@ -307,7 +312,7 @@ export class Line {
     for (const gate of gatesOfRunning(entry)) {
       const others = this.running.get(gate)!;
       if (others.delete(entry) && others.size === 0) this.running.delete(gate);
-      this.open(gate);
+      this.unblock(gate);
     }
   }
 
@@ -320,13 +325,13 @@ export class Line {
   private laneOf(priority: number | null): Lane {
     let lane = this.lanes.get(priority);
     if (lane === undefined) {
-      const [pageCount, countMax] = [this.firstPageCount, this.limits.pageCount];
+      const [pageSize, countMax] = [this.firstPageSize, this.limits.pageSize];
       lane = {
         priority,
-        entries: new EntryList(byRank),
-        end: WHOLE,
-        endDueMs: 0,
-        pageCount,
+        entries: new EntryList(ranksBefore),
+        readUpTo: END_OF_LANE,
+        unreadDueMs: 0,
+        pageSize,
         countMax,
       };
       this.lanes.set(priority, lane);
@@ -348,7 +353,7 @@ function gatesOfRunning({ worker, key }: Entry): string[] {
 }
 
 /** All that may hold up a job. */
-function namesOf({ id, place, worker, key, isSuspect }: Entry): string[] {
+function blockersOf({ id, place, worker, key, isSuspect }: Entry): string[] {
   const names = [RUN_PREFIX + id, ...barriersOf({ id, place })];
   if (worker !== undefined) names.push(workerName(worker));
   if (key !== undefined) names.push(keyGateName(key));
