@@ -43,11 +43,11 @@ export type NextAction =
   | { readonly dueMs: number };
 
 /** The jobs that one of several workers takes first, while they would all reach for the same. */
-export interface Share {
+export interface Shard {
   readonly index: number;
   readonly count: number;
   /** So many jobs may be passed for one of the share. */
-  readonly reach: number;
+  readonly lookahead: number;
 }
 
 export interface PrefetchLimits {
@@ -179,7 +179,7 @@ export class PrefetchQueue {
   }
 
   /** An entry that is offered has left the line. @param isBlocked See `blocked`. */
-  next(wallMs: number, isBlocked: (name: string) => boolean, share: Share | null): NextAction {
+  next(wallMs: number, isBlocked: (name: string) => boolean, shard: Shard | null): NextAction {
     const { delayed, ready, limits } = this;
     while (delayed.first !== undefined && delayed.first.dueMs <= wallMs)
       this.move(delayed.first, ready);
@@ -196,23 +196,23 @@ export class PrefetchQueue {
     }
     if (unread !== undefined) return { lane: unread.lane };
     if (entry === undefined) return { dueMs };
-    const isShared = share !== null && entry === ready.first;
-    const chosen = (isShared ? this.firstIn(share, entry, isBlocked) : undefined) ?? entry;
+    const isSharded = shard !== null && entry === ready.first;
+    const chosen = (isSharded ? this.firstInShard(shard, entry, isBlocked) : undefined) ?? entry;
     this.remove(chosen);
     return { entry: chosen };
   }
 
   /** The first job of a share, among those that are as good as the first one but for their places. */
-  private firstIn(
-    share: Share,
+  private firstInShard(
+    shard: Shard,
     first: Entry,
     isBlocked: (name: string) => boolean,
   ): Entry | undefined {
-    for (let index = 0; index < share.reach; index++) {
+    for (let index = 0; index < shard.lookahead; index++) {
       const entry = this.ready.at(index);
       const isFree = entry !== undefined && entry.key === undefined && entry.worker === undefined;
       if (!isFree || (entry.lane.priority ?? 0) !== (first.lane.priority ?? 0)) break;
-      const isOwn = hashString(entry.place, 0) % share.count === share.index;
+      const isOwn = hashString(entry.place, 0) % shard.count === shard.index;
       if (isOwn && !blockersOf(entry).some(isBlocked)) return entry;
     }
     return undefined;

@@ -32,7 +32,7 @@ import {
   type PrefetchLimits,
   PrefetchQueue,
   RUN_PREFIX,
-  type Share,
+  type Shard,
   SUSPECT_GATE,
 } from './prefetch-queue.ts';
 import { Roster } from './roster.ts';
@@ -56,9 +56,9 @@ interface Run<Task> {
 /** The delays before a failed step is retried. */
 const STEP_BACKOFF: Backoff = { firstMs: 20, maxMs: RETRY_DELAY_MS };
 /** A step that finds its job taken costs as much as one that gets it. A job may be passed for so long to avoid them. */
-const CROWDED_MS = 200;
+const CONTENTION_MS = 200;
 /** For each worker, since shares are uneven. */
-const SPARE_REACH = 4;
+const EXTRA_LOOKAHEAD = 4;
 /** A job that cannot be read or written is left alone for so long. */
 const DAMAGED_MS = 60_000;
 
@@ -91,7 +91,7 @@ export class Worker<Task> {
   private turn = Promise.resolve();
   private refusedMs = 0;
   /** Until then it keeps to its share of the jobs. */
-  private crowdedMs = 0;
+  private contendedUntilMs = 0;
   private failure: { readonly error: unknown } | null = null;
   /** By how much the wall clock was ahead of the monotonic one. */
   private offsetMs: number;
@@ -233,10 +233,10 @@ export class Worker<Task> {
   }
 
   /** `null` unless another worker was quicker a moment ago. */
-  private get share(): Share | null {
-    if (this.store.environment.time.nowMs >= this.crowdedMs) return null;
+  private get shard(): Shard | null {
+    if (this.store.environment.time.nowMs >= this.contendedUntilMs) return null;
     const { index, count } = this.roster.seat;
-    return { index, count, reach: count * (2 * this.options.concurrency + SPARE_REACH) };
+    return { index, count, lookahead: count * (2 * this.options.concurrency + EXTRA_LOOKAHEAD) };
   }
 
   private async takeAll(): Promise<void> {
@@ -272,7 +272,7 @@ export class Worker<Task> {
       // Asked first: a slot that ends between both would leave nothing to wait for.
       const openingMs = isLimited ? store.rules.openingOf(roster.gate(QUEUE_GATE)) : 0;
       if (isLimited && this.isBlocked(QUEUE_GATE)) return openingMs;
-      const action = prefetch.next(store.wallMs, this.isBlocked, isLimited ? null : this.share);
+      const action = prefetch.next(store.wallMs, this.isBlocked, isLimited ? null : this.shard);
       if ('dueMs' in action) return action.dueMs;
       if ('lane' in action) await this.read(prefetch, action.lane);
       else this.carryOut(action.entry).catch(this.fail);
@@ -396,7 +396,8 @@ export class Worker<Task> {
     if (taking === null) prefetch.putBack(entry, store.wallMs + DAMAGED_MS);
     if (taking?.type === 'changed' && isJob(taking.job))
       prefetch.addIfUnknown(entry.id, taking.job, store.wallMs);
-    if (taking?.type === 'changed') this.crowdedMs = store.environment.time.nowMs + CROWDED_MS;
+    if (taking?.type === 'changed')
+      this.contendedUntilMs = store.environment.time.nowMs + CONTENTION_MS;
     if (taking?.type === 'held') {
       prefetch.putBack(entry, 0);
       if (roster.changeCount === changeCount) this.refusing.add(taking.name);
