@@ -10,7 +10,7 @@ import type { GroupedKey } from '../core/base/key.ts';
 import type { QueueSettings } from './options.ts';
 
 /** A worker writes this again and again. It holds its jobs as long as this exists. */
-export interface WorkerRecord {
+export interface WorkerLease {
   readonly leaseMs: number;
   /** The term of the keeper that it has reached last: see `SequencerEpoch`. */
   readonly term: number;
@@ -25,7 +25,7 @@ export interface Gate {
   readonly starts: readonly (readonly [endMs: number, count: number])[];
 }
 
-export type Hold = WorkerRecord | Gate;
+export type Hold = WorkerLease | Gate;
 
 /** All records are in one group. A worker that can write its own one knows that the others could too. */
 export const HOLD_GROUP = 'all';
@@ -38,7 +38,7 @@ export const PAUSE_BARRIER = 'paused';
 
 const REVOKED_PREFIX = 'revoked ';
 
-export const WORKER_PREFIX = 'worker ';
+export const LEASE_PREFIX = 'worker ';
 
 /** With more slots the gate would be larger; with fewer, jobs would wait longer than the rate demands. */
 const SLOT_COUNT = 60;
@@ -49,8 +49,8 @@ export function keyOfHold(name: string): GroupedKey {
   return [HOLD_GROUP, name];
 }
 
-export function workerName(worker: string): string {
-  return WORKER_PREFIX + worker;
+export function leaseName(worker: string): string {
+  return LEASE_PREFIX + worker;
 }
 
 export function keyGateName(key: string): string {

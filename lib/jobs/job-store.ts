@@ -26,8 +26,8 @@ import {
   gatesOf,
   type Hold,
   keyOfHold,
+  leaseName,
   QUEUE_GATE,
-  workerName,
 } from './holds.ts';
 import { type DoneJob, isSameTask, type Job, movedPlace, newPlace, placeOf } from './job.ts';
 import type { QueueSettings } from './options.ts';
@@ -131,7 +131,7 @@ export class JobStore<Task> {
   }
 
   /** For a worker. */
-  newName(): string {
+  newWorkerId(): string {
     const { random } = this.environment;
     return random.uint32().toString(36) + random.uint32().toString(36);
   }
@@ -142,7 +142,7 @@ export class JobStore<Task> {
   async take(seen: Sighting, worker: string, isRepeated: boolean): Promise<Taking<Task>> {
     const { id } = seen;
     const gates = gatesOf(seen.key, this.settings);
-    const names = seen.worker === undefined ? gates : [...gates, workerName(seen.worker)];
+    const names = seen.worker === undefined ? gates : [...gates, leaseName(seen.worker)];
     const barrier = await this.findBarrier(seen);
     if (barrier !== undefined && !isRepeated) return { type: 'held', name: barrier };
     let taking!: Taking<Task>;
@@ -303,7 +303,7 @@ export class JobStore<Task> {
 
   /** Lets the jobs of a worker out of a gate, if the worker's record is gone. */
   async clearGate(name: string, worker: string): Promise<void> {
-    const items = [name, workerName(worker)].map((one) => [this.held, keyOfHold(one)] as const);
+    const items = [name, leaseName(worker)].map((one) => [this.held, keyOfHold(one)] as const);
     await this.source.transaction(items, ([gate, record]) => [
       record === undefined ? this.rules.leave(gate as Gate | undefined, null, worker) : gate,
       record,

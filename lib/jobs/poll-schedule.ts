@@ -30,8 +30,8 @@ export class PollSchedule {
   /** Schedules the next poll after one that started at `startMs` on the monotonic clock. */
   onPolled(startMs: number): void {
     const { nowMs } = this.time;
-    const pauseMs = Math.min(PAUSE_FACTOR * (nowMs - startMs), PAUSE_MS_MAX);
-    this.pollDueMs = nowMs + Math.max(this.pollMs, pauseMs);
+    const delayMs = Math.min(PAUSE_FACTOR * (nowMs - startMs), PAUSE_MS_MAX);
+    this.pollDueMs = nowMs + Math.max(this.pollMs, delayMs);
   }
 
   /** Returns true once per {@link ADOPTION_MS}. */

@@ -9,7 +9,7 @@
  */
 import { hashString } from '../core/base/hash.ts';
 import { firstIndexOf } from '../core/base/search.ts';
-import { barriersOf, keyGateName, QUEUE_GATE, workerName } from './holds.ts';
+import { barriersOf, keyGateName, leaseName, QUEUE_GATE } from './holds.ts';
 import { dueOf, type Job, placeOf } from './job.ts';
 import { type Sighting, WORKER_LOST } from './job-store.ts';
 
@@ -355,7 +355,7 @@ function gatesOfRunning({ worker, key }: Entry): string[] {
 /** All that may hold up a job. */
 function blockersOf({ id, place, worker, key, isSuspect }: Entry): string[] {
   const names = [RUN_PREFIX + id, ...barriersOf({ id, place })];
-  if (worker !== undefined) names.push(workerName(worker));
+  if (worker !== undefined) names.push(leaseName(worker));
   if (key !== undefined) names.push(keyGateName(key));
   if (isSuspect) names.push(SUSPECT_GATE);
   return names;

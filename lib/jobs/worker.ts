@@ -1,7 +1,7 @@
 /**
  * Takes the jobs of a queue in their order, and has a handler do them.
  *
- * Its {@link PrefetchQueue} says which job is next, its {@link Roster} which workers live and which gates are full. Both may be
+ * Its {@link PrefetchQueue} says which job is next, its {@link WorkerRegistry} which workers live and which gates are full. Both may be
  * behind: only the step that takes a job decides.
  *
  * Invariant: it has at most one attempt of a job at a time. It stores the end of each, through any outage, unless it
@@ -17,10 +17,10 @@ import { follow } from './follow.ts';
 import {
   gatesOf,
   isRevokedBarrier,
+  LEASE_PREFIX,
+  leaseName,
   PAUSE_BARRIER,
   QUEUE_GATE,
-  WORKER_PREFIX,
-  workerName,
 } from './holds.ts';
 import { isJob, type Job, placeOf } from './job.ts';
 import { isAttempt, type JobStore, type Outcome, WORKER_LOST } from './job-store.ts';
@@ -35,8 +35,8 @@ import {
   type Shard,
   SUSPECT_GATE,
 } from './prefetch-queue.ts';
-import { Roster } from './roster.ts';
 import { LOOK_MS, RETRY_DELAY_MS, Waiter } from './waiter.ts';
+import { WorkerRegistry } from './worker-registry.ts';
 
 export interface WorkerOptions<Task> {
   readonly handle: (task: Task, job: RunningJob) => unknown;
@@ -65,7 +65,7 @@ const DAMAGED_MS = 60_000;
 export class Worker<Task> {
   private readonly store: JobStore<Task>;
   private readonly options: WorkerOptions<Task>;
-  private readonly roster: Roster<Task>;
+  private readonly registry: WorkerRegistry<Task>;
   private readonly attempts: Attempts<Task>;
   private readonly waiter: Waiter;
   private readonly polls: PollSchedule;
@@ -105,7 +105,7 @@ export class Worker<Task> {
     this.prefetch = new PrefetchQueue(options.limits);
     this.attempts = new Attempts(time, store.settings);
     this.offsetMs = time.wallMs - time.nowMs;
-    this.roster = new Roster(
+    this.registry = new WorkerRegistry(
       store,
       (name) => this.unblock(name),
       (id) => this.runs.has(id) || this.attempts.has(id),
@@ -115,8 +115,8 @@ export class Worker<Task> {
   /** @returns after {@link stop} or the end of the cluster, when no job is left with it */
   async run(): Promise<void> {
     const { signal } = this.over;
-    const follower = { onBegin: () => this.resetPrefetch(), onChange: this.note };
-    const parts = [follow(this.store.jobs, { signal }, follower), this.roster.run(signal)].map(
+    const follower = { onBegin: () => this.resetPrefetch(), onChange: this.onChange };
+    const parts = [follow(this.store.jobs, { signal }, follower), this.registry.run(signal)].map(
       (part) => part.then(() => this.stop(), this.fail),
     );
     const taking = this.takeAll().catch(this.fail);
@@ -146,10 +146,10 @@ export class Worker<Task> {
     this.waiter.wake();
   }
 
-  private readonly note = ({ key: id, value }: ItemChange<Job<Task>>): void => {
+  private readonly onChange = ({ key: id, value }: ItemChange<Job<Task>>): void => {
     if (typeof id !== 'string') return;
     const job = isJob(value) ? value : undefined;
-    const isOwn = job?.worker === this.roster.worker;
+    const isOwn = job?.worker === this.registry.worker;
     if (!isOwn) this.doubt(id);
     if (job !== undefined && placeOf(id, job) === null) this.adopt();
     this.prefetch.update(id, isOwn ? undefined : job, this.store.wallMs);
@@ -218,7 +218,7 @@ export class Worker<Task> {
   private read(prefetch: PrefetchQueue, lane: Lane): Promise<void> {
     const list = async (after: string, count: number) => {
       const page = await listLane(this.store, lane.priority, after, count);
-      const { worker } = this.roster;
+      const { worker } = this.registry;
       return page.map((item) => (item.job?.worker === worker ? { ...item, job: undefined } : item));
     };
     return prefetch.read(lane, list, this.store);
@@ -235,7 +235,7 @@ export class Worker<Task> {
   /** `null` unless another worker was quicker a moment ago. */
   private get shard(): Shard | null {
     if (this.store.environment.time.nowMs >= this.contendedUntilMs) return null;
-    const { index, count } = this.roster.seat;
+    const { index, count } = this.registry.position;
     return { index, count, lookahead: count * (2 * this.options.concurrency + EXTRA_LOOKAHEAD) };
   }
 
@@ -262,15 +262,15 @@ export class Worker<Task> {
   private async takeDue(): Promise<number> {
     this.lookAtClock();
     while (!this.attempts.isStopping) {
-      const { prefetch, roster, store } = this;
+      const { prefetch, registry, store } = this;
       if (!this.isSurveyed) {
         await this.survey(prefetch);
         continue;
       }
-      if (!this.hasRoom || !roster.isListed || this.isBlocked(PAUSE_BARRIER)) break;
+      if (!this.hasRoom || !registry.isRegistered || this.isBlocked(PAUSE_BARRIER)) break;
       const isLimited = gatesOf(undefined, store.settings).length > 0;
       // Asked first: a slot that ends between both would leave nothing to wait for.
-      const openingMs = isLimited ? store.rules.openingOf(roster.gate(QUEUE_GATE)) : 0;
+      const openingMs = isLimited ? store.rules.openingOf(registry.gate(QUEUE_GATE)) : 0;
       if (isLimited && this.isBlocked(QUEUE_GATE)) return openingMs;
       const action = prefetch.next(store.wallMs, this.isBlocked, isLimited ? null : this.shard);
       if ('dueMs' in action) return action.dueMs;
@@ -292,17 +292,17 @@ export class Worker<Task> {
   private readonly isBlocked = (name: string): boolean => {
     if (name.startsWith(RUN_PREFIX)) return this.runs.has(name.slice(RUN_PREFIX.length));
     if (this.refusing.has(name)) return true;
-    if (name.startsWith(WORKER_PREFIX)) return this.roster.has(name);
+    if (name.startsWith(LEASE_PREFIX)) return this.registry.has(name);
     if (name === PAUSE_BARRIER || isRevokedBarrier(name))
-      return this.roster.gate(name) !== undefined;
+      return this.registry.gate(name) !== undefined;
     const [entering, inside] = [this.entering.get(name) ?? 0, this.inside.get(name) ?? 0];
     if (name === SUSPECT_GATE) return entering + inside > 0;
     // A gate lacks the jobs of a worker that is back after a silence. And it may be told as free before its job is.
     const others = this.prefetch
       .workersIn(name)
-      .filter((worker) => this.roster.has(workerName(worker)));
+      .filter((worker) => this.registry.has(leaseName(worker)));
     return (
-      this.store.rules.roomIn(name, this.roster.gate(name), inside + others.length) <= entering
+      this.store.rules.roomIn(name, this.registry.gate(name), inside + others.length) <= entering
     );
   };
 
@@ -323,7 +323,7 @@ export class Worker<Task> {
       if (ended !== null) await this.persist(() => this.store.end(id, ended.job, ended.outcome));
     } finally {
       this.runs.delete(id);
-      this.roster.onJobEnded(id);
+      this.registry.onJobEnded(id);
       this.unblock(RUN_PREFIX + id);
       if (this.attempts.isStopping) this.stop();
     }
@@ -362,7 +362,7 @@ export class Worker<Task> {
       this.persist(() => store.end(id, job, outcome, true)).catch(this.fail);
     };
     this.count(this.inside, gates, 1);
-    const onOver = () => this.roster.onJobEnded(id);
+    const onOver = () => this.registry.onJobEnded(id);
     const given = { queue: store.jobs.name, id, job, report, onLate, onOver };
     const outcome = await this.attempts.run(given, this.options.handle);
     this.count(this.inside, gates, -1);
@@ -383,11 +383,11 @@ export class Worker<Task> {
     entry: Entry,
     onFailed: () => void,
   ): Promise<{ job: Job<Task>; isSpent: boolean } | null> {
-    const { store, roster, prefetch } = this;
-    const { changeCount } = roster;
+    const { store, registry, prefetch } = this;
+    const { changeCount } = registry;
     let tryCount = 0;
     const step = () =>
-      store.take(entry, roster.worker, tryCount++ > 0).catch((error: unknown) => {
+      store.take(entry, registry.worker, tryCount++ > 0).catch((error: unknown) => {
         onFailed();
         throw error;
       });
@@ -400,7 +400,7 @@ export class Worker<Task> {
       this.contendedUntilMs = store.environment.time.nowMs + CONTENTION_MS;
     if (taking?.type === 'held') {
       prefetch.putBack(entry, 0);
-      if (roster.changeCount === changeCount) this.refusing.add(taking.name);
+      if (registry.changeCount === changeCount) this.refusing.add(taking.name);
       this.refusedMs = store.environment.time.nowMs;
     }
     return null;

@@ -23,16 +23,16 @@ import {
   isGate,
   isRevokedBarrier,
   keyOfHold,
+  LEASE_PREFIX,
+  leaseName,
   revokedBarrierName,
-  WORKER_PREFIX,
-  type WorkerRecord,
-  workerName,
+  type WorkerLease,
 } from './holds.ts';
 import type { JobStore } from './job-store.ts';
 import { RETRY_DELAY_MS, Waiter } from './waiter.ts';
 
-interface Colleague {
-  readonly record: WorkerRecord;
+interface Peer {
+  readonly record: WorkerLease;
   readonly version: string;
   /** For how long its record has stayed the same, and until when that is counted. */
   silentMs: number;
@@ -43,17 +43,17 @@ interface Colleague {
 const RENEWAL_COUNT = 4;
 
 /** A worker in another container has this long to reach a new keeper. Nobody can see whether it lives. */
-const RETURN_MS = 5000;
+const RECONNECT_MS = 5000;
 
-export class Roster<Task> {
+export class WorkerRegistry<Task> {
   /** Names this worker in its jobs. */
   readonly worker: string;
   /** Counts the changes that were told. */
   changeCount = 0;
   private readonly store: JobStore<Task>;
-  private readonly onChanged: (name: string) => void;
+  private readonly onRecordChanged: (name: string) => void;
   private readonly isRunning: (id: string) => boolean;
-  private readonly workers = new Map<string, Colleague>();
+  private readonly workers = new Map<string, Peer>();
   private readonly gates = new Map<string, Gate>();
   private readonly waiter: Waiter;
   /** The keeper that this worker has reached last. */
@@ -63,29 +63,29 @@ export class Roster<Task> {
   private renewedMs = 0;
 
   /**
-   * @param onChanged Gets the name of a record.
+   * @param onRecordChanged Gets the name of a record.
    * @param isRunning Returns whether a handler of this worker may be running for a job.
    */
   constructor(
     store: JobStore<Task>,
-    onChanged: (name: string) => void,
+    onRecordChanged: (name: string) => void,
     isRunning: (id: string) => boolean,
   ) {
     this.isRunning = isRunning;
     this.store = store;
-    this.onChanged = onChanged;
-    this.worker = store.newName();
+    this.onRecordChanged = onRecordChanged;
+    this.worker = store.newWorkerId();
     this.waiter = new Waiter(store.environment.time);
   }
 
   /** Others would take the jobs of this worker as long as this is false. */
-  get isListed(): boolean {
-    return this.has(workerName(this.worker));
+  get isRegistered(): boolean {
+    return this.has(leaseName(this.worker));
   }
 
   /** The number of workers, and this one's place among them. */
-  get seat(): { readonly index: number; readonly count: number } {
-    const own = workerName(this.worker);
+  get position(): { readonly index: number; readonly count: number } {
+    const own = leaseName(this.worker);
     const names = [...this.workers.keys()];
     return { index: names.filter((name) => name < own).length, count: names.length };
   }
@@ -106,16 +106,16 @@ export class Roster<Task> {
   /** @returns when the signal aborts or the cluster closes */
   async run(signal: AbortSignal): Promise<void> {
     const { held } = this.store;
-    let isOver = false;
-    const follower = { onBegin: () => this.begin(), onChange: this.note };
+    let isStopped = false;
+    const follower = { onBegin: () => this.reset(), onChange: this.onChange };
     const following = follow(held, { group: HOLD_GROUP, initial: true, signal }, follower).finally(
       () => {
-        isOver = true;
+        isStopped = true;
         this.waiter.wake();
       },
     );
-    await Promise.all([following, this.keep(() => isOver)]);
-    const key = keyOfHold(workerName(this.worker));
+    await Promise.all([following, this.heartbeatLoop(() => isStopped)]);
+    const key = keyOfHold(leaseName(this.worker));
     // If this fails, others find out by themselves.
     await held
       .delete(key)
@@ -123,16 +123,16 @@ export class Roster<Task> {
       .catch(() => {});
   }
 
-  private begin(): void {
+  private reset(): void {
     const names = [...this.workers.keys(), ...this.gates.keys()];
     this.workers.clear();
     this.gates.clear();
-    for (const name of names) this.onChanged(name);
+    for (const name of names) this.onRecordChanged(name);
     // There may be a new keeper.
     this.renewAt(0);
   }
 
-  private readonly note = ({
+  private readonly onChange = ({
     key,
     value,
     version,
@@ -144,14 +144,14 @@ export class Roster<Task> {
       if (this.workers.delete(name)) this.renewAt(0);
     } else if (isGate(value)) {
       this.gates.set(name, value);
-      const isAbandoned = value.holders.some(([, worker]) => !this.has(workerName(worker)));
+      const isAbandoned = value.holders.some(([, worker]) => !this.has(leaseName(worker)));
       if (isAbandoned || isRevokedBarrier(name)) this.waiter.wake();
     } else {
       const countedMs = this.store.environment.time.nowMs;
       this.workers.set(name, { record: value, version, silentMs: 0, countedMs });
-      this.renewAt(this.renewedMs + this.periodMs);
+      this.renewAt(this.renewedMs + this.heartbeatMs);
     }
-    this.onChanged(name);
+    this.onRecordChanged(name);
   };
 
   private renewAt(timeMs: number): void {
@@ -159,44 +159,44 @@ export class Roster<Task> {
     this.waiter.wake();
   }
 
-  private get periodMs(): number {
+  private get heartbeatMs(): number {
     const records = [...this.workers.values()].map(({ record }) => record);
     const leases = records.map(({ leaseMs }) => leaseMs);
-    const periodMs = Math.min(this.store.settings.leaseMs, ...leases) / RENEWAL_COUNT;
+    const heartbeatMs = Math.min(this.store.settings.leaseMs, ...leases) / RENEWAL_COUNT;
     const isAnyMissed = records.some(({ term }) => term < this.term);
     // The process of a worker that has not come back may end, and no keeper would notice.
-    return isAnyMissed ? Math.min(periodMs, RETRY_DELAY_MS) : periodMs;
+    return isAnyMissed ? Math.min(heartbeatMs, RETRY_DELAY_MS) : heartbeatMs;
   }
 
-  private leaseOf({ term, isBeside, process, leaseMs }: WorkerRecord): number {
+  private leaseMsOf({ term, isBeside, process, leaseMs }: WorkerLease): number {
     if (term >= this.term) return leaseMs;
-    const isThere = isBeside ? false : isAlive(process);
-    if (isThere === null) return Math.min(leaseMs, RETURN_MS);
-    return isThere ? leaseMs : 0;
+    const isProcessAlive = isBeside ? false : isAlive(process);
+    if (isProcessAlive === null) return Math.min(leaseMs, RECONNECT_MS);
+    return isProcessAlive ? leaseMs : 0;
   }
 
-  private async keep(isOver: () => boolean): Promise<void> {
+  private async heartbeatLoop(isStopped: () => boolean): Promise<void> {
     const { time } = this.store.environment;
-    while (!isOver()) {
+    while (!isStopped()) {
       try {
-        if (time.nowMs >= this.renewMs) await this.renew();
-        await this.tidy();
+        if (time.nowMs >= this.renewMs) await this.renewLease();
+        await this.reapDeadWorkers();
       } catch (error) {
         if (isFatal(error)) throw error;
         if (isClosed(error)) return;
         // The others may not get through either.
-        for (const colleague of this.workers.values()) colleague.silentMs = 0;
-        const pauseMs = Math.min(RETRY_DELAY_MS, this.store.settings.leaseMs / RENEWAL_COUNT);
-        this.renewMs = time.nowMs + pauseMs;
-        await time.sleep(pauseMs);
+        for (const peer of this.workers.values()) peer.silentMs = 0;
+        const delayMs = Math.min(RETRY_DELAY_MS, this.store.settings.leaseMs / RENEWAL_COUNT);
+        this.renewMs = time.nowMs + delayMs;
+        await time.sleep(delayMs);
       }
       await this.waiter.wait(this.renewMs - time.nowMs);
     }
   }
 
-  private async renew(): Promise<void> {
+  private async renewLease(): Promise<void> {
     const { held, settings, environment } = this.store;
-    const key = keyOfHold(workerName(this.worker));
+    const key = keyOfHold(leaseName(this.worker));
     // A change that is told meanwhile may set it again.
     this.renewMs = Number.POSITIVE_INFINITY;
     this.renewedMs = environment.time.nowMs;
@@ -204,25 +204,25 @@ export class Roster<Task> {
     await held.set(key, { leaseMs: settings.leaseMs, ...keeper, process: ownProcessName() });
     this.term = keeper.term;
     const { nowMs } = environment.time;
-    const { periodMs } = this;
-    for (const colleague of this.workers.values()) {
-      colleague.silentMs += Math.min(periodMs, nowMs - colleague.countedMs);
-      colleague.countedMs = nowMs;
+    const { heartbeatMs } = this;
+    for (const peer of this.workers.values()) {
+      peer.silentMs += Math.min(heartbeatMs, nowMs - peer.countedMs);
+      peer.countedMs = nowMs;
     }
-    this.renewMs = Math.min(this.renewMs, this.renewedMs + periodMs);
+    this.renewMs = Math.min(this.renewMs, this.renewedMs + heartbeatMs);
   }
 
   /** Deletes the records of workers that have gone, and lets their jobs out of the gates. */
-  private async tidy(): Promise<void> {
+  private async reapDeadWorkers(): Promise<void> {
     const { store } = this;
-    for (const [name, colleague] of [...this.workers]) {
-      const isOwn = name.slice(WORKER_PREFIX.length) === this.worker;
-      if (isOwn || colleague.silentMs < this.leaseOf(colleague.record)) continue;
-      await this.dismiss(name, colleague);
+    for (const [name, peer] of [...this.workers]) {
+      const isOwn = name.slice(LEASE_PREFIX.length) === this.worker;
+      if (isOwn || peer.silentMs < this.leaseMsOf(peer.record)) continue;
+      await this.expireLease(name, peer);
     }
     for (const [name, { holders }] of [...this.gates]) {
       for (const worker of new Set(holders.map(([, worker]) => worker))) {
-        if (worker !== this.worker && !this.has(workerName(worker)))
+        if (worker !== this.worker && !this.has(leaseName(worker)))
           await store.clearGate(name, worker);
       }
       for (const [id, worker] of isRevokedBarrier(name) ? holders : []) {
@@ -234,18 +234,18 @@ export class Roster<Task> {
   }
 
   /** Deletes a worker's record, unless the worker has written again or another one was quicker. */
-  private async dismiss(name: string, colleague: Colleague): Promise<void> {
+  private async expireLease(name: string, peer: Peer): Promise<void> {
     const { held } = this.store;
     const key = keyOfHold(name);
     try {
-      await held.delete(key, { ifVersion: colleague.version });
+      await held.delete(key, { ifVersion: peer.version });
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_CONTEXT_STALE')) throw error;
       // After a kill the record may get a new version that no watch tells of. That looks like a renewal, so the
       // worker's silence counts anew.
       const { value, version } = await held.entry(key);
-      const isUntold = value !== undefined && this.workers.get(name) === colleague;
-      if (isUntold) this.note({ key, value, version });
+      const isUnreported = value !== undefined && this.workers.get(name) === peer;
+      if (isUnreported) this.onChange({ key, value, version });
     }
   }
 }
