@@ -4,9 +4,16 @@
  *
  * Invariant: an operation that is given a state does not change a job that has left that state.
  */
-import { EMPTY_GATE, type Gate, keyOfHold, PAUSE_BARRIER, revokedBarrierName } from './holds.ts';
+
 import { isJob, type Job, type JobState, stateOf } from './job.ts';
 import { CANCELLED, type JobStore, movedTo } from './job-store.ts';
+import {
+  EMPTY_LIMITER,
+  heldKey,
+  type Limiter,
+  PAUSE_BARRIER,
+  revokedBarrierName,
+} from './leases-and-limiters.ts';
 
 export class Controls<Task> {
   private readonly store: JobStore<Task>;
@@ -69,12 +76,12 @@ export class Controls<Task> {
 
   async setPaused(isPaused: boolean): Promise<void> {
     const { held } = this.store;
-    const key = keyOfHold(PAUSE_BARRIER);
-    await (isPaused ? held.set(key, EMPTY_GATE) : held.delete(key));
+    const key = heldKey(PAUSE_BARRIER);
+    await (isPaused ? held.set(key, EMPTY_LIMITER) : held.delete(key));
   }
 
   isPaused(): Promise<boolean> {
-    return this.store.held.has(keyOfHold(PAUSE_BARRIER));
+    return this.store.held.has(heldKey(PAUSE_BARRIER));
   }
 
   private isIn(job: Job<Task> | undefined, state: JobState | null): job is Job<Task> {
@@ -91,8 +98,8 @@ export class Controls<Task> {
 function revoked(
   id: string,
   job: Job<unknown> | undefined,
-  barrier: Gate | undefined,
-): Gate | undefined {
+  barrier: Limiter | undefined,
+): Limiter | undefined {
   if (job?.worker === undefined) return barrier;
-  return { ...EMPTY_GATE, holders: [...(barrier?.holders ?? []), [id, job.worker]] };
+  return { ...EMPTY_LIMITER, holders: [...(barrier?.holders ?? []), [id, job.worker]] };
 }

@@ -19,17 +19,17 @@ import { invalidOption } from '../core/base/check.ts';
 import { isRingletError, problemOf } from '../core/errors.ts';
 import { type Cluster, type ClusterMap, type ItemOf, withExpiry } from '../index.ts';
 import type { Failure } from './failure.ts';
+import { type DoneJob, isSameTask, type Job, movedPlace, newPlace, placeOf } from './job.ts';
 import {
   barriersOf,
-  type Gate,
-  GateRules,
-  gatesOf,
-  type Hold,
-  keyOfHold,
+  heldKey,
+  type LeaseOrLimiter,
+  type Limiter,
+  LimiterRules,
   leaseName,
-  QUEUE_GATE,
-} from './holds.ts';
-import { type DoneJob, isSameTask, type Job, movedPlace, newPlace, placeOf } from './job.ts';
+  limitersOf,
+  QUEUE_LIMITER,
+} from './leases-and-limiters.ts';
 import type { QueueSettings } from './options.ts';
 import { nextTime } from './repetition.ts';
 
@@ -91,7 +91,7 @@ export class JobStore<Task> {
   readonly jobs: ClusterMap<Job<Task>>;
   readonly dead: ClusterMap<Job<Task>>;
   readonly done: ClusterMap<DoneJob<Task>>;
-  readonly held: ClusterMap<Hold>;
+  readonly held: ClusterMap<LeaseOrLimiter>;
   readonly settings: QueueSettings;
   readonly environment: Environment;
 
@@ -121,8 +121,8 @@ export class JobStore<Task> {
     return this.environment.time.wallMs;
   }
 
-  get rules(): GateRules {
-    return new GateRules(this.settings, this.wallMs);
+  get rules(): LimiterRules {
+    return new LimiterRules(this.settings, this.wallMs);
   }
 
   /** @param dueMs `null`: now. */
@@ -141,12 +141,12 @@ export class JobStore<Task> {
   /** @param isRepeated An earlier call may have taken it. */
   async take(seen: Sighting, worker: string, isRepeated: boolean): Promise<Taking<Task>> {
     const { id } = seen;
-    const gates = gatesOf(seen.key, this.settings);
-    const names = seen.worker === undefined ? gates : [...gates, leaseName(seen.worker)];
+    const limiters = limitersOf(seen.key, this.settings);
+    const names = seen.worker === undefined ? limiters : [...limiters, leaseName(seen.worker)];
     const barrier = await this.findBarrier(seen);
     if (barrier !== undefined && !isRepeated) return { type: 'held', name: barrier };
     let taking!: Taking<Task>;
-    await this.change(id, names, [], (job, holds) => {
+    await this.change(id, names, [], (job, heldRecords) => {
       const { rules, wallMs: sinceMs } = this;
       taking = { type: 'changed', job };
       if (job === undefined || placeOf(id, job) !== seen.place) return null;
@@ -159,7 +159,9 @@ export class JobStore<Task> {
       const name =
         barrier ??
         names.find((name, index) =>
-          index < gates.length ? rules.roomIn(name, holds[index]) <= 0 : holds[index] !== undefined,
+          index < limiters.length
+            ? rules.freePermits(name, heldRecords[index]) <= 0
+            : heldRecords[index] !== undefined,
         );
       if (name !== undefined) {
         taking = { type: 'held', name };
@@ -174,8 +176,10 @@ export class JobStore<Task> {
         worker,
       };
       taking = { type: 'taken', job: taken, isSpent };
-      const entered = gates.map((gate, index) => rules.enter(gate, holds[index], id, worker));
-      return [taken, ...(seen.worker === undefined ? entered : [...entered, undefined])];
+      const acquired = limiters.map((limiter, index) =>
+        rules.acquire(limiter, heldRecords[index], id, worker),
+      );
+      return [taken, ...(seen.worker === undefined ? acquired : [...acquired, undefined])];
     });
     return taking;
   }
@@ -186,7 +190,7 @@ export class JobStore<Task> {
    */
   private async findBarrier(seen: Sighting): Promise<string | undefined> {
     const names = barriersOf(seen);
-    const records = await this.held.getMany(names.map(keyOfHold));
+    const records = await this.held.getMany(names.map(heldKey));
     return names.find((_, index) => records[index] !== undefined);
   }
 
@@ -201,17 +205,17 @@ export class JobStore<Task> {
    * @param isLate The attempt was ended before, and the worker may have begun the next one.
    */
   async end(id: string, taken: Job<Task>, outcome: Outcome, isLate = false): Promise<void> {
-    const isHeld = (name: string) =>
-      name !== QUEUE_GATE || Number.isFinite(this.settings.runningMax);
-    const gates = isLate ? [] : gatesOf(taken.key, this.settings).filter(isHeld);
-    if (outcome.type === 'done') return this.succeed(id, taken, gates, outcome.result);
-    await this.putOff(id, taken, gates, outcome.type === 'failed' ? outcome : null);
+    const hasPermits = (name: string) =>
+      name !== QUEUE_LIMITER || Number.isFinite(this.settings.runningMax);
+    const limiters = isLate ? [] : limitersOf(taken.key, this.settings).filter(hasPermits);
+    if (outcome.type === 'done') return this.succeed(id, taken, limiters, outcome.result);
+    await this.putOff(id, taken, limiters, outcome.type === 'failed' ? outcome : null);
   }
 
   private async succeed(
     id: string,
     taken: Job<Task>,
-    gates: readonly string[],
+    limiters: readonly string[],
     result: unknown,
   ): Promise<void> {
     const kept = taken.keepMs === undefined ? [] : [[this.done, id] as const];
@@ -219,10 +223,12 @@ export class JobStore<Task> {
       withExpiry(this.doneOf(id, taken, result), { ttlMs: taken.keepMs! }),
     );
     let isFound = false;
-    await this.change(id, gates, kept, (job, holds, present) => {
+    await this.change(id, limiters, kept, (job, heldRecords, present) => {
       isFound = job !== undefined && isSameTask(id, job, taken);
-      const left = this.leave(holds, id, taken);
-      return isFound ? [this.successorOf(job!), ...left, ...record] : [job, ...left, ...present];
+      const remaining = this.releasePermits(heldRecords, id, taken);
+      return isFound
+        ? [this.successorOf(job!), ...remaining, ...record]
+        : [job, ...remaining, ...present];
     });
     if (isFound) return;
     // Somebody has given it up too early. A cancelled job that would come again stays, so that it can be revived.
@@ -247,29 +253,34 @@ export class JobStore<Task> {
   private async putOff(
     id: string,
     taken: Job<Task>,
-    gates: readonly string[],
+    limiters: readonly string[],
     failure: (Failure & { readonly isFinal?: boolean }) | null,
   ): Promise<void> {
     const isLast =
       failure !== null && (failure.isFinal || taken.attempts >= this.attemptsMaxOf(taken));
-    await this.change(id, gates, isLast ? [[this.dead, id]] : [], (job, holds, present) => {
-      const left = this.leave(holds, id, taken);
-      if (!isAttempt(id, job, taken)) return [job, ...left, ...present];
-      const sinceMs = this.wallMs;
-      const waiting = { ...released(job), state: 'waiting', sinceMs } as const;
-      if (failure === null) {
-        return [
-          { ...waiting, dueMs: Math.min(job.dueMs, sinceMs), attempts: job.attempts - 1 },
-          ...left,
-        ];
-      }
-      const kept = this.fitted(id, waiting, failure);
-      if (isLast) {
-        const { repeat: _, ...letter } = this.deadOf(job, kept);
-        return [this.successorOf(job), ...left, letter];
-      }
-      return [failed(movedTo(id, waiting, this.retryTimeOf(job, sinceMs)), kept), ...left];
-    });
+    await this.change(
+      id,
+      limiters,
+      isLast ? [[this.dead, id]] : [],
+      (job, heldRecords, present) => {
+        const remaining = this.releasePermits(heldRecords, id, taken);
+        if (!isAttempt(id, job, taken)) return [job, ...remaining, ...present];
+        const sinceMs = this.wallMs;
+        const waiting = { ...released(job), state: 'waiting', sinceMs } as const;
+        if (failure === null) {
+          return [
+            { ...waiting, dueMs: Math.min(job.dueMs, sinceMs), attempts: job.attempts - 1 },
+            ...remaining,
+          ];
+        }
+        const kept = this.fitted(id, waiting, failure);
+        if (isLast) {
+          const { repeat: _, ...letter } = this.deadOf(job, kept);
+          return [this.successorOf(job), ...remaining, letter];
+        }
+        return [failed(movedTo(id, waiting, this.retryTimeOf(job, sinceMs)), kept), ...remaining];
+      },
+    );
   }
 
   /** The end of the backoff, or the next scheduled time of a recurring job if that is sooner. */
@@ -302,10 +313,12 @@ export class JobStore<Task> {
   }
 
   /** Lets the jobs of a worker out of a gate, if the worker's record is gone. */
-  async clearGate(name: string, worker: string): Promise<void> {
-    const items = [name, leaseName(worker)].map((one) => [this.held, keyOfHold(one)] as const);
-    await this.source.transaction(items, ([gate, record]) => [
-      record === undefined ? this.rules.leave(gate as Gate | undefined, null, worker) : gate,
+  async releaseAllPermits(name: string, worker: string): Promise<void> {
+    const items = [name, leaseName(worker)].map((one) => [this.held, heldKey(one)] as const);
+    await this.source.transaction(items, ([limiter, record]) => [
+      record === undefined
+        ? this.rules.release(limiter as Limiter | undefined, null, worker)
+        : limiter,
       record,
     ]);
   }
@@ -317,8 +330,8 @@ export class JobStore<Task> {
     worker: string,
     isRunning: () => boolean,
   ): Promise<void> {
-    await this.source.transaction([[this.held, keyOfHold(name)]], ([gate]) => [
-      isRunning() ? gate : this.rules.leave(gate as Gate | undefined, id, worker),
+    await this.source.transaction([[this.held, heldKey(name)]], ([limiter]) => [
+      isRunning() ? limiter : this.rules.release(limiter as Limiter | undefined, id, worker),
     ]);
   }
 
@@ -361,29 +374,29 @@ export class JobStore<Task> {
    */
   async change(
     id: string,
-    holds: readonly string[],
+    heldRecords: readonly string[],
     others: readonly ItemOf[],
     decide: (
       job: Job<Task> | undefined,
-      holds: readonly (Gate | undefined)[],
+      heldRecords: readonly (Limiter | undefined)[],
       others: readonly unknown[],
     ) => unknown[] | null,
   ): Promise<void> {
-    const ofHolds = holds.map((name) => [this.held, keyOfHold(name)] as const);
-    const items: readonly ItemOf[] = [[this.jobs, id], ...ofHolds, ...others];
-    const end = 1 + holds.length;
+    const heldItems = heldRecords.map((name) => [this.held, heldKey(name)] as const);
+    const items: readonly ItemOf[] = [[this.jobs, id], ...heldItems, ...others];
+    const end = 1 + heldRecords.length;
     await this.source.transaction(
       items,
       (all) => decide(all[0], all.slice(1, end), all.slice(end)) ?? all,
     );
   }
 
-  private leave(
-    gates: readonly (Gate | undefined)[],
+  private releasePermits(
+    limiters: readonly (Limiter | undefined)[],
     id: string,
     { worker }: Job<Task>,
-  ): (Gate | undefined)[] {
-    return gates.map((gate) => this.rules.leave(gate, id, worker!));
+  ): (Limiter | undefined)[] {
+    return limiters.map((limiter) => this.rules.release(limiter, id, worker!));
   }
 
   deadOf(job: Job<Task>, failure: Failure): Job<Task> {

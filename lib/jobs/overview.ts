@@ -1,8 +1,8 @@
 /** Lists and counts the jobs of a queue. All of it reads the jobs one by one, and is no snapshot. */
 import { formatMetrics, type MetricFamily } from '../core/base/metric-text.ts';
-import { HOLD_GROUP, LEASE_PREFIX } from './holds.ts';
 import { type DoneJob, dueOf, isJob, type Job, type JobState, jobStates, stateOf } from './job.ts';
 import type { JobStore } from './job-store.ts';
+import { HELD_GROUP, LEASE_PREFIX } from './leases-and-limiters.ts';
 
 /** A job as returned by `get()` and `list()`: the stored job with its id and detailed state. */
 export interface ListedJob<Task> extends Omit<Job<Task>, 'state'>, Pick<DoneJob<Task>, 'result'> {
@@ -64,7 +64,7 @@ export async function statsOf<Task>(store: JobStore<Task>): Promise<JobStats> {
       else stats.waitingMsMax = Math.max(stats.waitingMsMax, wallMs - dueOf(job, wallMs));
     }
   };
-  const workerCount = store.held.count({ group: HOLD_GROUP, prefix: LEASE_PREFIX });
+  const workerCount = store.held.count({ group: HELD_GROUP, prefix: LEASE_PREFIX });
   const [dead, done, workers] = await Promise.all([
     store.dead.count(),
     store.done.count(),

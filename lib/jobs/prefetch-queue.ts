@@ -9,9 +9,9 @@
  */
 import { hashString } from '../core/base/hash.ts';
 import { firstIndexOf } from '../core/base/search.ts';
-import { barriersOf, keyGateName, leaseName, QUEUE_GATE } from './holds.ts';
 import { dueOf, type Job, placeOf } from './job.ts';
 import { type Sighting, WORKER_LOST } from './job-store.ts';
+import { barriersOf, keyLimiterName, leaseName, QUEUE_LIMITER } from './leases-and-limiters.ts';
 
 export interface Entry extends Sighting {
   readonly lane: Lane;
@@ -116,7 +116,7 @@ function ranksBefore(
 export const RUN_PREFIX = 'job ';
 
 /** A worker has one suspect at a time. Otherwise a job that kills it would use up the attempts of those beside it. */
-export const SUSPECT_GATE = 'suspect';
+export const SUSPECT_LIMITER = 'suspect';
 
 export class PrefetchQueue {
   private readonly limits: PrefetchLimits;
@@ -162,8 +162,8 @@ export class PrefetchQueue {
   }
 
   /** The workers of the jobs that are running behind a gate, one for each job. */
-  workersIn(gate: string): string[] {
-    return [...(this.running.get(gate) ?? [])].map(({ worker }) => worker!);
+  workersIn(limiter: string): string[] {
+    return [...(this.running.get(limiter) ?? [])].map(({ worker }) => worker!);
   }
 
   /** Something has changed that may have held up jobs. */
@@ -288,8 +288,8 @@ export class PrefetchQueue {
     lane.entries.add(entry);
     entry.list = list;
     list.add(entry);
-    for (const gate of gatesOfRunning(entry)) {
-      this.running.set(gate, (this.running.get(gate) ?? new Set<Entry>()).add(entry));
+    for (const limiter of limitersOfRunning(entry)) {
+      this.running.set(limiter, (this.running.get(limiter) ?? new Set<Entry>()).add(entry));
     }
     if (lane.entries.size <= lane.countMax) return;
     this.remove(lane.entries.last!);
@@ -309,10 +309,10 @@ export class PrefetchQueue {
     this.entries.delete(entry.id);
     entry.lane.entries.remove(entry);
     entry.list.remove(entry);
-    for (const gate of gatesOfRunning(entry)) {
-      const others = this.running.get(gate)!;
-      if (others.delete(entry) && others.size === 0) this.running.delete(gate);
-      this.unblock(gate);
+    for (const limiter of limitersOfRunning(entry)) {
+      const others = this.running.get(limiter)!;
+      if (others.delete(entry) && others.size === 0) this.running.delete(limiter);
+      this.unblock(limiter);
     }
   }
 
@@ -347,16 +347,16 @@ export interface PageItem {
   readonly job: Job<unknown> | undefined;
 }
 
-function gatesOfRunning({ worker, key }: Entry): string[] {
+function limitersOfRunning({ worker, key }: Entry): string[] {
   if (worker === undefined) return [];
-  return key === undefined ? [QUEUE_GATE] : [QUEUE_GATE, keyGateName(key)];
+  return key === undefined ? [QUEUE_LIMITER] : [QUEUE_LIMITER, keyLimiterName(key)];
 }
 
 /** All that may hold up a job. */
 function blockersOf({ id, place, worker, key, isSuspect }: Entry): string[] {
   const names = [RUN_PREFIX + id, ...barriersOf({ id, place })];
   if (worker !== undefined) names.push(leaseName(worker));
-  if (key !== undefined) names.push(keyGateName(key));
-  if (isSuspect) names.push(SUSPECT_GATE);
+  if (key !== undefined) names.push(keyLimiterName(key));
+  if (isSuspect) names.push(SUSPECT_LIMITER);
   return names;
 }

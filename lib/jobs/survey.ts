@@ -9,10 +9,10 @@ import { environmentOf } from '../api/map/internal.ts';
 import { shorten } from '../core/base/check.ts';
 import { bytes } from '../core/base/codecs.ts';
 import { parseJob } from './find-queues.ts';
-import { HOLD_GROUP, keyOfHold, LEASE_PREFIX, PAUSE_BARRIER } from './holds.ts';
 import { dueOf, type JobState } from './job.ts';
 import { DEAD_SUFFIX, DONE_SUFFIX, HELD_SUFFIX, type JobSource } from './job-store.ts';
 import type { JobSummary } from './job-text.ts';
+import { HELD_GROUP, heldKey, LEASE_PREFIX, PAUSE_BARRIER } from './leases-and-limiters.ts';
 import { type JobStats, type ListedJob, listedDone, listedJob } from './overview.ts';
 
 export interface SurveyOptions {
@@ -92,8 +92,8 @@ export async function surveyQueue(
     if (count > countMax) cutStates.push(state);
     if (count > 0 && states.includes(state)) await read(suffix, listedMax, list);
   }
-  const workers = await mapOf(HELD_SUFFIX).count({ group: HOLD_GROUP, prefix: LEASE_PREFIX });
-  const isPaused = await mapOf(HELD_SUFFIX).has(keyOfHold(PAUSE_BARRIER));
+  const workers = await mapOf(HELD_SUFFIX).count({ group: HELD_GROUP, prefix: LEASE_PREFIX });
+  const isPaused = await mapOf(HELD_SUFFIX).has(heldKey(PAUSE_BARRIER));
   return { stats: { ...counts, workers, ...ages }, isPaused, cutStates, jobs, wallMs: time.wallMs };
 }
 

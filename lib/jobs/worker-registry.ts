@@ -16,19 +16,19 @@ import { isRingletError } from '../core/errors.ts';
 import type { ItemChange } from '../index.ts';
 import { isClosed, isFatal } from './error-kinds.ts';
 import { follow } from './follow.ts';
+import type { JobStore } from './job-store.ts';
 import {
-  type Gate,
-  HOLD_GROUP,
-  type Hold,
-  isGate,
+  HELD_GROUP,
+  heldKey,
+  isLimiter,
   isRevokedBarrier,
-  keyOfHold,
   LEASE_PREFIX,
+  type LeaseOrLimiter,
+  type Limiter,
   leaseName,
   revokedBarrierName,
   type WorkerLease,
-} from './holds.ts';
-import type { JobStore } from './job-store.ts';
+} from './leases-and-limiters.ts';
 import { RETRY_DELAY_MS, Waiter } from './waiter.ts';
 
 interface Peer {
@@ -54,7 +54,7 @@ export class WorkerRegistry<Task> {
   private readonly onRecordChanged: (name: string) => void;
   private readonly isRunning: (id: string) => boolean;
   private readonly workers = new Map<string, Peer>();
-  private readonly gates = new Map<string, Gate>();
+  private readonly limiters = new Map<string, Limiter>();
   private readonly waiter: Waiter;
   /** The keeper that this worker has reached last. */
   private term = 0;
@@ -94,13 +94,13 @@ export class WorkerRegistry<Task> {
     return this.workers.has(name);
   }
 
-  gate(name: string): Gate | undefined {
-    return this.gates.get(name);
+  limiter(name: string): Limiter | undefined {
+    return this.limiters.get(name);
   }
 
   /** Call this when `isRunning` may have become false for a job. */
   onJobEnded(id: string): void {
-    if (this.gates.has(revokedBarrierName(id))) this.waiter.wake();
+    if (this.limiters.has(revokedBarrierName(id))) this.waiter.wake();
   }
 
   /** @returns when the signal aborts or the cluster closes */
@@ -108,14 +108,14 @@ export class WorkerRegistry<Task> {
     const { held } = this.store;
     let isStopped = false;
     const follower = { onBegin: () => this.reset(), onChange: this.onChange };
-    const following = follow(held, { group: HOLD_GROUP, initial: true, signal }, follower).finally(
+    const following = follow(held, { group: HELD_GROUP, initial: true, signal }, follower).finally(
       () => {
         isStopped = true;
         this.waiter.wake();
       },
     );
     await Promise.all([following, this.heartbeatLoop(() => isStopped)]);
-    const key = keyOfHold(leaseName(this.worker));
+    const key = heldKey(leaseName(this.worker));
     // If this fails, others find out by themselves.
     await held
       .delete(key)
@@ -124,9 +124,9 @@ export class WorkerRegistry<Task> {
   }
 
   private reset(): void {
-    const names = [...this.workers.keys(), ...this.gates.keys()];
+    const names = [...this.workers.keys(), ...this.limiters.keys()];
     this.workers.clear();
-    this.gates.clear();
+    this.limiters.clear();
     for (const name of names) this.onRecordChanged(name);
     // There may be a new keeper.
     this.renewAt(0);
@@ -136,14 +136,14 @@ export class WorkerRegistry<Task> {
     key,
     value,
     version,
-  }: Pick<ItemChange<Hold>, 'key' | 'value' | 'version'>): void => {
+  }: Pick<ItemChange<LeaseOrLimiter>, 'key' | 'value' | 'version'>): void => {
     const name = String(key[1]);
     this.changeCount++;
     if (value === undefined) {
-      this.gates.delete(name);
+      this.limiters.delete(name);
       if (this.workers.delete(name)) this.renewAt(0);
-    } else if (isGate(value)) {
-      this.gates.set(name, value);
+    } else if (isLimiter(value)) {
+      this.limiters.set(name, value);
       const isAbandoned = value.holders.some(([, worker]) => !this.has(leaseName(worker)));
       if (isAbandoned || isRevokedBarrier(name)) this.waiter.wake();
     } else {
@@ -196,7 +196,7 @@ export class WorkerRegistry<Task> {
 
   private async renewLease(): Promise<void> {
     const { held, settings, environment } = this.store;
-    const key = keyOfHold(leaseName(this.worker));
+    const key = heldKey(leaseName(this.worker));
     // A change that is told meanwhile may set it again.
     this.renewMs = Number.POSITIVE_INFINITY;
     this.renewedMs = environment.time.nowMs;
@@ -220,10 +220,10 @@ export class WorkerRegistry<Task> {
       if (isOwn || peer.silentMs < this.leaseMsOf(peer.record)) continue;
       await this.expireLease(name, peer);
     }
-    for (const [name, { holders }] of [...this.gates]) {
+    for (const [name, { holders }] of [...this.limiters]) {
       for (const worker of new Set(holders.map(([, worker]) => worker))) {
         if (worker !== this.worker && !this.has(leaseName(worker)))
-          await store.clearGate(name, worker);
+          await store.releaseAllPermits(name, worker);
       }
       for (const [id, worker] of isRevokedBarrier(name) ? holders : []) {
         const isRunning = () => this.isRunning(id);
@@ -236,7 +236,7 @@ export class WorkerRegistry<Task> {
   /** Deletes a worker's record, unless the worker has written again or another one was quicker. */
   private async expireLease(name: string, peer: Peer): Promise<void> {
     const { held } = this.store;
-    const key = keyOfHold(name);
+    const key = heldKey(name);
     try {
       await held.delete(key, { ifVersion: peer.version });
     } catch (error) {

@@ -14,17 +14,17 @@ import type { RunningJob } from './attempt.ts';
 import { Attempts } from './attempts.ts';
 import { isClosed, isFatal, isItemError, isOutage } from './error-kinds.ts';
 import { follow } from './follow.ts';
-import {
-  gatesOf,
-  isRevokedBarrier,
-  LEASE_PREFIX,
-  leaseName,
-  PAUSE_BARRIER,
-  QUEUE_GATE,
-} from './holds.ts';
 import { isJob, type Job, placeOf } from './job.ts';
 import { isAttempt, type JobStore, type Outcome, WORKER_LOST } from './job-store.ts';
 import { adoptAll, FORMER_INDEX, findPriorities, listLane } from './lanes.ts';
+import {
+  isRevokedBarrier,
+  LEASE_PREFIX,
+  leaseName,
+  limitersOf,
+  PAUSE_BARRIER,
+  QUEUE_LIMITER,
+} from './leases-and-limiters.ts';
 import { PollSchedule } from './poll-schedule.ts';
 import {
   type Entry,
@@ -33,7 +33,7 @@ import {
   PrefetchQueue,
   RUN_PREFIX,
   type Shard,
-  SUSPECT_GATE,
+  SUSPECT_LIMITER,
 } from './prefetch-queue.ts';
 import { LOOK_MS, RETRY_DELAY_MS, Waiter } from './waiter.ts';
 import { WorkerRegistry } from './worker-registry.ts';
@@ -80,9 +80,9 @@ export class Worker<Task> {
   /** Runs whose handlers have not ended. */
   private busyCount = 0;
   /** By gate, the jobs that this worker is just taking through it. */
-  private readonly entering = new Map<string, number>();
+  private readonly acquiring = new Map<string, number>();
   /** By gate, the jobs whose handlers it has running. */
-  private readonly inside = new Map<string, number>();
+  private readonly holding = new Map<string, number>();
   /** Records that have held up a job although the roster said otherwise. */
   private readonly refusing = new Set<string>();
   /** Aborts when nothing is tried again any more. */
@@ -268,10 +268,10 @@ export class Worker<Task> {
         continue;
       }
       if (!this.hasRoom || !registry.isRegistered || this.isBlocked(PAUSE_BARRIER)) break;
-      const isLimited = gatesOf(undefined, store.settings).length > 0;
+      const isLimited = limitersOf(undefined, store.settings).length > 0;
       // Asked first: a slot that ends between both would leave nothing to wait for.
-      const openingMs = isLimited ? store.rules.openingOf(registry.gate(QUEUE_GATE)) : 0;
-      if (isLimited && this.isBlocked(QUEUE_GATE)) return openingMs;
+      const refillMs = isLimited ? store.rules.nextRefillMs(registry.limiter(QUEUE_LIMITER)) : 0;
+      if (isLimited && this.isBlocked(QUEUE_LIMITER)) return refillMs;
       const action = prefetch.next(store.wallMs, this.isBlocked, isLimited ? null : this.shard);
       if ('dueMs' in action) return action.dueMs;
       if ('lane' in action) await this.read(prefetch, action.lane);
@@ -294,15 +294,16 @@ export class Worker<Task> {
     if (this.refusing.has(name)) return true;
     if (name.startsWith(LEASE_PREFIX)) return this.registry.has(name);
     if (name === PAUSE_BARRIER || isRevokedBarrier(name))
-      return this.registry.gate(name) !== undefined;
-    const [entering, inside] = [this.entering.get(name) ?? 0, this.inside.get(name) ?? 0];
-    if (name === SUSPECT_GATE) return entering + inside > 0;
+      return this.registry.limiter(name) !== undefined;
+    const [acquiring, holding] = [this.acquiring.get(name) ?? 0, this.holding.get(name) ?? 0];
+    if (name === SUSPECT_LIMITER) return acquiring + holding > 0;
     // A gate lacks the jobs of a worker that is back after a silence. And it may be told as free before its job is.
     const others = this.prefetch
       .workersIn(name)
       .filter((worker) => this.registry.has(leaseName(worker)));
     return (
-      this.store.rules.roomIn(name, this.registry.gate(name), inside + others.length) <= entering
+      this.store.rules.freePermits(name, this.registry.limiter(name), holding + others.length) <=
+      acquiring
     );
   };
 
@@ -340,15 +341,15 @@ export class Worker<Task> {
     const before = this.turn;
     const turn = Promise.withResolvers<void>();
     this.turn = turn.promise;
-    const gates = [
-      ...gatesOf(entry.key, store.settings),
-      ...(entry.isSuspect ? [SUSPECT_GATE] : []),
+    const limiters = [
+      ...limitersOf(entry.key, store.settings),
+      ...(entry.isSuspect ? [SUSPECT_LIMITER] : []),
     ];
-    this.count(this.entering, gates, 1);
+    this.count(this.acquiring, limiters, 1);
     const taking = await this.take(entry, () => turn.resolve(before));
     await before;
     turn.resolve();
-    this.count(this.entering, gates, -1);
+    this.count(this.acquiring, limiters, -1);
     if (taking === null) return null;
     const { job, isSpent } = taking;
     if (isSpent) {
@@ -361,16 +362,16 @@ export class Worker<Task> {
     const onLate = (outcome: Outcome) => {
       this.persist(() => store.end(id, job, outcome, true)).catch(this.fail);
     };
-    this.count(this.inside, gates, 1);
+    this.count(this.holding, limiters, 1);
     const onOver = () => this.registry.onJobEnded(id);
     const given = { queue: store.jobs.name, id, job, report, onLate, onOver };
     const outcome = await this.attempts.run(given, this.options.handle);
-    this.count(this.inside, gates, -1);
+    this.count(this.holding, limiters, -1);
     return { job, outcome };
   }
 
-  private count(counts: Map<string, number>, gates: readonly string[], step: 1 | -1): void {
-    for (const name of gates) {
+  private count(counts: Map<string, number>, limiters: readonly string[], step: 1 | -1): void {
+    for (const name of limiters) {
       const count = (counts.get(name) ?? 0) + step;
       if (count === 0) counts.delete(name);
       else counts.set(name, count);

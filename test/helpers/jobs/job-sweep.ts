@@ -17,7 +17,7 @@
 import { JobQueue, type JobQueueOptions, type RunningJob } from '../../../lib/adapters/jobs.ts';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
-import { type Hold, isGate } from '../../../lib/jobs/holds.ts';
+import { isLimiter, type LeaseOrLimiter } from '../../../lib/jobs/leases-and-limiters.ts';
 import { type SimulatedCluster, type SimulateReport, simulate } from '../../../lib/simulator.ts';
 import { listed, range, SimulatedProcess } from './simulated-process.ts';
 
@@ -190,10 +190,10 @@ class JobRun {
       if (isDone !== (outcome === 'added'))
         problems.push(`job ${number} was ${outcome}, done: ${isDone}`);
     }
-    const holds = await listed(cluster.map<Hold>('jobs: held').values());
+    const holds = await listed(cluster.map<LeaseOrLimiter>('jobs: held').values());
     // A rate limiter's record legitimately remains, because it stores recent start times.
     const left = holds.filter(
-      (hold) => !isGate(hold) || hold.holders.length > 0 || hold.starts.length === 0,
+      (hold) => !isLimiter(hold) || hold.holders.length > 0 || hold.starts.length === 0,
     );
     if (left.length > 0) problems.push(`left: ${JSON.stringify(left)}`);
     if ((await queue.dead.count()) > 0) problems.push('a job is dead');

@@ -2,7 +2,12 @@
 import test from 'ava';
 import { JobQueue, type JobSource } from '../../../lib/adapters/jobs.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
-import { EMPTY_GATE, GateRules, keyGateName, QUEUE_GATE } from '../../../lib/jobs/holds.ts';
+import {
+  EMPTY_LIMITER,
+  keyLimiterName,
+  LimiterRules,
+  QUEUE_LIMITER,
+} from '../../../lib/jobs/leases-and-limiters.ts';
 import { checkQueueOptions } from '../../../lib/jobs/options.ts';
 import { PrefetchQueue } from '../../../lib/jobs/prefetch-queue.ts';
 import { range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
@@ -42,7 +47,7 @@ test('a worker reads limited pages, and stops reading when too many jobs are blo
   };
   line.markUnread(0);
   while (line.size < 1000) {
-    const offer = line.next(0, (name) => name === keyGateName('k'), null);
+    const offer = line.next(0, (name) => name === keyLimiterName('k'), null);
     if (!('lane' in offer)) break;
     await line.read(offer.lane, list, { wallMs: 0 });
   }
@@ -52,8 +57,9 @@ test('a worker reads limited pages, and stops reading when too many jobs are blo
 test('the record of a rate limit does not grow with the rate', (t) => {
   const settings = checkQueueOptions({ rateMax: 1e6, rateMs: 60_000 });
   const gate = range(1000).reduce(
-    (last, index) => new GateRules(settings, 100 * index).enter(QUEUE_GATE, last, 'job', 'worker'),
-    EMPTY_GATE,
+    (last, index) =>
+      new LimiterRules(settings, 100 * index).acquire(QUEUE_LIMITER, last, 'job', 'worker'),
+    EMPTY_LIMITER,
   );
   t.true(gate.starts.length <= 61);
 });

@@ -18,20 +18,20 @@ export interface WorkerLease {
   readonly process: ProcessName;
 }
 
-export interface Gate {
+export interface Limiter {
   /** The jobs that are running behind it. */
   readonly holders: readonly (readonly [job: string, worker: string])[];
   /** Attempts that have begun, in slots of time: until when they count, and how many they are. */
   readonly starts: readonly (readonly [endMs: number, count: number])[];
 }
 
-export type Hold = WorkerLease | Gate;
+export type LeaseOrLimiter = WorkerLease | Limiter;
 
 /** All records are in one group. A worker that can write its own one knows that the others could too. */
-export const HOLD_GROUP = 'all';
+export const HELD_GROUP = 'all';
 
 /** The gate for `runningMax` and `rateMax`. */
-export const QUEUE_GATE = 'queue';
+export const QUEUE_LIMITER = 'queue';
 
 /** The barrier that exists while the queue is paused. */
 export const PAUSE_BARRIER = 'paused';
@@ -43,17 +43,17 @@ export const LEASE_PREFIX = 'worker ';
 /** With more slots the gate would be larger; with fewer, jobs would wait longer than the rate demands. */
 const SLOT_COUNT = 60;
 
-export const EMPTY_GATE: Gate = { holders: [], starts: [] };
+export const EMPTY_LIMITER: Limiter = { holders: [], starts: [] };
 
-export function keyOfHold(name: string): GroupedKey {
-  return [HOLD_GROUP, name];
+export function heldKey(name: string): GroupedKey {
+  return [HELD_GROUP, name];
 }
 
 export function leaseName(worker: string): string {
   return LEASE_PREFIX + worker;
 }
 
-export function keyGateName(key: string): string {
+export function keyLimiterName(key: string): string {
   return `key ${key}`;
 }
 
@@ -76,18 +76,24 @@ export function barriersOf({ id, place }: { id: string; place: string }): string
   return id.endsWith(place) ? [PAUSE_BARRIER] : [PAUSE_BARRIER, revokedBarrierName(id)];
 }
 
-export function isGate(hold: Hold): hold is Gate {
-  return 'holders' in hold;
+export function isLimiter(record: LeaseOrLimiter): record is Limiter {
+  return 'holders' in record;
 }
 
 /** The names of the gates that a job with this key passes. */
-export function gatesOf(key: string | undefined, { runningMax, rateMax }: QueueSettings): string[] {
+export function limitersOf(
+  key: string | undefined,
+  { runningMax, rateMax }: QueueSettings,
+): string[] {
   const isLimited = Number.isFinite(runningMax) || Number.isFinite(rateMax);
-  return [...(key === undefined ? [] : [keyGateName(key)]), ...(isLimited ? [QUEUE_GATE] : [])];
+  return [
+    ...(key === undefined ? [] : [keyLimiterName(key)]),
+    ...(isLimited ? [QUEUE_LIMITER] : []),
+  ];
 }
 
 /** The rules of the gates of a queue, at a moment. */
-export class GateRules {
+export class LimiterRules {
   private readonly settings: QueueSettings;
   private readonly wallMs: number;
 
@@ -97,26 +103,26 @@ export class GateRules {
   }
 
   /** How many jobs may pass now. @param runningCount At least so many run behind it, whatever it says. */
-  roomIn(name: string, gate: Gate = EMPTY_GATE, runningCount = 0): number {
+  freePermits(name: string, limiter: Limiter = EMPTY_LIMITER, runningCount = 0): number {
     const { runningMax, keyRunningMax, rateMax } = this.settings;
-    const heldCount = Math.max(gate.holders.length, runningCount);
-    if (name !== QUEUE_GATE) return keyRunningMax - heldCount;
-    const begunCount = this.startsOf(gate).reduce((sum, [, count]) => sum + count, 0);
+    const heldCount = Math.max(limiter.holders.length, runningCount);
+    if (name !== QUEUE_LIMITER) return keyRunningMax - heldCount;
+    const begunCount = this.startsOf(limiter).reduce((sum, [, count]) => sum + count, 0);
     return Math.min(runningMax - heldCount, rateMax - begunCount);
   }
 
   /** When time alone makes more room. */
-  openingOf(gate: Gate = EMPTY_GATE): number {
-    return Math.min(...this.startsOf(gate).map(([endMs]) => endMs));
+  nextRefillMs(limiter: Limiter = EMPTY_LIMITER): number {
+    return Math.min(...this.startsOf(limiter).map(([endMs]) => endMs));
   }
 
-  enter(name: string, gate: Gate = EMPTY_GATE, job: string, worker: string): Gate {
+  acquire(name: string, limiter: Limiter = EMPTY_LIMITER, job: string, worker: string): Limiter {
     const { runningMax, rateMax, rateMs } = this.settings;
-    const isQueue = name === QUEUE_GATE;
-    const isHeld = !isQueue || Number.isFinite(runningMax);
-    const holders = isHeld ? [...gate.holders, [job, worker] as const] : gate.holders;
-    if (!isQueue || !Number.isFinite(rateMax)) return { ...gate, holders };
-    const starts = this.startsOf(gate);
+    const isQueue = name === QUEUE_LIMITER;
+    const hasPermits = !isQueue || Number.isFinite(runningMax);
+    const holders = hasPermits ? [...limiter.holders, [job, worker] as const] : limiter.holders;
+    if (!isQueue || !Number.isFinite(rateMax)) return { ...limiter, holders };
+    const starts = this.startsOf(limiter);
     const endMs = this.wallMs + rateMs;
     const slotOf = (timeMs: number) => Math.floor((timeMs * SLOT_COUNT) / rateMs);
     const [lastMs = 0, count = 0] = starts.at(-1) ?? [];
@@ -125,13 +131,21 @@ export class GateRules {
   }
 
   /** @param job `null`: all jobs of the worker. @returns `undefined` if the gate need not be stored any more */
-  leave(gate: Gate = EMPTY_GATE, job: string | null, worker: string): Gate | undefined {
-    const holders = gate.holders.filter((one) => one[1] !== worker || (job ?? one[0]) !== one[0]);
-    return holders.length === 0 && gate.starts.length === 0 ? undefined : { ...gate, holders };
+  release(
+    limiter: Limiter = EMPTY_LIMITER,
+    job: string | null,
+    worker: string,
+  ): Limiter | undefined {
+    const holders = limiter.holders.filter(
+      (one) => one[1] !== worker || (job ?? one[0]) !== one[0],
+    );
+    return holders.length === 0 && limiter.starts.length === 0
+      ? undefined
+      : { ...limiter, holders };
   }
 
   /** Without those that are over, and those of a clock that has been set back since by more than `rateMs`. */
-  private startsOf({ starts }: Gate): Gate['starts'] {
+  private startsOf({ starts }: Limiter): Limiter['starts'] {
     const { wallMs, settings } = this;
     return starts.filter(([endMs]) => endMs > wallMs && endMs <= wallMs + 2 * settings.rateMs);
   }
