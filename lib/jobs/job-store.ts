@@ -4,8 +4,8 @@
  *
  * Invariants:
  * 1. A job leaves `jobs` only if it has succeeded, in the step that makes it dead, or if somebody removes it.
- * 2. A running job is taken from its worker only in a step that finds the worker's record gone.
- * 3. A job is not taken if one of its barriers existed before the step began.
+ * 2. A running job is claimed from its worker only in a step that finds the worker's record gone.
+ * 3. A job is not claimed if one of its barriers existed before the step began.
  */
 
 import {
@@ -40,7 +40,7 @@ import { nextTime } from './repetition.ts';
 export type JobSource = Pick<Cluster, 'map' | 'transaction'>;
 
 /** A job as a worker has seen it. */
-export interface Sighting {
+export interface JobRef {
   readonly id: string;
   readonly place: string;
   readonly key: string | undefined;
@@ -48,9 +48,9 @@ export interface Sighting {
   readonly worker: string | undefined;
 }
 
-export type Taking<Task> =
-  /** `isSpent`: it has no attempt left, and is only taken to be buried. */
-  | { readonly type: 'taken'; readonly job: Job<Task>; readonly isSpent: boolean }
+export type ClaimResult<Task> =
+  /** `isSpent`: it has no attempt left, and is only claimed to be buried. */
+  | { readonly type: 'claimed'; readonly job: Job<Task>; readonly isSpent: boolean }
   /** It is no longer as it was seen. */
   | { readonly type: 'changed'; readonly job: Job<Task> | undefined }
   /** A gate is full, a barrier exists, or the job's worker is alive. */
@@ -75,7 +75,7 @@ export const HELD_SUFFIX = ': held';
 /** The name of a map has at most 64 bytes, and each suffix takes six. */
 const NAME_BYTES_MAX = 58;
 
-/** Bytes by which a job grows on its way, with a short error. Without room for them it could never be taken. */
+/** Bytes by which a job grows on its way, with a short error. Without room for them it could never be claimed. */
 export const GROWTH_BYTES = 400;
 
 /** Characters that are kept of an error if the job would be too large with more. */
@@ -138,24 +138,24 @@ export class JobStore<Task> {
 
   // --------------------------------------------------------------------------- steps of workers
 
-  /** @param isRepeated An earlier call may have taken it. */
-  async take(seen: Sighting, worker: string, isRepeated: boolean): Promise<Taking<Task>> {
-    const { id } = seen;
-    const limiters = limitersOf(seen.key, this.settings);
-    const names = seen.worker === undefined ? limiters : [...limiters, leaseName(seen.worker)];
-    const barrier = await this.findBarrier(seen);
-    if (barrier !== undefined && !isRepeated) return { type: 'held', name: barrier };
-    let taking!: Taking<Task>;
+  /** @param isRetry An earlier call may have claimed it. */
+  async claim(ref: JobRef, worker: string, isRetry: boolean): Promise<ClaimResult<Task>> {
+    const { id } = ref;
+    const limiters = limitersOf(ref.key, this.settings);
+    const names = ref.worker === undefined ? limiters : [...limiters, leaseName(ref.worker)];
+    const barrier = await this.findBarrier(ref);
+    if (barrier !== undefined && !isRetry) return { type: 'held', name: barrier };
+    let result!: ClaimResult<Task>;
     await this.change(id, names, [], (job, heldRecords) => {
       const { rules, wallMs: sinceMs } = this;
-      taking = { type: 'changed', job };
-      if (job === undefined || placeOf(id, job) !== seen.place) return null;
-      if (isRepeated && job.worker === worker) {
+      result = { type: 'changed', job };
+      if (job === undefined || placeOf(id, job) !== ref.place) return null;
+      if (isRetry && job.worker === worker) {
         // A spent job has not begun to run.
-        taking = { type: 'taken', job, isSpent: job.sinceMs === undefined };
+        result = { type: 'claimed', job, isSpent: job.sinceMs === undefined };
         return null;
       }
-      if (job.worker !== seen.worker || job.key !== seen.key) return null;
+      if (job.worker !== ref.worker || job.key !== ref.key) return null;
       const name =
         barrier ??
         names.find((name, index) =>
@@ -164,32 +164,32 @@ export class JobStore<Task> {
             : heldRecords[index] !== undefined,
         );
       if (name !== undefined) {
-        taking = { type: 'held', name };
+        result = { type: 'held', name };
         return null;
       }
       const isSpent = job.attempts >= this.attemptsMaxOf(job);
       const { progress: _, sinceMs: __, ...rest } = job;
-      const taken: Job<Task> = {
+      const claimed: Job<Task> = {
         ...(job.state === 'running' ? failed(rest, { problem: WORKER_LOST }) : rest),
         ...(!isSpent && { attempts: job.attempts + 1, sinceMs }),
         state: 'running',
         worker,
       };
-      taking = { type: 'taken', job: taken, isSpent };
+      result = { type: 'claimed', job: claimed, isSpent };
       const acquired = limiters.map((limiter, index) =>
         rules.acquire(limiter, heldRecords[index], id, worker),
       );
-      return [taken, ...(seen.worker === undefined ? acquired : [...acquired, undefined])];
+      return [claimed, ...(ref.worker === undefined ? acquired : [...acquired, undefined])];
     });
-    return taking;
+    return result;
   }
 
   /**
    * Barriers are read outside the transaction, so that steps do not contend for them. That is enough
    * because the job was seen before this read: if it is revoked afterwards, it has changed.
    */
-  private async findBarrier(seen: Sighting): Promise<string | undefined> {
-    const names = barriersOf(seen);
+  private async findBarrier(ref: JobRef): Promise<string | undefined> {
+    const names = barriersOf(ref);
     const records = await this.held.getMany(names.map(heldKey));
     return names.find((_, index) => records[index] !== undefined);
   }
@@ -199,33 +199,33 @@ export class JobStore<Task> {
   }
 
   /**
-   * Ends an attempt. A success counts even if the job was taken from the worker meanwhile.
+   * Ends an attempt. A success counts even if the job was claimed from the worker meanwhile.
    *
-   * @param taken As {@link take} has returned it.
+   * @param claimed As {@link claim} has returned it.
    * @param isLate The attempt was ended before, and the worker may have begun the next one.
    */
-  async end(id: string, taken: Job<Task>, outcome: Outcome, isLate = false): Promise<void> {
+  async end(id: string, claimed: Job<Task>, outcome: Outcome, isLate = false): Promise<void> {
     const hasPermits = (name: string) =>
       name !== QUEUE_LIMITER || Number.isFinite(this.settings.runningMax);
-    const limiters = isLate ? [] : limitersOf(taken.key, this.settings).filter(hasPermits);
-    if (outcome.type === 'done') return this.succeed(id, taken, limiters, outcome.result);
-    await this.putOff(id, taken, limiters, outcome.type === 'failed' ? outcome : null);
+    const limiters = isLate ? [] : limitersOf(claimed.key, this.settings).filter(hasPermits);
+    if (outcome.type === 'done') return this.succeed(id, claimed, limiters, outcome.result);
+    await this.putOff(id, claimed, limiters, outcome.type === 'failed' ? outcome : null);
   }
 
   private async succeed(
     id: string,
-    taken: Job<Task>,
+    claimed: Job<Task>,
     limiters: readonly string[],
     result: unknown,
   ): Promise<void> {
-    const kept = taken.keepMs === undefined ? [] : [[this.done, id] as const];
+    const kept = claimed.keepMs === undefined ? [] : [[this.done, id] as const];
     const record = kept.map(() =>
-      withExpiry(this.doneOf(id, taken, result), { ttlMs: taken.keepMs! }),
+      withExpiry(this.doneOf(id, claimed, result), { ttlMs: claimed.keepMs! }),
     );
     let isFound = false;
     await this.change(id, limiters, kept, (job, heldRecords, present) => {
-      isFound = job !== undefined && isSameTask(id, job, taken);
-      const remaining = this.releasePermits(heldRecords, id, taken);
+      isFound = job !== undefined && isSameTask(id, job, claimed);
+      const remaining = this.releasePermits(heldRecords, id, claimed);
       return isFound
         ? [this.successorOf(job!), ...remaining, ...record]
         : [job, ...remaining, ...present];
@@ -233,7 +233,7 @@ export class JobStore<Task> {
     if (isFound) return;
     // Somebody has given it up too early. A cancelled job that would come again stays, so that it can be revived.
     await this.source.transaction([[this.dead, id], ...kept], ([dead, ...present]) =>
-      dead !== undefined && dead.repeat === undefined && isSameTask(id, dead, taken)
+      dead !== undefined && dead.repeat === undefined && isSameTask(id, dead, claimed)
         ? [undefined, ...record]
         : ([dead, ...present] as never),
     );
@@ -252,19 +252,19 @@ export class JobStore<Task> {
   /** @param failure `null` if the attempt does not count. */
   private async putOff(
     id: string,
-    taken: Job<Task>,
+    claimed: Job<Task>,
     limiters: readonly string[],
     failure: (Failure & { readonly isFinal?: boolean }) | null,
   ): Promise<void> {
     const isLast =
-      failure !== null && (failure.isFinal || taken.attempts >= this.attemptsMaxOf(taken));
+      failure !== null && (failure.isFinal || claimed.attempts >= this.attemptsMaxOf(claimed));
     await this.change(
       id,
       limiters,
       isLast ? [[this.dead, id]] : [],
       (job, heldRecords, present) => {
-        const remaining = this.releasePermits(heldRecords, id, taken);
-        if (!isAttempt(id, job, taken)) return [job, ...remaining, ...present];
+        const remaining = this.releasePermits(heldRecords, id, claimed);
+        if (!isAttempt(id, job, claimed)) return [job, ...remaining, ...present];
         const sinceMs = this.wallMs;
         const waiting = { ...released(job), state: 'waiting', sinceMs } as const;
         if (failure === null) {
@@ -306,9 +306,9 @@ export class JobStore<Task> {
   }
 
   /** Does nothing if the attempt is over. */
-  async report(id: string, taken: Job<Task>, progress: unknown): Promise<void> {
+  async report(id: string, claimed: Job<Task>, progress: unknown): Promise<void> {
     await this.change(id, [], [], (job) =>
-      isAttempt(id, job, taken) ? [{ ...job, progress }] : null,
+      isAttempt(id, job, claimed) ? [{ ...job, progress }] : null,
     );
   }
 
@@ -415,14 +415,14 @@ export class JobStore<Task> {
   }
 }
 
-/** True if the job is still in the attempt for which it was taken. */
+/** True if the job is still in the attempt for which it was claimed. */
 export function isAttempt<Task>(
   id: string,
   job: Job<Task> | undefined,
-  taken: Job<Task>,
+  claimed: Job<Task>,
 ): job is Job<Task> {
-  if (job === undefined || job.worker !== taken.worker) return false;
-  return job.attempts === taken.attempts && isSameTask(id, job, taken);
+  if (job === undefined || job.worker !== claimed.worker) return false;
+  return job.attempts === claimed.attempts && isSameTask(id, job, claimed);
 }
 
 /** The first scheduled time after `wallMs`, or `null` if the job has none. */

@@ -10,10 +10,10 @@
 import { hashString } from '../core/base/hash.ts';
 import { firstIndexOf } from '../core/base/search.ts';
 import { dueOf, type Job, placeOf } from './job.ts';
-import { type Sighting, WORKER_LOST } from './job-store.ts';
+import { type JobRef, WORKER_LOST } from './job-store.ts';
 import { barriersOf, keyLimiterName, leaseName, QUEUE_LIMITER } from './leases-and-limiters.ts';
 
-export interface Entry extends Sighting {
+export interface Entry extends JobRef {
   readonly lane: Lane;
   /** It has lost its worker twice in a row, and may be what kills them. */
   readonly isSuspect: boolean;

@@ -48,14 +48,14 @@ export interface WorkerOptions<Task> {
 /** A job from the step that takes it to the one that ends its attempt. */
 interface Run<Task> {
   /** The job while its handler runs. */
-  taken: Job<Task> | null;
-  /** A change was told that may have taken the job from this worker. */
+  claimed: Job<Task> | null;
+  /** A change was told that may have claimed the job from this worker. */
   isInDoubt: boolean;
 }
 
 /** The delays before a failed step is retried. */
 const STEP_BACKOFF: Backoff = { firstMs: 20, maxMs: RETRY_DELAY_MS };
-/** A step that finds its job taken costs as much as one that gets it. A job may be passed for so long to avoid them. */
+/** A step that finds its job claimed costs as much as one that gets it. A job may be passed for so long to avoid them. */
 const CONTENTION_MS = 200;
 /** For each worker, since shares are uneven. */
 const EXTRA_LOOKAHEAD = 4;
@@ -119,10 +119,10 @@ export class Worker<Task> {
     const parts = [follow(this.store.jobs, { signal }, follower), this.registry.run(signal)].map(
       (part) => part.then(() => this.stop(), this.fail),
     );
-    const taking = this.takeAll().catch(this.fail);
+    const claiming = this.claimLoop().catch(this.fail);
     await this.attempts.keepTime(() => this.runs.size === 0);
     this.over.abort();
-    await Promise.all([...parts, taking]);
+    await Promise.all([...parts, claiming]);
     if (this.failure !== null) throw this.failure.error;
   }
 
@@ -179,8 +179,8 @@ export class Worker<Task> {
     this.isSurveyed = prefetch === this.prefetch;
   }
 
-  /** Runs {@link takeDue}, after looking for the changes of other processes if a poll is due. */
-  private async pollAndTake(): Promise<number> {
+  /** Runs {@link claimDue}, after looking for the changes of other processes if a poll is due. */
+  private async pollAndClaim(): Promise<number> {
     const { polls } = this;
     const startMs = this.store.environment.time.nowMs;
     if (polls.waitMs <= 0) {
@@ -190,12 +190,12 @@ export class Worker<Task> {
       polls.onPolled(startMs);
     }
     // A busy worker reads the queue only when it can take a job again.
-    if (!this.isOutdated || !this.isSurveyed || !this.hasRoom) return this.takeDue();
+    if (!this.isOutdated || !this.isSurveyed || !this.hasRoom) return this.claimDue();
     this.isOutdated = false;
     this.isSurveyed = false;
     this.prefetch = new PrefetchQueue(this.options.limits);
     await this.findLanes(this.prefetch);
-    const dueMs = await this.takeDue();
+    const dueMs = await this.claimDue();
     polls.onPolled(startMs);
     return dueMs;
   }
@@ -228,7 +228,7 @@ export class Worker<Task> {
 
   private get hasRoom(): boolean {
     const { concurrency } = this.options;
-    // The end of one job is stored while the next one is taken.
+    // The end of one job is stored while the next one is claimed.
     return this.busyCount < concurrency && this.runs.size < 2 * concurrency;
   }
 
@@ -239,11 +239,11 @@ export class Worker<Task> {
     return { index, count, lookahead: count * (2 * this.options.concurrency + EXTRA_LOOKAHEAD) };
   }
 
-  private async takeAll(): Promise<void> {
+  private async claimLoop(): Promise<void> {
     const { time } = this.store.environment;
     while (!this.attempts.isStopping) {
       try {
-        const dueMs = await this.pollAndTake();
+        const dueMs = await this.pollAndClaim();
         await this.waiter.look(
           Math.min(
             dueMs - time.wallMs,
@@ -259,7 +259,7 @@ export class Worker<Task> {
   }
 
   /** Takes as many jobs as it can. @returns when time alone may bring the next one */
-  private async takeDue(): Promise<number> {
+  private async claimDue(): Promise<number> {
     this.lookAtClock();
     while (!this.attempts.isStopping) {
       const { prefetch, registry, store } = this;
@@ -309,7 +309,7 @@ export class Worker<Task> {
 
   private async carryOut(entry: Entry): Promise<void> {
     const { id } = entry;
-    const run: Run<Task> = { taken: null, isInDoubt: false };
+    const run: Run<Task> = { claimed: null, isInDoubt: false };
     this.runs.set(id, run);
     this.busyCount++;
     try {
@@ -318,7 +318,7 @@ export class Worker<Task> {
         ended = await this.attempt(entry, run);
       } finally {
         this.busyCount--;
-        run.taken = null;
+        run.claimed = null;
         this.waiter.wake();
       }
       if (ended !== null) await this.persist(() => this.store.end(id, ended.job, ended.outcome));
@@ -346,17 +346,17 @@ export class Worker<Task> {
       ...(entry.isSuspect ? [SUSPECT_LIMITER] : []),
     ];
     this.count(this.acquiring, limiters, 1);
-    const taking = await this.take(entry, () => turn.resolve(before));
+    const claiming = await this.claim(entry, () => turn.resolve(before));
     await before;
     turn.resolve();
     this.count(this.acquiring, limiters, -1);
-    if (taking === null) return null;
-    const { job, isSpent } = taking;
+    if (claiming === null) return null;
+    const { job, isSpent } = claiming;
     if (isSpent) {
       const { problem = WORKER_LOST, stack, errorCode } = job;
       return { job, outcome: { type: 'failed', problem, stack, errorCode } };
     }
-    run.taken = job;
+    run.claimed = job;
     if (run.isInDoubt) this.doubt(id);
     const report = (progress: unknown) => store.report(id, job, progress);
     const onLate = (outcome: Outcome) => {
@@ -380,7 +380,7 @@ export class Worker<Task> {
     this.waiter.wake();
   }
 
-  private async take(
+  private async claim(
     entry: Entry,
     onFailed: () => void,
   ): Promise<{ job: Job<Task>; isSpent: boolean } | null> {
@@ -388,20 +388,20 @@ export class Worker<Task> {
     const { changeCount } = registry;
     let tryCount = 0;
     const step = () =>
-      store.take(entry, registry.worker, tryCount++ > 0).catch((error: unknown) => {
+      store.claim(entry, registry.worker, tryCount++ > 0).catch((error: unknown) => {
         onFailed();
         throw error;
       });
-    const taking = await this.persist(step, () => this.attempts.isStopping);
-    if (taking?.type === 'taken') return taking;
-    if (taking === null) prefetch.putBack(entry, store.wallMs + DAMAGED_MS);
-    if (taking?.type === 'changed' && isJob(taking.job))
-      prefetch.addIfUnknown(entry.id, taking.job, store.wallMs);
-    if (taking?.type === 'changed')
+    const claiming = await this.persist(step, () => this.attempts.isStopping);
+    if (claiming?.type === 'claimed') return claiming;
+    if (claiming === null) prefetch.putBack(entry, store.wallMs + DAMAGED_MS);
+    if (claiming?.type === 'changed' && isJob(claiming.job))
+      prefetch.addIfUnknown(entry.id, claiming.job, store.wallMs);
+    if (claiming?.type === 'changed')
       this.contendedUntilMs = store.environment.time.nowMs + CONTENTION_MS;
-    if (taking?.type === 'held') {
+    if (claiming?.type === 'held') {
       prefetch.putBack(entry, 0);
-      if (registry.changeCount === changeCount) this.refusing.add(taking.name);
+      if (registry.changeCount === changeCount) this.refusing.add(claiming.name);
       this.refusedMs = store.environment.time.nowMs;
     }
     return null;
@@ -436,12 +436,12 @@ export class Worker<Task> {
     const run = this.runs.get(id);
     if (run === undefined) return;
     run.isInDoubt = true;
-    const { taken } = run;
-    if (taken === null) return;
+    const { claimed } = run;
+    if (claimed === null) return;
     const check = async () => {
       const job = await this.store.jobs.get(id);
-      if (run.taken !== null && !isAttempt(id, job, taken)) this.attempts.revoke(id);
+      if (run.claimed !== null && !isAttempt(id, job, claimed)) this.attempts.revoke(id);
     };
-    this.persist(check, () => run.taken === null).catch(this.fail);
+    this.persist(check, () => run.claimed === null).catch(this.fail);
   }
 }
