@@ -50,7 +50,7 @@ export interface AttemptOptions<Task> {
   /** Time in which the worker was running. */
   readonly awakeMs: () => number;
   readonly timeoutMs: number;
-  readonly report: (progress: unknown) => Promise<void>;
+  readonly saveProgress: (progress: unknown) => Promise<void>;
   /** The handler has succeeded after it was given up. */
   readonly onLate: (outcome: Outcome) => void;
   /** The attempt has ended, and its handler has returned or timed out. It may be called twice. */
@@ -191,7 +191,7 @@ export class Attempt<Task> {
       const progress = codec.decode(this.unreported);
       this.unreported = null;
       // The next report makes up for it.
-      await this.options.report(progress).catch(() => {});
+      await this.options.saveProgress(progress).catch(() => {});
     }
     this.isReporting = false;
   }

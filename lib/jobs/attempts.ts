@@ -1,7 +1,7 @@
 /** The running attempts of one worker. Each is aborted at its deadline, or when the worker stops. */
 import type { HostTime } from '../core/base/time.ts';
 import { ABORT_MS, Attempt, type AttemptOptions, type RunningJob } from './attempt.ts';
-import { GIVEN_BACK, type Outcome } from './job-store.ts';
+import { type Outcome, RELEASED } from './job-store.ts';
 import type { QueueSettings } from './options.ts';
 import { LOOK_MS, Waiter } from './waiter.ts';
 
@@ -35,10 +35,13 @@ export class Attempts<Task> {
 
   /** @returns how it has ended; never fails */
   async run(
-    given: Pick<AttemptOptions<Task>, 'queue' | 'id' | 'job' | 'report' | 'onLate' | 'onOver'>,
+    given: Pick<
+      AttemptOptions<Task>,
+      'queue' | 'id' | 'job' | 'saveProgress' | 'onLate' | 'onOver'
+    >,
     handle: (task: Task, job: RunningJob) => unknown,
   ): Promise<Outcome> {
-    if (this.isStopping) return GIVEN_BACK;
+    if (this.isStopping) return RELEASED;
     const { timeoutMs } = this.settings;
     const onOver = () => {
       this.unfinished.delete(attempt);
@@ -62,7 +65,7 @@ export class Attempts<Task> {
   revoke(id: string): void {
     const attempt = this.running.get(id);
     if (attempt === undefined) return;
-    attempt.abort('It was canceled, removed or reassigned to another worker', GIVEN_BACK);
+    attempt.abort('It was canceled, removed or reassigned to another worker', RELEASED);
     this.watch(attempt);
   }
 
@@ -85,7 +88,7 @@ export class Attempts<Task> {
       this.deadlineMs = Number.POSITIVE_INFINITY;
       for (const attempt of this.unfinished) {
         if (endMs !== null && endMs <= awakeMs)
-          attempt.abort('Its worker is shutting down', GIVEN_BACK);
+          attempt.abort('Its worker is shutting down', RELEASED);
         if (attempt.deadlineMs <= awakeMs) attempt.onDeadline();
         this.deadlineMs = Math.min(this.deadlineMs, attempt.deadlineMs);
       }

@@ -23,7 +23,7 @@ export class Controls<Task> {
   }
 
   /** Makes a waiting job due now. */
-  async hasten(id: string, state: JobState | null): Promise<boolean> {
+  async promote(id: string, state: JobState | null): Promise<boolean> {
     let isWaiting = false;
     await this.store.change(id, [], [], (job) => {
       isWaiting = this.isIn(job, state) && job.state === 'waiting';

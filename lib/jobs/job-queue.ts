@@ -293,12 +293,12 @@ export class JobQueue<Task> {
    */
   async get(id: string): Promise<ListedJob<Task> | undefined> {
     const { source, jobs, dead, done, wallMs } = this.store;
-    const [job, letter, record] = await source.transaction([
+    const [job, deadJob, record] = await source.transaction([
       [jobs, checkId(id)],
       [dead, id],
       [done, id],
     ]);
-    return currentJob(id, { job, dead: letter, done: record }, wallMs);
+    return currentJob(id, { job, dead: deadJob, done: record }, wallMs);
   }
 
   /**
@@ -378,7 +378,7 @@ export class JobQueue<Task> {
     return this.each(selection, async (id, state) =>
       state === 'dead'
         ? controls.revive(id)
-        : (await controls.hasten(id, state)) || (state === null && controls.revive(id)),
+        : (await controls.promote(id, state)) || (state === null && controls.revive(id)),
     );
   }
 

@@ -49,8 +49,8 @@ export interface JobRef {
 }
 
 export type ClaimResult<Task> =
-  /** `isSpent`: it has no attempt left, and is only claimed to be buried. */
-  | { readonly type: 'claimed'; readonly job: Job<Task>; readonly isSpent: boolean }
+  /** `isExhausted`: it has no attempt left, and is only claimed to be buried. */
+  | { readonly type: 'claimed'; readonly job: Job<Task>; readonly isExhausted: boolean }
   /** It is no longer as it was seen. */
   | { readonly type: 'changed'; readonly job: Job<Task> | undefined }
   /** A gate is full, a barrier exists, or the job's worker is alive. */
@@ -61,9 +61,9 @@ export type Outcome =
   /** `isFinal`: the job is not retried, even if it has attempts left. */
   | ({ readonly type: 'failed'; readonly isFinal?: boolean } & Failure)
   /** The attempt does not count. */
-  | { readonly type: 'given-back' };
+  | { readonly type: 'released' };
 
-export const GIVEN_BACK: Outcome = { type: 'given-back' };
+export const RELEASED: Outcome = { type: 'released' };
 
 export const LINE_INDEX = 'line';
 
@@ -152,7 +152,7 @@ export class JobStore<Task> {
       if (job === undefined || placeOf(id, job) !== ref.place) return null;
       if (isRetry && job.worker === worker) {
         // A spent job has not begun to run.
-        result = { type: 'claimed', job, isSpent: job.sinceMs === undefined };
+        result = { type: 'claimed', job, isExhausted: job.sinceMs === undefined };
         return null;
       }
       if (job.worker !== ref.worker || job.key !== ref.key) return null;
@@ -167,15 +167,15 @@ export class JobStore<Task> {
         result = { type: 'held', name };
         return null;
       }
-      const isSpent = job.attempts >= this.attemptsMaxOf(job);
+      const isExhausted = job.attempts >= this.attemptsMaxOf(job);
       const { progress: _, sinceMs: __, ...rest } = job;
       const claimed: Job<Task> = {
         ...(job.state === 'running' ? failed(rest, { problem: WORKER_LOST }) : rest),
-        ...(!isSpent && { attempts: job.attempts + 1, sinceMs }),
+        ...(!isExhausted && { attempts: job.attempts + 1, sinceMs }),
         state: 'running',
         worker,
       };
-      result = { type: 'claimed', job: claimed, isSpent };
+      result = { type: 'claimed', job: claimed, isExhausted };
       const acquired = limiters.map((limiter, index) =>
         rules.acquire(limiter, heldRecords[index], id, worker),
       );
@@ -204,12 +204,12 @@ export class JobStore<Task> {
    * @param claimed As {@link claim} has returned it.
    * @param isLate The attempt was ended before, and the worker may have begun the next one.
    */
-  async end(id: string, claimed: Job<Task>, outcome: Outcome, isLate = false): Promise<void> {
+  async finish(id: string, claimed: Job<Task>, outcome: Outcome, isLate = false): Promise<void> {
     const hasPermits = (name: string) =>
       name !== QUEUE_LIMITER || Number.isFinite(this.settings.runningMax);
     const limiters = isLate ? [] : limitersOf(claimed.key, this.settings).filter(hasPermits);
     if (outcome.type === 'done') return this.succeed(id, claimed, limiters, outcome.result);
-    await this.putOff(id, claimed, limiters, outcome.type === 'failed' ? outcome : null);
+    await this.reschedule(id, claimed, limiters, outcome.type === 'failed' ? outcome : null);
   }
 
   private async succeed(
@@ -250,7 +250,7 @@ export class JobStore<Task> {
   }
 
   /** @param failure `null` if the attempt does not count. */
-  private async putOff(
+  private async reschedule(
     id: string,
     claimed: Job<Task>,
     limiters: readonly string[],
@@ -266,17 +266,17 @@ export class JobStore<Task> {
         const remaining = this.releasePermits(heldRecords, id, claimed);
         if (!isAttempt(id, job, claimed)) return [job, ...remaining, ...present];
         const sinceMs = this.wallMs;
-        const waiting = { ...released(job), state: 'waiting', sinceMs } as const;
+        const waiting = { ...withoutWorker(job), state: 'waiting', sinceMs } as const;
         if (failure === null) {
           return [
             { ...waiting, dueMs: Math.min(job.dueMs, sinceMs), attempts: job.attempts - 1 },
             ...remaining,
           ];
         }
-        const kept = this.fitted(id, waiting, failure);
+        const kept = this.fitFailure(id, waiting, failure);
         if (isLast) {
-          const { repeat: _, ...letter } = this.deadOf(job, kept);
-          return [this.successorOf(job), ...remaining, letter];
+          const { repeat: _, ...deadJob } = this.deadOf(job, kept);
+          return [this.successorOf(job), ...remaining, deadJob];
         }
         return [failed(movedTo(id, waiting, this.retryTimeOf(job, sinceMs)), kept), ...remaining];
       },
@@ -295,7 +295,7 @@ export class JobStore<Task> {
   }
 
   /** A short error in place of one with which the job has no room to grow. */
-  private fitted(id: string, job: Job<Task>, failure: Failure): Failure {
+  private fitFailure(id: string, job: Job<Task>, failure: Failure): Failure {
     try {
       const { length } = encodeItem(this.jobs, id, failed(job, failure));
       if (length + GROWTH_BYTES <= this.environment.limits.valueBytesMax) return failure;
@@ -306,7 +306,7 @@ export class JobStore<Task> {
   }
 
   /** Does nothing if the attempt is over. */
-  async report(id: string, claimed: Job<Task>, progress: unknown): Promise<void> {
+  async saveProgress(id: string, claimed: Job<Task>, progress: unknown): Promise<void> {
     await this.change(id, [], [], (job) =>
       isAttempt(id, job, claimed) ? [{ ...job, progress }] : null,
     );
@@ -384,10 +384,10 @@ export class JobStore<Task> {
   ): Promise<void> {
     const heldItems = heldRecords.map((name) => [this.held, heldKey(name)] as const);
     const items: readonly ItemOf[] = [[this.jobs, id], ...heldItems, ...others];
-    const end = 1 + heldRecords.length;
+    const finish = 1 + heldRecords.length;
     await this.source.transaction(
       items,
-      (all) => decide(all[0], all.slice(1, end), all.slice(end)) ?? all,
+      (all) => decide(all[0], all.slice(1, finish), all.slice(finish)) ?? all,
     );
   }
 
@@ -400,14 +400,14 @@ export class JobStore<Task> {
   }
 
   deadOf(job: Job<Task>, failure: Failure): Job<Task> {
-    const { next: _, scheduledMs: __, ...rest } = released(job);
+    const { next: _, scheduledMs: __, ...rest } = withoutWorker(job);
     return failed({ ...rest, state: 'dead', dueMs: this.wallMs }, failure);
   }
 
   /** The job that has the id after this one has ended. */
   private successorOf(job: Job<Task>): Job<Task> | undefined {
     if (job.repeat === undefined) return job.next;
-    const { next: _, scheduledMs: __, ...rest } = withoutFailure(released(job));
+    const { next: _, scheduledMs: __, ...rest } = withoutFailure(withoutWorker(job));
     const sinceMs = this.wallMs;
     const dueMs = nextRunOf(job, sinceMs);
     if (dueMs === null) return undefined;
@@ -444,7 +444,7 @@ function withoutFailure<Task>(job: Job<Task>): Job<Task> {
   return rest;
 }
 
-function released<Task>({ worker: _, progress: __, ...rest }: Job<Task>): Job<Task> {
+function withoutWorker<Task>({ worker: _, progress: __, ...rest }: Job<Task>): Job<Task> {
   return rest;
 }
 

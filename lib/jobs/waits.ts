@@ -155,27 +155,27 @@ export async function resultOf<Task>(
       const current = await jobs.get(id);
       if (current !== undefined && isSameJob(id, current, first)) return false;
     }
-    const [job, letter, record] = await source.transaction([
+    const [job, deadJob, record] = await source.transaction([
       [jobs, id],
       [dead, id],
       [done, id],
     ]);
-    if (first === undefined) [first, earlier] = [job, [letter, record]];
+    if (first === undefined) [first, earlier] = [job, [deadJob, record]];
     if (job !== undefined && isSameJob(id, job, first!)) return false;
     // If the next job with the id has overwritten the outcome since the last look, its outcome counts.
     const isOverwritten =
       first?.keepMs !== undefined &&
-      ![letter, record].some((other) => other !== undefined && isSameJob(id, first!, other));
+      ![deadJob, record].some((other) => other !== undefined && isSameJob(id, first!, other));
     const isOwn = (other: Pick<Job<Task>, 'place'>) =>
       isOverwritten
         ? !earlier.some((old) => old !== undefined && isSameJob(id, old, other))
         : first === undefined || isSameJob(id, first, other);
     const own = record !== undefined && isOwn(record) ? record : undefined;
-    if (letter !== undefined && isOwn(letter) && letter.dueMs > (own?.doneMs ?? 0)) {
+    if (deadJob !== undefined && isOwn(deadJob) && deadJob.dueMs > (own?.doneMs ?? 0)) {
       throw failure(
-        `is in the dead-letter queue (last error: ${letter.problem ?? 'none recorded'})`,
+        `is in the dead-letter queue (last error: ${deadJob.problem ?? 'none recorded'})`,
         'To run it again, fix the cause and call retry() with its id.',
-        errorOf(letter),
+        errorOf(deadJob),
       );
     }
     if (own === undefined) {

@@ -321,7 +321,7 @@ export class Worker<Task> {
         run.claimed = null;
         this.waiter.wake();
       }
-      if (ended !== null) await this.persist(() => this.store.end(id, ended.job, ended.outcome));
+      if (ended !== null) await this.persist(() => this.store.finish(id, ended.job, ended.outcome));
     } finally {
       this.runs.delete(id);
       this.registry.onJobEnded(id);
@@ -351,20 +351,20 @@ export class Worker<Task> {
     turn.resolve();
     this.count(this.acquiring, limiters, -1);
     if (claiming === null) return null;
-    const { job, isSpent } = claiming;
-    if (isSpent) {
+    const { job, isExhausted } = claiming;
+    if (isExhausted) {
       const { problem = WORKER_LOST, stack, errorCode } = job;
       return { job, outcome: { type: 'failed', problem, stack, errorCode } };
     }
     run.claimed = job;
     if (run.isInDoubt) this.doubt(id);
-    const report = (progress: unknown) => store.report(id, job, progress);
+    const saveProgress = (progress: unknown) => store.saveProgress(id, job, progress);
     const onLate = (outcome: Outcome) => {
-      this.persist(() => store.end(id, job, outcome, true)).catch(this.fail);
+      this.persist(() => store.finish(id, job, outcome, true)).catch(this.fail);
     };
     this.count(this.holding, limiters, 1);
     const onOver = () => this.registry.onJobEnded(id);
-    const given = { queue: store.jobs.name, id, job, report, onLate, onOver };
+    const given = { queue: store.jobs.name, id, job, saveProgress, onLate, onOver };
     const outcome = await this.attempts.run(given, this.options.handle);
     this.count(this.holding, limiters, -1);
     return { job, outcome };
@@ -383,7 +383,7 @@ export class Worker<Task> {
   private async claim(
     entry: Entry,
     onFailed: () => void,
-  ): Promise<{ job: Job<Task>; isSpent: boolean } | null> {
+  ): Promise<{ job: Job<Task>; isExhausted: boolean } | null> {
     const { store, registry, prefetch } = this;
     const { changeCount } = registry;
     let tryCount = 0;
