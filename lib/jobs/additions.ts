@@ -11,12 +11,12 @@ import { json } from '../core/base/json.ts';
 import { queueMicrotask } from '../core/base/time.ts';
 import { RingletError } from '../core/errors.ts';
 import {
+  INDEXED_PREFIX,
   isJob,
   type Job,
-  movedPlace,
-  OTHER_PREFIX,
+  movedSortKey,
   PLAIN_PREFIX,
-  placeOf,
+  sortKeyOf,
   stateOf,
 } from './job.ts';
 import { GROWTH_BYTES, type JobStore, movedTo } from './job-store.ts';
@@ -86,12 +86,12 @@ export class Additions<Task> {
             ...(fixedMs <= sinceMs && { sinceMs }),
           };
     const isNow = fixedMs === undefined && delayMs === 0;
-    const place = this.store.newPlace(isNow ? null : times.dueMs);
+    const sortKey = this.store.newSortKey(isNow ? null : times.dueMs);
     const fields = { state: 'waiting', attempts: 0, ...times, ...others } as const;
-    if (id === undefined && isNow && priority === 0) return { id: PLAIN_PREFIX + place, fields };
+    if (id === undefined && isNow && priority === 0) return { id: PLAIN_PREFIX + sortKey, fields };
     return {
-      id: id === undefined ? OTHER_PREFIX + place : checkId(id),
-      fields: { ...fields, priority, place },
+      id: id === undefined ? INDEXED_PREFIX + sortKey : checkId(id),
+      fields: { ...fields, priority, place: sortKey },
       isReplacing,
     };
   }
@@ -123,13 +123,13 @@ export class Additions<Task> {
     if (!isReplacing || !isJob(present) || present.repeat !== undefined) return present;
     if (present.state === 'running') return this.withNext(id, present, job);
     // The job keeps its identity, so that result() continues to wait for it.
-    const place = placeOf(id, present) ?? job.place!;
-    const replaced = { ...job, place, replacedCount: (present.replacedCount ?? 0) + 1 };
+    const sortKey = sortKeyOf(id, present) ?? job.place!;
+    const replaced = { ...job, place: sortKey, replacedCount: (present.replacedCount ?? 0) + 1 };
     const { wallMs } = this.store;
     // A job that is due keeps its turn. Otherwise frequent replacements could starve it.
     return job.dueMs <= wallMs && stateOf(present, wallMs) === 'waiting'
       ? { ...replaced, dueMs: Math.min(present.dueMs, wallMs) }
-      : { ...replaced, place: movedPlace(place, job.dueMs) };
+      : { ...replaced, place: movedSortKey(sortKey, job.dueMs) };
   }
 
   /** @throws {RingletError} RINGLET_VALUE_TOO_LARGE */
@@ -205,7 +205,7 @@ export class Additions<Task> {
     const sinceMs = store.wallMs;
     const repeat = checkRepetition(given, sinceMs);
     const dueMs = nextTime(repeat, sinceMs, sinceMs)!;
-    const times = { dueMs, sinceMs, place: store.newPlace(dueMs) };
+    const times = { dueMs, sinceMs, place: store.newSortKey(dueMs) };
     const wanted = { ...checkJobOptions(given), repeat };
     const fields = { state: 'waiting', attempts: 0, ...times, ...wanted } as const;
     const { job: fresh } = this.complete({ id: checkId(id), fields }, task);

@@ -4,7 +4,7 @@ import { invalidOption } from '../core/base/check.ts';
 import { json } from '../core/base/json.ts';
 import { RingletError } from '../core/errors.ts';
 import { failureOf } from './failure.ts';
-import { type Job, MADE_PREFIX } from './job.ts';
+import { GENERATED_PREFIX, type Job } from './job.ts';
 import type { Outcome } from './job-store.ts';
 
 /** Describes the current attempt at a job. It is the second argument of a job handler. */
@@ -121,7 +121,7 @@ export class Attempt<Task> {
         context.isRunning = false;
       }
     };
-    (id.startsWith(MADE_PREFIX) ? call() : handled.run(context, call)).then(
+    (id.startsWith(GENERATED_PREFIX) ? call() : handled.run(context, call)).then(
       (result) => {
         this.succeed(result);
         this.options.onOver();

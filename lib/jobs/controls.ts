@@ -45,7 +45,7 @@ export class Controls<Task> {
       if (!isRevived) return null;
       if (isRecurring) return [this.dueNow(id, job), undefined];
       const { wallMs } = this.store;
-      const times = { dueMs: wallMs, sinceMs: wallMs, place: this.store.newPlace(null) };
+      const times = { dueMs: wallMs, sinceMs: wallMs, place: this.store.newSortKey(null) };
       return [{ priority: 0, ...dead!, ...times, state: 'waiting', attempts: 0 }, undefined];
     });
     return isRevived;

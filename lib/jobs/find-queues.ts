@@ -7,8 +7,8 @@ import { bytes } from '../core/base/codecs.ts';
 import { textOf } from '../core/base/json-form.ts';
 import type { Cluster } from '../index.ts';
 import type { DoneJob, Job } from './job.ts';
-import { DEAD_SUFFIX, DONE_SUFFIX, HELD_SUFFIX, type JobSource, LINE_INDEX } from './job-store.ts';
-import { FORMER_INDEX } from './lanes.ts';
+import { DEAD_SUFFIX, DONE_SUFFIX, HELD_SUFFIX, type JobSource, ORDER_INDEX } from './job-store.ts';
+import { LEGACY_INDEX } from './lanes.ts';
 
 export type QueueSource = JobSource & Pick<Cluster, 'maps' | 'config'>;
 
@@ -40,14 +40,14 @@ export async function findQueues(source: QueueSource): Promise<string[]> {
  */
 export async function isQueue(source: JobSource, name: string): Promise<boolean> {
   const indexes = await source.map(name).indexNames();
-  const hasLine = indexes.includes(LINE_INDEX);
-  if (!hasLine && !indexes.includes(FORMER_INDEX)) return false;
+  const hasOrderIndex = indexes.includes(ORDER_INDEX);
+  if (!hasOrderIndex && !indexes.includes(LEGACY_INDEX)) return false;
   let isEmpty = true;
   for await (const value of source.map(name, { codec: bytes }).values({ limit: SAMPLE_COUNT })) {
     if (parseJob(value) !== null) return true;
     isEmpty = false;
   }
-  return isEmpty && hasLine;
+  return isEmpty && hasOrderIndex;
 }
 
 /** `null` if the bytes are no job. Dates and buffers in it stay the texts that they are stored as. */

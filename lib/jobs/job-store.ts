@@ -19,7 +19,7 @@ import { invalidOption } from '../core/base/check.ts';
 import { isRingletError, problemOf } from '../core/errors.ts';
 import { type Cluster, type ClusterMap, type ItemOf, withExpiry } from '../index.ts';
 import type { Failure } from './failure.ts';
-import { type DoneJob, isSameTask, type Job, movedPlace, newPlace, placeOf } from './job.ts';
+import { type DoneJob, isSameTask, type Job, movedSortKey, newSortKey, sortKeyOf } from './job.ts';
 import {
   barriersOf,
   heldKey,
@@ -42,7 +42,7 @@ export type JobSource = Pick<Cluster, 'map' | 'transaction'>;
 /** A job as a worker has seen it. */
 export interface JobRef {
   readonly id: string;
-  readonly place: string;
+  readonly sortKey: string;
   readonly key: string | undefined;
   /** The worker that had it. */
   readonly worker: string | undefined;
@@ -65,7 +65,7 @@ export type Outcome =
 
 export const RELEASED: Outcome = { type: 'released' };
 
-export const LINE_INDEX = 'line';
+export const ORDER_INDEX = 'line';
 
 /** The ends of the names of a queue's other maps. None is longer than the first, since names have a limit. */
 export const DEAD_SUFFIX = ': dead';
@@ -113,7 +113,7 @@ export class JobStore<Task> {
     this.held = source.map(name + HELD_SUFFIX);
     for (const map of [source.map(name), this.dead, this.done, this.held])
       registerQueueMap<unknown>(map);
-    this.jobs = source.map(name, { indexes: { [LINE_INDEX]: ['priority', 'place'] } });
+    this.jobs = source.map(name, { indexes: { [ORDER_INDEX]: ['priority', 'place'] } });
     this.environment = environmentOf(this.jobs);
   }
 
@@ -126,8 +126,8 @@ export class JobStore<Task> {
   }
 
   /** @param dueMs `null`: now. */
-  newPlace(dueMs: number | null): string {
-    return newPlace(this.environment.time, this.environment.random, dueMs);
+  newSortKey(dueMs: number | null): string {
+    return newSortKey(this.environment.time, this.environment.random, dueMs);
   }
 
   /** For a worker. */
@@ -149,7 +149,7 @@ export class JobStore<Task> {
     await this.change(id, names, [], (job, heldRecords) => {
       const { rules, wallMs: sinceMs } = this;
       result = { type: 'changed', job };
-      if (job === undefined || placeOf(id, job) !== ref.place) return null;
+      if (job === undefined || sortKeyOf(id, job) !== ref.sortKey) return null;
       if (isRetry && job.worker === worker) {
         // A spent job has not begun to run.
         result = { type: 'claimed', job, isExhausted: job.sinceMs === undefined };
@@ -239,8 +239,17 @@ export class JobStore<Task> {
     );
   }
 
-  private doneOf(id: string, { task, attempts, place }: Job<Task>, result: unknown): DoneJob<Task> {
-    const done = { task, attempts, ...(place !== undefined && { place }), doneMs: this.wallMs };
+  private doneOf(
+    id: string,
+    { task, attempts, place: sortKey }: Job<Task>,
+    result: unknown,
+  ): DoneJob<Task> {
+    const done = {
+      task,
+      attempts,
+      ...(sortKey !== undefined && { place: sortKey }),
+      doneMs: this.wallMs,
+    };
     try {
       encodeItem(this.done, id, { ...done, result });
       return { ...done, result };
@@ -338,9 +347,9 @@ export class JobStore<Task> {
   /** Gives a job a place that has none. */
   async adopt(id: string): Promise<void> {
     await this.change(id, [], [], (job) => {
-      if (job === undefined || placeOf(id, job) !== null) return null;
-      const place = this.newPlace(job.state === 'running' ? 0 : job.dueMs);
-      return [{ ...job, priority: 0, place }];
+      if (job === undefined || sortKeyOf(id, job) !== null) return null;
+      const sortKey = this.newSortKey(job.state === 'running' ? 0 : job.dueMs);
+      return [{ ...job, priority: 0, place: sortKey }];
     });
   }
 
@@ -411,7 +420,14 @@ export class JobStore<Task> {
     const sinceMs = this.wallMs;
     const dueMs = nextRunOf(job, sinceMs);
     if (dueMs === null) return undefined;
-    return { ...rest, state: 'waiting', attempts: 0, dueMs, sinceMs, place: this.newPlace(dueMs) };
+    return {
+      ...rest,
+      state: 'waiting',
+      attempts: 0,
+      dueMs,
+      sinceMs,
+      place: this.newSortKey(dueMs),
+    };
   }
 }
 
@@ -453,10 +469,10 @@ function withoutWorker<Task>({ worker: _, progress: __, ...rest }: Job<Task>): J
  * in the index.
  */
 export function movedTo<Task>(id: string, job: Job<Task>, dueMs: number): Job<Task> {
-  const place = placeOf(id, job);
+  const sortKey = sortKeyOf(id, job);
   const everyMs = job.repeat?.everyMs;
   // The intervals must count from a time that has passed when the job runs.
   const moved =
     everyMs === undefined ? { ...job, dueMs } : { scheduledMs: job.dueMs - everyMs, ...job, dueMs };
-  return place === null ? moved : { priority: 0, ...moved, place: movedPlace(place, dueMs) };
+  return sortKey === null ? moved : { priority: 0, ...moved, place: movedSortKey(sortKey, dueMs) };
 }

@@ -89,11 +89,11 @@ export const jobStates: readonly JobState[] = [
 ];
 
 /** The beginning of all ids that the queue makes: of plain jobs, and of others. */
-export const MADE_PREFIX = 'j_';
-export const PLAIN_PREFIX = `${MADE_PREFIX}p`;
-export const OTHER_PREFIX = `${MADE_PREFIX}x`;
+export const GENERATED_PREFIX = 'j_';
+export const PLAIN_PREFIX = `${GENERATED_PREFIX}p`;
+export const INDEXED_PREFIX = `${GENERATED_PREFIX}x`;
 /** The first text after all of them. */
-export const MADE_END = 'j`';
+export const GENERATED_END = 'j`';
 
 /** Digits to the base 36. They last until the year 5188. */
 const TIME_LENGTH = 9;
@@ -109,7 +109,7 @@ const stamps = new WeakMap<Clocks, number>();
  *
  * @param dueMs `null`: now.
  */
-export function newPlace(time: Clocks, random: Prng, dueMs: number | null): string {
+export function newSortKey(time: Clocks, random: Prng, dueMs: number | null): string {
   const stamp = Math.max(Math.floor(time.wallMs * STAMPS_PER_MS), (stamps.get(time) ?? 0) + 1);
   stamps.set(time, stamp);
   // Other threads may have the same stamp.
@@ -118,8 +118,8 @@ export function newPlace(time: Clocks, random: Prng, dueMs: number | null): stri
 }
 
 /** The place of a job that is put off. It stays the same job: see {@link isSameJob}. */
-export function movedPlace(place: string, dueMs: number): string {
-  return digits(dueMs, TIME_LENGTH) + place.slice(TIME_LENGTH);
+export function movedSortKey(sortKey: string, dueMs: number): string {
+  return digits(dueMs, TIME_LENGTH) + sortKey.slice(TIME_LENGTH);
 }
 
 function digits(number: number, length: number): string {
@@ -136,16 +136,16 @@ export function isJob(value: unknown): value is Job<unknown> {
   );
 }
 
-type Placed = Pick<Job<unknown>, 'place'>;
+type WithSortKey = Pick<Job<unknown>, 'place'>;
 
 /** `null` for a job that an earlier release or the application has written to the map itself. */
-export function placeOf(id: string, { place }: Placed): string | null {
-  return place ?? (id.startsWith(PLAIN_PREFIX) ? id.slice(PLAIN_PREFIX.length) : null);
+export function sortKeyOf(id: string, { place: sortKey }: WithSortKey): string | null {
+  return sortKey ?? (id.startsWith(PLAIN_PREFIX) ? id.slice(PLAIN_PREFIX.length) : null);
 }
 
 /** False if one of them was added under the id after the other one had gone. */
-export function isSameJob(id: string, one: Placed, other: Placed): boolean {
-  return placeOf(id, one)?.slice(TIME_LENGTH) === placeOf(id, other)?.slice(TIME_LENGTH);
+export function isSameJob(id: string, one: WithSortKey, other: WithSortKey): boolean {
+  return sortKeyOf(id, one)?.slice(TIME_LENGTH) === sortKeyOf(id, other)?.slice(TIME_LENGTH);
 }
 
 /** Like {@link isSameJob}, but also false if the task was replaced between the two. */

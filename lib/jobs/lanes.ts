@@ -1,12 +1,12 @@
 /** Reads for a worker's {@link Line} what the queue has stored. */
 import { inBatches, inParallel } from '../core/base/parallel.ts';
 import { isItemError } from './error-kinds.ts';
-import { isJob, MADE_END, MADE_PREFIX, PLAIN_PREFIX, placeOf } from './job.ts';
-import { type JobStore, LINE_INDEX } from './job-store.ts';
+import { GENERATED_END, GENERATED_PREFIX, isJob, PLAIN_PREFIX, sortKeyOf } from './job.ts';
+import { type JobStore, ORDER_INDEX } from './job-store.ts';
 import type { PageItem } from './prefetch-queue.ts';
 
 /** The index of release 0.3.0, which cost each job four more writes. */
-export const FORMER_INDEX = 'due';
+export const LEGACY_INDEX = 'due';
 
 const PARALLEL_COUNT = 64;
 
@@ -16,7 +16,7 @@ export async function findPriorities<Task>({ jobs }: JobStore<Task>): Promise<nu
   for (let count = -1; count < found.length; ) {
     count = found.length;
     const gt = found.at(-1) ?? Number.MIN_SAFE_INTEGER;
-    for await (const job of jobs.values({ index: LINE_INDEX, gt, limit: 1 }))
+    for await (const job of jobs.values({ index: ORDER_INDEX, gt, limit: 1 }))
       found.push(job.priority!);
   }
   return found;
@@ -32,14 +32,14 @@ export async function listLane<Task>(
   const wanted =
     priority === null
       ? { prefix: PLAIN_PREFIX, gt: PLAIN_PREFIX + after, limit }
-      : { index: LINE_INDEX, equals: priority, gt: after, limit };
+      : { index: ORDER_INDEX, equals: priority, gt: after, limit };
   const page: PageItem[] = [];
   for await (const { key, value } of jobs.items(wanted)) {
     const id = String(key);
     // A plain job that was put off is in another lane.
     const isInLane = isJob(value) && (value.priority ?? null) === priority;
-    const place = priority === null ? id.slice(PLAIN_PREFIX.length) : value.place!;
-    page.push({ id, place, job: isInLane ? { ...value, task: null } : undefined });
+    const sortKey = priority === null ? id.slice(PLAIN_PREFIX.length) : value.place!;
+    page.push({ id, sortKey, job: isInLane ? { ...value, task: null } : undefined });
   }
   return page;
 }
@@ -54,9 +54,9 @@ export async function adoptAll<Task>(
   isWhole = false,
 ): Promise<void> {
   async function* strays(): AsyncGenerator<string, void, void> {
-    for (const range of isWhole ? [{}] : [{ lt: MADE_PREFIX }, { gte: MADE_END }]) {
+    for (const range of isWhole ? [{}] : [{ lt: GENERATED_PREFIX }, { gte: GENERATED_END }]) {
       for await (const { key, value } of store.jobs.items({ ...range, signal })) {
-        if (typeof key === 'string' && isJob(value) && placeOf(key, value) === null) yield key;
+        if (typeof key === 'string' && isJob(value) && sortKeyOf(key, value) === null) yield key;
       }
     }
   }

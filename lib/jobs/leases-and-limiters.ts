@@ -71,9 +71,9 @@ export function isRevokedBarrier(name: string): boolean {
 }
 
 /** The names of the barriers that can block a job. */
-export function barriersOf({ id, place }: { id: string; place: string }): string[] {
+export function barriersOf({ id, sortKey }: { id: string; sortKey: string }): string[] {
   // No earlier job can have had an id that was generated from this job's place.
-  return id.endsWith(place) ? [PAUSE_BARRIER] : [PAUSE_BARRIER, revokedBarrierName(id)];
+  return id.endsWith(sortKey) ? [PAUSE_BARRIER] : [PAUSE_BARRIER, revokedBarrierName(id)];
 }
 
 export function isLimiter(record: LeaseOrLimiter): record is Limiter {

@@ -2,14 +2,14 @@
  * The next jobs of a queue, as one worker knows them, without their tasks.
  *
  * Jobs stand in **lanes**: one for each priority in the index, and one for plain jobs. Of each lane the worker knows
- * all jobs up to some place: it reads pages of the lane, and is told of changes. So a million jobs cost no more time or
+ * all jobs up to some sortKey: it reads pages of the lane, and is told of changes. So a million jobs cost no more time or
  * memory than a thousand.
  *
  * Invariant: no job is offered while a lane may have a better one that is due and not read yet.
  */
 import { hashString } from '../core/base/hash.ts';
 import { firstIndexOf } from '../core/base/search.ts';
-import { dueOf, type Job, placeOf } from './job.ts';
+import { dueOf, type Job, sortKeyOf } from './job.ts';
 import { type JobRef, WORKER_LOST } from './job-store.ts';
 import { barriersOf, keyLimiterName, leaseName, QUEUE_LIMITER } from './leases-and-limiters.ts';
 
@@ -26,7 +26,7 @@ export interface Lane {
   /** `null` for plain jobs. */
   readonly priority: number | null;
   readonly entries: EntryList;
-  /** All jobs up to this place are known. */
+  /** All jobs up to this sortKey are known. */
   readUpTo: string;
   /** No later job is due before this. */
   unreadDueMs: number;
@@ -105,11 +105,11 @@ class EntryList {
 }
 
 function ranksBefore(
-  one: Pick<Entry, 'lane' | 'place'>,
-  other: Pick<Entry, 'lane' | 'place'>,
+  one: Pick<Entry, 'lane' | 'sortKey'>,
+  other: Pick<Entry, 'lane' | 'sortKey'>,
 ): boolean {
   const lead = (one.lane.priority ?? 0) - (other.lane.priority ?? 0);
-  return lead === 0 ? one.place < other.place : lead > 0;
+  return lead === 0 ? one.sortKey < other.sortKey : lead > 0;
 }
 
 /** With its id, the name under which a job waits while the worker still has an earlier attempt of it. */
@@ -185,11 +185,11 @@ export class PrefetchQueue {
       this.move(delayed.first, ready);
     const entry = this.firstUnblocked(isBlocked);
     let dueMs = delayed.first?.dueMs ?? Number.POSITIVE_INFINITY;
-    let unread: { lane: Lane; place: string } | undefined;
+    let unread: { lane: Lane; sortKey: string } | undefined;
     for (const lane of this.lanes.values()) {
       const hasRoom = this.size < limits.countMax || lane.entries.size < this.firstPageSize;
       if (lane.readUpTo === END_OF_LANE || !hasRoom) continue;
-      const rest = { lane, place: lane.readUpTo };
+      const rest = { lane, sortKey: lane.readUpTo };
       const best = unread ?? entry;
       if (lane.unreadDueMs > wallMs) dueMs = Math.min(dueMs, lane.unreadDueMs);
       else if (best === undefined || ranksBefore(rest, best)) unread = rest;
@@ -212,7 +212,7 @@ export class PrefetchQueue {
       const entry = this.ready.at(index);
       const isFree = entry !== undefined && entry.key === undefined && entry.worker === undefined;
       if (!isFree || (entry.lane.priority ?? 0) !== (first.lane.priority ?? 0)) break;
-      const isOwn = hashString(entry.place, 0) % shard.count === shard.index;
+      const isOwn = hashString(entry.sortKey, 0) % shard.count === shard.index;
       if (isOwn && !blockersOf(entry).some(isBlocked)) return entry;
     }
     return undefined;
@@ -237,7 +237,7 @@ export class PrefetchQueue {
   /**
    * Reads the next page of a lane. Nothing may be offered meanwhile.
    *
-   * @param list Returns up to `count` items after a place, each with the place by which it is listed.
+   * @param list Returns up to `count` items after a sortKey, each with the sortKey by which it is listed.
    */
   async read(
     lane: Lane,
@@ -255,7 +255,7 @@ export class PrefetchQueue {
       const page = await list(readUpTo, pageSize);
       const last = page[pageSize - 1];
       if (last !== undefined)
-        this.truncate(lane, last.place, last.job ? dueOf(last.job, time.wallMs) : 0);
+        this.truncate(lane, last.sortKey, last.job ? dueOf(last.job, time.wallMs) : 0);
       for (const { id, job } of page)
         if (job && !changedIds.has(id)) this.replace(id, job, time.wallMs);
     } catch (error) {
@@ -269,21 +269,21 @@ export class PrefetchQueue {
   private replace(id: string, job: Job<unknown> | undefined, wallMs: number): void {
     const known = this.entries.get(id);
     if (known !== undefined) this.remove(known);
-    const place = job === undefined ? null : placeOf(id, job);
-    if (place === null) return;
+    const sortKey = job === undefined ? null : sortKeyOf(id, job);
+    if (sortKey === null) return;
     const { priority = null, key, worker, problem } = job!;
     const dueMs = dueOf(job!, wallMs);
     const list = dueMs > wallMs ? this.delayed : this.ready;
     const isSuspect = worker !== undefined && problem === WORKER_LOST;
     this.insert(
-      { id, place, key, worker, isSuspect, lane: this.laneOf(priority), dueMs, list },
+      { id, sortKey, key, worker, isSuspect, lane: this.laneOf(priority), dueMs, list },
       list,
     );
   }
 
   private insert(entry: Entry, list: EntryList): void {
     const { lane } = entry;
-    if (entry.place > lane.readUpTo) return;
+    if (entry.sortKey > lane.readUpTo) return;
     this.entries.set(entry.id, entry);
     lane.entries.add(entry);
     entry.list = list;
@@ -293,16 +293,16 @@ export class PrefetchQueue {
     }
     if (lane.entries.size <= lane.countMax) return;
     this.remove(lane.entries.last!);
-    this.truncate(lane, lane.entries.last!.place, lane.entries.last!.dueMs);
+    this.truncate(lane, lane.entries.last!.sortKey, lane.entries.last!.dueMs);
   }
 
-  /** Forgets the jobs after a place. */
-  private truncate(lane: Lane, place: string, dueMs: number): void {
-    if (place >= lane.readUpTo) return;
-    lane.readUpTo = place;
+  /** Forgets the jobs after a sortKey. */
+  private truncate(lane: Lane, sortKey: string, dueMs: number): void {
+    if (sortKey >= lane.readUpTo) return;
+    lane.readUpTo = sortKey;
     // The keys of plain jobs say nothing about when the next one is due.
     lane.unreadDueMs = lane.priority === null ? 0 : dueMs;
-    while ((lane.entries.last?.place ?? '') > place) this.remove(lane.entries.last!);
+    while ((lane.entries.last?.sortKey ?? '') > sortKey) this.remove(lane.entries.last!);
   }
 
   private remove(entry: Entry): void {
@@ -343,7 +343,7 @@ export class PrefetchQueue {
 /** An item in a page of a lane. Without `job` it is only passed. */
 export interface PageItem {
   readonly id: string;
-  readonly place: string;
+  readonly sortKey: string;
   readonly job: Job<unknown> | undefined;
 }
 
@@ -353,8 +353,8 @@ function limitersOfRunning({ worker, key }: Entry): string[] {
 }
 
 /** All that may hold up a job. */
-function blockersOf({ id, place, worker, key, isSuspect }: Entry): string[] {
-  const names = [RUN_PREFIX + id, ...barriersOf({ id, place })];
+function blockersOf({ id, sortKey, worker, key, isSuspect }: Entry): string[] {
+  const names = [RUN_PREFIX + id, ...barriersOf({ id, sortKey })];
   if (worker !== undefined) names.push(leaseName(worker));
   if (key !== undefined) names.push(keyLimiterName(key));
   if (isSuspect) names.push(SUSPECT_LIMITER);

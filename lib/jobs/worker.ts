@@ -14,9 +14,9 @@ import type { RunningJob } from './attempt.ts';
 import { Attempts } from './attempts.ts';
 import { isClosed, isFatal, isItemError, isOutage } from './error-kinds.ts';
 import { follow } from './follow.ts';
-import { isJob, type Job, placeOf } from './job.ts';
+import { isJob, type Job, sortKeyOf } from './job.ts';
 import { isAttempt, type JobStore, type Outcome, WORKER_LOST } from './job-store.ts';
-import { adoptAll, FORMER_INDEX, findPriorities, listLane } from './lanes.ts';
+import { adoptAll, findPriorities, LEGACY_INDEX, listLane } from './lanes.ts';
 import {
   isRevokedBarrier,
   LEASE_PREFIX,
@@ -151,7 +151,7 @@ export class Worker<Task> {
     const job = isJob(value) ? value : undefined;
     const isOwn = job?.worker === this.registry.worker;
     if (!isOwn) this.doubt(id);
-    if (job !== undefined && placeOf(id, job) === null) this.adopt();
+    if (job !== undefined && sortKeyOf(id, job) === null) this.adopt();
     this.prefetch.update(id, isOwn ? undefined : job, this.store.wallMs);
     if (!isOwn && this.hasRoom) this.waiter.wake();
   };
@@ -165,10 +165,10 @@ export class Worker<Task> {
   private async survey(prefetch: PrefetchQueue): Promise<void> {
     const { store } = this;
     // Its answer also shows that the watch has begun, which went the same way.
-    if ((await store.jobs.indexNames()).includes(FORMER_INDEX)) {
+    if ((await store.jobs.indexNames()).includes(LEGACY_INDEX)) {
       await adoptAll(store, this.over.signal, true);
       // Jobs do not wait for this cleanup. If it fails, the next worker that starts retries it.
-      store.jobs.removeIndex(FORMER_INDEX).catch(() => {});
+      store.jobs.removeIndex(LEGACY_INDEX).catch(() => {});
     } else this.adopt();
     await this.findLanes(prefetch);
   }
