@@ -345,7 +345,7 @@ export class JobStore<Task> {
   }
 
   /** Gives a job a place that has none. */
-  async adopt(id: string): Promise<void> {
+  async assignSortKey(id: string): Promise<void> {
     await this.change(id, [], [], (job) => {
       if (job === undefined || sortKeyOf(id, job) !== null) return null;
       const sortKey = this.newSortKey(job.state === 'running' ? 0 : job.dueMs);

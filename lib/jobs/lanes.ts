@@ -47,22 +47,22 @@ export async function listLane<Task>(
 /**
  * Gives places to the jobs that have none. They are in no lane until then.
  *
- * @param isWhole It also looks at ids that begin as the queue's own do. */
-export async function adoptAll<Task>(
+ * @param isFullScan It also looks at ids that begin as the queue's own do. */
+export async function backfillSortKeys<Task>(
   store: JobStore<Task>,
   signal: AbortSignal,
-  isWhole = false,
+  isFullScan = false,
 ): Promise<void> {
-  async function* strays(): AsyncGenerator<string, void, void> {
-    for (const range of isWhole ? [{}] : [{ lt: GENERATED_PREFIX }, { gte: GENERATED_END }]) {
+  async function* idsWithoutSortKey(): AsyncGenerator<string, void, void> {
+    for (const range of isFullScan ? [{}] : [{ lt: GENERATED_PREFIX }, { gte: GENERATED_END }]) {
       for await (const { key, value } of store.jobs.items({ ...range, signal })) {
         if (typeof key === 'string' && isJob(value) && sortKeyOf(key, value) === null) yield key;
       }
     }
   }
-  for await (const ids of inBatches(strays(), PARALLEL_COUNT)) {
+  for await (const ids of inBatches(idsWithoutSortKey(), PARALLEL_COUNT)) {
     await inParallel(ids, PARALLEL_COUNT, (id) =>
-      store.adopt(id).catch((error: unknown) => {
+      store.assignSortKey(id).catch((error: unknown) => {
         if (!isItemError(error)) throw error;
       }),
     );

@@ -6,20 +6,20 @@ const PAUSE_FACTOR = 4;
 const PAUSE_MS_MAX = 30_000;
 
 /** The interval of the search for jobs that were written to the map directly. It scans all jobs with custom ids. */
-const ADOPTION_MS = 600_000;
+const BACKFILL_MS = 600_000;
 
 export class PollSchedule {
   private readonly time: Clocks;
   private readonly pollMs: number;
   private pollDueMs: number;
-  private adoptionDueMs: number;
+  private backfillDueMs: number;
 
   /** @param pollMs `undefined` if the store reports all changes, so that no poll is ever due. */
   constructor(time: Clocks, pollMs: number | undefined) {
     this.time = time;
     this.pollMs = pollMs ?? Number.POSITIVE_INFINITY;
     this.pollDueMs = time.nowMs + this.pollMs;
-    this.adoptionDueMs = time.nowMs + ADOPTION_MS;
+    this.backfillDueMs = time.nowMs + BACKFILL_MS;
   }
 
   /** The time until the next poll. It is not positive if a poll is due. */
@@ -34,10 +34,10 @@ export class PollSchedule {
     this.pollDueMs = nowMs + Math.max(this.pollMs, delayMs);
   }
 
-  /** Returns true once per {@link ADOPTION_MS}. */
-  takeAdoption(): boolean {
-    if (this.time.nowMs < this.adoptionDueMs) return false;
-    this.adoptionDueMs = this.time.nowMs + ADOPTION_MS;
+  /** Returns true once per {@link BACKFILL_MS}. */
+  consumeBackfill(): boolean {
+    if (this.time.nowMs < this.backfillDueMs) return false;
+    this.backfillDueMs = this.time.nowMs + BACKFILL_MS;
     return true;
   }
 }

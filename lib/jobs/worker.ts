@@ -16,7 +16,7 @@ import { isClosed, isFatal, isItemError, isOutage } from './error-kinds.ts';
 import { follow } from './follow.ts';
 import { isJob, type Job, sortKeyOf } from './job.ts';
 import { isAttempt, type JobStore, type Outcome, WORKER_LOST } from './job-store.ts';
-import { adoptAll, findPriorities, LEGACY_INDEX, listLane } from './lanes.ts';
+import { backfillSortKeys, findPriorities, LEGACY_INDEX, listLane } from './lanes.ts';
 import {
   isRevokedBarrier,
   LEASE_PREFIX,
@@ -75,7 +75,7 @@ export class Worker<Task> {
   /** The line knows which lanes there are. */
   private isSurveyed = false;
   /** Jobs without a place may exist. */
-  private adoption: 'none' | 'wanted' | 'running' = 'none';
+  private backfill: 'none' | 'wanted' | 'running' = 'none';
   private readonly runs = new Map<string, Run<Task>>();
   /** Runs whose handlers have not ended. */
   private busyCount = 0;
@@ -151,7 +151,7 @@ export class Worker<Task> {
     const job = isJob(value) ? value : undefined;
     const isOwn = job?.worker === this.registry.worker;
     if (!isOwn) this.doubt(id);
-    if (job !== undefined && sortKeyOf(id, job) === null) this.adopt();
+    if (job !== undefined && sortKeyOf(id, job) === null) this.requestBackfill();
     this.prefetch.update(id, isOwn ? undefined : job, this.store.wallMs);
     if (!isOwn && this.hasRoom) this.waiter.wake();
   };
@@ -166,10 +166,10 @@ export class Worker<Task> {
     const { store } = this;
     // Its answer also shows that the watch has begun, which went the same way.
     if ((await store.jobs.indexNames()).includes(LEGACY_INDEX)) {
-      await adoptAll(store, this.over.signal, true);
+      await backfillSortKeys(store, this.over.signal, true);
       // Jobs do not wait for this cleanup. If it fails, the next worker that starts retries it.
       store.jobs.removeIndex(LEGACY_INDEX).catch(() => {});
-    } else this.adopt();
+    } else this.requestBackfill();
     await this.findLanes(prefetch);
   }
 
@@ -185,7 +185,7 @@ export class Worker<Task> {
     const startMs = this.store.environment.time.nowMs;
     if (polls.waitMs <= 0) {
       for (const id of this.runs.keys()) this.doubt(id);
-      if (polls.takeAdoption()) this.adopt();
+      if (polls.consumeBackfill()) this.requestBackfill();
       this.isOutdated = true;
       polls.onPolled(startMs);
     }
@@ -201,18 +201,18 @@ export class Worker<Task> {
   }
 
   /** Looks in the background for jobs that the application has written to the map itself. */
-  private adopt(): void {
-    const isRunning = this.adoption !== 'none';
-    this.adoption = 'wanted';
+  private requestBackfill(): void {
+    const isRunning = this.backfill !== 'none';
+    this.backfill = 'wanted';
     if (isRunning) return;
-    const adoptWanted = async () => {
-      while (this.adoption === 'wanted') {
-        this.adoption = 'running';
-        await this.persist(() => adoptAll(this.store, this.over.signal));
+    const runBackfills = async () => {
+      while (this.backfill === 'wanted') {
+        this.backfill = 'running';
+        await this.persist(() => backfillSortKeys(this.store, this.over.signal));
       }
-      this.adoption = 'none';
+      this.backfill = 'none';
     };
-    adoptWanted().catch(this.fail);
+    runBackfills().catch(this.fail);
   }
 
   private read(prefetch: PrefetchQueue, lane: Lane): Promise<void> {
