@@ -50,17 +50,17 @@ interface Run<Task> {
   /** The job while its handler runs. */
   claimed: Job<Task> | null;
   /** A change was told that may have claimed the job from this worker. */
-  isInDoubt: boolean;
+  mayBeRevoked: boolean;
 }
 
 /** The delays before a failed step is retried. */
-const STEP_BACKOFF: Backoff = { firstMs: 20, maxMs: RETRY_DELAY_MS };
+const RETRY_BACKOFF: Backoff = { firstMs: 20, maxMs: RETRY_DELAY_MS };
 /** A step that finds its job claimed costs as much as one that gets it. A job may be passed for so long to avoid them. */
 const CONTENTION_MS = 200;
 /** For each worker, since shares are uneven. */
 const EXTRA_LOOKAHEAD = 4;
 /** A job that cannot be read or written is left alone for so long. */
-const DAMAGED_MS = 60_000;
+const QUARANTINE_MS = 60_000;
 
 export class Worker<Task> {
   private readonly store: JobStore<Task>;
@@ -73,7 +73,7 @@ export class Worker<Task> {
   /** A poll has come due since the line was read. */
   private isOutdated = false;
   /** The line knows which lanes there are. */
-  private isSurveyed = false;
+  private areLanesKnown = false;
   /** Jobs without a place may exist. */
   private backfill: 'none' | 'wanted' | 'running' = 'none';
   private readonly runs = new Map<string, Run<Task>>();
@@ -84,12 +84,12 @@ export class Worker<Task> {
   /** By gate, the jobs whose handlers it has running. */
   private readonly holding = new Map<string, number>();
   /** Records that have held up a job although the roster said otherwise. */
-  private readonly refusing = new Set<string>();
+  private readonly unexpectedBlockers = new Set<string>();
   /** Aborts when nothing is tried again any more. */
-  private readonly over = new AbortController();
+  private readonly shutdown = new AbortController();
   /** Resolves when the handler of the job that was offered last has begun, or need not be waited for. */
-  private turn = Promise.resolve();
-  private refusedMs = 0;
+  private lastStart = Promise.resolve();
+  private blockedMs = 0;
   /** Until then it keeps to its share of the jobs. */
   private contendedUntilMs = 0;
   private failure: { readonly error: unknown } | null = null;
@@ -114,14 +114,14 @@ export class Worker<Task> {
 
   /** @returns after {@link stop} or the end of the cluster, when no job is left with it */
   async run(): Promise<void> {
-    const { signal } = this.over;
+    const { signal } = this.shutdown;
     const follower = { onBegin: () => this.resetPrefetch(), onChange: this.onChange };
     const parts = [follow(this.store.jobs, { signal }, follower), this.registry.run(signal)].map(
       (part) => part.then(() => this.stop(), this.fail),
     );
     const claiming = this.claimLoop().catch(this.fail);
     await this.attempts.keepTime(() => this.runs.size === 0);
-    this.over.abort();
+    this.shutdown.abort();
     await Promise.all([...parts, claiming]);
     if (this.failure !== null) throw this.failure.error;
   }
@@ -141,8 +141,8 @@ export class Worker<Task> {
 
   private resetPrefetch(): void {
     this.prefetch = new PrefetchQueue(this.options.limits);
-    this.isSurveyed = false;
-    for (const id of this.runs.keys()) this.doubt(id);
+    this.areLanesKnown = false;
+    for (const id of this.runs.keys()) this.verifyOwnership(id);
     this.waiter.wake();
   }
 
@@ -150,23 +150,23 @@ export class Worker<Task> {
     if (typeof id !== 'string') return;
     const job = isJob(value) ? value : undefined;
     const isOwn = job?.worker === this.registry.worker;
-    if (!isOwn) this.doubt(id);
+    if (!isOwn) this.verifyOwnership(id);
     if (job !== undefined && sortKeyOf(id, job) === null) this.requestBackfill();
     this.prefetch.update(id, isOwn ? undefined : job, this.store.wallMs);
-    if (!isOwn && this.hasRoom) this.waiter.wake();
+    if (!isOwn && this.hasCapacity) this.waiter.wake();
   };
 
   private unblock(name: string): void {
-    this.refusing.delete(name);
+    this.unexpectedBlockers.delete(name);
     this.prefetch.unblock(name);
-    if (this.hasRoom) this.waiter.wake();
+    if (this.hasCapacity) this.waiter.wake();
   }
 
-  private async survey(prefetch: PrefetchQueue): Promise<void> {
+  private async initPrefetch(prefetch: PrefetchQueue): Promise<void> {
     const { store } = this;
     // Its answer also shows that the watch has begun, which went the same way.
     if ((await store.jobs.indexNames()).includes(LEGACY_INDEX)) {
-      await backfillSortKeys(store, this.over.signal, true);
+      await backfillSortKeys(store, this.shutdown.signal, true);
       // Jobs do not wait for this cleanup. If it fails, the next worker that starts retries it.
       store.jobs.removeIndex(LEGACY_INDEX).catch(() => {});
     } else this.requestBackfill();
@@ -176,7 +176,7 @@ export class Worker<Task> {
   private async findLanes(prefetch: PrefetchQueue): Promise<void> {
     for (const priority of [null, ...(await findPriorities(this.store))])
       prefetch.markUnread(priority);
-    this.isSurveyed = prefetch === this.prefetch;
+    this.areLanesKnown = prefetch === this.prefetch;
   }
 
   /** Runs {@link claimDue}, after looking for the changes of other processes if a poll is due. */
@@ -184,15 +184,15 @@ export class Worker<Task> {
     const { polls } = this;
     const startMs = this.store.environment.time.nowMs;
     if (polls.waitMs <= 0) {
-      for (const id of this.runs.keys()) this.doubt(id);
+      for (const id of this.runs.keys()) this.verifyOwnership(id);
       if (polls.consumeBackfill()) this.requestBackfill();
       this.isOutdated = true;
       polls.onPolled(startMs);
     }
     // A busy worker reads the queue only when it can take a job again.
-    if (!this.isOutdated || !this.isSurveyed || !this.hasRoom) return this.claimDue();
+    if (!this.isOutdated || !this.areLanesKnown || !this.hasCapacity) return this.claimDue();
     this.isOutdated = false;
-    this.isSurveyed = false;
+    this.areLanesKnown = false;
     this.prefetch = new PrefetchQueue(this.options.limits);
     await this.findLanes(this.prefetch);
     const dueMs = await this.claimDue();
@@ -208,7 +208,7 @@ export class Worker<Task> {
     const runBackfills = async () => {
       while (this.backfill === 'wanted') {
         this.backfill = 'running';
-        await this.persist(() => backfillSortKeys(this.store, this.over.signal));
+        await this.retryTransient(() => backfillSortKeys(this.store, this.shutdown.signal));
       }
       this.backfill = 'none';
     };
@@ -226,7 +226,7 @@ export class Worker<Task> {
 
   // --------------------------------------------------------------------------- taking jobs
 
-  private get hasRoom(): boolean {
+  private get hasCapacity(): boolean {
     const { concurrency } = this.options;
     // The end of one job is stored while the next one is claimed.
     return this.busyCount < concurrency && this.runs.size < 2 * concurrency;
@@ -248,7 +248,7 @@ export class Worker<Task> {
           Math.min(
             dueMs - time.wallMs,
             this.polls.waitMs,
-            this.refusing.size > 0 ? LOOK_MS : dueMs,
+            this.unexpectedBlockers.size > 0 ? LOOK_MS : dueMs,
           ),
         );
       } catch (error) {
@@ -260,14 +260,14 @@ export class Worker<Task> {
 
   /** Takes as many jobs as it can. @returns when time alone may bring the next one */
   private async claimDue(): Promise<number> {
-    this.lookAtClock();
+    this.checkClock();
     while (!this.attempts.isStopping) {
       const { prefetch, registry, store } = this;
-      if (!this.isSurveyed) {
-        await this.survey(prefetch);
+      if (!this.areLanesKnown) {
+        await this.initPrefetch(prefetch);
         continue;
       }
-      if (!this.hasRoom || !registry.isRegistered || this.isBlocked(PAUSE_BARRIER)) break;
+      if (!this.hasCapacity || !registry.isRegistered || this.isBlocked(PAUSE_BARRIER)) break;
       const isLimited = limitersOf(undefined, store.settings).length > 0;
       // Asked first: a slot that ends between both would leave nothing to wait for.
       const refillMs = isLimited ? store.rules.nextRefillMs(registry.limiter(QUEUE_LIMITER)) : 0;
@@ -275,23 +275,23 @@ export class Worker<Task> {
       const action = prefetch.next(store.wallMs, this.isBlocked, isLimited ? null : this.shard);
       if ('dueMs' in action) return action.dueMs;
       if ('lane' in action) await this.read(prefetch, action.lane);
-      else this.carryOut(action.entry).catch(this.fail);
+      else this.processJob(action.entry).catch(this.fail);
     }
     return Number.POSITIVE_INFINITY;
   }
 
   /** Reads all moments anew if the clock was set back. Gives records another try that have refused a job. */
-  private lookAtClock(): void {
+  private checkClock(): void {
     const { nowMs, wallMs } = this.store.environment.time;
     if (wallMs - nowMs < this.offsetMs - LOOK_MS) this.resetPrefetch();
     this.offsetMs = wallMs - nowMs;
-    if (nowMs - this.refusedMs < LOOK_MS) return;
-    for (const name of this.refusing) this.unblock(name);
+    if (nowMs - this.blockedMs < LOOK_MS) return;
+    for (const name of this.unexpectedBlockers) this.unblock(name);
   }
 
   private readonly isBlocked = (name: string): boolean => {
     if (name.startsWith(RUN_PREFIX)) return this.runs.has(name.slice(RUN_PREFIX.length));
-    if (this.refusing.has(name)) return true;
+    if (this.unexpectedBlockers.has(name)) return true;
     if (name.startsWith(LEASE_PREFIX)) return this.registry.has(name);
     if (name === PAUSE_BARRIER || isRevokedBarrier(name))
       return this.registry.limiter(name) !== undefined;
@@ -307,9 +307,9 @@ export class Worker<Task> {
     );
   };
 
-  private async carryOut(entry: Entry): Promise<void> {
+  private async processJob(entry: Entry): Promise<void> {
     const { id } = entry;
-    const run: Run<Task> = { claimed: null, isInDoubt: false };
+    const run: Run<Task> = { claimed: null, mayBeRevoked: false };
     this.runs.set(id, run);
     this.busyCount++;
     try {
@@ -321,7 +321,8 @@ export class Worker<Task> {
         run.claimed = null;
         this.waiter.wake();
       }
-      if (ended !== null) await this.persist(() => this.store.finish(id, ended.job, ended.outcome));
+      if (ended !== null)
+        await this.retryTransient(() => this.store.finish(id, ended.job, ended.outcome));
     } finally {
       this.runs.delete(id);
       this.registry.onJobEnded(id);
@@ -338,17 +339,17 @@ export class Worker<Task> {
     const { store } = this;
     const { id } = entry;
     // Handlers begin in the order of their jobs, whichever step ends first. A step that fails holds up no other.
-    const before = this.turn;
-    const turn = Promise.withResolvers<void>();
-    this.turn = turn.promise;
+    const before = this.lastStart;
+    const start = Promise.withResolvers<void>();
+    this.lastStart = start.promise;
     const limiters = [
       ...limitersOf(entry.key, store.settings),
       ...(entry.isSuspect ? [SUSPECT_LIMITER] : []),
     ];
     this.count(this.acquiring, limiters, 1);
-    const claiming = await this.claim(entry, () => turn.resolve(before));
+    const claiming = await this.claim(entry, () => start.resolve(before));
     await before;
-    turn.resolve();
+    start.resolve();
     this.count(this.acquiring, limiters, -1);
     if (claiming === null) return null;
     const { job, isExhausted } = claiming;
@@ -357,10 +358,10 @@ export class Worker<Task> {
       return { job, outcome: { type: 'failed', problem, stack, errorCode } };
     }
     run.claimed = job;
-    if (run.isInDoubt) this.doubt(id);
+    if (run.mayBeRevoked) this.verifyOwnership(id);
     const saveProgress = (progress: unknown) => store.saveProgress(id, job, progress);
     const onLate = (outcome: Outcome) => {
-      this.persist(() => store.finish(id, job, outcome, true)).catch(this.fail);
+      this.retryTransient(() => store.finish(id, job, outcome, true)).catch(this.fail);
     };
     this.count(this.holding, limiters, 1);
     const onOver = () => this.registry.onJobEnded(id);
@@ -370,12 +371,12 @@ export class Worker<Task> {
     return { job, outcome };
   }
 
-  private count(counts: Map<string, number>, limiters: readonly string[], step: 1 | -1): void {
+  private count(counts: Map<string, number>, limiters: readonly string[], operation: 1 | -1): void {
     for (const name of limiters) {
-      const count = (counts.get(name) ?? 0) + step;
+      const count = (counts.get(name) ?? 0) + operation;
       if (count === 0) counts.delete(name);
       else counts.set(name, count);
-      if (step < 0) this.prefetch.unblock(name);
+      if (operation < 0) this.prefetch.unblock(name);
     }
     this.waiter.wake();
   }
@@ -387,41 +388,41 @@ export class Worker<Task> {
     const { store, registry, prefetch } = this;
     const { changeCount } = registry;
     let tryCount = 0;
-    const step = () =>
+    const operation = () =>
       store.claim(entry, registry.worker, tryCount++ > 0).catch((error: unknown) => {
         onFailed();
         throw error;
       });
-    const claiming = await this.persist(step, () => this.attempts.isStopping);
+    const claiming = await this.retryTransient(operation, () => this.attempts.isStopping);
     if (claiming?.type === 'claimed') return claiming;
-    if (claiming === null) prefetch.putBack(entry, store.wallMs + DAMAGED_MS);
+    if (claiming === null) prefetch.putBack(entry, store.wallMs + QUARANTINE_MS);
     if (claiming?.type === 'changed' && isJob(claiming.job))
       prefetch.addIfUnknown(entry.id, claiming.job, store.wallMs);
     if (claiming?.type === 'changed')
       this.contendedUntilMs = store.environment.time.nowMs + CONTENTION_MS;
     if (claiming?.type === 'held') {
       prefetch.putBack(entry, 0);
-      if (registry.changeCount === changeCount) this.refusing.add(claiming.name);
-      this.refusedMs = store.environment.time.nowMs;
+      if (registry.changeCount === changeCount) this.unexpectedBlockers.add(claiming.name);
+      this.blockedMs = store.environment.time.nowMs;
     }
     return null;
   }
 
   /** Repeats a step until it gets through. @returns `null` if it never will, or the worker has ended */
-  private async persist<T>(
-    step: () => Promise<T>,
-    isOver = () => this.over.signal.aborted,
+  private async retryTransient<T>(
+    operation: () => Promise<T>,
+    shouldGiveUp = () => this.shutdown.signal.aborted,
   ): Promise<T | null> {
     const { time } = this.store.environment;
     for (let retryCount = 0; ; retryCount++) {
       try {
-        return await step();
+        return await operation();
       } catch (error) {
         if (isFatal(error)) throw error;
         if (isItemError(error)) this.warn(error);
-        if (!isOutage(error) || isOver()) return null;
+        if (!isOutage(error) || shouldGiveUp()) return null;
       }
-      await time.sleep(backoffMs(STEP_BACKOFF, retryCount));
+      await time.sleep(backoffMs(RETRY_BACKOFF, retryCount));
     }
   }
 
@@ -432,16 +433,16 @@ export class Worker<Task> {
   }
 
   /** Aborts the attempt of a job if the job is no longer this worker's. The change that was told may be an old one. */
-  private doubt(id: string): void {
+  private verifyOwnership(id: string): void {
     const run = this.runs.get(id);
     if (run === undefined) return;
-    run.isInDoubt = true;
+    run.mayBeRevoked = true;
     const { claimed } = run;
     if (claimed === null) return;
     const check = async () => {
       const job = await this.store.jobs.get(id);
       if (run.claimed !== null && !isAttempt(id, job, claimed)) this.attempts.revoke(id);
     };
-    this.persist(check, () => run.claimed === null).catch(this.fail);
+    this.retryTransient(check, () => run.claimed === null).catch(this.fail);
   }
 }
