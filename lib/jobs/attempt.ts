@@ -52,13 +52,13 @@ export interface AttemptOptions<Task> {
   readonly timeoutMs: number;
   readonly saveProgress: (progress: unknown) => Promise<void>;
   /** The handler has succeeded after it was given up. */
-  readonly onLate: (outcome: Outcome) => void;
+  readonly onLateSuccess: (outcome: Outcome) => void;
   /** The attempt has ended, and its handler has returned or timed out. It may be called twice. */
-  readonly onOver: () => void;
+  readonly onHandlerDone: () => void;
 }
 
 /** For a handler to end after its signal has aborted. */
-export const ABORT_MS = 5000;
+export const ABORT_GRACE_MS = 5000;
 
 /** Each report writes the whole job. */
 const PROGRESS_BYTES_MAX = 4096;
@@ -66,9 +66,9 @@ const PROGRESS_BYTES_MAX = 4096;
 const codec = json<unknown>();
 
 /** The job whose handler is running. Jobs without an id of their own do without it, since it slows down promises. */
-export const handled = new AsyncLocalStorage<Handled>();
+export const handlerContext = new AsyncLocalStorage<HandlerContext>();
 
-export interface Handled {
+export interface HandlerContext {
   readonly queue: string;
   readonly id: string;
   readonly job: Job<unknown>;
@@ -113,7 +113,7 @@ export class Attempt<Task> {
       },
       progress: (value) => this.progress(value),
     };
-    const context: Handled = { queue, id, job, isRunning: true };
+    const context: HandlerContext = { queue, id, job, isRunning: true };
     const call = async () => {
       try {
         return await handle(job.task, running);
@@ -121,14 +121,14 @@ export class Attempt<Task> {
         context.isRunning = false;
       }
     };
-    (id.startsWith(GENERATED_PREFIX) ? call() : handled.run(context, call)).then(
+    (id.startsWith(GENERATED_PREFIX) ? call() : handlerContext.run(context, call)).then(
       (result) => {
         this.succeed(result);
-        this.options.onOver();
+        this.options.onHandlerDone();
       },
       (error: unknown) => {
         this.end(this.aborted?.outcome ?? { type: 'failed', ...failureOf(error) });
-        this.options.onOver();
+        this.options.onHandlerDone();
       },
     );
     return this.ended.promise;
@@ -139,7 +139,7 @@ export class Attempt<Task> {
     if (this.aborted !== null || this.hasEnded) return;
     const reason = new RingletError('RINGLET_ABORTED', `Job aborted. ${why}`, { definite: true });
     this.aborted = { outcome, reason };
-    this.deadlineMs = this.options.awakeMs() + ABORT_MS;
+    this.deadlineMs = this.options.awakeMs() + ABORT_GRACE_MS;
     this.controller?.abort(reason);
   }
 
@@ -150,7 +150,7 @@ export class Attempt<Task> {
       return;
     }
     this.end(this.aborted.outcome);
-    if (this.timeoutAtMs <= this.options.awakeMs()) this.options.onOver();
+    if (this.timeoutAtMs <= this.options.awakeMs()) this.options.onHandlerDone();
     else this.deadlineMs = this.timeoutAtMs;
   }
 
@@ -162,7 +162,7 @@ export class Attempt<Task> {
 
   private succeed(result: unknown): void {
     if (this.aborted !== null && this.controller !== null) this.end(this.aborted.outcome);
-    else if (this.hasEnded) this.options.onLate({ type: 'done', result });
+    else if (this.hasEnded) this.options.onLateSuccess({ type: 'done', result });
     else this.end({ type: 'done', result });
   }
 

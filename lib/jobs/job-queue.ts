@@ -14,7 +14,7 @@ import { inBatches, inParallel } from '../core/base/parallel.ts';
 import { indefinite } from '../core/errors.ts';
 import type { ClusterMap, ItemOf, Page } from '../index.ts';
 import { Additions, type Draft } from './additions.ts';
-import { handled, type RunningJob } from './attempt.ts';
+import { handlerContext, type RunningJob } from './attempt.ts';
 import { Controls } from './controls.ts';
 import { type DoneJob, type Job, type JobState, jobStates } from './job.ts';
 import { currentJob, type JobPageOptions, readJobPage } from './job-pages.ts';
@@ -152,7 +152,7 @@ export class JobQueue<Task> {
   }
 
   private addDraft(draft: Draft, task: Task): Promise<boolean> {
-    const running = handled.getStore();
+    const running = handlerContext.getStore();
     const isNext = running?.isRunning && running.id === draft.id && running.queue === this.name;
     if (isNext) return this.additions.addNext(draft, task, running.job as Job<Task>);
     return this.additions.add(draft, task);

@@ -11,7 +11,7 @@ import { type Backoff, backoffMs } from '../core/base/backoff.ts';
 import { show } from '../core/base/check.ts';
 import type { ItemChange } from '../index.ts';
 import type { RunningJob } from './attempt.ts';
-import { Attempts } from './attempts.ts';
+import { AttemptSupervisor } from './attempt-supervisor.ts';
 import { isClosed, isFatal, isItemError, isOutage } from './error-kinds.ts';
 import { follow } from './follow.ts';
 import { isJob, type Job, sortKeyOf } from './job.ts';
@@ -66,7 +66,7 @@ export class Worker<Task> {
   private readonly store: JobStore<Task>;
   private readonly options: WorkerOptions<Task>;
   private readonly registry: WorkerRegistry<Task>;
-  private readonly attempts: Attempts<Task>;
+  private readonly attempts: AttemptSupervisor<Task>;
   private readonly waiter: Waiter;
   private readonly polls: PollSchedule;
   private prefetch: PrefetchQueue;
@@ -103,7 +103,7 @@ export class Worker<Task> {
     this.waiter = new Waiter(time);
     this.polls = new PollSchedule(time, store.environment.queues?.pollMs);
     this.prefetch = new PrefetchQueue(options.limits);
-    this.attempts = new Attempts(time, store.settings);
+    this.attempts = new AttemptSupervisor(time, store.settings);
     this.offsetMs = time.wallMs - time.nowMs;
     this.registry = new WorkerRegistry(
       store,
@@ -120,7 +120,7 @@ export class Worker<Task> {
       (part) => part.then(() => this.stop(), this.fail),
     );
     const claiming = this.claimLoop().catch(this.fail);
-    await this.attempts.keepTime(() => this.runs.size === 0);
+    await this.attempts.enforceDeadlines(() => this.runs.size === 0);
     this.shutdown.abort();
     await Promise.all([...parts, claiming]);
     if (this.failure !== null) throw this.failure.error;
@@ -360,12 +360,12 @@ export class Worker<Task> {
     run.claimed = job;
     if (run.mayBeRevoked) this.verifyOwnership(id);
     const saveProgress = (progress: unknown) => store.saveProgress(id, job, progress);
-    const onLate = (outcome: Outcome) => {
+    const onLateSuccess = (outcome: Outcome) => {
       this.retryTransient(() => store.finish(id, job, outcome, true)).catch(this.fail);
     };
     this.count(this.holding, limiters, 1);
-    const onOver = () => this.registry.onJobEnded(id);
-    const given = { queue: store.jobs.name, id, job, saveProgress, onLate, onOver };
+    const onHandlerDone = () => this.registry.onJobEnded(id);
+    const given = { queue: store.jobs.name, id, job, saveProgress, onLateSuccess, onHandlerDone };
     const outcome = await this.attempts.run(given, this.options.handle);
     this.count(this.holding, limiters, -1);
     return { job, outcome };

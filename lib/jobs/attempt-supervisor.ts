@@ -1,14 +1,14 @@
 /** The running attempts of one worker. Each is aborted at its deadline, or when the worker stops. */
 import type { HostTime } from '../core/base/time.ts';
-import { ABORT_MS, Attempt, type AttemptOptions, type RunningJob } from './attempt.ts';
+import { ABORT_GRACE_MS, Attempt, type AttemptOptions, type RunningJob } from './attempt.ts';
 import { type Outcome, RELEASED } from './job-store.ts';
 import type { QueueSettings } from './options.ts';
 import { LOOK_MS, Waiter } from './waiter.ts';
 
 /** During shutdown, a timer of this length keeps the process alive, even if the cluster has closed. */
-const ENDING_PAUSE_MS = 50;
+const KEEP_ALIVE_MS = 50;
 
-export class Attempts<Task> {
+export class AttemptSupervisor<Task> {
   private readonly time: HostTime;
   private readonly settings: QueueSettings;
   private readonly waiter: Waiter;
@@ -18,36 +18,36 @@ export class Attempts<Task> {
   /** No attempt has an earlier one. Like all moments here it is one of {@link awakeMs}. */
   private deadlineMs = Number.POSITIVE_INFINITY;
   /** When all jobs are given back; `null` until {@link stop}. */
-  private endMs: number | null = null;
-  private lookedMs: number;
-  private countedMs = 0;
+  private graceEndMs: number | null = null;
+  private sampledMs: number;
+  private totalAwakeMs = 0;
 
   constructor(time: HostTime, settings: QueueSettings) {
     this.time = time;
     this.settings = settings;
     this.waiter = new Waiter(time);
-    this.lookedMs = time.nowMs;
+    this.sampledMs = time.nowMs;
   }
 
   get isStopping(): boolean {
-    return this.endMs !== null;
+    return this.graceEndMs !== null;
   }
 
   /** @returns how it has ended; never fails */
   async run(
     given: Pick<
       AttemptOptions<Task>,
-      'queue' | 'id' | 'job' | 'saveProgress' | 'onLate' | 'onOver'
+      'queue' | 'id' | 'job' | 'saveProgress' | 'onLateSuccess' | 'onHandlerDone'
     >,
     handle: (task: Task, job: RunningJob) => unknown,
   ): Promise<Outcome> {
     if (this.isStopping) return RELEASED;
     const { timeoutMs } = this.settings;
-    const onOver = () => {
+    const onHandlerDone = () => {
       this.unfinished.delete(attempt);
-      given.onOver();
+      given.onHandlerDone();
     };
-    const attempt = new Attempt({ ...given, timeoutMs, awakeMs: this.awakeMs, onOver });
+    const attempt = new Attempt({ ...given, timeoutMs, awakeMs: this.awakeMs, onHandlerDone });
     this.unfinished.add(attempt);
     this.running.set(given.id, attempt);
     this.watch(attempt);
@@ -71,7 +71,10 @@ export class Attempts<Task> {
 
   /** Aborts all attempts after this time. */
   stop(graceMs: number): void {
-    this.endMs = Math.min(this.endMs ?? Number.POSITIVE_INFINITY, this.awakeMs() + graceMs);
+    this.graceEndMs = Math.min(
+      this.graceEndMs ?? Number.POSITIVE_INFINITY,
+      this.awakeMs() + graceMs,
+    );
     this.waiter.wake();
   }
 
@@ -79,22 +82,22 @@ export class Attempts<Task> {
    * @param isIdle True if the worker has stored the ends of all its jobs. Call {@link stop} again when it has.
    * @returns after {@link stop}, once the worker is idle or has had time enough for that
    */
-  async keepTime(isIdle: () => boolean): Promise<void> {
+  async enforceDeadlines(isIdle: () => boolean): Promise<void> {
     let isKeptRunning = false;
     for (;;) {
-      const { endMs } = this;
+      const { graceEndMs } = this;
       const awakeMs = this.awakeMs();
-      if (endMs !== null && (isIdle() || awakeMs > endMs + 2 * ABORT_MS)) return;
+      if (graceEndMs !== null && (isIdle() || awakeMs > graceEndMs + 2 * ABORT_GRACE_MS)) return;
       this.deadlineMs = Number.POSITIVE_INFINITY;
       for (const attempt of this.unfinished) {
-        if (endMs !== null && endMs <= awakeMs)
+        if (graceEndMs !== null && graceEndMs <= awakeMs)
           attempt.abort('Its worker is shutting down', RELEASED);
         if (attempt.deadlineMs <= awakeMs) attempt.onDeadline();
         this.deadlineMs = Math.min(this.deadlineMs, attempt.deadlineMs);
       }
-      if (endMs !== null && !isKeptRunning) {
+      if (graceEndMs !== null && !isKeptRunning) {
         isKeptRunning = true;
-        void this.time.sleep(ENDING_PAUSE_MS).then(() => {
+        void this.time.sleep(KEEP_ALIVE_MS).then(() => {
           isKeptRunning = false;
           this.waiter.wake();
         });
@@ -112,8 +115,8 @@ export class Attempts<Task> {
   /** Time without the long gaps in which the machine slept or the thread was blocked. */
   private readonly awakeMs = (): number => {
     const { nowMs } = this.time;
-    this.countedMs += Math.min(nowMs - this.lookedMs, 2 * LOOK_MS);
-    this.lookedMs = nowMs;
-    return this.countedMs;
+    this.totalAwakeMs += Math.min(nowMs - this.sampledMs, 2 * LOOK_MS);
+    this.sampledMs = nowMs;
+    return this.totalAwakeMs;
   };
 }
