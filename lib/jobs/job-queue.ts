@@ -13,9 +13,9 @@ import {
 import { inBatches, inParallel } from '../core/base/parallel.ts';
 import { indefinite } from '../core/errors.ts';
 import type { ClusterMap, ItemOf, Page } from '../index.ts';
-import { Additions, type Draft } from './additions.ts';
 import { handlerContext, type RunningJob } from './attempt.ts';
 import { Controls } from './controls.ts';
+import { type Draft, Enqueuer } from './enqueuer.ts';
 import { type DoneJob, type Job, type JobState, jobStates } from './job.ts';
 import { currentJob, type JobPageOptions, readJobPage } from './job-pages.ts';
 import { type JobSource, JobStore } from './job-store.ts';
@@ -105,7 +105,7 @@ export class JobQueue<Task> {
   /** The queue's options, with defaults filled in. */
   readonly options: Readonly<Record<keyof JobQueueOptions, number>>;
   private readonly store: JobStore<Task>;
-  private readonly additions: Additions<Task>;
+  private readonly enqueuer: Enqueuer<Task>;
   private readonly controls: Controls<Task>;
 
   /**
@@ -121,7 +121,7 @@ export class JobQueue<Task> {
     this.options = checkQueueOptions(options);
     this.store = new JobStore(source, name, this.options);
     this.controls = new Controls(this.store);
-    this.additions = new Additions(this.store);
+    this.enqueuer = new Enqueuer(this.store);
     ({ jobs: this.jobs, dead: this.dead, done: this.done } = this.store);
   }
 
@@ -135,7 +135,7 @@ export class JobQueue<Task> {
    * @example await mails.add('ann@example.org', { id: 'welcome ann', delayMs: 60_000 });
    */
   async add(task: Task, options: AddOptions = noOptions): Promise<boolean> {
-    return this.addDraft(this.additions.draft(options), task);
+    return this.addDraft(this.enqueuer.draft(options), task);
   }
 
   /**
@@ -147,15 +147,15 @@ export class JobQueue<Task> {
    * const report = await reports.result(id);
    */
   async enqueue(task: Task, options: AddOptions = noOptions): Promise<EnqueuedJob> {
-    const draft = this.additions.draft(options);
+    const draft = this.enqueuer.draft(options);
     return { id: draft.id, isAdded: await this.addDraft(draft, task) };
   }
 
   private addDraft(draft: Draft, task: Task): Promise<boolean> {
     const running = handlerContext.getStore();
     const isNext = running?.isRunning && running.id === draft.id && running.queue === this.name;
-    if (isNext) return this.additions.addNext(draft, task, running.job as Job<Task>);
-    return this.additions.add(draft, task);
+    if (isNext) return this.enqueuer.addNext(draft, task, running.job as Job<Task>);
+    return this.enqueuer.add(draft, task);
   }
 
   /**
@@ -171,12 +171,12 @@ export class JobQueue<Task> {
    * ]);
    */
   prepare(options: AddOptions = noOptions): PreparedJob<Task> {
-    const draft = this.additions.draft(options);
+    const draft = this.enqueuer.draft(options);
     const { id } = draft;
     const add = (task: Task, present?: Job<Task>) =>
       present !== undefined && !draft.isReplacing
         ? present
-        : this.additions.merge(draft, this.additions.complete(draft, task).job, present);
+        : this.enqueuer.merge(draft, this.enqueuer.complete(draft, task).job, present);
     return { id, item: [this.jobs, id], add };
   }
 
@@ -195,7 +195,7 @@ export class JobQueue<Task> {
    * await reports.repeat('nightly', 'sales', { cron: '30 2 * * *', timeZone: 'Europe/Berlin' });
    */
   repeat(id: string, task: Task, options: RepeatOptions): Promise<void> {
-    return this.additions.repeat(id, task, options);
+    return this.enqueuer.repeat(id, task, options);
   }
 
   /**

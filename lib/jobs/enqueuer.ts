@@ -39,7 +39,7 @@ export interface Draft {
   readonly isReplacing?: boolean;
 }
 
-interface Addition<Task> {
+interface PendingAdd<Task> {
   readonly draft: Draft;
   readonly job: Job<Task>;
   readonly byteCount: number;
@@ -53,9 +53,9 @@ const BYTES_MAX = 256 * 1024;
 
 const codec = json<unknown>();
 
-export class Additions<Task> {
+export class Enqueuer<Task> {
   private readonly store: JobStore<Task>;
-  private waiting: Addition<Task>[] = [];
+  private pending: PendingAdd<Task>[] = [];
 
   constructor(store: JobStore<Task>) {
     this.store = store;
@@ -149,34 +149,34 @@ export class Additions<Task> {
   add(draft: Draft, task: Task): Promise<boolean> {
     const { job, byteCount } = this.complete(draft, task);
     return new Promise((resolve, reject) => {
-      const count = this.waiting.push({ draft, job, byteCount, resolve, reject });
-      if (count === 1) queueMicrotask(() => void this.storeWaiting());
+      const count = this.pending.push({ draft, job, byteCount, resolve, reject });
+      if (count === 1) queueMicrotask(() => void this.flush());
     });
   }
 
-  private async storeWaiting(): Promise<void> {
+  private async flush(): Promise<void> {
     const { transactionItemCountMax = COUNT_MAX } = this.store.environment;
-    const parts = partsOf(this.waiting, transactionItemCountMax).reverse();
-    this.waiting = [];
+    const batches = batchesOf(this.pending, transactionItemCountMax).reverse();
+    this.pending = [];
     try {
-      for (; parts.length > 0; parts.pop()) await this.storePart(parts.at(-1)!);
+      for (; batches.length > 0; batches.pop()) await this.storeBatch(batches.at(-1)!);
     } catch (error) {
       // Each further part would wait for its own deadline.
-      for (const part of parts) for (const { reject } of part) reject(error);
+      for (const batch of batches) for (const { reject } of batch) reject(error);
     }
   }
 
-  private async storePart(part: readonly Addition<Task>[]): Promise<void> {
+  private async storeBatch(batch: readonly PendingAdd<Task>[]): Promise<void> {
     const { source, jobs } = this.store;
-    if (part.length === 1 && !part[0]!.draft.isReplacing) {
-      const [{ draft, job, resolve }] = part as [Addition<Task>];
+    if (batch.length === 1 && !batch[0]!.draft.isReplacing) {
+      const [{ draft, job, resolve }] = batch as [PendingAdd<Task>];
       return resolve(await jobs.add(draft.id, job));
     }
     const settlers: (() => void)[] = [];
     await source.transaction(
-      part.map(({ draft }) => [jobs, draft.id] as const),
+      batch.map(({ draft }) => [jobs, draft.id] as const),
       (present) =>
-        part.map(({ draft, job, resolve, reject }, index) => {
+        batch.map(({ draft, job, resolve, reject }, index) => {
           try {
             const merged = this.merge(draft, job, present[index]);
             settlers[index] = () => resolve(merged !== present[index]);
@@ -210,8 +210,8 @@ export class Additions<Task> {
     const fields = { state: 'waiting', attempts: 0, ...times, ...wanted } as const;
     const { job: fresh } = this.complete({ id: checkId(id), fields }, task);
     await store.jobs.update(id, (job) => {
-      const goesOn = job?.state === 'running' || isSameRepetition(repeat, job?.repeat);
-      if (job === undefined || !goesOn) return fresh;
+      const keepsSchedule = job?.state === 'running' || isSameRepetition(repeat, job?.repeat);
+      if (job === undefined || !keepsSchedule) return fresh;
       const { key: _, keepMs: __, attemptsMax: ___, ...rest } = job;
       const updated = { place: times.place, ...rest, ...wanted, task: fresh.task };
       // Release 0.4.0 stored retries that are later than the next scheduled time.
@@ -226,19 +226,22 @@ export class Additions<Task> {
 }
 
 /** Divides additions into transactions, none of which has an id twice. */
-function partsOf<Task>(additions: readonly Addition<Task>[], countMax: number): Addition<Task>[][] {
-  const parts: Addition<Task>[][] = [];
+function batchesOf<Task>(
+  additions: readonly PendingAdd<Task>[],
+  countMax: number,
+): PendingAdd<Task>[][] {
+  const batches: PendingAdd<Task>[][] = [];
   const ids = new Set<string>();
   let byteCount = Number.POSITIVE_INFINITY;
   for (const addition of additions) {
     byteCount += addition.byteCount;
     if (ids.size === countMax || byteCount > BYTES_MAX || ids.has(addition.draft.id)) {
-      parts.push([]);
+      batches.push([]);
       ids.clear();
       byteCount = addition.byteCount;
     }
-    parts.at(-1)!.push(addition);
+    batches.at(-1)!.push(addition);
     ids.add(addition.draft.id);
   }
-  return parts;
+  return batches;
 }
