@@ -3,7 +3,7 @@ import type { HostTime } from '../core/base/time.ts';
 import { ABORT_GRACE_MS, Attempt, type AttemptOptions, type RunningJob } from './attempt.ts';
 import { type Outcome, RELEASED } from './job-store.ts';
 import type { QueueSettings } from './options.ts';
-import { LOOK_MS, Waiter } from './waiter.ts';
+import { CLOCK_CHECK_MS, Waiter } from './waiter.ts';
 
 /** During shutdown, a timer of this length keeps the process alive, even if the cluster has closed. */
 const KEEP_ALIVE_MS = 50;
@@ -102,7 +102,7 @@ export class AttemptSupervisor<Task> {
           this.waiter.wake();
         });
       }
-      await this.waiter.look(this.deadlineMs - awakeMs);
+      await this.waiter.waitCapped(this.deadlineMs - awakeMs);
     }
   }
 
@@ -115,7 +115,7 @@ export class AttemptSupervisor<Task> {
   /** Time without the long gaps in which the machine slept or the thread was blocked. */
   private readonly awakeMs = (): number => {
     const { nowMs } = this.time;
-    this.totalAwakeMs += Math.min(nowMs - this.sampledMs, 2 * LOOK_MS);
+    this.totalAwakeMs += Math.min(nowMs - this.sampledMs, 2 * CLOCK_CHECK_MS);
     this.sampledMs = nowMs;
     return this.totalAwakeMs;
   };

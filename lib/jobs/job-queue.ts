@@ -34,7 +34,7 @@ import {
 import { formatStats, type JobStats, type ListedJob, listJobs, statsOf } from './overview.ts';
 import { prefetchLimits } from './prefetch-queue.ts';
 import { checkEndOn, listenForStop } from './stop-signals.ts';
-import { resultOf, untilEmpty } from './waits.ts';
+import { waitForResult, waitUntilEmpty } from './waits.ts';
 import { Worker } from './worker.ts';
 
 /** A job that is ready to be added inside a transaction. {@link JobQueue.prepare} returns one. */
@@ -267,7 +267,7 @@ export class JobQueue<Task> {
    * @example await mails.drain({ signal: AbortSignal.timeout(60_000) });
    */
   drain(options: WaitOptions = noOptions): Promise<void> {
-    return untilEmpty(this.store, options);
+    return waitUntilEmpty(this.store, options);
   }
 
   /**
@@ -282,7 +282,7 @@ export class JobQueue<Task> {
    * const report = await reports.result<string>('report 7');
    */
   async result<Result = unknown>(id: string, options: WaitOptions = noOptions): Promise<Result> {
-    return (await resultOf(this.store, checkId(id), options)) as Result;
+    return (await waitForResult(this.store, checkId(id), options)) as Result;
   }
 
   /**

@@ -6,7 +6,7 @@ import type { HostTime } from '../core/base/time.ts';
 export const RETRY_DELAY_MS = 1000;
 
 /** A loop that waits for a moment looks at the clock so often: the machine may sleep, or its clock be set. */
-export const LOOK_MS = 1000;
+export const CLOCK_CHECK_MS = 1000;
 
 export class Waiter {
   private readonly time: HostTime;
@@ -30,10 +30,10 @@ export class Waiter {
     this.isWoken = false;
   }
 
-  /** As {@link wait}, but for {@link LOOK_MS} at most unless there is nothing to wait for. */
-  look(durationMs: number): Promise<void> {
+  /** As {@link wait}, but for {@link CLOCK_CHECK_MS} at most unless there is nothing to wait for. */
+  waitCapped(durationMs: number): Promise<void> {
     return this.wait(
-      durationMs < Number.POSITIVE_INFINITY ? Math.min(LOOK_MS, durationMs) : durationMs,
+      durationMs < Number.POSITIVE_INFINITY ? Math.min(CLOCK_CHECK_MS, durationMs) : durationMs,
     );
   }
 

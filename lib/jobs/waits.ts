@@ -4,13 +4,13 @@ import { checkAborted, RingletError } from '../core/errors.ts';
 import type { ItemChange, WatchOptions } from '../index.ts';
 import { isOutage } from './error-kinds.ts';
 import { errorOf } from './failure.ts';
-import { follow } from './follow.ts';
 import { isJob, isSameJob, type Job } from './job.ts';
 import type { JobStore } from './job-store.ts';
 import type { WaitOptions } from './options.ts';
 import { RETRY_DELAY_MS, Waiter } from './waiter.ts';
+import { watchWithRetry } from './watch-with-retry.ts';
 
-/** Jobs for which {@link untilEmpty} waits before it looks for more. */
+/** Jobs for which {@link waitUntilEmpty} waits before it looks for more. */
 const AWAITED_COUNT = 1000;
 
 /**
@@ -23,7 +23,7 @@ interface Wait<Task> {
   readonly name: string;
   readonly watched: WatchOptions;
   /** Reads what there is. @returns `true` if the wait is over */
-  look(): Promise<boolean>;
+  check(): Promise<boolean>;
   /** @returns `true` if it is worth another look */
   onChange(change: ItemChange<Job<Task>>): boolean;
 }
@@ -37,21 +37,21 @@ async function waitFor<Task>(
   const given = checkSignal(readOptions(`${wait.name} option`, options, { signal: true }).signal);
   const { time, queues } = store.environment;
   const waiter = new Waiter(time);
-  const over = new AbortController();
-  const signal = given === null ? over.signal : AbortSignal.any([given, over.signal]);
+  const finished = new AbortController();
+  const signal = given === null ? finished.signal : AbortSignal.any([given, finished.signal]);
   let hasEnded = false;
-  const following = follow(
+  const watching = watchWithRetry(
     store.jobs,
     { ...wait.watched, signal },
     {
-      onBegin: waiter.wake,
+      onStart: waiter.wake,
       onChange: (change) => void (wait.onChange(change) && waiter.wake()),
     },
   ).finally(() => {
     hasEnded = true;
     waiter.wake();
   });
-  following.catch(() => {});
+  watching.catch(() => {});
   try {
     for (;;) {
       await waiter.wait(queues?.pollMs ?? Number.POSITIVE_INFINITY);
@@ -60,24 +60,24 @@ async function waitFor<Task>(
       try {
         // Its answer shows that the watch has begun, which went the same way.
         if (queues === undefined) await store.jobs.indexNames();
-        if (await wait.look()) return;
+        if (await wait.check()) return;
       } catch (error) {
         if (!isOutage(error)) throw error;
         await time.sleep(RETRY_DELAY_MS);
         waiter.wake();
       }
     }
-    await following;
+    await watching;
     throw new RingletError('RINGLET_CLOSED', `${wait.name}(): the cluster is closed`, {
       advice: `Await ${wait.name}() before you call close(), or open the cluster again.`,
     });
   } finally {
-    over.abort();
+    finished.abort();
   }
 }
 
 /** See `JobQueue.drain`. */
-export function untilEmpty<Task>(store: JobStore<Task>, options: WaitOptions): Promise<void> {
+export function waitUntilEmpty<Task>(store: JobStore<Task>, options: WaitOptions): Promise<void> {
   const { queues } = store.environment;
   const awaited = new Set<string>();
   /** While the jobs are listed: those that have gone meanwhile. */
@@ -96,7 +96,7 @@ export function untilEmpty<Task>(store: JobStore<Task>, options: WaitOptions): P
       gone = null;
     }
   };
-  const look = async () => {
+  const check = async () => {
     // A list may miss both a job that ends and the one that it has added. Then one of the changes is told.
     do {
       isChanged = false;
@@ -127,13 +127,13 @@ export function untilEmpty<Task>(store: JobStore<Task>, options: WaitOptions): P
   return waitFor(store, options, {
     name: 'drain',
     watched: {},
-    look: queues ? poll : look,
+    check: queues ? poll : check,
     onChange,
   });
 }
 
 /** See `JobQueue.result`. */
-export async function resultOf<Task>(
+export async function waitForResult<Task>(
   store: JobStore<Task>,
   id: string,
   options: WaitOptions,
@@ -149,7 +149,7 @@ export async function resultOf<Task>(
       advice,
       cause,
     });
-  const look = async () => {
+  const check = async () => {
     if (first !== undefined && store.environment.queues !== undefined) {
       // Most polls find the job unfinished, and a plain read costs a sixth of the transaction.
       const current = await jobs.get(id);
@@ -195,6 +195,6 @@ export async function resultOf<Task>(
   };
   const onChange = ({ value }: ItemChange<Job<Task>>) =>
     value === undefined || first === undefined || !isSameJob(id, value, first);
-  await waitFor(store, options, { name: 'result', watched: { key: id }, look, onChange });
+  await waitFor(store, options, { name: 'result', watched: { key: id }, check, onChange });
   return result;
 }

@@ -15,7 +15,6 @@ import { setEphemeral } from '../api/map/internal.ts';
 import { isRingletError } from '../core/errors.ts';
 import type { ItemChange } from '../index.ts';
 import { isClosed, isFatal } from './error-kinds.ts';
-import { follow } from './follow.ts';
 import type { JobStore } from './job-store.ts';
 import {
   HELD_GROUP,
@@ -30,6 +29,7 @@ import {
   type WorkerLease,
 } from './leases-and-limiters.ts';
 import { RETRY_DELAY_MS, Waiter } from './waiter.ts';
+import { watchWithRetry } from './watch-with-retry.ts';
 
 interface Peer {
   readonly record: WorkerLease;
@@ -107,14 +107,16 @@ export class WorkerRegistry<Task> {
   async run(signal: AbortSignal): Promise<void> {
     const { held } = this.store;
     let isStopped = false;
-    const follower = { onBegin: () => this.reset(), onChange: this.onChange };
-    const following = follow(held, { group: HELD_GROUP, initial: true, signal }, follower).finally(
-      () => {
-        isStopped = true;
-        this.waiter.wake();
-      },
-    );
-    await Promise.all([following, this.heartbeatLoop(() => isStopped)]);
+    const listener = { onStart: () => this.reset(), onChange: this.onChange };
+    const watching = watchWithRetry(
+      held,
+      { group: HELD_GROUP, initial: true, signal },
+      listener,
+    ).finally(() => {
+      isStopped = true;
+      this.waiter.wake();
+    });
+    await Promise.all([watching, this.heartbeatLoop(() => isStopped)]);
     const key = heldKey(leaseName(this.worker));
     // If this fails, others find out by themselves.
     await held

@@ -13,7 +13,6 @@ import type { ItemChange } from '../index.ts';
 import type { RunningJob } from './attempt.ts';
 import { AttemptSupervisor } from './attempt-supervisor.ts';
 import { isClosed, isFatal, isItemError, isOutage } from './error-kinds.ts';
-import { follow } from './follow.ts';
 import { isJob, type Job, sortKeyOf } from './job.ts';
 import { isAttempt, type JobStore, type Outcome, WORKER_LOST } from './job-store.ts';
 import { backfillSortKeys, findPriorities, LEGACY_INDEX, listLane } from './lanes.ts';
@@ -35,7 +34,8 @@ import {
   type Shard,
   SUSPECT_LIMITER,
 } from './prefetch-queue.ts';
-import { LOOK_MS, RETRY_DELAY_MS, Waiter } from './waiter.ts';
+import { CLOCK_CHECK_MS, RETRY_DELAY_MS, Waiter } from './waiter.ts';
+import { watchWithRetry } from './watch-with-retry.ts';
 import { WorkerRegistry } from './worker-registry.ts';
 
 export interface WorkerOptions<Task> {
@@ -115,10 +115,11 @@ export class Worker<Task> {
   /** @returns after {@link stop} or the end of the cluster, when no job is left with it */
   async run(): Promise<void> {
     const { signal } = this.shutdown;
-    const follower = { onBegin: () => this.resetPrefetch(), onChange: this.onChange };
-    const parts = [follow(this.store.jobs, { signal }, follower), this.registry.run(signal)].map(
-      (part) => part.then(() => this.stop(), this.fail),
-    );
+    const listener = { onStart: () => this.resetPrefetch(), onChange: this.onChange };
+    const parts = [
+      watchWithRetry(this.store.jobs, { signal }, listener),
+      this.registry.run(signal),
+    ].map((part) => part.then(() => this.stop(), this.fail));
     const claiming = this.claimLoop().catch(this.fail);
     await this.attempts.enforceDeadlines(() => this.runs.size === 0);
     this.shutdown.abort();
@@ -244,11 +245,11 @@ export class Worker<Task> {
     while (!this.attempts.isStopping) {
       try {
         const dueMs = await this.pollAndClaim();
-        await this.waiter.look(
+        await this.waiter.waitCapped(
           Math.min(
             dueMs - time.wallMs,
             this.polls.waitMs,
-            this.unexpectedBlockers.size > 0 ? LOOK_MS : dueMs,
+            this.unexpectedBlockers.size > 0 ? CLOCK_CHECK_MS : dueMs,
           ),
         );
       } catch (error) {
@@ -283,9 +284,9 @@ export class Worker<Task> {
   /** Reads all moments anew if the clock was set back. Gives records another try that have refused a job. */
   private checkClock(): void {
     const { nowMs, wallMs } = this.store.environment.time;
-    if (wallMs - nowMs < this.offsetMs - LOOK_MS) this.resetPrefetch();
+    if (wallMs - nowMs < this.offsetMs - CLOCK_CHECK_MS) this.resetPrefetch();
     this.offsetMs = wallMs - nowMs;
-    if (nowMs - this.blockedMs < LOOK_MS) return;
+    if (nowMs - this.blockedMs < CLOCK_CHECK_MS) return;
     for (const name of this.unexpectedBlockers) this.unblock(name);
   }
 

@@ -9,23 +9,23 @@ import type { ClusterMap, ItemChange, WatchOptions } from '../index.ts';
 import { isClosed, isFatal } from './error-kinds.ts';
 import { RETRY_DELAY_MS } from './waiter.ts';
 
-export interface Follower<T> {
+export interface WatchListener<T> {
   /** Called at once, and again whenever changes may have been missed. */
-  onBegin(): void;
+  onStart(): void;
   onChange(change: ItemChange<T>): void;
 }
 
 /** @returns when the signal aborts or the cluster closes */
-export async function follow<T>(
+export async function watchWithRetry<T>(
   map: ClusterMap<T>,
   options: WatchOptions & { readonly signal: AbortSignal },
-  follower: Follower<T>,
+  listener: WatchListener<T>,
 ): Promise<void> {
   while (!options.signal.aborted) {
     try {
       const changes = queueWatcherOf(map).watch(options);
-      follower.onBegin();
-      for await (const change of changes) follower.onChange(change);
+      listener.onStart();
+      for await (const change of changes) listener.onChange(change);
       return;
     } catch (error) {
       if (isFatal(error)) throw error;
