@@ -1,7 +1,7 @@
 /** Converts whatever a handler throws into the fields that a job stores, and back into an error. */
 import { shorten } from '../core/base/check.ts';
 import { isError, messageOf, typeName } from '../core/errors.ts';
-import { boundedJson } from './thrown-text.ts';
+import { boundedJson } from './bounded-json.ts';
 
 /**
  * Throw this from a job handler if a retry cannot succeed, for example because the task is invalid.

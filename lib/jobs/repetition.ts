@@ -27,7 +27,7 @@ export const SET_BACK_MS_MAX = 3 * 3_600_000;
 /** Twenty years. */
 export const DELAY_MS_MAX = 20 * 365 * 86_400_000;
 
-const LINE_LENGTH_MAX = 500;
+const CRON_LENGTH_MAX = 500;
 
 const cronOptions = {
   // Accepts steps with a start value, such as `0/15`.
@@ -57,7 +57,7 @@ export function checkRepetition(
     return { everyMs: checkNumber('everyMs', everyMs, 1, DELAY_MS_MAX) };
   }
   // With a colon it would be taken for a date.
-  if (typeof cron !== 'string' || cron.includes(':') || cron.length > LINE_LENGTH_MAX) {
+  if (typeof cron !== 'string' || cron.includes(':') || cron.length > CRON_LENGTH_MAX) {
     throw invalidOption('cron', cron, "a cron expression such as '30 2 * * *'");
   }
   checkNotAws(cron);

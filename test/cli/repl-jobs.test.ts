@@ -4,7 +4,7 @@ import test from 'ava';
 import { JobQueue } from '../../lib/adapters/jobs.ts';
 import { Cluster, string } from '../../lib/index.ts';
 import { findQueues } from '../../lib/jobs/find-queues.ts';
-import { surveyQueue } from '../../lib/jobs/survey.ts';
+import { summarizeQueue } from '../../lib/jobs/queue-summary.ts';
 import { runCommand } from '../helpers/command/command.ts';
 import { openRepl } from '../helpers/command/repl-target.ts';
 import { openAllStates, PROBLEM } from '../helpers/jobs/all-states.ts';
@@ -86,7 +86,7 @@ test.serial('other maps are not mistaken for queues, and a queue summary is boun
   t.deepEqual(await cluster.map('plain').indexNames(), []);
 
   const look = (countMax: number, bytesMax: number, prefix = '') =>
-    surveyQueue(
+    summarizeQueue(
       cluster,
       'buried',
       { states: ['waiting', 'dead'], listedMax: 2, prefix },

@@ -4,7 +4,6 @@
  * Invariant: control characters in a job's data are escaped before they reach the terminal, because
  * tasks and error messages can contain arbitrary text.
  */
-
 import { environmentOf } from '../../api/map/internal.ts';
 import { shorten } from '../../core/base/check.ts';
 import { intendedName } from '../../core/base/suggestion.ts';
@@ -23,7 +22,7 @@ import {
   pastOf,
 } from '../../jobs/job-text.ts';
 import { type ListedJob, listedJob } from '../../jobs/overview.ts';
-import { type Survey, summarize, surveyQueue } from '../../jobs/survey.ts';
+import { type QueueSummary, summarize, summarizeQueue } from '../../jobs/queue-summary.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { formatCount, formatTable, plural } from '../../terminal/output.ts';
 import type { CommandOutput } from './command.ts';
@@ -46,9 +45,9 @@ const exceptions: Readonly<Record<JobChange, string>> = {
 };
 
 export async function showQueues(source: QueueSource): Promise<CommandOutput> {
-  const surveys: [string, Survey][] = [];
+  const surveys: [string, QueueSummary][] = [];
   for (const name of await findQueues(source)) {
-    surveys.push([name, await surveyQueue(source, name, { states: [], listedMax: 0 })]);
+    surveys.push([name, await summarizeQueue(source, name, { states: [], listedMax: 0 })]);
   }
   return {
     text: surveys.length === 0 ? ['(no queue has jobs or workers)'] : formatQueues(surveys),
@@ -63,7 +62,7 @@ export async function showQueues(source: QueueSource): Promise<CommandOutput> {
 
 export async function showQueue(source: QueueSource, name: string): Promise<CommandOutput> {
   await checkQueue(source, name);
-  const survey = await surveyQueue(source, name, { states: jobStates, listedMax: FEW_COUNT });
+  const survey = await summarizeQueue(source, name, { states: jobStates, listedMax: FEW_COUNT });
   const { stats, cutStates, isPaused, jobs, wallMs } = survey;
   const lists = jobStates.flatMap((state) => {
     const listed = jobs.filter((job) => job.state === state);
@@ -196,7 +195,9 @@ function checkState(word: string): JobState {
   );
 }
 
-function formatQueues(surveys: readonly (readonly [name: string, survey: Survey])[]): string[] {
+function formatQueues(
+  surveys: readonly (readonly [name: string, survey: QueueSummary])[],
+): string[] {
   const rows = surveys.map(([name, { stats, cutStates }]) => {
     const mark = (state: JobState) => (cutStates.includes(state) ? '+' : '');
     const age = (state: JobState, ms: number) =>

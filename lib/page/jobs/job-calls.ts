@@ -25,8 +25,8 @@ export function createJobCalls(source: QueueSource): JobCalls {
     },
     async readQueue(request) {
       const { queue, state, listedMax, prefix, opened } = Object(request) as QueueRequest;
-      const { surveyQueue } = await import('../../jobs/survey.ts');
-      return surveyQueue(source, checkText('queue', queue), {
+      const { summarizeQueue } = await import('../../jobs/queue-summary.ts');
+      return summarizeQueue(source, checkText('queue', queue), {
         states: [checkOneOf('state', state, states)],
         listedMax: checkInteger('listedMax', listedMax, 1, LISTED_COUNT_MAX),
         prefix: checkText('prefix', prefix),

@@ -15,7 +15,7 @@ import type { JobSummary } from './job-text.ts';
 import { HELD_GROUP, heldKey, LEASE_PREFIX, PAUSE_BARRIER } from './leases-and-limiters.ts';
 import { type JobStats, type ListedJob, listedDone, listedJob } from './overview.ts';
 
-export interface SurveyOptions {
+export interface QueueSummaryOptions {
   /** The states whose jobs are listed. */
   readonly states: readonly JobState[];
   /** Jobs that are listed of each of them. */
@@ -26,7 +26,7 @@ export interface SurveyOptions {
   readonly opened?: string | null;
 }
 
-export interface Survey {
+export interface QueueSummary {
   readonly stats: JobStats;
   readonly isPaused: boolean;
   /** The states that may have more jobs than were counted, and older ones. */
@@ -38,7 +38,7 @@ export interface Survey {
 }
 
 /** The jobs and bytes that are read of one map. More would take time from the application at each refresh of a page. */
-export const surveyLimits = { countMax: 10_000, bytesMax: 16 * 2 ** 20 };
+export const summaryLimits = { countMax: 10_000, bytesMax: 16 * 2 ** 20 };
 
 /** Characters of a text in a list, and of one of an opened job. */
 const [SHORT_LENGTH, LONG_LENGTH] = [200, 10_000];
@@ -46,12 +46,12 @@ const [SHORT_LENGTH, LONG_LENGTH] = [200, 10_000];
 const liveStates = ['waiting', 'delayed', 'running', 'failed'] as const;
 
 /** It only reads, and leaves out items that are no jobs. @throws {RingletError} as `map.entries` */
-export async function surveyQueue(
+export async function summarizeQueue(
   source: JobSource,
   name: string,
-  { states, listedMax, prefix = '', opened = null }: SurveyOptions,
-  { countMax, bytesMax } = surveyLimits,
-): Promise<Survey> {
+  { states, listedMax, prefix = '', opened = null }: QueueSummaryOptions,
+  { countMax, bytesMax } = summaryLimits,
+): Promise<QueueSummary> {
   const mapOf = (suffix: string) => source.map(name + suffix, { codec: bytes });
   const { time } = environmentOf(mapOf(''));
   const counts = { waiting: 0, delayed: 0, running: 0, failed: 0, dead: 0, done: 0 };
@@ -74,14 +74,14 @@ export async function surveyQueue(
     return true;
   };
 
-  const isWhole = await read('', countMax, (job) => {
+  const isComplete = await read('', countMax, (job) => {
     const { state } = job;
     if (state === 'dead' || state === 'done') return;
     if (++counts[state] <= listedMax && states.includes(state)) list(job);
     const age = state === 'running' ? 'runningMsMax' : 'waitingMsMax';
     ages[age] = Math.max(ages[age], time.wallMs - timeOf(job, time.wallMs));
   });
-  if (!isWhole) cutStates.push(...liveStates);
+  if (!isComplete) cutStates.push(...liveStates);
   for (const [state, suffix] of [
     ['dead', DEAD_SUFFIX],
     ['done', DONE_SUFFIX],
