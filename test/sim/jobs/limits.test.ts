@@ -43,7 +43,11 @@ test('a worker reads limited pages, and stops reading when too many jobs are blo
   const list = async (after: string, count: number) => {
     pageSizes.push(count);
     const places = range(count).map((index) => placeOf(Number(after) + index + 1));
-    return places.map((place) => ({ id: place, place, job: { ...waiting, place, key: 'k' } }));
+    return places.map((place) => ({
+      id: place,
+      sortKey: place,
+      job: { ...waiting, place, key: 'k' },
+    }));
   };
   line.markUnread(0);
   while (line.size < 1000) {
