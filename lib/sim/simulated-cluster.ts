@@ -13,7 +13,11 @@ import type { BucketOptions } from '../api/bucket/options.ts';
 import { Session } from '../api/client/session.ts';
 import { WriteQueue } from '../api/client/write-queue.ts';
 import { ClusterNetwork, type NetworkHost } from '../api/cluster/cluster-network.ts';
-import { type ClusterEvent, ClusterEvents, fewerCopiesListener } from '../api/cluster/events.ts';
+import {
+  type ClusterEvent,
+  ClusterEvents,
+  underReplicationListener,
+} from '../api/cluster/events.ts';
 import { NodeNames } from '../api/cluster/node-names.ts';
 import { type ReplicaView, viewRecord } from '../api/cluster/replica-view.ts';
 import type { Trace as RequestTrace } from '../api/cluster/trace.ts';
@@ -159,7 +163,7 @@ export class SimulatedCluster extends MapAccess {
    */
   protected readonly mapEnvironment: MapEnvironment;
   private readonly time: VirtualTime;
-  private readonly onUnderReplicated = fewerCopiesListener(this.events, (node) =>
+  private readonly onUnderReplicated = underReplicationListener(this.events, (node) =>
     this.names.idOf(node),
   );
   /** The source of random numbers for buckets and maps. */

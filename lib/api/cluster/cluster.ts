@@ -27,7 +27,7 @@ import type { MapEnvironment } from '../map/map-environment.ts';
 import { openItems } from '../map/open-items.ts';
 import { ClusterNetwork } from './cluster-network.ts';
 import { ClusterNode, type HostThreadStats } from './cluster-node.ts';
-import { ClusterEvents, fewerCopiesListener } from './events.ts';
+import { ClusterEvents, underReplicationListener } from './events.ts';
 import { type ExportOptions, exportLines, type HintStats } from './export.ts';
 import { type ImportOptions, type ImportResult, importLines } from './import.ts';
 import type { OnListenerError } from './listener-guard.ts';
@@ -44,7 +44,7 @@ import {
   type VerifyOptions,
   type VerifyReport,
   type VerifyScope,
-  verifyCopies,
+  verifyReplicas,
 } from './verification.ts';
 
 /**
@@ -122,7 +122,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
     this.events = new ClusterEvents(onListenerError);
     this.network = new ClusterNetwork(this.names, parts.host, onListenerError);
     const nameOf = (node: ActorAddress) => this.names.idOf(node);
-    const onUnderReplicated = fewerCopiesListener(this.events, nameOf);
+    const onUnderReplicated = underReplicationListener(this.events, nameOf);
     this.environment = { ...parts.environment, onUnderReplicated };
     if (parts.items === undefined) {
       const items = openItems(this.environment);
@@ -396,7 +396,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
     const given = readOptions('verify option', options, { signal: true, onProgress: true });
     // No node of a closed cluster is up, so verification would compare nothing and report success.
     if (this.host.isClosed) throw closedError('verify');
-    return verifyCopies(this.verifyScope, given);
+    return verifyReplicas(this.verifyScope, given);
   }
 
   private get verifyScope(): VerifyScope {

@@ -197,7 +197,7 @@ export class ClusterEvents {
 }
 
 /** Returns a listener that emits one `copies` event for each bucket with under-replicated keys. */
-export function fewerCopiesListener(
+export function underReplicationListener(
   events: ClusterEvents,
   nameOf: (node: ActorAddress) => string,
 ): (found: UnderReplicatedKey) => void {

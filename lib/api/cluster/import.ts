@@ -134,7 +134,7 @@ class Importer {
   private readonly timeoutMs: number;
   private readonly signal: AbortSignal | null;
   private readonly slots = new Semaphore(KEY_COUNT_MAX);
-  private readonly underWay = new Set<RecordKey>();
+  private readonly inFlight = new Set<RecordKey>();
   private readonly counts = { writtenCount: 0, unchangedCount: 0, badCount: 0 };
   private lineCount = 0;
   private failure: { readonly error: unknown; readonly line: number } | null = null;
@@ -161,12 +161,12 @@ class Importer {
     const write = this.read(text);
     if (write === null) return;
     const { recordKey: key } = write.location;
-    const isShared = text.length <= SHARED_LENGTH_MAX && !this.underWay.has(key);
+    const isShared = text.length <= SHARED_LENGTH_MAX && !this.inFlight.has(key);
     if (!isShared) await this.slots.allReleased();
     await this.slots.acquire();
-    this.underWay.add(key);
+    this.inFlight.add(key);
     const end = this.write(write).finally(() => {
-      this.underWay.delete(key);
+      this.inFlight.delete(key);
       this.slots.release();
     });
     if (!isShared) await end;

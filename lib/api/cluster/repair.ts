@@ -201,7 +201,7 @@ class Repair {
   /** Runs anti-entropy on a partition. Returns `true` if its nodes report that they are in sync. */
   private async repair(partition: PartitionId): Promise<boolean> {
     const { client } = this.environment;
-    const result = await client.repair({ ...this.request, partition }).catch(passOver);
+    const result = await client.repair({ ...this.request, partition }).catch(ignoreTransient);
     if (result === null) return false;
     this.counts.comparedCount += result.comparedCount;
     this.counts.sentCount += result.sentCount;
@@ -261,13 +261,15 @@ class Repair {
     const { environment, request, partitions } = this;
     checkAborted('repair()', request.signal);
     const only = partitions.length === 1 ? partitions[0] : undefined;
-    return countHints(environment.verifyScope, only, request.prefix).catch(passOver);
+    return countHints(environment.verifyScope, only, request.prefix).catch(ignoreTransient);
   }
 
   private findDifferences(partition: PartitionId): ReturnType<typeof findDifferences> {
     const { environment, request } = this;
     checkAborted('repair()', request.signal);
-    return findDifferences(environment.verifyScope, partition, request.prefix).catch(passOver);
+    return findDifferences(environment.verifyScope, partition, request.prefix).catch(
+      ignoreTransient,
+    );
   }
 }
 
@@ -291,7 +293,7 @@ function namesOf(damaged: readonly RecordKey[]) {
 }
 
 /** Turns a transient error into `null`, so that the repair continues with the next partition. */
-function passOver(error: unknown): null {
+function ignoreTransient(error: unknown): null {
   if (isTransient(error)) return null;
   throw error;
 }

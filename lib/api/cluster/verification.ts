@@ -68,24 +68,24 @@ export interface VerifyScope {
 }
 
 /** One node's replicas of the keys in a partition. */
-interface NodeCopies {
+interface NodeReplicas {
   readonly node: ActorAddress;
   readonly copies: readonly StoredReplica[];
 }
 
-interface PartitionCopies {
-  readonly holdings: readonly NodeCopies[];
+interface PartitionReplicas {
+  readonly holdings: readonly NodeReplicas[];
   /** The next partition in which any node has a record, or `null` if there is none. */
   readonly next: PartitionId | null;
 }
 
 /** The replicas of one key, by node. A corrupt replica is `null`. */
-type CopiesByNode = Map<ActorAddress, ReplicaSummary | null>;
+type ReplicasByNode = Map<ActorAddress, ReplicaSummary | null>;
 
 type Counts = { -readonly [Name in keyof VerifyReport]: VerifyReport[Name] };
 
 /** @throws {RingletError} RINGLET_ABORTED */
-export async function verifyCopies(
+export async function verifyReplicas(
   scope: VerifyScope,
   options: VerifyOptions = {},
 ): Promise<VerifyReport> {
@@ -95,7 +95,7 @@ export async function verifyCopies(
 /**
  * Compares the replicas of the keys with a prefix in one partition.
  *
- * @returns a description of the replicas of each key that {@link verifyCopies} would count as a
+ * @returns a description of the replicas of each key that {@link verifyReplicas} would count as a
  * difference, or `null` if a node is down
  */
 export function findDifferences(
@@ -174,18 +174,18 @@ class Verification {
   /** Visits, in order, each partition in which any node has a record. */
   private async scan(
     space: ListedSpace,
-    visit: (partition: PartitionId, holdings: readonly NodeCopies[]) => void,
+    visit: (partition: PartitionId, holdings: readonly NodeReplicas[]) => void,
   ): Promise<void> {
     for (let partition: PartitionId | null = 0 as PartitionId; partition !== null; ) {
       checkAborted('verify()', this.options.signal);
-      const { holdings, next }: PartitionCopies = await this.read(space, partition);
+      const { holdings, next }: PartitionReplicas = await this.read(space, partition);
       visit(partition, holdings);
       partition = next;
     }
   }
 
-  private async read(space: ListedSpace, partition: PartitionId): Promise<PartitionCopies> {
-    const holdings: NodeCopies[] = [];
+  private async read(space: ListedSpace, partition: PartitionId): Promise<PartitionReplicas> {
+    const holdings: NodeReplicas[] = [];
     let next: PartitionId | null = null;
     const collect = async (node: ActorAddress): Promise<void> => {
       const { copies, nextPartition } = await this.list(node, space, partition);
@@ -224,7 +224,7 @@ class Verification {
     }
   }
 
-  private countHints(holdings: readonly NodeCopies[]): void {
+  private countHints(holdings: readonly NodeReplicas[]): void {
     for (const { copies } of holdings) {
       this.counts.hintCount += copies.length;
       this.counts.damagedCount += copies.filter(({ content }) => content === null).length;
@@ -232,8 +232,11 @@ class Verification {
   }
 
   /** Compares the replicas of each key in a partition, and describes the keys that differ. */
-  private compare(partition: PartitionId, holdings: readonly NodeCopies[]): Map<RecordKey, string> {
-    const copiesByKey = new Map<RecordKey, CopiesByNode>();
+  private compare(
+    partition: PartitionId,
+    holdings: readonly NodeReplicas[],
+  ): Map<RecordKey, string> {
+    const copiesByKey = new Map<RecordKey, ReplicasByNode>();
     for (const { node, copies } of holdings) {
       for (const { key, content } of copies) {
         const found = copiesByKey.get(key);
@@ -243,7 +246,7 @@ class Verification {
     }
     const differences = new Map<RecordKey, string>();
     for (const [key, copies] of copiesByKey) {
-      if (!this.judge(partition, copies)) differences.set(key, describe(copies));
+      if (!this.checkKey(partition, copies)) differences.set(key, describe(copies));
     }
     return differences;
   }
@@ -252,7 +255,7 @@ class Verification {
    * Updates the counts for one key. Returns `true` if the key is identical on its replica nodes and
    * stored nowhere else.
    */
-  private judge(partition: PartitionId, copies: CopiesByNode): boolean {
+  private checkKey(partition: PartitionId, copies: ReplicasByNode): boolean {
     const { counts } = this;
     const contents = [...copies.values()];
     const sound = contents.filter((content) => content !== null);
@@ -278,7 +281,7 @@ class Verification {
 }
 
 /** Returns a string that changes whenever one of the replicas does. */
-function describe(copies: CopiesByNode): string {
+function describe(copies: ReplicasByNode): string {
   return JSON.stringify([...copies].sort(([one], [other]) => one - other));
 }
 

@@ -1,6 +1,6 @@
 /** `cluster.verify`: what it counts, for nodes that hold what a test gives them. */
 import test from 'ava';
-import { type VerifyReport, verifyCopies } from '../../../lib/api/cluster/verification.ts';
+import { type VerifyReport, verifyReplicas } from '../../../lib/api/cluster/verification.ts';
 import { type ActorAddress, nodeAddress } from '../../../lib/core/base/address.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import {
@@ -28,11 +28,11 @@ const full: readonly Row[] = [
 ];
 
 test('equal copies at all owners are in order, whatever pages they come in', async (t) => {
-  t.deepEqual(await verifyCopies(scopeOf({ records: [full, full, full, []] })), {
+  t.deepEqual(await verifyReplicas(scopeOf({ records: [full, full, full, []] })), {
     ...clean,
     keyCount: 4,
   });
-  t.deepEqual(await verifyCopies(scopeOf({ records: [] })), clean);
+  t.deepEqual(await verifyReplicas(scopeOf({ records: [] })), clean);
 });
 
 const cases: [name: string, host: FakeHost, expected: Partial<VerifyReport>][] = [
@@ -102,13 +102,13 @@ const cases: [name: string, host: FakeHost, expected: Partial<VerifyReport>][] =
 
 for (const [name, host, expected] of cases) {
   test(name, async (t) => {
-    t.deepEqual(await verifyCopies(scopeOf(host)), { ...clean, ...expected });
+    t.deepEqual(await verifyReplicas(scopeOf(host)), { ...clean, ...expected });
   });
 }
 
 test('a node that goes down meanwhile no longer counts', async (t) => {
   const down = new Set<ActorAddress>();
-  const report = await verifyCopies(
+  const report = await verifyReplicas(
     scopeOf({
       records: [full, full, full.slice(0, 3), []],
       down,
@@ -127,7 +127,7 @@ test('progress reaches the end, and empty partitions are skipped', async (t) => 
     records: [full, full, full],
     onList: (_, partition) => asked.add(partition),
   });
-  await verifyCopies(scope, {
+  await verifyReplicas(scope, {
     onProgress: (doneCount, partitionCount) => {
       t.is(partitionCount, PARTITION_COUNT);
       seen.push(doneCount);
@@ -140,7 +140,7 @@ test('progress reaches the end, and empty partitions are skipped', async (t) => 
 test('a signal ends it between two partitions', async (t) => {
   const controller = new AbortController();
   const seen: number[] = [];
-  const verifying = verifyCopies(scopeOf({ records: [full, full, full] }), {
+  const verifying = verifyReplicas(scopeOf({ records: [full, full, full] }), {
     signal: controller.signal,
     onProgress: (doneCount) => {
       seen.push(doneCount);
@@ -155,5 +155,5 @@ test('other errors of the host pass through', async (t) => {
   const onList = () => {
     throw new RingletError('RINGLET_CLOSED', 'the cluster is closed');
   };
-  await t.throwsAsync(verifyCopies(scopeOf({ records: [], onList })), { code: 'RINGLET_CLOSED' });
+  await t.throwsAsync(verifyReplicas(scopeOf({ records: [], onList })), { code: 'RINGLET_CLOSED' });
 });

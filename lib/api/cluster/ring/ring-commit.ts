@@ -81,7 +81,7 @@ export async function prepareNodes(
  *
  * Each attempt uses new change IDs, because the member that accepts a change timestamps it.
  */
-export async function askMembers(
+export async function proposeChanges(
   host: PlanHost,
   transition: RingTransition,
   requests: readonly PlannedChange[],

@@ -33,11 +33,11 @@ import {
 import type { Client } from '../../client/client.ts';
 import { unknownNodeError } from '../node-names.ts';
 import {
-  askMembers,
   type CommitQueue,
   type PlanHost,
   type PlannedChange,
   prepareNodes,
+  proposeChanges,
 } from './ring-commit.ts';
 import { previewOf, type RingPreview } from './ring-preview.ts';
 import { nodeNames } from './ring-status.ts';
@@ -370,7 +370,7 @@ export class RingPlan {
     const transition = new RingTransition({ host, client, config, moves, ...resolved });
     this.isCommitted = true;
     try {
-      await askMembers(host, transition, resolved.requests);
+      await proposeChanges(host, transition, resolved.requests);
     } catch (error) {
       if (isRingletError(error) && error.definite) {
         this.isCommitted = false;

@@ -91,7 +91,7 @@ interface PreviewScope {
 export function previewOf(scope: PreviewScope): RingPreview {
   const { before, after, nameOf, sizes, replication } = scope;
   const { n } = replication;
-  const [old, next] = [copiesOf(before, n), copiesOf(after, n)];
+  const [old, next] = [replicaSetsOf(before, n), replicaSetsOf(after, n)];
   const moves = movesOf(old, next);
   let [recordCount, recordBytes] = [0, 0];
   for (const { partition, from } of moves) {
@@ -126,7 +126,7 @@ export function movesBetween(
   { n }: Replication,
   nameOf: (address: ActorAddress) => string,
 ): RingMove[] {
-  const moves = movesOf(copiesOf(before, n), copiesOf(after, n));
+  const moves = movesOf(replicaSetsOf(before, n), replicaSetsOf(after, n));
   return moves.map((move) => describeMove(move, nameOf));
 }
 
@@ -136,7 +136,7 @@ interface Move {
   readonly to: ActorAddress;
 }
 
-function movesOf(old: Copies, next: Copies): Move[] {
+function movesOf(old: ReplicaSets, next: ReplicaSets): Move[] {
   return next.lists.flatMap((owners, partition) => {
     const past = old.lists[partition]!;
     const lost = past.filter((node) => !owners.includes(node));
@@ -154,12 +154,12 @@ function describeMove(
 
 type Lists = readonly (readonly ActorAddress[])[];
 
-interface Copies {
+interface ReplicaSets {
   readonly lists: Lists;
   readonly countOf: (node: ActorAddress) => number;
 }
 
-function copiesOf(ring: Ring, n: number): Copies {
+function replicaSetsOf(ring: Ring, n: number): ReplicaSets {
   const preferences = new PreferenceLists(ring);
   const lists = Array.from({ length: ring.partitionCount }, (_, partition) =>
     preferences.of(partition as PartitionId, n),
@@ -195,7 +195,7 @@ function shortages({ before, after, replication: { n, r, w } }: PreviewScope): s
 function losses({ settled, gone, removed, nameOf, replication }: PreviewScope): string[] {
   if (removed.length === 0) return [];
   const lost = [...gone, ...removed];
-  const { lists } = copiesOf(settled, replication.n);
+  const { lists } = replicaSetsOf(settled, replication.n);
   const isLost = (list: readonly ActorAddress[]) =>
     list.every((node) => lost.includes(node)) && list.some((node) => removed.includes(node));
   const count = lists.filter(isLost).length;

@@ -92,7 +92,7 @@ export class RingTransition {
   ): RingTransition | null {
     const { host, config } = scope;
     const { ring: before, changes: pending } = host.membership;
-    const changes = changesUnderWay(host.membership);
+    const changes = changesInProgress(host.membership);
     if (changes.length === 0) return null;
     if (last?.isOf(changes) === true) return last;
     const after = ringAfter(before, pending);
@@ -330,7 +330,7 @@ function refused(problem: string, advice: string): RingletError {
  * Returns the changes that have not taken effect, whoever requested them, and the leave requests of
  * nodes that are still members.
  */
-function changesUnderWay({ ring, changes, history }: MembershipState): ProposedChange[] {
+function changesInProgress({ ring, changes, history }: MembershipState): ProposedChange[] {
   const leaving = ring.members.flatMap(({ address, weight }) => {
     if (weight > 0) return [];
     return history.findLast(({ request }) => isLeave(request, address)) ?? [];
