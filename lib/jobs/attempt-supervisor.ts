@@ -1,4 +1,10 @@
-/** The running attempts of one worker. Each is aborted at its deadline, or when the worker stops. */
+/**
+ * Supervises the running attempts of one worker. It aborts an attempt when it times out, when its
+ * job is revoked, or when the grace period of a shutdown ends.
+ *
+ * All deadlines are in awake time, so a suspended machine or a blocked thread does not cause
+ * timeouts.
+ */
 import type { HostTime } from '../core/base/time.ts';
 import { ABORT_GRACE_MS, Attempt, type AttemptOptions, type RunningJob } from './attempt.ts';
 import { type Outcome, RELEASED } from './job-store.ts';
@@ -13,11 +19,17 @@ export class AttemptSupervisor<Task> {
   private readonly settings: QueueSettings;
   private readonly waiter: Waiter;
   private readonly running = new Map<string, Attempt<Task>>();
-  /** Also has the attempts that were given up, until their handlers return or time out. */
+  /**
+   * The attempts whose handlers have neither returned nor timed out. Unlike `running`, this
+   * includes abandoned attempts.
+   */
   private readonly unfinished = new Set<Attempt<Task>>();
-  /** No attempt has an earlier one. Like all moments here it is one of {@link awakeMs}. */
+  /** A lower bound on the deadlines of all attempts, in awake time (see {@link awakeMs}). */
   private deadlineMs = Number.POSITIVE_INFINITY;
-  /** When all jobs are given back; `null` until {@link stop}. */
+  /**
+   * The awake time at which the shutdown's grace period ends and running jobs are released. It is
+   * `null` until {@link stop}.
+   */
   private graceEndMs: number | null = null;
   private sampledMs: number;
   private totalAwakeMs = 0;
@@ -33,7 +45,7 @@ export class AttemptSupervisor<Task> {
     return this.graceEndMs !== null;
   }
 
-  /** @returns how it has ended; never fails */
+  /** Runs one attempt and returns its outcome. The promise never rejects. */
   async run(
     given: Pick<
       AttemptOptions<Task>,
@@ -61,7 +73,7 @@ export class AttemptSupervisor<Task> {
     return [...this.unfinished].some((attempt) => attempt.id === id);
   }
 
-  /** Aborts the attempt of a job that is no longer the worker's. */
+  /** Aborts the attempt of a job that this worker no longer owns. */
   revoke(id: string): void {
     const attempt = this.running.get(id);
     if (attempt === undefined) return;
@@ -69,7 +81,7 @@ export class AttemptSupervisor<Task> {
     this.watch(attempt);
   }
 
-  /** Aborts all attempts after this time. */
+  /** Starts the shutdown. Attempts that are still running after `graceMs` are aborted. */
   stop(graceMs: number): void {
     this.graceEndMs = Math.min(
       this.graceEndMs ?? Number.POSITIVE_INFINITY,
@@ -79,8 +91,10 @@ export class AttemptSupervisor<Task> {
   }
 
   /**
-   * @param isIdle True if the worker has stored the ends of all its jobs. Call {@link stop} again when it has.
-   * @returns after {@link stop}, once the worker is idle or has had time enough for that
+   * Aborts attempts at their deadlines. After {@link stop}, it returns once the worker is idle, or
+   * at the latest twice {@link ABORT_GRACE_MS} after the grace period.
+   * @param isIdle Returns true if the worker has stored the outcomes of all its jobs. Call
+   * {@link stop} again when that becomes true.
    */
   async enforceDeadlines(isIdle: () => boolean): Promise<void> {
     let isKeptRunning = false;
@@ -112,7 +126,10 @@ export class AttemptSupervisor<Task> {
     this.waiter.wake();
   }
 
-  /** Time without the long gaps in which the machine slept or the thread was blocked. */
+  /**
+   * Returns the awake time: monotonic time minus the long gaps in which the machine slept or the
+   * thread was blocked.
+   */
   private readonly awakeMs = (): number => {
     const { nowMs } = this.time;
     this.totalAwakeMs += Math.min(nowMs - this.sampledMs, 2 * CLOCK_CHECK_MS);

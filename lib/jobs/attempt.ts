@@ -1,4 +1,10 @@
-/** One call of a handler: its signal, its progress, and how it ends. */
+/**
+ * An attempt is one call of a job handler. This file manages its abort signal, its timeout, its
+ * progress reports and its outcome.
+ *
+ * An aborted handler gets {@link ABORT_GRACE_MS} to return. After that the attempt is abandoned:
+ * its outcome is decided, although the handler may still be running.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { invalidOption } from '../core/base/check.ts';
 import { json } from '../core/base/json.ts';
@@ -47,47 +53,67 @@ export interface AttemptOptions<Task> {
   readonly queue: string;
   readonly id: string;
   readonly job: Job<Task>;
-  /** Time in which the worker was running. */
+  /**
+   * Returns the worker's awake time: a monotonic clock that skips suspensions of the machine or
+   * thread.
+   */
   readonly awakeMs: () => number;
   readonly timeoutMs: number;
   readonly saveProgress: (progress: unknown) => Promise<void>;
-  /** The handler has succeeded after it was given up. */
+  /** Called if the handler succeeds after its attempt was abandoned. */
   readonly onLateSuccess: (outcome: Outcome) => void;
-  /** The attempt has ended, and its handler has returned or timed out. It may be called twice. */
+  /**
+   * Called once the attempt has ended and its handler has returned or timed out. It may be called
+   * twice.
+   */
   readonly onHandlerDone: () => void;
 }
 
-/** For a handler to end after its signal has aborted. */
+/**
+ * How long a handler has to return after its signal is aborted, before the attempt is abandoned.
+ */
 export const ABORT_GRACE_MS = 5000;
 
-/** Each report writes the whole job. */
+/** Progress values must be small, because each report rewrites the whole job. */
 const PROGRESS_BYTES_MAX = 4096;
 
 const codec = json<unknown>();
 
-/** The job whose handler is running. Jobs without an id of their own do without it, since it slows down promises. */
+/**
+ * The job whose handler is running in the current async context. It is not set for jobs with
+ * generated ids, because AsyncLocalStorage slows down promises.
+ */
 export const handlerContext = new AsyncLocalStorage<HandlerContext>();
 
 export interface HandlerContext {
   readonly queue: string;
   readonly id: string;
   readonly job: Job<unknown>;
-  /** False once the handler has ended. What it has started may go on. */
+  /**
+   * False once the handler has returned or thrown. Async work that it started may still be running
+   * in this context.
+   */
   isRunning: boolean;
 }
 
 export class Attempt<Task> {
-  /** When {@link onDeadline} has to be called, by `awakeMs`. */
+  /** The awake time at which {@link onDeadline} must be called next. */
   deadlineMs: number;
-  /** When `timeoutMs` expires. It still applies to a handler that ignores an abort. */
+  /**
+   * The awake time at which `timeoutMs` expires. It still applies to a handler that ignores an
+   * abort.
+   */
   private timeoutAtMs: number;
   private readonly options: AttemptOptions<Task>;
   private readonly ended = Promise.withResolvers<Outcome>();
   private hasEnded = false;
-  /** Made when the handler asks for the signal. */
+  /**
+   * The controller of the handler's signal. It is created lazily, when the handler first reads
+   * `signal`.
+   */
   private controller: AbortController | null = null;
   private aborted: { readonly outcome: Outcome; readonly reason: Error } | null = null;
-  /** Progress that is not stored yet. */
+  /** The latest progress value, encoded, if it has not been stored yet. */
   private unreported: Uint8Array | null = null;
   private isReporting = false;
 
@@ -101,7 +127,10 @@ export class Attempt<Task> {
     return this.options.id;
   }
 
-  /** @returns when the handler has ended or was given up; never fails */
+  /**
+   * Calls the handler. The promise resolves when the handler finishes or is abandoned, and never
+   * rejects.
+   */
   run(handle: (task: Task, job: RunningJob) => unknown): Promise<Outcome> {
     const { queue, id, job } = this.options;
     const signalOf = () => this.signal;
@@ -134,7 +163,11 @@ export class Attempt<Task> {
     return this.ended.promise;
   }
 
-  /** @param outcome What becomes of the job unless its handler succeeds all the same. */
+  /**
+   * Aborts the handler's signal and starts the grace period.
+   * @param outcome The outcome of the attempt, unless the handler succeeds without having read its
+   * signal.
+   */
   abort(why: string, outcome: Outcome): void {
     if (this.aborted !== null || this.hasEnded) return;
     const reason = new RingletError('RINGLET_ABORTED', `Job aborted. ${why}`, { definite: true });
@@ -184,13 +217,13 @@ export class Attempt<Task> {
     if (!this.isReporting) void this.reportAll();
   }
 
-  /** One write at a time, with the latest value. */
+  /** Stores progress with one write in flight at a time. Each write uses the latest value. */
   private async reportAll(): Promise<void> {
     this.isReporting = true;
     while (this.unreported !== null && !this.hasEnded) {
       const progress = codec.decode(this.unreported);
       this.unreported = null;
-      // The next report makes up for it.
+      // A failed write is ignored, because the next progress report supersedes it.
       await this.options.saveProgress(progress).catch(() => {});
     }
     this.isReporting = false;

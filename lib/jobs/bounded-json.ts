@@ -9,7 +9,11 @@ import { typeName } from '../core/errors.ts';
 /** Deeper values are elided, so that the call stack cannot overflow. */
 const DEPTH_MAX = 32;
 
-/** Binary data and circular references become placeholders. @throws what a getter or `toJSON` throws */
+/**
+ * Serializes a value as JSON, truncated at `lengthMax`. Binary data and circular references become
+ * placeholders.
+ * @throws whatever a getter or `toJSON` throws
+ */
 export function boundedJson(value: unknown, lengthMax: number): string {
   let text = '';
   for (const token of tokensOf(value, [], lengthMax)) {

@@ -22,7 +22,7 @@ export class Controls<Task> {
     this.store = store;
   }
 
-  /** Makes a waiting job due now. */
+  /** Makes a delayed job, or one that is awaiting a retry, due now. */
   async promote(id: string, state: JobState | null): Promise<boolean> {
     let isWaiting = false;
     await this.store.change(id, [], [], (job) => {
@@ -94,7 +94,10 @@ export class Controls<Task> {
   }
 }
 
-/** If a job is running, this adds it to the barrier that keeps its id from running a second time. */
+/**
+ * Returns the barrier for a job's id after the job is canceled or removed. A running job is added
+ * as a holder, so that the id cannot run again until its handler has returned.
+ */
 function revoked(
   id: string,
   job: Job<unknown> | undefined,

@@ -1,8 +1,10 @@
 /**
- * Makes new jobs and stores them.
+ * Enqueues jobs: validates their options, generates their ids and sort keys, and writes them in
+ * batches.
  *
- * Invariant: jobs that are added in one run of the caller's code are stored in their order, and many of them in one
- * transaction. So no worker in any process hears of the second one before the first.
+ * Invariant: jobs that are added in the same synchronous run of the caller's code are stored in
+ * that order, with many of them in one transaction. No worker in any process therefore sees the
+ * second job before the first.
  */
 
 import { encodeItem } from '../api/map/internal.ts';
@@ -31,11 +33,11 @@ import {
 } from './options.ts';
 import { checkRepetition, DELAY_MS_MAX, isSameRepetition, nextTime } from './repetition.ts';
 
-/** A job without its task. */
+/** The id and the stored fields of a new job, without its task. */
 export interface Draft {
   readonly id: string;
   readonly fields: Omit<Job<unknown>, 'task'>;
-  /** The job replaces an unfinished job with the same id. */
+  /** True if the job replaces an unfinished job with the same id. */
   readonly isReplacing?: boolean;
 }
 
@@ -47,7 +49,7 @@ interface PendingAdd<Task> {
   readonly reject: (error: unknown) => void;
 }
 
-/** The jobs and the bytes that one transaction adds at most. */
+/** The maximum number of jobs, and of bytes, that one transaction adds. */
 const COUNT_MAX = 256;
 const BYTES_MAX = 256 * 1024;
 
@@ -61,7 +63,10 @@ export class Enqueuer<Task> {
     this.store = store;
   }
 
-  /** @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN */
+  /**
+   * Validates the options of a new job, and assigns its id and sort key.
+   * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN
+   */
   draft(options: AddOptions): Draft {
     const given = readMethodOptions('job option', options, addOptionNames);
     const { id, delayMs = 0, dueMs: fixedMs } = given;
@@ -97,9 +102,9 @@ export class Enqueuer<Task> {
   }
 
   /**
-   * A copy of the job, which later changes of the task do not reach.
-   *
-   * @throws {RingletError} what is wrong with the id or the task
+   * Combines a draft with its task. The result is a deep copy, so later mutations of the task do
+   * not affect it.
+   * @throws {RingletError} if the id is invalid, or the task is too large or cannot be encoded
    */
   complete({ id, fields }: Draft, task: Task): { job: Job<Task>; byteCount: number } {
     const bytes = encodeItem(this.store.jobs, id, { task, ...fields });
@@ -126,26 +131,33 @@ export class Enqueuer<Task> {
     const sortKey = sortKeyOf(id, present) ?? job.place!;
     const replaced = { ...job, place: sortKey, replacedCount: (present.replacedCount ?? 0) + 1 };
     const { wallMs } = this.store;
-    // A job that is due keeps its turn. Otherwise frequent replacements could starve it.
+    // A job that is already due keeps its position in the queue. Otherwise frequent replacements
+    // could starve it.
     return job.dueMs <= wallMs && stateOf(present, wallMs) === 'waiting'
       ? { ...replaced, dueMs: Math.min(present.dueMs, wallMs) }
       : { ...replaced, place: movedSortKey(sortKey, job.dueMs) };
   }
 
-  /** @throws {RingletError} RINGLET_VALUE_TOO_LARGE */
+  /**
+   * Returns the running job `present` with `next` attached as its successor.
+   * @throws {RingletError} RINGLET_VALUE_TOO_LARGE
+   */
   private withNext(id: string, present: Job<Task>, next: Job<Task>): Job<Task> {
     const { progress, ...rest } = present;
     const fit = ({ task, ...fields }: Job<Task>) => this.complete({ id, fields }, task).job;
     try {
       return fit({ ...present, next });
     } catch (error) {
-      // Progress is advisory, so it gives way to the next job.
+      // Progress is only advisory, so it is dropped to make room for the successor.
       if (progress === undefined) throw error;
       return fit({ ...rest, next });
     }
   }
 
-  /** @returns `false` if a job with this id exists and was not replaced */
+  /**
+   * Adds a job to the batch that is written in the next microtask.
+   * @returns `false` if a job with this id exists and was not replaced
+   */
   add(draft: Draft, task: Task): Promise<boolean> {
     const { job, byteCount } = this.complete(draft, task);
     return new Promise((resolve, reject) => {
@@ -161,7 +173,7 @@ export class Enqueuer<Task> {
     try {
       for (; batches.length > 0; batches.pop()) await this.storeBatch(batches.at(-1)!);
     } catch (error) {
-      // Each further part would wait for its own deadline.
+      // The remaining batches fail too, because each would otherwise wait for its own timeout.
       for (const batch of batches) for (const { reject } of batch) reject(error);
     }
   }
@@ -191,14 +203,17 @@ export class Enqueuer<Task> {
     for (const settle of settlers) settle();
   }
 
-  /** Adds the job that follows a running one under its id. */
+  /** Adds the follow-up job that a handler enqueues under the id of its own running job. */
   addNext(draft: Draft, task: Task, running: Job<Task>): Promise<boolean> {
     const { id } = draft;
     const next = this.complete(draft, task).job;
     return this.store.addNext(id, running, (job) => (job ? this.withNext(id, job, next) : next));
   }
 
-  /** Adds a job that comes again, or gives one its task and options. Its next time stays if its times do. */
+  /**
+   * Adds a recurring job, or updates the task and options of an existing one. The next due time is
+   * kept if the schedule is unchanged.
+   */
   async repeat(id: string, task: Task, options: RepeatOptions): Promise<void> {
     const { store } = this;
     const given = readMethodOptions('repeat option', options, repeatOptionNames);
@@ -214,7 +229,8 @@ export class Enqueuer<Task> {
       if (job === undefined || !keepsSchedule) return fresh;
       const { key: _, keepMs: __, attemptsMax: ___, ...rest } = job;
       const updated = { place: times.place, ...rest, ...wanted, task: fresh.task };
-      // Release 0.4.0 stored retries that are later than the next scheduled time.
+      // Release 0.4.0 could store a retry time after the next scheduled run. Such a retry is moved
+      // forward.
       const isLate =
         job.state === 'waiting' &&
         job.attempts > 0 &&
@@ -225,7 +241,7 @@ export class Enqueuer<Task> {
   }
 }
 
-/** Divides additions into transactions, none of which has an id twice. */
+/** Splits pending jobs into batches that each fit into one transaction and contain no id twice. */
 function batchesOf<Task>(
   additions: readonly PendingAdd<Task>[],
   countMax: number,

@@ -24,14 +24,19 @@ export interface Failure {
 const PROBLEM_LENGTH_MAX = 10_000;
 const STACK_LENGTH_MAX = 4000;
 const CODE_LENGTH_MAX = 100;
-/** A stack repeats the message, which is shortened there. */
+/** A stack trace repeats the error's message. That repetition is shortened to this length. */
 const REPEATED_LENGTH_MAX = 200;
-/** An error may be its own cause. */
+/**
+ * The maximum number of errors that are followed in a `cause` chain, which may be long or circular.
+ */
 const CHAIN_LENGTH_MAX = 4;
 
 const CAUSE_SEPARATOR = '\ncaused by ';
 
-/** Never throws. `isFinal` is true if the job must not be retried. */
+/**
+ * Converts a thrown value into the fields that a job stores. `isFinal` is true if the job must not
+ * be retried. This function never throws.
+ */
 export function failureOf(error: unknown): Failure & { readonly isFinal: boolean } {
   try {
     const chain = chainOf(error);
@@ -42,7 +47,7 @@ export function failureOf(error: unknown): Failure & { readonly isFinal: boolean
       problem,
       ...(isError(error) && { stack: stackOf(chain) }),
       ...(errorCode !== undefined && { errorCode }),
-      // The name also identifies the class of another installed copy of Ringlet.
+      // Checking the name also recognizes the class from another installed copy of Ringlet.
       isFinal:
         error instanceof NonRetryableError ||
         (isError(error) && error.name === 'NonRetryableError'),
@@ -60,7 +65,7 @@ export function errorOf({ problem, stack, errorCode }: Partial<Failure>): Error 
   return errorCode === undefined ? error : Object.assign(error, { code: errorCode });
 }
 
-/** The thrown value, followed by its causes. */
+/** Returns the thrown value, followed by its causes. */
 function chainOf(error: unknown): unknown[] {
   const chain = [error];
   for (let last = error; isError(last) && chain.length < CHAIN_LENGTH_MAX; chain.push(last)) {
@@ -85,7 +90,10 @@ function describe(thrown: unknown): string {
   return text === '{}' || text === 'null' ? messageOf(value) : text;
 }
 
-/** Each cause gets an equal part of the length, so that a long stack does not displace its causes. */
+/**
+ * Joins the stack traces of an error and its causes. Each gets an equal part of the length limit,
+ * so that a long stack does not displace the causes.
+ */
 function stackOf(chain: readonly unknown[]): string {
   const lengthMax = Math.floor(STACK_LENGTH_MAX / chain.length) - CAUSE_SEPARATOR.length;
   const stacks = chain.map((one) => {

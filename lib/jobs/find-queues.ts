@@ -1,7 +1,9 @@
 /**
- * Finds the queues of a cluster for the page and the prompt, which know no names.
+ * Discovers the job queues of a cluster for the web UI and the REPL, which do not know the queues'
+ * names.
  *
- * Invariant: nothing is written. A `JobQueue` gives its map an index, so only a map that passes {@link isQueue} may get one.
+ * Invariant: discovery writes nothing. Opening a `JobQueue` adds an index to its map, so callers
+ * may open one only for a map that passes {@link isQueue}.
  */
 import { bytes } from '../core/base/codecs.ts';
 import { textOf } from '../core/base/json-form.ts';
@@ -12,16 +14,18 @@ import { LEGACY_INDEX } from './lanes.ts';
 
 export type QueueSource = JobSource & Pick<Cluster, 'maps' | 'config'>;
 
-/** Items that tell whether a map has jobs. A single one might have been written by hand. */
+/**
+ * The number of items that are sampled to decide whether a map holds jobs. One is not enough,
+ * because it might have been written by hand.
+ */
 const SAMPLE_COUNT = 4;
 
 /**
- * The names of the queues that have a job or a worker, in order.
- *
- * @throws {RingletError} as `cluster.maps`
+ * Returns the sorted names of the queues that have a job or a worker.
+ * @throws {RingletError} the same errors as `cluster.maps`
  */
 export async function findQueues(source: QueueSource): Promise<string[]> {
-  // To ask all owners would fail while a node is down.
+  // A read quorum is used because reading from all replica nodes would fail while one is down.
   const maps = await source.maps({ r: source.config.replication.r });
   const names = new Set(maps);
   for (const suffix of [DEAD_SUFFIX, DONE_SUFFIX, HELD_SUFFIX]) {
@@ -34,9 +38,9 @@ export async function findQueues(source: QueueSource): Promise<string[]> {
 }
 
 /**
- * True also for a queue that is empty. An application may have an index of the same name, so the items count too.
- *
- * @throws {RingletError} as `cluster.map` and `map.entries`
+ * Returns true if the map is a job queue, even an empty one. It also samples the items, because an
+ * application's own map may have an index with the same name.
+ * @throws {RingletError} the same errors as `cluster.map` and `map.entries`
  */
 export async function isQueue(source: JobSource, name: string): Promise<boolean> {
   const indexes = await source.map(name).indexNames();
@@ -50,7 +54,10 @@ export async function isQueue(source: JobSource, name: string): Promise<boolean>
   return isEmpty && hasOrderIndex;
 }
 
-/** `null` if the bytes are no job. Dates and buffers in it stay the texts that they are stored as. */
+/**
+ * Parses a stored job, or returns `null` if the bytes are not a job. Dates and buffers in it remain
+ * in their stored string form.
+ */
 export function parseJob(value: Uint8Array): Job<unknown> | DoneJob<unknown> | null {
   try {
     const job = JSON.parse(textOf(value) ?? '');

@@ -1,6 +1,6 @@
 /**
- * Pages of a queue's jobs, in the order of their ids. A job's id does not change with its state, so
- * a job that moves between the queue's maps keeps its position.
+ * Pagination of a queue's jobs in order of id. A job's id does not change with its state, so a job
+ * that moves between the queue's maps keeps its position.
  */
 
 import { environmentOf, pageOptionNames, readPage } from '../api/map/internal.ts';
@@ -65,7 +65,10 @@ function positionOf(id: string): string {
   return binaryKey(id, Number.POSITIVE_INFINITY);
 }
 
-/** Lists the values after a position. It skips items that the application keeps beside the jobs. */
+/**
+ * Lists a map's values after a cursor position. It skips items that the application stores
+ * alongside the jobs.
+ */
 async function* valuesAfter<Value>(
   map: ClusterMap<Value>,
   after: string | null,

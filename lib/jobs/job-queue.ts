@@ -1,4 +1,10 @@
-/** A job queue as an application has it. It rests on maps alone. */
+/**
+ * `JobQueue`, the public API of the job queue. It uses only maps and transactions, so it runs on a
+ * cluster or on a DynamoDB table.
+ *
+ * `enqueuer.ts` adds jobs, `worker.ts` claims and runs them, and `job-store.ts` has the
+ * transactions that change their state.
+ */
 
 import {
   checkFunction,
@@ -79,7 +85,7 @@ export interface JobListOptions {
   readonly limit?: number | undefined;
 }
 
-/** Jobs of a selection that are changed at the same time. */
+/** The number of selected jobs that `retry`, `cancel` and `remove` change concurrently. */
 const PARALLEL_COUNT = 64;
 
 /**
@@ -221,7 +227,8 @@ export class JobQueue<Task> {
       Number.POSITIVE_INFINITY,
     );
     const endOn = checkEndOn(given.endOn);
-    // Otherwise each attempt would fail, until all jobs are dead.
+    // An invalid handler is rejected here, because it would otherwise fail every attempt until all
+    // jobs are dead.
     checkFunction('handle', handle);
     const signal = checkSignal(given.signal);
     if (signal?.aborted === true) return;
@@ -406,7 +413,12 @@ export class JobQueue<Task> {
     return this.each(selection, (id, state) => this.controls.remove(id, state));
   }
 
-  /** @param change Gets the state by which the job was selected. @returns for how many jobs it was true */
+  /**
+   * Applies `change` to each selected job, and returns the number of jobs for which it returned
+   * true.
+   * @param change Receives the state by which the job was selected, or `null` if it was selected by
+   * id alone.
+   */
   private async each(
     selection: JobSelection,
     change: (id: string, state: JobState | null) => Promise<boolean>,

@@ -1,11 +1,12 @@
 /**
- * The maps of a queue, and the steps by which its workers change a job. Each step is one transaction, and may be repeated if its
- * answer was lost.
+ * The storage layer of a job queue: its four maps, and the state transitions that workers apply to
+ * a job (claim, complete, reschedule, release). Each transition is one transaction and is
+ * idempotent, so it can be retried after a lost response.
  *
  * Invariants:
- * 1. A job leaves `jobs` only if it has succeeded, in the step that makes it dead, or if somebody removes it.
- * 2. A running job is claimed from its worker only in a step that finds the worker's record gone.
- * 3. A job is not claimed if one of its barriers existed before the step began.
+ * 1. A job leaves `jobs` only when it succeeds, moves to the dead-letter queue, or is removed.
+ * 2. A running job is reassigned only by a transaction that finds its worker's lease deleted.
+ * 3. A job is not claimed if one of its barriers existed before the claim began.
  */
 
 import {
@@ -39,35 +40,50 @@ import { nextTime } from './repetition.ts';
  */
 export type JobSource = Pick<Cluster, 'map' | 'transaction'>;
 
-/** A job as a worker has seen it. */
+/**
+ * A reference to a job as a worker last saw it. A claim succeeds only if the stored job still
+ * matches.
+ */
 export interface JobRef {
   readonly id: string;
   readonly sortKey: string;
   readonly key: string | undefined;
-  /** The worker that had it. */
+  /** The worker that was running the job, or `undefined` if the job was waiting. */
   readonly worker: string | undefined;
 }
 
 export type ClaimResult<Task> =
-  /** `isExhausted`: it has no attempt left, and is only claimed to be buried. */
+  /**
+   * The claim succeeded. `isExhausted` is true if the job has no attempts left, and was claimed
+   * only to move it to the dead-letter queue.
+   */
   | { readonly type: 'claimed'; readonly job: Job<Task>; readonly isExhausted: boolean }
-  /** It is no longer as it was seen. */
+  /**
+   * The stored job no longer matches the reference, for example because another worker claimed it
+   * first.
+   */
   | { readonly type: 'changed'; readonly job: Job<Task> | undefined }
-  /** A gate is full, a barrier exists, or the job's worker is alive. */
+  /**
+   * The named record blocks the claim: a full limiter, a barrier, or the lease of the job's current
+   * worker.
+   */
   | { readonly type: 'held'; readonly name: string };
 
 export type Outcome =
   | { readonly type: 'done'; readonly result: unknown }
   /** `isFinal`: the job is not retried, even if it has attempts left. */
   | ({ readonly type: 'failed'; readonly isFinal?: boolean } & Failure)
-  /** The attempt does not count. */
+  /** The job returns to the queue, and the attempt does not count toward `attemptsMax`. */
   | { readonly type: 'released' };
 
 export const RELEASED: Outcome = { type: 'released' };
 
 export const ORDER_INDEX = 'line';
 
-/** The ends of the names of a queue's other maps. None is longer than the first, since names have a limit. */
+/**
+ * The name suffixes of a queue's other maps. Map names have a length limit, so no suffix may be
+ * longer than the first.
+ */
 export const DEAD_SUFFIX = ': dead';
 export const DONE_SUFFIX = ': done';
 export const HELD_SUFFIX = ': held';
@@ -75,15 +91,24 @@ export const HELD_SUFFIX = ': held';
 /** The name of a map has at most 64 bytes, and each suffix takes six. */
 const NAME_BYTES_MAX = 58;
 
-/** Bytes by which a job grows on its way, with a short error. Without room for them it could never be claimed. */
+/**
+ * The bytes reserved for fields that a job gains later, including a short error message. Without
+ * this reserve, a job near the size limit could never be claimed.
+ */
 export const GROWTH_BYTES = 400;
 
-/** Characters that are kept of an error if the job would be too large with more. */
+/** The length to which an error message is truncated if the job would otherwise be too large. */
 const SHORT_PROBLEM_LENGTH = 40;
 
-/** Stored in jobs and compared when they are read, also by other releases. Do not reword it. */
+/**
+ * The `problem` of a canceled job. This string is stored and compared, also by other releases, so
+ * do not reword it.
+ */
 export const CANCELLED = 'it was cancelled';
-/** Stored and compared like {@link CANCELLED}. Do not reword it. */
+/**
+ * The `problem` of a job whose worker lost its lease. This string is stored and compared, so do not
+ * reword it.
+ */
 export const WORKER_LOST = 'its worker died, or was silent for longer than leaseMs';
 
 export class JobStore<Task> {
@@ -125,20 +150,23 @@ export class JobStore<Task> {
     return new LimiterRules(this.settings, this.wallMs);
   }
 
-  /** @param dueMs `null`: now. */
+  /** Returns a new sort key for a job that is due at `dueMs`, or now if that is `null`. */
   newSortKey(dueMs: number | null): string {
     return newSortKey(this.environment.time, this.environment.random, dueMs);
   }
 
-  /** For a worker. */
+  /** Returns a random id for a new worker. */
   newWorkerId(): string {
     const { random } = this.environment;
     return random.uint32().toString(36) + random.uint32().toString(36);
   }
 
-  // --------------------------------------------------------------------------- steps of workers
+  // --------------------------------------------------------------------------- state transitions
 
-  /** @param isRetry An earlier call may have claimed it. */
+  /**
+   * Claims a job for a worker, and acquires the permits of its limiters in the same transaction.
+   * @param isRetry True if an earlier call failed, and may have claimed the job anyway.
+   */
   async claim(ref: JobRef, worker: string, isRetry: boolean): Promise<ClaimResult<Task>> {
     const { id } = ref;
     const limiters = limitersOf(ref.key, this.settings);
@@ -151,7 +179,7 @@ export class JobStore<Task> {
       result = { type: 'changed', job };
       if (job === undefined || sortKeyOf(id, job) !== ref.sortKey) return null;
       if (isRetry && job.worker === worker) {
-        // A spent job has not begun to run.
+        // The earlier call succeeded. It set `sinceMs` only if the job had attempts left.
         result = { type: 'claimed', job, isExhausted: job.sinceMs === undefined };
         return null;
       }
@@ -185,8 +213,9 @@ export class JobStore<Task> {
   }
 
   /**
-   * Barriers are read outside the transaction, so that steps do not contend for them. That is enough
-   * because the job was seen before this read: if it is revoked afterwards, it has changed.
+   * Returns the name of a barrier that blocks the job. Barriers are read outside the claim's
+   * transaction, so that claims do not contend for them. That is safe because the job was seen
+   * before this read: if it is revoked afterwards, the claim finds it changed.
    */
   private async findBarrier(ref: JobRef): Promise<string | undefined> {
     const names = barriersOf(ref);
@@ -199,10 +228,11 @@ export class JobStore<Task> {
   }
 
   /**
-   * Ends an attempt. A success counts even if the job was claimed from the worker meanwhile.
-   *
-   * @param claimed As {@link claim} has returned it.
-   * @param isLate The attempt was ended before, and the worker may have begun the next one.
+   * Stores the outcome of an attempt and releases its permits. A success counts even if the job has
+   * since been reassigned.
+   * @param claimed The job as {@link claim} returned it.
+   * @param isLate True if the attempt was already finished as abandoned. No permits are released
+   * then, because the worker may hold them for the next attempt.
    */
   async finish(id: string, claimed: Job<Task>, outcome: Outcome, isLate = false): Promise<void> {
     const hasPermits = (name: string) =>
@@ -231,7 +261,8 @@ export class JobStore<Task> {
         : [job, ...remaining, ...present];
     });
     if (isFound) return;
-    // Somebody has given it up too early. A cancelled job that would come again stays, so that it can be revived.
+    // The job may have moved to the dead-letter queue before its handler succeeded, so the success
+    // removes it from there. A canceled recurring job stays, so that it can be revived.
     await this.source.transaction([[this.dead, id], ...kept], ([dead, ...present]) =>
       dead !== undefined && dead.repeat === undefined && isSameTask(id, dead, claimed)
         ? [undefined, ...record]
@@ -258,7 +289,10 @@ export class JobStore<Task> {
     }
   }
 
-  /** @param failure `null` if the attempt does not count. */
+  /**
+   * Schedules a retry of a failed job, or moves it to the dead-letter queue after its last attempt.
+   * @param failure `null` releases the job without counting the attempt.
+   */
   private async reschedule(
     id: string,
     claimed: Job<Task>,
@@ -292,7 +326,10 @@ export class JobStore<Task> {
     );
   }
 
-  /** The end of the backoff, or the next scheduled time of a recurring job if that is sooner. */
+  /**
+   * Returns the time of a failed job's retry: the end of the backoff, or the next scheduled run of
+   * a recurring job if that is sooner.
+   */
   private retryTimeOf(job: Job<Task>, wallMs: number): number {
     const { retryMs: firstMs, retryMsMax: maxMs, retryJitter: jitter } = this.settings;
     const { random } = this.environment;
@@ -303,7 +340,10 @@ export class JobStore<Task> {
     );
   }
 
-  /** A short error in place of one with which the job has no room to grow. */
+  /**
+   * Returns the failure, or only the start of its message if the full failure would leave the job
+   * no room to grow.
+   */
   private fitFailure(id: string, job: Job<Task>, failure: Failure): Failure {
     try {
       const { length } = encodeItem(this.jobs, id, failed(job, failure));
@@ -314,14 +354,17 @@ export class JobStore<Task> {
     return { problem: failure.problem.slice(0, SHORT_PROBLEM_LENGTH) };
   }
 
-  /** Does nothing if the attempt is over. */
+  /** Stores a job's progress. It does nothing if the attempt has already ended. */
   async saveProgress(id: string, claimed: Job<Task>, progress: unknown): Promise<void> {
     await this.change(id, [], [], (job) =>
       isAttempt(id, job, claimed) ? [{ ...job, progress }] : null,
     );
   }
 
-  /** Lets the jobs of a worker out of a gate, if the worker's record is gone. */
+  /**
+   * Releases all permits that a worker holds in a limiter or barrier, provided that the worker's
+   * lease is gone.
+   */
   async releaseAllPermits(name: string, worker: string): Promise<void> {
     const items = [name, leaseName(worker)].map((one) => [this.held, heldKey(one)] as const);
     await this.source.transaction(items, ([limiter, record]) => [
@@ -344,7 +387,7 @@ export class JobStore<Task> {
     ]);
   }
 
-  /** Gives a job a place that has none. */
+  /** Assigns a sort key to a job that has none, so that workers can find it through the index. */
   async assignSortKey(id: string): Promise<void> {
     await this.change(id, [], [], (job) => {
       if (job === undefined || sortKeyOf(id, job) !== null) return null;
@@ -354,10 +397,9 @@ export class JobStore<Task> {
   }
 
   /**
-   * Stores the job that a handler has added under the id of its own.
-   *
+   * Stores a follow-up job that a handler has added under the id of its own job.
    * @param withNext Returns the value to store, given the current one.
-   * @returns `false` if its own job was cancelled or removed, or comes again anyway
+   * @returns `false` if the handler's job was canceled or removed, or is a recurring job
    */
   async addNext(
     id: string,
@@ -374,12 +416,11 @@ export class JobStore<Task> {
     return isAdded;
   }
 
-  // --------------------------------------------------------------------------- parts of steps
+  // --------------------------------------------------------------------------- transaction helpers
 
   /**
-   * Changes a job together with some records of `held` and other items.
-   *
-   * @param decide Returns the new values of all of them, in this order; `null` leaves them as they are.
+   * Atomically updates a job, the named records of the `held` map, and other items.
+   * @param decide Returns the new values of all of them in that order, or `null` to change nothing.
    */
   async change(
     id: string,
@@ -413,7 +454,10 @@ export class JobStore<Task> {
     return failed({ ...rest, state: 'dead', dueMs: this.wallMs }, failure);
   }
 
-  /** The job that has the id after this one has ended. */
+  /**
+   * Returns the job that takes over the id when this job ends: its follow-up job, or the next run
+   * of its schedule.
+   */
   private successorOf(job: Job<Task>): Job<Task> | undefined {
     if (job.repeat === undefined) return job.next;
     const { next: _, scheduledMs: __, ...rest } = withoutFailure(withoutWorker(job));
@@ -431,7 +475,7 @@ export class JobStore<Task> {
   }
 }
 
-/** True if the job is still in the attempt for which it was claimed. */
+/** True if the stored job is still in the attempt that returned `claimed`. */
 export function isAttempt<Task>(
   id: string,
   job: Job<Task> | undefined,
@@ -441,7 +485,7 @@ export function isAttempt<Task>(
   return job.attempts === claimed.attempts && isSameTask(id, job, claimed);
 }
 
-/** The first scheduled time after `wallMs`, or `null` if the job has none. */
+/** Returns a recurring job's first scheduled time after `wallMs`, or `null` if there is none. */
 function nextRunOf({ repeat, scheduledMs, dueMs }: Job<unknown>, wallMs: number): number | null {
   return repeat === undefined ? null : nextTime(repeat, scheduledMs ?? dueMs, wallMs);
 }
@@ -465,13 +509,14 @@ function withoutWorker<Task>({ worker: _, progress: __, ...rest }: Job<Task>): J
 }
 
 /**
- * Changes the time at which a job is due, without shifting its schedule. A plain job gets an entry
- * in the index.
+ * Changes the time at which a job is due, without shifting its recurring schedule. A job that was
+ * ordered by its id alone gets an entry in the index.
  */
 export function movedTo<Task>(id: string, job: Job<Task>, dueMs: number): Job<Task> {
   const sortKey = sortKeyOf(id, job);
   const everyMs = job.repeat?.everyMs;
-  // The intervals must count from a time that has passed when the job runs.
+  // The intervals count from the previous scheduled time, because that is already past when the job
+  // runs.
   const moved =
     everyMs === undefined ? { ...job, dueMs } : { scheduledMs: job.dueMs - everyMs, ...job, dueMs };
   return sortKey === null ? moved : { priority: 0, ...moved, place: movedSortKey(sortKey, dueMs) };

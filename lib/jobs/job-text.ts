@@ -1,29 +1,35 @@
-/** Jobs in words, for the page and the prompt. Browsers load this file, so it imports only types from this folder. */
+/**
+ * Formats jobs as text for the web UI and the REPL. Browsers load this file, so it imports only
+ * types from this directory.
+ */
 import { shorten } from '../core/base/check.ts';
 import type { JobState } from './job.ts';
 import type { Repetition } from './repetition.ts';
 
-/** A job whose values are texts of a limited length. */
+/** A job prepared for display, with its values as strings of limited length. */
 export interface JobSummary {
   readonly id: string;
   readonly state: JobState;
   readonly attempts: number;
-  /** When it is due, began to run, died or was done. */
+  /**
+   * Depending on the state, the time at which the job is due, started running, became dead or
+   * completed.
+   */
   readonly timeMs: number;
   readonly priority: number;
   readonly key: string | undefined;
   readonly repeat: Repetition | undefined;
   readonly problem: string | undefined;
-  /** These three are JSON, unless they were cut. */
+  /** `task`, `progress` and `result` are JSON, which may be truncated. */
   readonly task: string;
   readonly progress: string | undefined;
   readonly result: string | undefined;
 }
 
-/** The methods of a queue by which a person changes jobs. */
+/** The queue methods with which an operator can change jobs. */
 export type JobChange = 'retry' | 'cancel' | 'remove';
 
-/** The changes that do something to a job in a state. */
+/** For each job state, the operations that have an effect in it. */
 export const changesOf: Readonly<Record<JobState, readonly JobChange[]>> = {
   waiting: ['cancel', 'remove'],
   delayed: ['retry', 'cancel', 'remove'],
@@ -46,13 +52,16 @@ const units = [
   ['s', 1000],
 ] as const;
 
-/** Such as `3 min`. A unit is used from two on, since `1 h` might be 89 minutes. */
+/**
+ * Formats a duration, such as `3 min`. A unit is used only from two upward, because `1 h` could
+ * mean 89 minutes.
+ */
 export function formatSpan(ms: number): string {
   const [unit, unitMs] = units.find(([, one]) => ms >= 2 * one) ?? units.at(-1)!;
   return `${Math.round(Math.max(0, ms) / unitMs)} ${unit}`;
 }
 
-/** Such as `due in 3 min`. */
+/** Describes a job's time relative to now, such as `due in 3 min`. */
 export function describeTime({ state, timeMs }: JobSummary, wallMs: number): string {
   const span = formatSpan(Math.abs(wallMs - timeMs));
   if (state === 'running') return `running for ${span}`;
@@ -61,7 +70,7 @@ export function describeTime({ state, timeMs }: JobSummary, wallMs: number): str
   return timeMs > wallMs ? `due in ${span}` : `waiting for ${span}`;
 }
 
-/** The facts that only some jobs have, such as `priority 5`. */
+/** Describes a job's non-default options, such as `priority 5`. */
 export function describeOptions({ priority, key, repeat }: JobSummary): string[] {
   return [
     ...(priority === 0 ? [] : [`priority ${priority}`]),

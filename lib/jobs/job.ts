@@ -1,9 +1,12 @@
 /**
- * Jobs as they are stored, and the order among them.
+ * The stored format of jobs, and the order in which they run.
  *
- * The job with the highest priority comes first, and of those the one with the first **place**: a text that begins
- * with the moment at which it is due. An index lists jobs by both. A **plain** job, one without id, delay and priority,
- * has its place in its key instead. That spares it the two writes of an entry in the index.
+ * Jobs run in order of priority, and within a priority in order of their **sort key** (the stored
+ * field `place`). A sort key consists of the due time, a creation timestamp and a random tag, all
+ * in base 36. The index `line` lists jobs by priority and sort key.
+ *
+ * A **plain** job has no custom id, delay or priority. Its generated id contains its sort key, so
+ * it needs no index entry, which saves two writes.
  */
 import type { Prng } from '../core/base/prng.ts';
 import type { Clocks } from '../core/base/time.ts';
@@ -88,36 +91,41 @@ export const jobStates: readonly JobState[] = [
   'done',
 ];
 
-/** The beginning of all ids that the queue makes: of plain jobs, and of others. */
+/**
+ * The prefix of all generated job ids. The next letter distinguishes plain jobs from indexed ones.
+ */
 export const GENERATED_PREFIX = 'j_';
 export const PLAIN_PREFIX = `${GENERATED_PREFIX}p`;
 export const INDEXED_PREFIX = `${GENERATED_PREFIX}x`;
-/** The first text after all of them. */
+/** The smallest string that sorts after all generated ids. */
 export const GENERATED_END = 'j`';
 
-/** Digits to the base 36. They last until the year 5188. */
+/** The lengths of a sort key's parts, in base-36 digits. The times last until the year 5188. */
 const TIME_LENGTH = 9;
 const STAMP_LENGTH = 11;
 const TAG_LENGTH = 6;
 const STAMPS_PER_MS = 1000;
 
-/** The last stamp for each clock. All queues of a thread share it. */
+/** The last creation timestamp that was issued for each clock. All queues of a thread share it. */
 const stamps = new WeakMap<Clocks, number>();
 
 /**
- * A place after all that this thread has made, even if the clock was set back.
- *
- * @param dueMs `null`: now.
+ * Returns a new sort key. Its timestamp is greater than all earlier ones from this thread, even if
+ * the clock was set back.
+ * @param dueMs The job's due time, or `null` for now.
  */
 export function newSortKey(time: Clocks, random: Prng, dueMs: number | null): string {
   const stamp = Math.max(Math.floor(time.wallMs * STAMPS_PER_MS), (stamps.get(time) ?? 0) + 1);
   stamps.set(time, stamp);
-  // Other threads may have the same stamp.
+  // The random tag breaks ties with other threads, which may use the same timestamp.
   const tag = digits(random.int(36 ** TAG_LENGTH), TAG_LENGTH);
   return digits(dueMs ?? stamp / STAMPS_PER_MS, TIME_LENGTH) + digits(stamp, STAMP_LENGTH) + tag;
 }
 
-/** The place of a job that is put off. It stays the same job: see {@link isSameJob}. */
+/**
+ * Returns a sort key with a new due time. The rest of the key, which identifies the job (see
+ * {@link isSameJob}), is unchanged.
+ */
 export function movedSortKey(sortKey: string, dueMs: number): string {
   return digits(dueMs, TIME_LENGTH) + sortKey.slice(TIME_LENGTH);
 }
@@ -126,7 +134,10 @@ function digits(number: number, length: number): string {
   return Math.max(0, Math.floor(number)).toString(36).padStart(length, '0');
 }
 
-/** The map may have other items too, if somebody has given a queue the name of a map by mistake. */
+/**
+ * True if the value is an unfinished job. A queue's map can contain other items if the queue was
+ * given the name of an existing map by mistake.
+ */
 export function isJob(value: unknown): value is Job<unknown> {
   const { state, dueMs, attempts } = Object(value) as Partial<Job<unknown>>;
   return (
@@ -138,12 +149,18 @@ export function isJob(value: unknown): value is Job<unknown> {
 
 type WithSortKey = Pick<Job<unknown>, 'place'>;
 
-/** `null` for a job that an earlier release or the application has written to the map itself. */
+/**
+ * Returns a job's sort key, or `null` if it has none because an earlier release or the application
+ * wrote it directly to the map.
+ */
 export function sortKeyOf(id: string, { place: sortKey }: WithSortKey): string | null {
   return sortKey ?? (id.startsWith(PLAIN_PREFIX) ? id.slice(PLAIN_PREFIX.length) : null);
 }
 
-/** False if one of them was added under the id after the other one had gone. */
+/**
+ * True if two records with this id are the same job. It is false if the id was reused for a new
+ * job.
+ */
 export function isSameJob(id: string, one: WithSortKey, other: WithSortKey): boolean {
   return sortKeyOf(id, one)?.slice(TIME_LENGTH) === sortKeyOf(id, other)?.slice(TIME_LENGTH);
 }
@@ -154,12 +171,12 @@ export function isSameTask(id: string, one: Job<unknown>, other: Job<unknown>): 
 }
 
 /**
- * When a worker may take a job, if nobody else has it. A clock that was set back does not make it wait longer than
- * its delay from now.
+ * Returns the time from which a job can be claimed, provided that no live worker has it. If the
+ * clock was set back, the job waits at most its original delay from now.
  */
 export function dueOf(job: Job<unknown>, wallMs: number): number {
   const { state, dueMs, sinceMs, worker, repeat, attempts } = job;
-  // Workers of release 0.3.0 have no name, and hold a job until `dueMs`.
+  // Workers of release 0.3.0 have no id, and lease a job until `dueMs`.
   if (state === 'running') return worker === undefined ? dueMs : 0;
   if (sinceMs === undefined || sinceMs <= wallMs) return dueMs;
   if (repeat?.cron === undefined || attempts > 0) return wallMs + Math.max(0, dueMs - sinceMs);

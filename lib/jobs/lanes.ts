@@ -1,16 +1,22 @@
-/** Reads for a worker's {@link Line} what the queue has stored. */
+/**
+ * The queries that fill a worker's prefetch queue, and the backfill of missing sort keys. A lane is
+ * the sorted sequence of all jobs with one priority, or of all plain (unindexed) jobs.
+ */
 import { inBatches, inParallel } from '../core/base/parallel.ts';
 import { isItemError } from './error-kinds.ts';
 import { GENERATED_END, GENERATED_PREFIX, isJob, PLAIN_PREFIX, sortKeyOf } from './job.ts';
 import { type JobStore, ORDER_INDEX } from './job-store.ts';
 import type { PageItem } from './prefetch-queue.ts';
 
-/** The index of release 0.3.0, which cost each job four more writes. */
+/**
+ * The index that release 0.3.0 used. Workers remove it, because it costs four more writes for each
+ * job.
+ */
 export const LEGACY_INDEX = 'due';
 
 const PARALLEL_COUNT = 64;
 
-/** The priorities that jobs in the index have. */
+/** Returns the distinct priorities of the jobs in the index, in ascending order. */
 export async function findPriorities<Task>({ jobs }: JobStore<Task>): Promise<number[]> {
   const found: number[] = [];
   for (let count = -1; count < found.length; ) {
@@ -22,7 +28,10 @@ export async function findPriorities<Task>({ jobs }: JobStore<Task>): Promise<nu
   return found;
 }
 
-/** @param priority `null` for plain jobs. */
+/**
+ * Reads up to `limit` jobs of a lane after a sort key, without their tasks.
+ * @param priority The lane's priority, or `null` for the lane of plain (unindexed) jobs.
+ */
 export async function listLane<Task>(
   { jobs }: JobStore<Task>,
   priority: number | null,
@@ -36,7 +45,7 @@ export async function listLane<Task>(
   const page: PageItem[] = [];
   for await (const { key, value } of jobs.items(wanted)) {
     const id = String(key);
-    // A plain job that was put off is in another lane.
+    // A plain job that was rescheduled keeps its id, but now belongs to an indexed lane.
     const isInLane = isJob(value) && (value.priority ?? null) === priority;
     const sortKey = priority === null ? id.slice(PLAIN_PREFIX.length) : value.place!;
     page.push({ id, sortKey, job: isInLane ? { ...value, task: null } : undefined });
@@ -45,9 +54,9 @@ export async function listLane<Task>(
 }
 
 /**
- * Gives places to the jobs that have none. They are in no lane until then.
- *
- * @param isFullScan It also looks at ids that begin as the queue's own do. */
+ * Assigns sort keys to the jobs that have none. Workers cannot find such a job until then.
+ * @param isFullScan True to also scan the range of generated ids.
+ */
 export async function backfillSortKeys<Task>(
   store: JobStore<Task>,
   signal: AbortSignal,

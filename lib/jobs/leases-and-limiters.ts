@@ -1,46 +1,67 @@
 /**
- * The records of a queue's map `NAME: held`: one for each worker, and a **gate** for each limit that is in use.
- * A job passes its gates in the transaction that takes it, and leaves them in the one that ends its attempt.
+ * The format of a queue's map `NAME: held`, which stores job leases, limiters and barriers.
  *
- * A **barrier** is a gate that blocks jobs for as long as its record exists. A worker only reads it.
+ * - A **lease** is the record of one worker. It covers all jobs that the worker has claimed: they
+ *   are the worker's for as long as the record exists. `worker-registry.ts` renews and expires
+ *   leases.
+ * - A **limiter** enforces a concurrency limit or a rate limit, for the whole queue or for one
+ *   concurrency key. A job acquires a permit from each of its limiters in the transaction that
+ *   claims it, and releases the permits in the transaction that finishes its attempt.
+ * - A **barrier** has the format of a limiter, but blocks jobs for as long as its record exists. A
+ *   claim only reads it.
  */
 import type { ProcessName } from '../../workers/system/processes.ts';
 import { hashString } from '../core/base/hash.ts';
 import type { GroupedKey } from '../core/base/key.ts';
 import type { QueueSettings } from './options.ts';
 
-/** A worker writes this again and again. It holds its jobs as long as this exists. */
+/**
+ * A worker's lease, which it rewrites with every heartbeat. The worker owns its claimed jobs for as
+ * long as this record exists.
+ */
 export interface WorkerLease {
   readonly leaseMs: number;
-  /** The term of the keeper that it has reached last: see `SequencerEpoch`. */
+  /**
+   * The epoch of the map sequencer that the worker last reached. It increases with each failover or
+   * restart.
+   */
   readonly term: number;
   readonly isBeside: boolean;
   readonly process: ProcessName;
 }
 
 export interface Limiter {
-  /** The jobs that are running behind it. */
+  /** The running jobs that hold a permit of this limiter, with their workers. */
   readonly holders: readonly (readonly [job: string, worker: string])[];
-  /** Attempts that have begun, in slots of time: until when they count, and how many they are. */
+  /**
+   * The rate limit's sliding window. Each entry is a time slot, with the time at which its attempts
+   * stop counting and their number.
+   */
   readonly starts: readonly (readonly [endMs: number, count: number])[];
 }
 
 export type LeaseOrLimiter = WorkerLease | Limiter;
 
-/** All records are in one group. A worker that can write its own one knows that the others could too. */
+/**
+ * All records of the `held` map share this group, and so the same replica nodes. A worker that can
+ * renew its own lease therefore knows that its peers could too.
+ */
 export const HELD_GROUP = 'all';
 
-/** The gate for `runningMax` and `rateMax`. */
+/** The name of the queue-wide limiter, which enforces `runningMax` and `rateMax`. */
 export const QUEUE_LIMITER = 'queue';
 
-/** The barrier that exists while the queue is paused. */
+/** The name of the barrier that exists while the queue is paused. */
 export const PAUSE_BARRIER = 'paused';
 
 const REVOKED_PREFIX = 'revoked ';
 
 export const LEASE_PREFIX = 'worker ';
 
-/** With more slots the gate would be larger; with fewer, jobs would wait longer than the rate demands. */
+/**
+ * The number of time slots in the rate limit's window. More slots would enlarge the record, and
+ * fewer would delay jobs more than the rate requires.
+ */
 const SLOT_COUNT = 60;
 
 export const EMPTY_LIMITER: Limiter = { holders: [], starts: [] };
@@ -58,9 +79,9 @@ export function keyLimiterName(key: string): string {
 }
 
 /**
- * The barrier for the id of a job that was canceled or removed while it was running. It lasts until
- * the handler returns or times out, or its worker is gone. The id is hashed because it may already
- * be as long as a key can be. A collision would only delay a job.
+ * Returns the name of the barrier for a job that was canceled or removed while it was running. The
+ * barrier lasts until the handler returns or times out, or its worker is gone. The id is hashed
+ * because it may already be as long as a key can be. A collision would only delay a job.
  */
 export function revokedBarrierName(id: string): string {
   return `${REVOKED_PREFIX}${hashString(id, 0).toString(36)}.${hashString(id, 1).toString(36)}`;
@@ -70,9 +91,10 @@ export function isRevokedBarrier(name: string): boolean {
   return name.startsWith(REVOKED_PREFIX);
 }
 
-/** The names of the barriers that can block a job. */
+/** Returns the names of the barriers that can block a job. */
 export function barriersOf({ id, sortKey }: { id: string; sortKey: string }): string[] {
-  // No earlier job can have had an id that was generated from this job's place.
+  // An id that was generated from the job's sort key is unique, so no earlier job with that id can
+  // have been revoked.
   return id.endsWith(sortKey) ? [PAUSE_BARRIER] : [PAUSE_BARRIER, revokedBarrierName(id)];
 }
 
@@ -80,7 +102,7 @@ export function isLimiter(record: LeaseOrLimiter): record is Limiter {
   return 'holders' in record;
 }
 
-/** The names of the gates that a job with this key passes. */
+/** Returns the names of the limiters that apply to a job with this concurrency key. */
 export function limitersOf(
   key: string | undefined,
   { runningMax, rateMax }: QueueSettings,
@@ -92,7 +114,10 @@ export function limitersOf(
   ];
 }
 
-/** The rules of the gates of a queue, at a moment. */
+/**
+ * Applies a queue's concurrency and rate limits to its limiter records, at one fixed wall-clock
+ * time.
+ */
 export class LimiterRules {
   private readonly settings: QueueSettings;
   private readonly wallMs: number;
@@ -102,7 +127,11 @@ export class LimiterRules {
     this.wallMs = wallMs;
   }
 
-  /** How many jobs may pass now. @param runningCount At least so many run behind it, whatever it says. */
+  /**
+   * Returns how many more jobs the limiter admits now.
+   * @param runningCount A lower bound on the number of running jobs, for when the record lists
+   * fewer.
+   */
   freePermits(name: string, limiter: Limiter = EMPTY_LIMITER, runningCount = 0): number {
     const { runningMax, keyRunningMax, rateMax } = this.settings;
     const heldCount = Math.max(limiter.holders.length, runningCount);
@@ -111,7 +140,10 @@ export class LimiterRules {
     return Math.min(runningMax - heldCount, rateMax - begunCount);
   }
 
-  /** When time alone makes more room. */
+  /**
+   * Returns the time at which the oldest slot leaves the rate limit's window and frees permits, or
+   * `Infinity` if there is none.
+   */
   nextRefillMs(limiter: Limiter = EMPTY_LIMITER): number {
     return Math.min(...this.startsOf(limiter).map(([endMs]) => endMs));
   }
@@ -130,7 +162,11 @@ export class LimiterRules {
     return { holders, starts: [...starts.slice(0, -1), [Math.max(lastMs, endMs), count + 1]] };
   }
 
-  /** @param job `null`: all jobs of the worker. @returns `undefined` if the gate need not be stored any more */
+  /**
+   * Returns the limiter without a job's permit, or `undefined` if it is then empty and can be
+   * deleted.
+   * @param job The job's id, or `null` for all jobs of the worker.
+   */
   release(
     limiter: Limiter = EMPTY_LIMITER,
     job: string | null,
@@ -144,7 +180,10 @@ export class LimiterRules {
       : { ...limiter, holders };
   }
 
-  /** Without those that are over, and those of a clock that has been set back since by more than `rateMs`. */
+  /**
+   * Returns the slots that still count toward the rate limit. It omits expired slots, and those
+   * written before the clock was set back by more than `rateMs`.
+   */
   private startsOf({ starts }: Limiter): Limiter['starts'] {
     const { wallMs, settings } = this;
     return starts.filter(([endMs]) => endMs > wallMs && endMs <= wallMs + 2 * settings.rateMs);

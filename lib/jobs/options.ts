@@ -1,4 +1,4 @@
-/** The options of job queues, and their checks. */
+/** The option types of job queues, with their defaults and validation. */
 import {
   checkInteger,
   checkNumber,
@@ -199,12 +199,15 @@ export const workOptionNames = {
 const DAY_MS = 86_400_000;
 const YEAR_MS = 365 * DAY_MS;
 export const COUNT_MAX = 1000;
-/** A worker keeps some jobs of each priority in memory. */
+/** The number of priorities is limited because a worker prefetches some jobs of each priority. */
 export const PRIORITY_MAX = 100;
 const KEY_LENGTH_MAX = 200;
 const NO_LIMIT = Number.POSITIVE_INFINITY;
 
-/** @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN */
+/**
+ * Validates a queue's options and fills in the defaults.
+ * @throws {RingletError} RINGLET_OPTION_INVALID, RINGLET_OPTION_UNKNOWN
+ */
 export function checkQueueOptions(options: JobQueueOptions): QueueSettings {
   const given = readOptions('job queue option', options, queueOptionNames);
   const { leaseMs = 60_000, timeoutMs = 3_600_000, attemptsMax = 5, retryMs = 1000 } = given;
@@ -252,7 +255,10 @@ function checkLimit(name: string, value: unknown, max: number): number {
   throw invalidOption(name, value, `an integer from 1 to ${max}, or Infinity`);
 }
 
-/** Leaves out what a job need not store. @throws {RingletError} RINGLET_OPTION_INVALID */
+/**
+ * Validates a job's options, and omits the defaults that a job need not store.
+ * @throws {RingletError} RINGLET_OPTION_INVALID
+ */
 export function checkJobOptions({ priority = 0, key, keepMs = 0, attemptsMax }: JobOptions): {
   readonly priority: number;
   readonly key?: string;

@@ -1,4 +1,7 @@
-/** Lists and counts the jobs of a queue. All of it reads the jobs one by one, and is no snapshot. */
+/**
+ * Listings, statistics and Prometheus metrics of a job queue. They scan the jobs one by one, so
+ * their results are not snapshots.
+ */
 import { formatMetrics, type MetricFamily } from '../core/base/metric-text.ts';
 import { type DoneJob, dueOf, isJob, type Job, type JobState, jobStates, stateOf } from './job.ts';
 import type { JobStore } from './job-store.ts';
@@ -26,12 +29,15 @@ export function listedJob<Task>(id: string, job: Job<Task>, wallMs: number): Lis
   return { id, ...job, state: stateOf(job, wallMs) };
 }
 
-/** Its `dueMs` is when it was done. */
+/** Converts a completed job to its listed form, in which `dueMs` is the time of completion. */
 export function listedDone<Task>(id: string, { doneMs, ...job }: DoneJob<Task>): ListedJob<Task> {
   return { id, ...job, dueMs: doneMs, state: 'done' };
 }
 
-/** In the order of their ids. */
+/**
+ * Lists the jobs in the given states: first unfinished, then dead, then completed ones, each group
+ * in order of id.
+ */
 export async function* listJobs<Task>(
   store: JobStore<Task>,
   states: readonly JobState[],
@@ -75,7 +81,7 @@ export async function statsOf<Task>(store: JobStore<Task>): Promise<JobStats> {
   return { ...counts, dead, done, workers, waitingMsMax, runningMsMax };
 }
 
-/** @param queues By their names. */
+/** Formats the statistics of the named queues in the Prometheus text format. */
 export function formatStats(queues: readonly (readonly [name: string, stats: JobStats])[]): string {
   const gauge = (
     name: string,

@@ -1,4 +1,7 @@
-/** Decides when a worker on a table reads the queue again, because it is not told of other processes' changes. */
+/**
+ * Schedules the polls of a worker on a DynamoDB table. Such a worker must re-read the queue
+ * periodically, because it is not notified of changes by other processes.
+ */
 import type { Clocks } from '../core/base/time.ts';
 
 /** After a slow poll, the worker waits this many times as long as the poll took, which limits its cost. */
@@ -14,7 +17,10 @@ export class PollSchedule {
   private pollDueMs: number;
   private backfillDueMs: number;
 
-  /** @param pollMs `undefined` if the store reports all changes, so that no poll is ever due. */
+  /**
+   * @param pollMs The minimum interval between polls, or `undefined` if the store reports all
+   * changes and needs no polling.
+   */
   constructor(time: Clocks, pollMs: number | undefined) {
     this.time = time;
     this.pollMs = pollMs ?? Number.POSITIVE_INFINITY;
@@ -34,7 +40,7 @@ export class PollSchedule {
     this.pollDueMs = nowMs + Math.max(this.pollMs, delayMs);
   }
 
-  /** Returns true once per {@link BACKFILL_MS}. */
+  /** Returns true if a backfill of sort keys is due, and then schedules the next one. */
   consumeBackfill(): boolean {
     if (this.time.nowMs < this.backfillDueMs) return false;
     this.backfillDueMs = this.time.nowMs + BACKFILL_MS;

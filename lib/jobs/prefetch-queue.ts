@@ -1,11 +1,18 @@
 /**
- * The next jobs of a queue, as one worker knows them, without their tasks.
+ * A worker's prefetch queue: an in-memory cache of the next jobs in the queue, without their tasks.
+ * It decides which job the worker tries to claim next. Prefetching reserves nothing, so several
+ * workers may prefetch the same job, and only the claim's transaction decides who gets it.
  *
- * Jobs stand in **lanes**: one for each priority in the index, and one for plain jobs. Of each lane the worker knows
- * all jobs up to some sortKey: it reads pages of the lane, and is told of changes. So a million jobs cost no more time or
- * memory than a thousand.
+ * Jobs are grouped in **lanes**: one for each priority in the index, and one for plain (unindexed)
+ * jobs. For each lane, the cache holds all jobs up to the sort key `readUpTo`. The worker extends
+ * that prefix by reading pages, and keeps it current with the changes from its watch. A lane that
+ * grows too long drops its tail, so a million jobs cost no more time or memory than a thousand.
  *
- * Invariant: no job is offered while a lane may have a better one that is due and not read yet.
+ * Each cached job is in one list: `delayed` until it is due, then `ready`, or `blocked` while a
+ * lease, limiter, barrier or earlier attempt prevents its claim.
+ *
+ * Invariant: no job is returned while the unread part of a lane may contain a due job that ranks
+ * before it.
  */
 import { hashString } from '../core/base/hash.ts';
 import { firstIndexOf } from '../core/base/search.ts';
@@ -15,58 +22,73 @@ import { barriersOf, keyLimiterName, leaseName, QUEUE_LIMITER } from './leases-a
 
 export interface Entry extends JobRef {
   readonly lane: Lane;
-  /** It has lost its worker twice in a row, and may be what kills them. */
+  /**
+   * True if the job has lost its worker twice in a row, so it may be a poison job that crashes its
+   * workers.
+   */
   readonly isSuspect: boolean;
   dueMs: number;
-  /** The list in which it waits. */
+  /** The list that currently contains the entry: ready, delayed, or one of the blocked lists. */
   list: EntryList;
 }
 
 export interface Lane {
-  /** `null` for plain jobs. */
+  /** The lane's priority, or `null` for the lane of plain (unindexed) jobs. */
   readonly priority: number | null;
   readonly entries: EntryList;
-  /** All jobs up to this sortKey are known. */
+  /** The sort key up to which all jobs of the lane are cached. */
   readUpTo: string;
-  /** No later job is due before this. */
+  /** A lower bound on the due times of the lane's unread jobs. */
   unreadDueMs: number;
-  /** Jobs of its next page. A first job comes sooner with few, and each costs less with many. */
+  /**
+   * The number of jobs to read in the lane's next page. It starts small so that the first job
+   * starts sooner, and grows because large pages cost less per job.
+   */
   pageSize: number;
-  /** Beyond so many entries it forgets its last ones. */
+  /** The maximum number of cached entries in the lane. Beyond it, the last entries are evicted. */
   countMax: number;
 }
 
-/** A lane has to be read, or a job can be taken, or nothing is to do until a moment. */
+/** What the worker should do next: read a page of a lane, claim a job, or wait until `dueMs`. */
 export type NextAction =
   | { readonly lane: Lane }
   | { readonly entry: Entry }
   | { readonly dueMs: number };
 
-/** The jobs that one of several workers takes first, while they would all reach for the same. */
+/**
+ * The subset of jobs, chosen by hash, that a worker prefers while several workers contend for the
+ * head of the queue.
+ */
 export interface Shard {
   readonly index: number;
   readonly count: number;
-  /** So many jobs may be passed for one of the share. */
+  /** The number of ready jobs that are searched for one that belongs to the shard. */
   readonly lookahead: number;
 }
 
 export interface PrefetchLimits {
-  /** Jobs that are read at once, at most. */
+  /** The maximum number of jobs in one page read. */
   readonly pageSize: number;
-  /** No more are read while so many jobs wait for their keys or workers. */
+  /**
+   * With this many cached jobs, such as ones blocked by a concurrency key or a lease, only nearly
+   * empty lanes are read further.
+   */
   readonly countMax: number;
 }
 
 export const prefetchLimits: PrefetchLimits = { pageSize: 1024, countMax: 100_000 };
 
-/** Pages by which a lane may grow between two reads. */
+/** The number of full pages by which a lane may grow between two reads before it evicts entries. */
 const SPARE_PAGE_COUNT = 2;
 const FIRST_PAGE_SIZE = 32;
 
-/** After all places. */
+/** A sort key greater than all others. As `readUpTo`, it means that the whole lane is cached. */
 const END_OF_LANE = '\uffff';
 
-/** Sorted, with the first entry at the end, where it is cheap to remove. */
+/**
+ * A sorted list of entries. The array is in reverse order, so that removing the first entry is
+ * cheap.
+ */
 class EntryList {
   private readonly entries: Entry[] = [];
   private readonly isBefore: (one: Entry, other: Entry) => boolean;
@@ -112,10 +134,16 @@ function ranksBefore(
   return lead === 0 ? one.sortKey < other.sortKey : lead > 0;
 }
 
-/** With its id, the name under which a job waits while the worker still has an earlier attempt of it. */
+/**
+ * This prefix plus a job's id names the blocker of a job whose earlier attempt is still in flight
+ * on this worker.
+ */
 export const RUN_PREFIX = 'job ';
 
-/** A worker has one suspect at a time. Otherwise a job that kills it would use up the attempts of those beside it. */
+/**
+ * A local limiter that lets a worker run only one suspected poison job at a time. Otherwise a job
+ * that crashes the worker would use up the attempts of the jobs that run alongside it.
+ */
 export const SUSPECT_LIMITER = 'suspect';
 
 export class PrefetchQueue {
@@ -124,13 +152,19 @@ export class PrefetchQueue {
   private readonly entries = new Map<string, Entry>();
   private readonly ready = new EntryList(ranksBefore);
   private readonly delayed = new EntryList((one, other) => one.dueMs < other.dueMs);
-  /** Jobs that are due, by the name of the worker, gate or attempt that holds them up. */
+  /**
+   * Due jobs that cannot be claimed yet, keyed by the name of the lease, limiter, barrier or
+   * attempt that blocks them.
+   */
   private readonly blocked = new Map<string, EntryList>();
-  /** Names in `blocked` that may have become free. */
+  /** The keys of `blocked` whose blockers may have cleared, and must be checked again. */
   private readonly unblocked = new Set<string>();
-  /** The jobs that other workers have, by the names of their gates. */
+  /** The jobs that other workers are running, keyed by the names of their limiters. */
   private readonly running = new Map<string, Set<Entry>>();
-  /** While a page is read: the jobs whose changes were told meanwhile. The page may be older. */
+  /**
+   * During a page read, the ids of the jobs that the watch has updated since the read began. The
+   * page may be stale for those jobs.
+   */
   private changedIds: Set<string> | null = null;
 
   constructor(limits: PrefetchLimits) {
@@ -145,40 +179,59 @@ export class PrefetchQueue {
     return Math.min(FIRST_PAGE_SIZE, this.limits.pageSize);
   }
 
-  /** The queue has jobs of this priority. A lane of which this is never said has only those that are told. */
+  /**
+   * Marks a lane as unread, because the queue may have stored jobs in it. A lane that is never
+   * marked contains only jobs that the watch has reported.
+   */
   markUnread(priority: number | null): void {
     this.truncate(this.laneOf(priority), '', 0);
   }
 
-  /** Takes note of a job as it is now; `undefined` if there is nothing to take. */
+  /**
+   * Applies a change from the watch. `job` is `undefined` if there is no job with this id for the
+   * worker to claim.
+   */
   update(id: string, job: Job<unknown> | undefined, wallMs: number): void {
     this.changedIds?.add(id);
     this.replace(id, job, wallMs);
   }
 
-  /** Takes note of a waiting job as a step has found it, unless something is known that may be newer. */
+  /**
+   * Caches a waiting job that a failed claim has read, unless the cache has an entry for it, which
+   * may be newer.
+   */
   addIfUnknown(id: string, job: Job<unknown>, wallMs: number): void {
     if (!this.entries.has(id) && job.state === 'waiting') this.replace(id, job, wallMs);
   }
 
-  /** The workers of the jobs that are running behind a gate, one for each job. */
+  /**
+   * Returns the worker of each cached job that is running under this limiter, with one element per
+   * job.
+   */
   workersIn(limiter: string): string[] {
     return [...(this.running.get(limiter) ?? [])].map(({ worker }) => worker!);
   }
 
-  /** Something has changed that may have held up jobs. */
+  /** Records that a blocker has changed, so that the jobs that it blocks are checked again. */
   unblock(name: string): void {
     if (this.blocked.has(name)) this.unblocked.add(name);
   }
 
-  /** Returns an entry that was offered and not taken, unless something newer is known. */
+  /**
+   * Reinserts an entry whose claim failed, unless the cache has a newer entry or does not own the
+   * entry's lane.
+   */
   putBack(entry: Entry, dueMs: number): void {
     if (this.entries.has(entry.id) || this.lanes.get(entry.lane.priority) !== entry.lane) return;
     entry.dueMs = dueMs;
     this.insert(entry, this.delayed);
   }
 
-  /** An entry that is offered has left the line. @param isBlocked See `blocked`. */
+  /**
+   * Returns the worker's next action. An entry that is returned is removed from the cache.
+   * @param isBlocked Returns true if the named lease, limiter, barrier or attempt currently blocks
+   * jobs.
+   */
   next(wallMs: number, isBlocked: (name: string) => boolean, shard: Shard | null): NextAction {
     const { delayed, ready, limits } = this;
     while (delayed.first !== undefined && delayed.first.dueMs <= wallMs)
@@ -202,7 +255,10 @@ export class PrefetchQueue {
     return { entry: chosen };
   }
 
-  /** The first job of a share, among those that are as good as the first one but for their places. */
+  /**
+   * Returns the first claimable job of a shard within its lookahead. The search stops at a job with
+   * another priority, a concurrency key or a worker, because those must not be reordered.
+   */
   private firstInShard(
     shard: Shard,
     first: Entry,
@@ -235,9 +291,10 @@ export class PrefetchQueue {
   }
 
   /**
-   * Reads the next page of a lane. Nothing may be offered meanwhile.
-   *
-   * @param list Returns up to `count` items after a sortKey, each with the sortKey by which it is listed.
+   * Reads the next page of a lane into the cache. The caller must not call {@link next} until it
+   * has finished.
+   * @param list Returns up to `count` items after a sort key, each with the sort key by which it is
+   * listed.
    */
   async read(
     lane: Lane,
@@ -248,7 +305,8 @@ export class PrefetchQueue {
     lane.pageSize = Math.min(4 * pageSize, this.limits.pageSize);
     const changedIds = new Set<string>();
     this.changedIds = changedIds;
-    // The page may miss a job that comes meanwhile.
+    // The page may miss a job that is added during the read, so the lane accepts all changes from
+    // the watch until then.
     lane.readUpTo = END_OF_LANE;
     lane.countMax = lane.entries.size + SPARE_PAGE_COUNT * this.limits.pageSize;
     try {
@@ -296,11 +354,12 @@ export class PrefetchQueue {
     this.truncate(lane, lane.entries.last!.sortKey, lane.entries.last!.dueMs);
   }
 
-  /** Forgets the jobs after a sortKey. */
+  /** Evicts a lane's entries after a sort key, and marks that part of the lane as unread. */
   private truncate(lane: Lane, sortKey: string, dueMs: number): void {
     if (sortKey >= lane.readUpTo) return;
     lane.readUpTo = sortKey;
-    // The keys of plain jobs say nothing about when the next one is due.
+    // The sort keys of plain jobs do not bound their due times, so the next one may be due
+    // immediately.
     lane.unreadDueMs = lane.priority === null ? 0 : dueMs;
     while ((lane.entries.last?.sortKey ?? '') > sortKey) this.remove(lane.entries.last!);
   }
@@ -340,7 +399,10 @@ export class PrefetchQueue {
   }
 }
 
-/** An item in a page of a lane. Without `job` it is only passed. */
+/**
+ * One item in a page of a lane. If `job` is `undefined`, the item is not claimable and only
+ * advances the read position.
+ */
 export interface PageItem {
   readonly id: string;
   readonly sortKey: string;
@@ -352,7 +414,7 @@ function limitersOfRunning({ worker, key }: Entry): string[] {
   return key === undefined ? [QUEUE_LIMITER] : [QUEUE_LIMITER, keyLimiterName(key)];
 }
 
-/** All that may hold up a job. */
+/** Returns the names of everything that can block the claim of a job. */
 function blockersOf({ id, sortKey, worker, key, isSuspect }: Entry): string[] {
   const names = [RUN_PREFIX + id, ...barriersOf({ id, sortKey })];
   if (worker !== undefined) names.push(leaseName(worker));

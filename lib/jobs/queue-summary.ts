@@ -1,8 +1,9 @@
 /**
- * One look at a queue for a person: its counts and its first jobs.
+ * A read-only summary of a job queue for the web UI and the REPL: its counts and the first jobs in
+ * each state.
  *
- * Invariant: the work and the answer have limits, however many jobs there are and however large. A count that has met a
- * limit says so.
+ * Invariant: the work and the size of the result are bounded, regardless of the number and size of
+ * the jobs. A count that has reached a limit is marked as truncated.
  */
 
 import { environmentOf } from '../api/map/internal.ts';
@@ -18,34 +19,43 @@ import { type JobStats, type ListedJob, listedDone, listedJob } from './overview
 export interface QueueSummaryOptions {
   /** The states whose jobs are listed. */
   readonly states: readonly JobState[];
-  /** Jobs that are listed of each of them. */
+  /** The maximum number of jobs to list for each state. */
   readonly listedMax: number;
   /** Only jobs whose ids begin with this are counted and listed. @default all */
   readonly prefix?: string;
-  /** The id of a job whose texts may be long. */
+  /** The id of the job that is shown in detail. Its strings are truncated at a greater length. */
   readonly opened?: string | null;
 }
 
 export interface QueueSummary {
   readonly stats: JobStats;
   readonly isPaused: boolean;
-  /** The states that may have more jobs than were counted, and older ones. */
+  /**
+   * The states whose counts are truncated. They may have more jobs, and older ones, than `stats`
+   * reports.
+   */
   readonly cutStates: readonly JobState[];
-  /** Those of a state are in the order of their ids. */
+  /** The listed jobs. Within each state, they are in order of id. */
   readonly jobs: readonly JobSummary[];
-  /** The time of the cluster. */
+  /** The cluster's wall-clock time when the summary was created. */
   readonly wallMs: number;
 }
 
-/** The jobs and bytes that are read of one map. More would take time from the application at each refresh of a page. */
+/**
+ * The maximum number of jobs and bytes that are read from one map. Reading more would slow down the
+ * application on every refresh of the web UI.
+ */
 export const summaryLimits = { countMax: 10_000, bytesMax: 16 * 2 ** 20 };
 
-/** Characters of a text in a list, and of one of an opened job. */
+/** The maximum length of a string in a list of jobs, and in the job that is shown in detail. */
 const [SHORT_LENGTH, LONG_LENGTH] = [200, 10_000];
 
 const liveStates = ['waiting', 'delayed', 'running', 'failed'] as const;
 
-/** It only reads, and leaves out items that are no jobs. @throws {RingletError} as `map.entries` */
+/**
+ * Summarizes a queue without writing to it. Items that are not jobs are skipped.
+ * @throws {RingletError} the same errors as `map.entries`
+ */
 export async function summarizeQueue(
   source: JobSource,
   name: string,
@@ -61,7 +71,7 @@ export async function summarizeQueue(
   const list = (job: ListedJob<unknown>) =>
     jobs.push(summarize(job, time.wallMs, job.id === opened ? LONG_LENGTH : SHORT_LENGTH));
 
-  /** @returns `false` if there are more than it has read */
+  /** Passes the first jobs of one map to `see`, and returns `false` if it stopped at a limit. */
   const read = async (suffix: string, limit: number, see: (job: ListedJob<unknown>) => void) => {
     let [count, size] = [0, 0];
     for await (const [id, value] of mapOf(suffix).entries({ prefix, limit: limit + 1 })) {
@@ -97,7 +107,7 @@ export async function summarizeQueue(
   return { stats: { ...counts, workers, ...ages }, isPaused, cutStates, jobs, wallMs: time.wallMs };
 }
 
-/** @param lengthMax Of each of its texts. */
+/** Prepares a job for display, and truncates each of its values to `lengthMax` characters. */
 export function summarize(
   job: ListedJob<unknown>,
   wallMs: number,

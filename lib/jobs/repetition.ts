@@ -21,10 +21,13 @@ export interface Repetition {
   readonly timeZone?: string | undefined;
 }
 
-/** A clock that goes back by less repeats no time of a cron line. One that goes back by more was wrong before. */
+/**
+ * If the clock is set back by less than this, a cron schedule does not repeat any run. A larger
+ * jump means that the clock was wrong before, so the schedule restarts from the new time.
+ */
 export const SET_BACK_MS_MAX = 3 * 3_600_000;
 
-/** Twenty years. */
+/** The longest delay, interval or retention time of a job: twenty years. */
 export const DELAY_MS_MAX = 20 * 365 * 86_400_000;
 
 const CRON_LENGTH_MAX = 500;
@@ -38,7 +41,10 @@ const cronOptions = {
 
 const { Date: RealDate } = globalThis;
 
-/** @throws {RingletError} RINGLET_OPTION_INVALID, also for a line whose time never comes */
+/**
+ * Validates a schedule, and resolves the time zone of a cron expression.
+ * @throws {RingletError} RINGLET_OPTION_INVALID, also for a cron expression that never matches
+ */
 export function checkRepetition(
   { everyMs, cron, timeZone }: Repetition,
   wallMs: number,
@@ -56,7 +62,7 @@ export function checkRepetition(
     }
     return { everyMs: checkNumber('everyMs', everyMs, 1, DELAY_MS_MAX) };
   }
-  // With a colon it would be taken for a date.
+  // The cron library would parse a string that contains a colon as a date.
   if (typeof cron !== 'string' || cron.includes(':') || cron.length > CRON_LENGTH_MAX) {
     throw invalidOption('cron', cron, "a cron expression such as '30 2 * * *'");
   }
@@ -80,9 +86,10 @@ export function checkRepetition(
 }
 
 /**
- * An AWS expression has six fields that end with the year, and `?` as its day of month or day of
- * week. Read with seconds first, that `?` would be the hour or the month, where it has no purpose.
- * Only `repeat()` checks this, so schedules that are already stored keep running.
+ * Rejects a cron expression in the AWS format, which has six fields that end with the year, and `?`
+ * as its day of month or day of week. Read with seconds first, that `?` would be the hour or the
+ * month, where it has no purpose. Only `repeat()` checks this, so schedules that are already stored
+ * keep running.
  */
 function checkNotAws(cron: string): void {
   const fields = cron.trim().split(/\s+/);
@@ -110,10 +117,9 @@ export function isSameRepetition(one: Repetition, other: Repetition | undefined)
 }
 
 /**
- * The first time after now. Times that were missed are left out.
- *
- * @param lastMs When it was due last.
- * @returns `null` if there is none
+ * Returns a schedule's first time after `wallMs`, or `null` if there is none. Missed times are
+ * skipped.
+ * @param lastMs The time at which the job was last due.
  * @throws {RingletError} RINGLET_VALUE_TYPE if this process cannot evaluate the schedule, for
  * example because its Node.js does not know the time zone
  */

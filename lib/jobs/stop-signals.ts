@@ -10,10 +10,10 @@ export function checkEndOn(endOn: unknown = []): StopSignal[] {
 }
 
 /**
- * After the first process signal, the listeners stay for {@link SAME_SIGNAL_MS} to absorb
- * duplicates, even if the worker stops sooner, because the application may still be closing its
- * cluster. A later signal has its default effect, which is to terminate the process.
- *
+ * Calls `stop` when the AbortSignal is aborted or a process signal arrives. After the first process
+ * signal, the listeners stay for {@link SAME_SIGNAL_MS} to absorb duplicates, even if the worker
+ * stops sooner, because the application may still be closing its cluster. A later signal has its
+ * default effect, which is to terminate the process.
  * @returns a function to call when the worker has stopped
  */
 export function listenForStop(

@@ -2,10 +2,13 @@
 import { Alarm } from '../core/base/alarm.ts';
 import type { HostTime } from '../core/base/time.ts';
 
-/** The pause after nodes have not answered. */
+/** The delay before a retry after a transient error, such as a node outage. */
 export const RETRY_DELAY_MS = 1000;
 
-/** A loop that waits for a moment looks at the clock so often: the machine may sleep, or its clock be set. */
+/**
+ * A loop that waits for a deadline rechecks the clock at this interval, because the machine may
+ * sleep or its clock may be changed.
+ */
 export const CLOCK_CHECK_MS = 1000;
 
 export class Waiter {
@@ -19,7 +22,10 @@ export class Waiter {
     this.alarm = new Alarm(time, this.wake);
   }
 
-  /** Ends after this time, or earlier: at once if {@link wake} was called since the last wait. */
+  /**
+   * Sleeps for `durationMs` or until {@link wake} is called. It returns immediately if `wake` was
+   * called since the last wait.
+   */
   async wait(durationMs: number): Promise<void> {
     if (!this.isWoken) {
       this.alarm.set(this.time.nowMs + durationMs);
@@ -30,7 +36,7 @@ export class Waiter {
     this.isWoken = false;
   }
 
-  /** As {@link wait}, but for {@link CLOCK_CHECK_MS} at most unless there is nothing to wait for. */
+  /** Like {@link wait}, but caps a finite duration at {@link CLOCK_CHECK_MS}. */
   waitCapped(durationMs: number): Promise<void> {
     return this.wait(
       durationMs < Number.POSITIVE_INFINITY ? Math.min(CLOCK_CHECK_MS, durationMs) : durationMs,

@@ -1,4 +1,8 @@
-/** Calls that wait for jobs: for the end of one, or of all. */
+/**
+ * Implements `queue.result()`, which waits for one job, and `queue.drain()`, which waits for all.
+ * Both check the stored state, and check it again whenever a watch reports a relevant change or a
+ * poll is due.
+ */
 import { checkSignal, readOptions, show } from '../core/base/check.ts';
 import { checkAborted, RingletError } from '../core/errors.ts';
 import type { ItemChange, WatchOptions } from '../index.ts';
@@ -10,7 +14,10 @@ import type { WaitOptions } from './options.ts';
 import { RETRY_DELAY_MS, Waiter } from './waiter.ts';
 import { watchWithRetry } from './watch-with-retry.ts';
 
-/** Jobs for which {@link waitUntilEmpty} waits before it looks for more. */
+/**
+ * The maximum number of job ids that {@link waitUntilEmpty} tracks at a time. It scans again when
+ * those jobs have finished.
+ */
 const AWAITED_COUNT = 1000;
 
 /**
@@ -22,13 +29,17 @@ const EMPTY_SCAN_COUNT = 3;
 interface Wait<Task> {
   readonly name: string;
   readonly watched: WatchOptions;
-  /** Reads what there is. @returns `true` if the wait is over */
+  /** Reads the stored state, and returns true if the wait is over. */
   check(): Promise<boolean>;
-  /** @returns `true` if it is worth another look */
+  /** Returns true if this change requires another check. */
   onChange(change: ItemChange<Job<Task>>): boolean;
 }
 
-/** Looks, and again after changes, outages and takeovers. @throws {RingletError} RINGLET_ABORTED, RINGLET_CLOSED */
+/**
+ * Runs a wait's check until it succeeds, repeating it after relevant changes, outages and
+ * failovers.
+ * @throws {RingletError} RINGLET_ABORTED, RINGLET_CLOSED
+ */
 async function waitFor<Task>(
   store: JobStore<Task>,
   options: WaitOptions,
@@ -58,7 +69,8 @@ async function waitFor<Task>(
       checkAborted(wait.name, given);
       if (hasEnded) break;
       try {
-        // Its answer shows that the watch has begun, which went the same way.
+        // This request takes the same route as the watch, so its response proves that the watch has
+        // started.
         if (queues === undefined) await store.jobs.indexNames();
         if (await wait.check()) return;
       } catch (error) {
@@ -76,11 +88,11 @@ async function waitFor<Task>(
   }
 }
 
-/** See `JobQueue.drain`. */
+/** Implements `JobQueue.drain`. */
 export function waitUntilEmpty<Task>(store: JobStore<Task>, options: WaitOptions): Promise<void> {
   const { queues } = store.environment;
   const awaited = new Set<string>();
-  /** While the jobs are listed: those that have gone meanwhile. */
+  /** During a scan, the ids of the jobs that have finished since the scan began. */
   let gone: Set<string> | null = null;
   let isChanged = false;
   const list = async () => {
@@ -97,12 +109,13 @@ export function waitUntilEmpty<Task>(store: JobStore<Task>, options: WaitOptions
     }
   };
   const check = async () => {
-    // A list may miss both a job that ends and the one that it has added. Then one of the changes is told.
+    // A scan can miss both a job that finishes and a job that it has added. The watch then reports
+    // a change, and the scan is repeated.
     do {
       isChanged = false;
       await list();
       if (awaited.size > 0) return false;
-      // Changes travel with the responses, so any request waits for those so far.
+      // Changes are delivered in order with responses, so any request flushes the changes so far.
       await store.jobs.indexNames();
     } while (isChanged);
     return true;
@@ -132,14 +145,14 @@ export function waitUntilEmpty<Task>(store: JobStore<Task>, options: WaitOptions
   });
 }
 
-/** See `JobQueue.result`. */
+/** Implements `JobQueue.result`. */
 export async function waitForResult<Task>(
   store: JobStore<Task>,
   id: string,
   options: WaitOptions,
 ): Promise<unknown> {
   const { source, jobs, dead, done } = store;
-  /** The job that had the id at first. */
+  /** The job that had the id when it was first checked, which is the job to wait for. */
   let first: Job<Task> | undefined;
   /** The records that earlier jobs with the id had left when `first` was found. */
   let earlier: (Pick<Job<Task>, 'place'> | undefined)[] = [];
@@ -162,7 +175,8 @@ export async function waitForResult<Task>(
     ]);
     if (first === undefined) [first, earlier] = [job, [deadJob, record]];
     if (job !== undefined && isSameJob(id, job, first!)) return false;
-    // If the next job with the id has overwritten the outcome since the last look, its outcome counts.
+    // If the next job with the id has overwritten the outcome since the last check, that job's
+    // outcome is used.
     const isOverwritten =
       first?.keepMs !== undefined &&
       ![deadJob, record].some((other) => other !== undefined && isSameJob(id, first!, other));

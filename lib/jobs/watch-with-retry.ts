@@ -1,6 +1,7 @@
 /**
- * Follows the changes of a queue's map through outages and failovers. On a table, a follower
- * without `initial` receives only the changes of its own store, and must poll for the others.
+ * Watches one of a queue's maps, and restarts the watch after outages, failovers and buffer
+ * overflows. On a DynamoDB table, a watch without `initial` receives only the changes of its own
+ * store, so the caller must poll for the others.
  */
 
 import { environmentOf, queueWatcherOf } from '../api/map/internal.ts';
@@ -10,12 +11,15 @@ import { isClosed, isFatal } from './error-kinds.ts';
 import { RETRY_DELAY_MS } from './waiter.ts';
 
 export interface WatchListener<T> {
-  /** Called at once, and again whenever changes may have been missed. */
+  /**
+   * Called when the watch starts, and again on every restart, after which changes may have been
+   * missed.
+   */
   onStart(): void;
   onChange(change: ItemChange<T>): void;
 }
 
-/** @returns when the signal aborts or the cluster closes */
+/** Delivers the map's changes to the listener until the signal is aborted or the cluster closes. */
 export async function watchWithRetry<T>(
   map: ClusterMap<T>,
   options: WatchOptions & { readonly signal: AbortSignal },

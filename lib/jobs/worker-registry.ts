@@ -1,14 +1,23 @@
 /**
- * A worker among the others of its queue. It keeps its own record in the map `held`, knows all records there, and
- * deletes those of workers that have gone.
+ * Job leases: the heartbeat of one worker, and its detection of dead peers.
  *
- * A worker has gone if
- * 1. its thread or process has ended: then the keeper deletes its record, to which it is tied;
- * 2. its record is of an earlier keeper, and it ended with that one, or its process is no longer there;
- * 3. it has not written its record for its `leaseMs`.
+ * Each worker has one lease, a record in the queue's `held` map that covers all jobs that it has
+ * claimed. A heartbeat renews the lease four times per `leaseMs` (the shortest among all workers),
+ * so a job can run for any length of time. Once a lease is deleted, other workers may claim its
+ * jobs, and they release its limiter permits. The registry watches the `held` map, and caches all
+ * leases, limiters and barriers.
  *
- * That silence is measured by the observer's own writes, not by a clock. So nobody loses a job because the machine
- * slept, a clock was set, or the nodes were away.
+ * A lease is deleted in these cases:
+ * 1. The worker stops and deletes it, or its thread or process exits. The lease is an ephemeral
+ *    item, so the map's sequencer deletes it then.
+ * 2. The lease dates from before a failover or restart, and the worker either ran in the old
+ *    sequencer's process or its own process no longer exists. A peer deletes it.
+ * 3. The worker has not renewed it for its `leaseMs`. A peer deletes it with a compare-and-set, so
+ *    a concurrent renewal wins.
+ *
+ * A peer's silence is counted only through the observer's own successful heartbeats, not by elapsed
+ * time alone. No worker therefore loses a job because the machine slept, a clock was changed, or
+ * the nodes were down.
  */
 import { isAlive, ownProcessName } from '../../workers/system/processes.ts';
 import { setEphemeral } from '../api/map/internal.ts';
@@ -34,21 +43,27 @@ import { watchWithRetry } from './watch-with-retry.ts';
 interface Peer {
   readonly record: WorkerLease;
   readonly version: string;
-  /** For how long its record has stayed the same, and until when that is counted. */
+  /**
+   * How long the peer's lease has gone without renewal, counted up to the monotonic time
+   * `countedMs`.
+   */
   silentMs: number;
   countedMs: number;
 }
 
-/** How often a worker writes its record within the shortest lease of all. */
+/** The number of heartbeats that a worker sends within the shortest `leaseMs` of all workers. */
 const RENEWAL_COUNT = 4;
 
-/** A worker in another container has this long to reach a new keeper. Nobody can see whether it lives. */
+/**
+ * After a failover, a worker in another container has this long to renew its lease, because its
+ * peers cannot check whether its process is alive.
+ */
 const RECONNECT_MS = 5000;
 
 export class WorkerRegistry<Task> {
-  /** Names this worker in its jobs. */
+  /** This worker's id, which is stored in the jobs that it claims. */
   readonly worker: string;
-  /** Counts the changes that were told. */
+  /** The number of changes of the `held` map that the registry has received. */
   changeCount = 0;
   private readonly store: JobStore<Task>;
   private readonly onRecordChanged: (name: string) => void;
@@ -56,14 +71,14 @@ export class WorkerRegistry<Task> {
   private readonly workers = new Map<string, Peer>();
   private readonly limiters = new Map<string, Limiter>();
   private readonly waiter: Waiter;
-  /** The keeper that this worker has reached last. */
+  /** The epoch of the map sequencer that this worker reached with its last heartbeat. */
   private term = 0;
-  /** When its own record has to be written, by the monotonic clock. */
+  /** The monotonic time at which this worker's next heartbeat is due. */
   private renewMs = 0;
   private renewedMs = 0;
 
   /**
-   * @param onRecordChanged Gets the name of a record.
+   * @param onRecordChanged Called with the name of each lease, limiter or barrier that changes.
    * @param isRunning Returns whether a handler of this worker may be running for a job.
    */
   constructor(
@@ -78,12 +93,17 @@ export class WorkerRegistry<Task> {
     this.waiter = new Waiter(store.environment.time);
   }
 
-  /** Others would take the jobs of this worker as long as this is false. */
+  /**
+   * True if this worker's lease exists. Without it the worker must not claim jobs, because its
+   * peers would take them over.
+   */
   get isRegistered(): boolean {
     return this.has(leaseName(this.worker));
   }
 
-  /** The number of workers, and this one's place among them. */
+  /**
+   * This worker's index among the registered workers, and their number. They determine its shard.
+   */
   get position(): { readonly index: number; readonly count: number } {
     const own = leaseName(this.worker);
     const names = [...this.workers.keys()];
@@ -98,12 +118,18 @@ export class WorkerRegistry<Task> {
     return this.limiters.get(name);
   }
 
-  /** Call this when `isRunning` may have become false for a job. */
+  /**
+   * Wakes the heartbeat loop if a job has a barrier to lift. Call this whenever `isRunning` may
+   * have become false for the job.
+   */
   onJobEnded(id: string): void {
     if (this.limiters.has(revokedBarrierName(id))) this.waiter.wake();
   }
 
-  /** @returns when the signal aborts or the cluster closes */
+  /**
+   * Watches the `held` map and sends heartbeats until the signal is aborted or the cluster closes.
+   * It then deletes this worker's lease.
+   */
   async run(signal: AbortSignal): Promise<void> {
     const { held } = this.store;
     let isStopped = false;
@@ -118,7 +144,7 @@ export class WorkerRegistry<Task> {
     });
     await Promise.all([watching, this.heartbeatLoop(() => isStopped)]);
     const key = heldKey(leaseName(this.worker));
-    // If this fails, others find out by themselves.
+    // If the delete fails, the peers expire the lease later.
     await held
       .delete(key)
       .then(() => setEphemeral(held, key, false))
@@ -130,7 +156,7 @@ export class WorkerRegistry<Task> {
     this.workers.clear();
     this.limiters.clear();
     for (const name of names) this.onRecordChanged(name);
-    // There may be a new keeper.
+    // The watch may have restarted because of a failover, so the lease is renewed immediately.
     this.renewAt(0);
   }
 
@@ -166,7 +192,8 @@ export class WorkerRegistry<Task> {
     const leases = records.map(({ leaseMs }) => leaseMs);
     const heartbeatMs = Math.min(this.store.settings.leaseMs, ...leases) / RENEWAL_COUNT;
     const isAnyMissed = records.some(({ term }) => term < this.term);
-    // The process of a worker that has not come back may end, and no keeper would notice.
+    // The new sequencer cannot notice the exit of a worker that has not reconnected since the
+    // failover, so its peers check more often.
     return isAnyMissed ? Math.min(heartbeatMs, RETRY_DELAY_MS) : heartbeatMs;
   }
 
@@ -186,7 +213,7 @@ export class WorkerRegistry<Task> {
       } catch (error) {
         if (isFatal(error)) throw error;
         if (isClosed(error)) return;
-        // The others may not get through either.
+        // The outage may also block the peers' heartbeats, so their silence so far does not count.
         for (const peer of this.workers.values()) peer.silentMs = 0;
         const delayMs = Math.min(RETRY_DELAY_MS, this.store.settings.leaseMs / RENEWAL_COUNT);
         this.renewMs = time.nowMs + delayMs;
@@ -199,7 +226,7 @@ export class WorkerRegistry<Task> {
   private async renewLease(): Promise<void> {
     const { held, settings, environment } = this.store;
     const key = heldKey(leaseName(this.worker));
-    // A change that is told meanwhile may set it again.
+    // A change that arrives during the write may schedule an earlier heartbeat again.
     this.renewMs = Number.POSITIVE_INFINITY;
     this.renewedMs = environment.time.nowMs;
     const keeper = await setEphemeral(held, key, true);
@@ -214,7 +241,10 @@ export class WorkerRegistry<Task> {
     this.renewMs = Math.min(this.renewMs, this.renewedMs + heartbeatMs);
   }
 
-  /** Deletes the records of workers that have gone, and lets their jobs out of the gates. */
+  /**
+   * Deletes the expired leases of peers, releases the permits of workers that have no lease, and
+   * lifts the barriers of this worker's finished handlers.
+   */
   private async reapDeadWorkers(): Promise<void> {
     const { store } = this;
     for (const [name, peer] of [...this.workers]) {
@@ -235,7 +265,10 @@ export class WorkerRegistry<Task> {
     }
   }
 
-  /** Deletes a worker's record, unless the worker has written again or another one was quicker. */
+  /**
+   * Deletes a peer's lease, unless the peer has renewed it or another worker has already deleted
+   * it.
+   */
   private async expireLease(name: string, peer: Peer): Promise<void> {
     const { held } = this.store;
     const key = heldKey(name);
@@ -243,8 +276,8 @@ export class WorkerRegistry<Task> {
       await held.delete(key, { ifVersion: peer.version });
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_CONTEXT_STALE')) throw error;
-      // After a kill the record may get a new version that no watch tells of. That looks like a renewal, so the
-      // worker's silence counts anew.
+      // After a crash, the lease may get a new version that no watch reports. That is
+      // indistinguishable from a renewal, so the peer's silence is counted from zero again.
       const { value, version } = await held.entry(key);
       const isUnreported = value !== undefined && this.workers.get(name) === peer;
       if (isUnreported) this.onChange({ key, value, version });

@@ -1,11 +1,26 @@
 /**
- * Takes the jobs of a queue in their order, and has a handler do them.
+ * A job worker: it claims the jobs of a queue in order, runs the handler for each, and stores the
+ * outcomes.
  *
- * Its {@link PrefetchQueue} says which job is next, its {@link WorkerRegistry} which workers live and which gates are full. Both may be
- * behind: only the step that takes a job decides.
+ * Its {@link PrefetchQueue} chooses the next job, and its {@link WorkerRegistry} renews its lease
+ * and caches the other leases and the limiters. Both caches can be stale, so only the claim's
+ * transaction decides who gets a job.
  *
- * Invariant: it has at most one attempt of a job at a time. It stores the end of each, through any outage, unless it
- * ends itself first. Then its record goes, and the job is free.
+ * The worker is in one of these states:
+ * - **Loading** (`areLanesKnown` is false). It finds out which priorities have jobs, and then
+ *   starts claiming. It returns to this state with an empty prefetch queue when its watch restarts,
+ *   the clock is set back, or it polls a DynamoDB table.
+ * - **Claiming.** It claims jobs while it has a lease and spare capacity, and the queue is neither
+ *   paused nor at a limit. Otherwise it sleeps until a change, a due time or a finished job wakes
+ *   it.
+ * - **Stopping** (`attempts.isStopping`), after `stop()`, a fatal error or the close of the
+ *   cluster. It claims nothing more. Running jobs get `graceMs` to finish, and are then aborted and
+ *   released.
+ * - **Stopped** (`shutdown` is aborted), once all outcomes are stored or the time for that has run
+ *   out. Watches and retries end, and the lease is deleted.
+ *
+ * Invariant: a worker has at most one attempt of a job at a time. It retries storing each outcome
+ * through any outage, unless it stops first. Its lease is then deleted, which frees the job.
  */
 import { type Backoff, backoffMs } from '../core/base/backoff.ts';
 import { show } from '../core/base/check.ts';
@@ -45,21 +60,27 @@ export interface WorkerOptions<Task> {
   readonly limits: PrefetchLimits;
 }
 
-/** A job from the step that takes it to the one that ends its attempt. */
+/** The state of one job on this worker, from the start of its claim until its outcome is stored. */
 interface Run<Task> {
-  /** The job while its handler runs. */
+  /** The claimed job while its handler is running, and `null` before and after. */
   claimed: Job<Task> | null;
-  /** A change was told that may have claimed the job from this worker. */
+  /** True if a change or a gap in the watch suggests that this worker may no longer own the job. */
   mayBeRevoked: boolean;
 }
 
-/** The delays before a failed step is retried. */
+/** The backoff between retries of a store operation that failed with a transient error. */
 const RETRY_BACKOFF: Backoff = { firstMs: 20, maxMs: RETRY_DELAY_MS };
-/** A step that finds its job claimed costs as much as one that gets it. A job may be passed for so long to avoid them. */
+/**
+ * After losing a claim to a peer, a worker prefers its own shard for this long. A lost claim costs
+ * as much as a successful one, which justifies briefly skipping jobs.
+ */
 const CONTENTION_MS = 200;
-/** For each worker, since shares are uneven. */
+/**
+ * The extra jobs per worker that are searched for one in the worker's own shard, because shards are
+ * uneven.
+ */
 const EXTRA_LOOKAHEAD = 4;
-/** A job that cannot be read or written is left alone for so long. */
+/** A job that cannot be read or written is skipped for this long before it is tried again. */
 const QUARANTINE_MS = 60_000;
 
 export class Worker<Task> {
@@ -70,30 +91,38 @@ export class Worker<Task> {
   private readonly waiter: Waiter;
   private readonly polls: PollSchedule;
   private prefetch: PrefetchQueue;
-  /** A poll has come due since the line was read. */
+  /** True if a poll has come due since the prefetch queue was last loaded. */
   private isOutdated = false;
-  /** The line knows which lanes there are. */
+  /** True once the prefetch queue knows which priorities have stored jobs. */
   private areLanesKnown = false;
-  /** Jobs without a place may exist. */
+  /** The state of the background scan that assigns sort keys to jobs that have none. */
   private backfill: 'none' | 'wanted' | 'running' = 'none';
   private readonly runs = new Map<string, Run<Task>>();
-  /** Runs whose handlers have not ended. */
+  /** The number of jobs that are being claimed or whose handlers are running. */
   private busyCount = 0;
-  /** By gate, the jobs that this worker is just taking through it. */
+  /** For each limiter, the number of this worker's claims that are in flight. */
   private readonly acquiring = new Map<string, number>();
-  /** By gate, the jobs whose handlers it has running. */
+  /** For each limiter, the number of jobs whose handlers this worker is running. */
   private readonly holding = new Map<string, number>();
-  /** Records that have held up a job although the roster said otherwise. */
+  /**
+   * Limiters, barriers and leases that rejected a claim although the cached registry allowed it.
+   */
   private readonly unexpectedBlockers = new Set<string>();
-  /** Aborts when nothing is tried again any more. */
+  /** Aborted at the end of the shutdown, which stops all watches and retries. */
   private readonly shutdown = new AbortController();
-  /** Resolves when the handler of the job that was offered last has begun, or need not be waited for. */
+  /**
+   * Resolves when the most recently chosen job has started, or its claim has failed. The next
+   * handler waits for it.
+   */
   private lastStart = Promise.resolve();
   private blockedMs = 0;
-  /** Until then it keeps to its share of the jobs. */
+  /** After losing a claim, the worker prefers its own shard until this monotonic time. */
   private contendedUntilMs = 0;
   private failure: { readonly error: unknown } | null = null;
-  /** By how much the wall clock was ahead of the monotonic one. */
+  /**
+   * The wall-clock time minus the monotonic time at the last check. A drop shows that the clock was
+   * set back.
+   */
   private offsetMs: number;
 
   constructor(store: JobStore<Task>, options: WorkerOptions<Task>) {
@@ -112,7 +141,10 @@ export class Worker<Task> {
     );
   }
 
-  /** @returns after {@link stop} or the end of the cluster, when no job is left with it */
+  /**
+   * Processes jobs until {@link stop} is called or the cluster closes, and returns when the
+   * shutdown is complete.
+   */
   async run(): Promise<void> {
     const { signal } = this.shutdown;
     const listener = { onStart: () => this.resetPrefetch(), onChange: this.onChange };
@@ -127,7 +159,10 @@ export class Worker<Task> {
     if (this.failure !== null) throw this.failure.error;
   }
 
-  /** Takes no further job. */
+  /**
+   * Starts a graceful shutdown: the worker claims no more jobs, and running jobs get `graceMs` to
+   * finish.
+   */
   stop(graceMs = this.options.graceMs): void {
     this.attempts.stop(graceMs);
     this.waiter.wake();
@@ -138,7 +173,7 @@ export class Worker<Task> {
     this.stop();
   };
 
-  // --------------------------------------------------------------------------- what it knows
+  // --------------------------------------------------------------------------- prefetching
 
   private resetPrefetch(): void {
     this.prefetch = new PrefetchQueue(this.options.limits);
@@ -165,7 +200,8 @@ export class Worker<Task> {
 
   private async initPrefetch(prefetch: PrefetchQueue): Promise<void> {
     const { store } = this;
-    // Its answer also shows that the watch has begun, which went the same way.
+    // This request takes the same route as the watch, so its response also proves that the watch
+    // has started.
     if ((await store.jobs.indexNames()).includes(LEGACY_INDEX)) {
       await backfillSortKeys(store, this.shutdown.signal, true);
       // Jobs do not wait for this cleanup. If it fails, the next worker that starts retries it.
@@ -201,7 +237,10 @@ export class Worker<Task> {
     return dueMs;
   }
 
-  /** Looks in the background for jobs that the application has written to the map itself. */
+  /**
+   * Starts a background scan that assigns sort keys to jobs that the application wrote directly to
+   * the map.
+   */
   private requestBackfill(): void {
     const isRunning = this.backfill !== 'none';
     this.backfill = 'wanted';
@@ -225,15 +264,16 @@ export class Worker<Task> {
     return prefetch.read(lane, list, this.store);
   }
 
-  // --------------------------------------------------------------------------- taking jobs
+  // --------------------------------------------------------------------------- claiming jobs
 
   private get hasCapacity(): boolean {
     const { concurrency } = this.options;
-    // The end of one job is stored while the next one is claimed.
+    // Up to twice `concurrency` jobs are in flight, so that one job's outcome is stored while the
+    // next job is claimed.
     return this.busyCount < concurrency && this.runs.size < 2 * concurrency;
   }
 
-  /** `null` unless another worker was quicker a moment ago. */
+  /** This worker's shard if it has recently lost a claim to a peer, and otherwise `null`. */
   private get shard(): Shard | null {
     if (this.store.environment.time.nowMs >= this.contendedUntilMs) return null;
     const { index, count } = this.registry.position;
@@ -259,7 +299,10 @@ export class Worker<Task> {
     }
   }
 
-  /** Takes as many jobs as it can. @returns when time alone may bring the next one */
+  /**
+   * Claims as many due jobs as possible, and returns the wall-clock time at which the next job may
+   * become claimable without any change.
+   */
   private async claimDue(): Promise<number> {
     this.checkClock();
     while (!this.attempts.isStopping) {
@@ -270,7 +313,8 @@ export class Worker<Task> {
       }
       if (!this.hasCapacity || !registry.isRegistered || this.isBlocked(PAUSE_BARRIER)) break;
       const isLimited = limitersOf(undefined, store.settings).length > 0;
-      // Asked first: a slot that ends between both would leave nothing to wait for.
+      // The refill time is read first. If a slot expired after the check but before this read,
+      // there would be no time to wait for.
       const refillMs = isLimited ? store.rules.nextRefillMs(registry.limiter(QUEUE_LIMITER)) : 0;
       if (isLimited && this.isBlocked(QUEUE_LIMITER)) return refillMs;
       const action = prefetch.next(store.wallMs, this.isBlocked, isLimited ? null : this.shard);
@@ -281,7 +325,10 @@ export class Worker<Task> {
     return Number.POSITIVE_INFINITY;
   }
 
-  /** Reads all moments anew if the clock was set back. Gives records another try that have refused a job. */
+  /**
+   * Reloads the prefetch queue if the clock was set back, and periodically retries the blockers
+   * that rejected a claim unexpectedly.
+   */
   private checkClock(): void {
     const { nowMs, wallMs } = this.store.environment.time;
     if (wallMs - nowMs < this.offsetMs - CLOCK_CHECK_MS) this.resetPrefetch();
@@ -298,7 +345,9 @@ export class Worker<Task> {
       return this.registry.limiter(name) !== undefined;
     const [acquiring, holding] = [this.acquiring.get(name) ?? 0, this.holding.get(name) ?? 0];
     if (name === SUSPECT_LIMITER) return acquiring + holding > 0;
-    // A gate lacks the jobs of a worker that is back after a silence. And it may be told as free before its job is.
+    // The limiter's record can undercount: it lacks the jobs of a worker that regained an expired
+    // lease, and its change can arrive before the job's. Running jobs are therefore also counted
+    // locally.
     const others = this.prefetch
       .workersIn(name)
       .filter((worker) => this.registry.has(leaseName(worker)));
@@ -332,14 +381,15 @@ export class Worker<Task> {
     }
   }
 
-  /** @returns `null` if it has not got the job */
+  /** Claims a job and runs its handler. It returns `null` if the claim fails. */
   private async attempt(
     entry: Entry,
     run: Run<Task>,
   ): Promise<{ job: Job<Task>; outcome: Outcome } | null> {
     const { store } = this;
     const { id } = entry;
-    // Handlers begin in the order of their jobs, whichever step ends first. A step that fails holds up no other.
+    // Handlers start in job order, even if their claims complete out of order. A claim that fails
+    // does not delay the others.
     const before = this.lastStart;
     const start = Promise.withResolvers<void>();
     this.lastStart = start.promise;
@@ -409,7 +459,10 @@ export class Worker<Task> {
     return null;
   }
 
-  /** Repeats a step until it gets through. @returns `null` if it never will, or the worker has ended */
+  /**
+   * Retries an operation with backoff for as long as it fails with transient errors.
+   * @returns `null` if the error is permanent, or `shouldGiveUp` returns true
+   */
   private async retryTransient<T>(
     operation: () => Promise<T>,
     shouldGiveUp = () => this.shutdown.signal.aborted,
@@ -433,7 +486,10 @@ export class Worker<Task> {
     process.emitWarning(Object.assign(warning, { name: 'Warning', code: 'RINGLET_JOB_STUCK' }));
   }
 
-  /** Aborts the attempt of a job if the job is no longer this worker's. The change that was told may be an old one. */
+  /**
+   * Aborts a job's attempt if this worker no longer owns the job. It re-reads the job, because the
+   * change that prompted the check may be outdated.
+   */
   private verifyOwnership(id: string): void {
     const run = this.runs.get(id);
     if (run === undefined) return;
