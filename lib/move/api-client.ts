@@ -130,13 +130,13 @@ export class ApiClient implements ApiCaller {
     const endMs = performance.now() + RETRY_TIMEOUT_MS;
     const backoff = new RetryBackoff(this.signal);
     for (;;) {
-      const answer = await this.attempt<T>(url, target, body);
-      if ('body' in answer) return answer.body;
+      const result = await this.attempt<T>(url, target, body);
+      if ('body' in result) return result.body;
       this.signal.throwIfAborted();
       // If the server has never responded, the URL is probably wrong, so the request is not
       // retried.
-      const isHopeless = answer.error instanceof UnreachableError && !this.hasResponded;
-      if (!answer.isTransient || isHopeless || performance.now() > endMs) throw answer.error;
+      const isHopeless = result.error instanceof UnreachableError && !this.hasResponded;
+      if (!result.isTransient || isHopeless || performance.now() > endMs) throw result.error;
       await backoff.wait();
     }
   }

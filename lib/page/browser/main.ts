@@ -25,9 +25,9 @@ function openServerSource(): ViewSource {
         headers: { 'content-type': 'application/json' },
         body: JSON.stringify({ argument, code }),
       });
-      const answer = await response.json();
-      if (!response.ok) throw new Error(answer.error);
-      return answer.result;
+      const body = await response.json();
+      if (!response.ok) throw new Error(body.error);
+      return body.result;
     },
   };
 }

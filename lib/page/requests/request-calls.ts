@@ -55,7 +55,7 @@ export interface RequestCalls {
   /** Returns a key's replicas in preference list order, without triggering read repair. */
   copies(key: string): Promise<KeyReplica[]>;
   /** Reads or writes a key, and starts tracing that request. */
-  request(asked: ClientRequest): Promise<ClientResponse>;
+  request(request: ClientRequest): Promise<ClientResponse>;
   /** Returns a request's trace so far, or `null` if a newer request has replaced it. */
   follow(id: number): Promise<FollowedRequest | null>;
   /** Stops tracing the latest request, once no browser is waiting for it. */
@@ -107,15 +107,15 @@ export function createRequestCalls(cluster: RequestTarget): RequestCalls {
   let last: Recording | null = null;
 
   const bucket = cluster.bucket(REQUESTS_BUCKET, { codec: string });
-  const answer = async (id: number, asked: ClientRequest): Promise<ClientResponse> => {
+  const execute = async (id: number, request: ClientRequest): Promise<ClientResponse> => {
     try {
-      const { coordinator } = asked;
-      if (asked.type === 'read') {
-        const { siblings, context } = await bucket.get(asked.key, { coordinator });
+      const { coordinator } = request;
+      if (request.type === 'read') {
+        const { siblings, context } = await bucket.get(request.key, { coordinator });
         return { id, error: null, siblings, context };
       }
-      const { context } = await bucket.put(asked.key, asked.value, {
-        context: asked.context,
+      const { context } = await bucket.put(request.key, request.value, {
+        context: request.context,
         coordinator,
       });
       return { id, error: null, siblings: [], context: context ?? null };
@@ -136,16 +136,16 @@ export function createRequestCalls(cluster: RequestTarget): RequestCalls {
         isBehind: state !== 'down' && copies.some((other) => !hasSeen(vector, other.vector)),
       }));
     },
-    request(asked) {
-      if (!isClientRequest(asked)) {
+    request(request) {
+      if (!isClientRequest(request)) {
         const problem =
           'Invalid client request: expected an object such as {"type":"read","key":"cart"} or {"type":"write","key":"cart","value":"tea"}';
         return Promise.reject(new RingletError('RINGLET_OPTION_INVALID', problem));
       }
       const previous = last;
       previous?.end.abort();
-      const answered = Promise.withResolvers<ClientResponse>();
-      const work = async () => answered.resolve(await answer(own.id, asked));
+      const responded = Promise.withResolvers<ClientResponse>();
+      const work = async () => responded.resolve(await execute(own.id, request));
       const onProgress = (spans: readonly TraceSpan[]) => {
         own.spans = spans;
       };
@@ -171,11 +171,11 @@ export function createRequestCalls(cluster: RequestTarget): RequestCalls {
       };
       last = own;
       own.ended = record()
-        .catch(answered.reject)
+        .catch(responded.reject)
         .finally(() => {
           own.isOver = true;
         });
-      return answered.promise;
+      return responded.promise;
     },
     async follow(id) {
       return last?.id === id ? { spans: last.spans, isOver: last.isOver } : null;

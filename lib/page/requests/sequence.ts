@@ -84,7 +84,7 @@ function stepsOf(span: TraceSpan, firstMs: number): Draft[] {
   const { type, from, about, startMs, endMs, status, hasFailed } = span;
   const to = span.to ?? from;
   const text = type === 'hint' ? `hint for ${about}` : words[type];
-  const asked = {
+  const request = {
     span,
     from,
     to,
@@ -96,13 +96,16 @@ function stepsOf(span: TraceSpan, firstMs: number): Draft[] {
   if (endMs === null) {
     // A span that has no end and has not failed is drawn without a response. Read repairs expect
     // none, and only the client's first attempt gets one.
-    if (!hasFailed) return [asked];
-    return [{ ...asked, text: `${text}: ${status.replace('dropped: ', '')}`, hasFailed }];
+    if (!hasFailed) return [request];
+    return [{ ...request, text: `${text}: ${status.replace('dropped: ', '')}`, hasFailed }];
   }
   // A failed client request may have timed out without any response, so its last step starts at the
   // client.
-  const answered = { ...asked, from: hasFailed && from === null ? from : to, to: from };
-  return [asked, { ...answered, atMs: endMs - firstMs, text: status, isResponse: true, hasFailed }];
+  const response = { ...request, from: hasFailed && from === null ? from : to, to: from };
+  return [
+    request,
+    { ...response, atMs: endMs - firstMs, text: status, isResponse: true, hasFailed },
+  ];
 }
 
 const words = {

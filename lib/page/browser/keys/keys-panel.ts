@@ -81,9 +81,9 @@ export function createKeysPanel(
   let next: unknown = null;
   let isFirstPage = true;
 
-  const waitFor = async <T>(answer: Promise<T>): Promise<T> => {
+  const waitFor = async <T>(response: Promise<T>): Promise<T> => {
     const timer = setTimeout(() => setText(status, 'Loading…'), LOADING_DELAY_MS);
-    return answer.finally(() => clearTimeout(timer));
+    return response.finally(() => clearTimeout(timer));
   };
   /**
    * Shows the error and retries automatically. Failures are often transient, for example while a

@@ -57,9 +57,9 @@ export function createRequestPanel(
       key: () => key.value,
       preview: (request: ClientRequest) => setText(code, codeOfRequest(request)),
       async send(request: ClientRequest) {
-        const answer = await source.call('request', request);
-        follow(answer.id, name).catch(ignoreConnectionError);
-        return answer;
+        const response = await source.call('request', request);
+        follow(response.id, name).catch(ignoreConnectionError);
+        return response;
       },
     });
   const boxes = [createBox('Client 1', 'tea'), createBox('Client 2', 'milk')];
@@ -130,12 +130,12 @@ function createClientBox({ name, text, key, preview, send }: ClientBoxOptions) {
     preview(request);
     setBusy(true);
     try {
-      const answer = await send(request);
+      const response = await send(request);
       // The user may have entered another key while the request was in flight.
       if (request.key !== key()) return;
-      if (answer.error !== null) throw new Error(answer.error);
-      context = answer.context ?? undefined;
-      cards = cardsOf(request, answer);
+      if (response.error !== null) throw new Error(response.error);
+      context = response.context ?? undefined;
+      cards = cardsOf(request, response);
       known.replaceChildren(...cards);
     } catch (error) {
       const message = error instanceof Error ? error.message : String(error);
