@@ -1,6 +1,6 @@
 /**
- * The web UI's activity log: an in-memory list of recent cluster events and user actions since the
- * server started. Actions appear as their equivalent code. Every browser that connects or reloads
+ * The web UI's activity log, shown as "Event log": an in-memory list of recent cluster events and
+ * user actions. Actions appear as their equivalent code. Every browser that connects or reloads
  * receives the whole log.
  */
 import type { Clocks } from '../core/base/time.ts';
