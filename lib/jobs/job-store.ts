@@ -26,11 +26,11 @@ import {
   heldKey,
   type LeaseOrLimiter,
   type Limiter,
-  LimiterRules,
   leaseName,
   limitersOf,
   QUEUE_LIMITER,
 } from './leases-and-limiters.ts';
+import { LimiterRules } from './limiter-rules.ts';
 import type { QueueSettings } from './options.ts';
 import { nextTime } from './repetition.ts';
 

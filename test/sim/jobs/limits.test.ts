@@ -5,9 +5,9 @@ import { RingletError } from '../../../lib/core/errors.ts';
 import {
   EMPTY_LIMITER,
   keyLimiterName,
-  LimiterRules,
   QUEUE_LIMITER,
 } from '../../../lib/jobs/leases-and-limiters.ts';
+import { LimiterRules } from '../../../lib/jobs/limiter-rules.ts';
 import { checkQueueOptions } from '../../../lib/jobs/options.ts';
 import { PrefetchQueue } from '../../../lib/jobs/prefetch-queue.ts';
 import { range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
