@@ -67,7 +67,7 @@ export type ClaimResult<Task> =
    * The named record blocks the claim: a full limiter, a barrier, or the lease of the job's current
    * worker.
    */
-  | { readonly type: 'held'; readonly name: string };
+  | { readonly type: 'blocked'; readonly name: string };
 
 export type Outcome =
   | { readonly type: 'done'; readonly result: unknown }
@@ -172,7 +172,7 @@ export class JobStore<Task> {
     const limiters = limitersOf(ref.key, this.settings);
     const names = ref.worker === undefined ? limiters : [...limiters, leaseName(ref.worker)];
     const barrier = await this.findBarrier(ref);
-    if (barrier !== undefined && !isRetry) return { type: 'held', name: barrier };
+    if (barrier !== undefined && !isRetry) return { type: 'blocked', name: barrier };
     let result!: ClaimResult<Task>;
     await this.change(id, names, [], (job, heldRecords) => {
       const { rules, wallMs: sinceMs } = this;
@@ -192,7 +192,7 @@ export class JobStore<Task> {
             : heldRecords[index] !== undefined,
         );
       if (name !== undefined) {
-        result = { type: 'held', name };
+        result = { type: 'blocked', name };
         return null;
       }
       const isExhausted = job.attempts >= this.attemptsMaxOf(job);

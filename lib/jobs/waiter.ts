@@ -1,4 +1,7 @@
-/** The pauses of a loop that works until it is ended. */
+/**
+ * An interruptible sleep for the background loops of the job queue. A wake-up that arrives between
+ * two waits is not lost.
+ */
 import { Alarm } from '../core/base/alarm.ts';
 import type { HostTime } from '../core/base/time.ts';
 

@@ -229,9 +229,9 @@ export class WorkerRegistry<Task> {
     // A change that arrives during the write may schedule an earlier heartbeat again.
     this.renewMs = Number.POSITIVE_INFINITY;
     this.renewedMs = environment.time.nowMs;
-    const keeper = await setEphemeral(held, key, true);
-    await held.set(key, { leaseMs: settings.leaseMs, ...keeper, process: ownProcessName() });
-    this.term = keeper.term;
+    const epoch = await setEphemeral(held, key, true);
+    await held.set(key, { leaseMs: settings.leaseMs, ...epoch, process: ownProcessName() });
+    this.term = epoch.term;
     const { nowMs } = environment.time;
     const { heartbeatMs } = this;
     for (const peer of this.workers.values()) {

@@ -451,7 +451,7 @@ export class Worker<Task> {
       prefetch.addIfUnknown(entry.id, claiming.job, store.wallMs);
     if (claiming?.type === 'changed')
       this.contendedUntilMs = store.environment.time.nowMs + CONTENTION_MS;
-    if (claiming?.type === 'held') {
+    if (claiming?.type === 'blocked') {
       prefetch.putBack(entry, 0);
       if (registry.changeCount === changeCount) this.unexpectedBlockers.add(claiming.name);
       this.blockedMs = store.environment.time.nowMs;

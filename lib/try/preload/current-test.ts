@@ -61,7 +61,7 @@ const FIRST = 'RINGLET_TRY_TEST';
 
 /**
  * Matches Mocha's entry files. When it is given Node.js options, Mocha respawns itself as
- * `lib/cli/cli.js`.
+ * its `cli.js`.
  */
 const MOCHA = /[\\/](?:_?mocha(?:\.c?js)?|mocha[\\/]lib[\\/]cli[\\/]cli\.js)$/;
 
