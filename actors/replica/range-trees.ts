@@ -310,7 +310,7 @@ export class RangeTrees {
   /** Finishes the scan of a partition, and replaces its trees with the new ones. */
   endScan(): TreeScanResult {
     const { scan } = this;
-    assert(scan !== null, 'a scan is under way');
+    assert(scan !== null, 'a scan is in progress');
     const { partition, trees, corruptCount, strayCount } = scan;
     const before = this.partitions.get(partition);
     this.scan = null;

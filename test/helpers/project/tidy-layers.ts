@@ -29,11 +29,11 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   ],
   [
     ['lib/core/network/', 'Simulated links between nodes, with fault injection'],
-    ['lib/core/store/', 'The storage interface, and hash trees for anti-entropy'],
+    ['lib/core/store/', 'The storage interface, and Merkle trees for anti-entropy'],
   ],
   [['lib/core/runtime/', 'The turn loop, mailboxes and the shared-memory read cache']],
   [
-    ['actors/replica/', "A node's replicas, hints, hash trees and failure detector"],
+    ['actors/replica/', "A node's replicas, hints, Merkle trees and failure detector"],
     ['lib/api/client/', 'Request routing, timeouts, retries and backpressure'],
   ],
   [
