@@ -154,11 +154,13 @@ async function readSpace(
     if (record === null) tally.addCorrupt(partition, key);
     else tally.add(partition, key, record);
   }
-  for (const place of buffer.keyspaceIds().filter((candidate) => spaceOf(candidate) === space)) {
-    for (const key of buffer.sortedKeys(place)) {
+  for (const keyspaceId of buffer
+    .keyspaceIds()
+    .filter((candidate) => spaceOf(candidate) === space)) {
+    for (const key of buffer.sortedKeys(keyspaceId)) {
       if (++tally.journalCount % SLICE_COUNT === 0) await yieldToEventLoop(signal);
-      const record = buffer.get(place, key)!;
-      if (!isRemoval(record)) tally.add(partitionOfKeyspace(place), key, record);
+      const record = buffer.get(keyspaceId, key)!;
+      if (!isRemoval(record)) tally.add(partitionOfKeyspace(keyspaceId), key, record);
     }
   }
   return tally.content();

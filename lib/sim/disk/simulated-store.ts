@@ -165,26 +165,31 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
 
   // ------------------------------------------------------------------------------- reading
 
-  get(place: KeyspaceId, key: RecordKey): StoredRecord {
+  get(keyspaceId: KeyspaceId, key: RecordKey): StoredRecord {
     this.assertOpen();
     this.getCount++;
-    const record = this.tableOf(place).get(partitionOfKeyspace(place), key);
+    const record = this.tableOf(keyspaceId).get(partitionOfKeyspace(keyspaceId), key);
     if (record === CORRUPT) this.corruptCount++;
     return record;
   }
 
-  private tableOf(place: KeyspaceId): RecordTable {
-    return this.file.tables[spaceOf(place)];
+  private tableOf(keyspaceId: KeyspaceId): RecordTable {
+    return this.file.tables[spaceOf(keyspaceId)];
   }
 
   entries(
-    place: KeyspaceId,
+    keyspaceId: KeyspaceId,
     after: RecordKey | null,
     countMax: number,
     order?: KeyOrder,
   ): StoreEntry[] {
     this.assertOpen();
-    const entries = this.tableOf(place).entries(partitionOfKeyspace(place), after, countMax, order);
+    const entries = this.tableOf(keyspaceId).entries(
+      partitionOfKeyspace(keyspaceId),
+      after,
+      countMax,
+      order,
+    );
     for (const { record } of entries) if (record === CORRUPT) this.corruptCount++;
     return entries;
   }
@@ -206,28 +211,28 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
 
   // ------------------------------------------------------------------------------- writing
 
-  put(place: KeyspaceId, key: RecordKey, record: Uint8Array): boolean {
+  put(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array): boolean {
     this.assertOpen();
     assert(!isRemoval(record), 'no record is empty');
     if (this.isReadOnly) return false;
     this.putCount++;
-    this.set(place, key, copyBytes(record));
+    this.set(keyspaceId, key, copyBytes(record));
     return true;
   }
 
-  remove(place: KeyspaceId, key: RecordKey): boolean {
+  remove(keyspaceId: KeyspaceId, key: RecordKey): boolean {
     this.assertOpen();
     if (this.isReadOnly) return false;
-    if (this.tableOf(place).get(partitionOfKeyspace(place), key) !== null)
-      this.set(place, key, null);
+    if (this.tableOf(keyspaceId).get(partitionOfKeyspace(keyspaceId), key) !== null)
+      this.set(keyspaceId, key, null);
     return true;
   }
 
-  private set(place: KeyspaceId, key: RecordKey, record: Uint8Array | null): void {
-    const partition = partitionOfKeyspace(place);
-    const previous = this.tableOf(place).set(partition, key, record);
+  private set(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array | null): void {
+    const partition = partitionOfKeyspace(keyspaceId);
+    const previous = this.tableOf(keyspaceId).set(partition, key, record);
     this.isUrgent ||= !this.defersFsync;
-    this.pending.push({ space: spaceOf(place), partition, key, record, previous });
+    this.pending.push({ space: spaceOf(keyspaceId), partition, key, record, previous });
   }
 
   commit(): void {
