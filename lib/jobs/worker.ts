@@ -29,6 +29,7 @@ import type { RunningJob } from './attempt.ts';
 import { AttemptSupervisor } from './attempt-supervisor.ts';
 import { isClosed, isFatal, isItemError, isOutage } from './error-kinds.ts';
 import { isJob, type Job, sortKeyOf } from './job.ts';
+import { WorkerRegistry } from './job-leases.ts';
 import { isAttempt, type JobStore, type Outcome, WORKER_LOST } from './job-store.ts';
 import { backfillSortKeys, findPriorities, LEGACY_INDEX, listLane } from './lanes.ts';
 import {
@@ -51,7 +52,6 @@ import {
 } from './prefetch-queue.ts';
 import { CLOCK_CHECK_MS, RETRY_DELAY_MS, Waiter } from './waiter.ts';
 import { watchWithRetry } from './watch-with-retry.ts';
-import { WorkerRegistry } from './worker-registry.ts';
 
 export interface WorkerOptions<Task> {
   readonly handle: (task: Task, job: RunningJob) => unknown;
@@ -86,7 +86,7 @@ const QUARANTINE_MS = 60_000;
 export class Worker<Task> {
   private readonly store: JobStore<Task>;
   private readonly options: WorkerOptions<Task>;
-  private readonly registry: WorkerRegistry<Task>;
+  private readonly workerRegistry: WorkerRegistry<Task>;
   private readonly attempts: AttemptSupervisor<Task>;
   private readonly waiter: Waiter;
   private readonly polls: PollSchedule;
@@ -134,7 +134,7 @@ export class Worker<Task> {
     this.prefetch = new PrefetchQueue(options.limits);
     this.attempts = new AttemptSupervisor(time, store.settings);
     this.offsetMs = time.wallMs - time.nowMs;
-    this.registry = new WorkerRegistry(
+    this.workerRegistry = new WorkerRegistry(
       store,
       (name) => this.unblock(name),
       (id) => this.runs.has(id) || this.attempts.has(id),
@@ -150,7 +150,7 @@ export class Worker<Task> {
     const listener = { onStart: () => this.resetPrefetch(), onChange: this.onChange };
     const parts = [
       watchWithRetry(this.store.jobs, { signal }, listener),
-      this.registry.run(signal),
+      this.workerRegistry.run(signal),
     ].map((part) => part.then(() => this.stop(), this.fail));
     const claiming = this.claimLoop().catch(this.fail);
     await this.attempts.enforceDeadlines(() => this.runs.size === 0);
@@ -185,7 +185,7 @@ export class Worker<Task> {
   private readonly onChange = ({ key: id, value }: ItemChange<Job<Task>>): void => {
     if (typeof id !== 'string') return;
     const job = isJob(value) ? value : undefined;
-    const isOwn = job?.worker === this.registry.worker;
+    const isOwn = job?.worker === this.workerRegistry.worker;
     if (!isOwn) this.verifyOwnership(id);
     if (job !== undefined && sortKeyOf(id, job) === null) this.requestBackfill();
     this.prefetch.update(id, isOwn ? undefined : job, this.store.wallMs);
@@ -258,7 +258,7 @@ export class Worker<Task> {
   private read(prefetch: PrefetchQueue, lane: Lane): Promise<void> {
     const list = async (after: string, count: number) => {
       const page = await listLane(this.store, lane.priority, after, count);
-      const { worker } = this.registry;
+      const { worker } = this.workerRegistry;
       return page.map((item) => (item.job?.worker === worker ? { ...item, job: undefined } : item));
     };
     return prefetch.read(lane, list, this.store);
@@ -276,7 +276,7 @@ export class Worker<Task> {
   /** This worker's shard if it has recently lost a claim to a peer, and otherwise `null`. */
   private get shard(): Shard | null {
     if (this.store.environment.time.nowMs >= this.contendedUntilMs) return null;
-    const { index, count } = this.registry.position;
+    const { index, count } = this.workerRegistry.position;
     return { index, count, lookahead: count * (2 * this.options.concurrency + EXTRA_LOOKAHEAD) };
   }
 
@@ -306,16 +306,18 @@ export class Worker<Task> {
   private async claimDue(): Promise<number> {
     this.checkClock();
     while (!this.attempts.isStopping) {
-      const { prefetch, registry, store } = this;
+      const { prefetch, workerRegistry, store } = this;
       if (!this.areLanesKnown) {
         await this.initPrefetch(prefetch);
         continue;
       }
-      if (!this.hasCapacity || !registry.isRegistered || this.isBlocked(PAUSE_BARRIER)) break;
+      if (!this.hasCapacity || !workerRegistry.isRegistered || this.isBlocked(PAUSE_BARRIER)) break;
       const isLimited = limitersOf(undefined, store.settings).length > 0;
       // The refill time is read first. If a slot expired after the check but before this read,
       // there would be no time to wait for.
-      const refillMs = isLimited ? store.rules.nextRefillMs(registry.limiter(QUEUE_LIMITER)) : 0;
+      const refillMs = isLimited
+        ? store.rules.nextRefillMs(workerRegistry.limiter(QUEUE_LIMITER))
+        : 0;
       if (isLimited && this.isBlocked(QUEUE_LIMITER)) return refillMs;
       const action = prefetch.next(store.wallMs, this.isBlocked, isLimited ? null : this.shard);
       if ('dueMs' in action) return action.dueMs;
@@ -340,9 +342,9 @@ export class Worker<Task> {
   private readonly isBlocked = (name: string): boolean => {
     if (name.startsWith(RUN_PREFIX)) return this.runs.has(name.slice(RUN_PREFIX.length));
     if (this.unexpectedBlockers.has(name)) return true;
-    if (name.startsWith(LEASE_PREFIX)) return this.registry.has(name);
+    if (name.startsWith(LEASE_PREFIX)) return this.workerRegistry.has(name);
     if (name === PAUSE_BARRIER || isRevokedBarrier(name))
-      return this.registry.limiter(name) !== undefined;
+      return this.workerRegistry.limiter(name) !== undefined;
     const [acquiring, holding] = [this.acquiring.get(name) ?? 0, this.holding.get(name) ?? 0];
     if (name === SUSPECT_LIMITER) return acquiring + holding > 0;
     // The limiter's record can undercount: it lacks the jobs of a worker that regained an expired
@@ -350,10 +352,13 @@ export class Worker<Task> {
     // locally.
     const others = this.prefetch
       .workersIn(name)
-      .filter((worker) => this.registry.has(leaseName(worker)));
+      .filter((worker) => this.workerRegistry.has(leaseName(worker)));
     return (
-      this.store.rules.freePermits(name, this.registry.limiter(name), holding + others.length) <=
-      acquiring
+      this.store.rules.freePermits(
+        name,
+        this.workerRegistry.limiter(name),
+        holding + others.length,
+      ) <= acquiring
     );
   };
 
@@ -375,7 +380,7 @@ export class Worker<Task> {
         await this.retryTransient(() => this.store.finish(id, ended.job, ended.outcome));
     } finally {
       this.runs.delete(id);
-      this.registry.onJobEnded(id);
+      this.workerRegistry.onJobEnded(id);
       this.unblock(RUN_PREFIX + id);
       if (this.attempts.isStopping) this.stop();
     }
@@ -415,7 +420,7 @@ export class Worker<Task> {
       this.retryTransient(() => store.finish(id, job, outcome, true)).catch(this.fail);
     };
     this.count(this.holding, limiters, 1);
-    const onHandlerDone = () => this.registry.onJobEnded(id);
+    const onHandlerDone = () => this.workerRegistry.onJobEnded(id);
     const given = { queue: store.jobs.name, id, job, saveProgress, onLateSuccess, onHandlerDone };
     const outcome = await this.attempts.run(given, this.options.handle);
     this.count(this.holding, limiters, -1);
@@ -436,11 +441,11 @@ export class Worker<Task> {
     entry: Entry,
     onFailed: () => void,
   ): Promise<{ job: Job<Task>; isExhausted: boolean } | null> {
-    const { store, registry, prefetch } = this;
-    const { changeCount } = registry;
+    const { store, workerRegistry, prefetch } = this;
+    const { changeCount } = workerRegistry;
     let tryCount = 0;
     const operation = () =>
-      store.claim(entry, registry.worker, tryCount++ > 0).catch((error: unknown) => {
+      store.claim(entry, workerRegistry.worker, tryCount++ > 0).catch((error: unknown) => {
         onFailed();
         throw error;
       });
@@ -453,7 +458,7 @@ export class Worker<Task> {
       this.contendedUntilMs = store.environment.time.nowMs + CONTENTION_MS;
     if (claiming?.type === 'blocked') {
       prefetch.putBack(entry, 0);
-      if (registry.changeCount === changeCount) this.unexpectedBlockers.add(claiming.name);
+      if (workerRegistry.changeCount === changeCount) this.unexpectedBlockers.add(claiming.name);
       this.blockedMs = store.environment.time.nowMs;
     }
     return null;
