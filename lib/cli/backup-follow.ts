@@ -1,6 +1,6 @@
 /**
- * The command `ringlet backup --follow` (continuous backup). It runs one pass of a follower each
- * second, and prints the resulting events.
+ * The command `ringlet backup --follow` (continuous backup by log shipping). Each second, it runs
+ * one pass, which copies the cluster's new commits to the backup, and prints the resulting events.
  */
 
 import path from 'node:path';
@@ -21,21 +21,21 @@ import { surveyDataDirectory } from './data-directory-survey.ts';
 import { type RestorePointEvent, RestorePoints } from './restore-points.ts';
 
 /**
- * The interval between the starts of two passes. Each pass with new commits fsyncs one file for
- * each node.
+ * The interval between the starts of two backup passes. A pass copies the cluster's new commits to
+ * the backup, and fsyncs one file for each node if there are any.
  */
 const PASS_MS = 1000;
 
 /**
- * The backoff after a failed pass, as a multiple of that pass's duration. The pass may have copied
- * a whole store.
+ * The backoff after a failed backup pass, as a multiple of that pass's duration. The backoff scales
+ * with the duration because a retry may have to copy a node's whole store again.
  */
 const RETRY_FACTOR = 10;
 const RETRY_MS_MAX = 300_000;
 
 /**
- * How long a follower may wait before it reports that the backup is lagging. Most causes clear
- * sooner.
+ * How long a continuous backup may be unable to advance before the command reports that it is
+ * lagging. Most delays end sooner and are not worth reporting.
  */
 const SILENT_MS_MAX = 4000;
 
@@ -81,8 +81,8 @@ export async function follow(
     return ExitStatus.Failed;
   }
   const folder = surveyDataDirectory(dataDir).path;
-  // A pass that keeps failing starts by copying the same node each time, so the repeated event is
-  // suppressed.
+  // A failing backup is retried by copying the same node's store again, so a `copying` event that
+  // repeats the previous event is not printed.
   let lastCopying = '';
   const onEvent = (event: FollowerEvent) => {
     const copying =
@@ -116,7 +116,8 @@ function isAwaitingCluster(dataDir: string): boolean {
     const isCreating = names.every((name) => /^(?:ringlet[.-]|cluster\.json\.new$)/.test(name));
     return isCreating || names.includes(UNFINISHED_FILE);
   } catch (error) {
-    // All other errors are reported later, when the directory is surveyed.
+    // Only a missing directory is worth waiting for. Other errors are reported later, when the
+    // command reads the directory's metadata.
     return codeOf(error) === 'ENOENT';
   }
 }
@@ -157,8 +158,8 @@ class PassLoop {
   }
 
   /**
-   * Runs one pass. The returned `moment` is the time of the backup's snapshot, or `null` if the
-   * backup is lagging.
+   * Runs one backup pass, which copies the cluster's new commits to the backup. The returned
+   * `moment` is the time of the backup's snapshot, or `null` if the backup is lagging.
    */
   private async pass(silentMsMax: number): Promise<{ moment: string | null; hasFailed: boolean }> {
     try {

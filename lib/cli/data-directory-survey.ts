@@ -17,8 +17,8 @@ import { plural } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 
 /**
- * Returns the survey of a data directory. Commands that only read call this first, because opening
- * a cluster would create a missing directory.
+ * Reads the metadata of a data directory: its cluster file, its nodes and whether it is in use.
+ * Read-only commands call this first, because opening a cluster would create a missing directory.
  * @throws {InputError} if the path is not a data directory
  */
 export function surveyDataDirectory(directory: string): DirectorySurvey {

@@ -95,7 +95,8 @@ async function writeLines(
   const own = replication !== undefined && { replication };
   const options = { dataDir: directory, shared: true, ...own };
   await withCluster(options, terminal, async (cluster) => {
-    // An export that reads all replicas waits for hints itself, and fails if some remain.
+    // An export that reads all replicas waits for hinted handoff itself, and fails if hints remain.
+    // The command therefore waits for hinted handoff only if the read quorum is smaller.
     const readsAll = r === undefined || r >= cluster.config.replication.n;
     const hintCount = readsAll ? 0 : await waitForHints(cluster, signal);
     if (hintCount > 0) {

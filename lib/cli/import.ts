@@ -28,7 +28,8 @@ export interface ImportArguments extends ClusterArguments {
 const FORM: TextFormat = {
   what: 'the file',
   advice: 'Pass a JSON Lines file, such as the output of `ringlet export`.',
-  // The limit must allow for an exported key with several siblings of the maximum size.
+  // One line holds an exported key with all of its siblings, so this limit must allow for several
+  // values of the maximum size.
   lineBytesMax: 256 * 2 ** 20,
 };
 
@@ -69,8 +70,8 @@ export async function importDirectory(
       return await toTables();
     }
     const bad = new BadLines(terminal.output, given.skipBad ?? false);
-    // The first valid line is found before the cluster opens, so that input without one creates no
-    // data directory.
+    // The cluster opens only after a valid line has been found, so that an input without valid
+    // lines does not create a data directory.
     const lines = await untilAborted(fromFirstUsable(all, bad), terminal.signal);
     const options = { ...clusterOptionsOf(given), dataDir: directory, shared: true };
     return await withCluster(options, terminal, async (cluster) => {

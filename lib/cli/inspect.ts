@@ -88,7 +88,8 @@ const NAMES_LISTED = 20;
 function contentLines({ nodes, cluster }: DirectoryReport): string[] {
   const contents = nodes.flatMap(({ content }) => content ?? []);
   const replicaCount = Math.min(cluster?.replicationFactor ?? 1, nodes.length);
-  // `n` estimates how often each key was counted, which excludes the replicas on unreadable nodes.
+  // `n` estimates how many replicas of each key were counted. It is the replication factor, scaled
+  // down by the fraction of the nodes that could not be read.
   const n = Math.max(1, (replicaCount * contents.length) / nodes.length);
   const buckets = contents.flatMap((content) => content.buckets);
   const maps = contents.flatMap((content) => content.maps);

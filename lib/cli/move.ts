@@ -96,7 +96,8 @@ async function run(
   { output, signal }: Terminal,
 ): Promise<ExitStatus> {
   const startMs = performance.now();
-  // No other process can write to a source directory, so the migration need not wait for changes.
+  // If the source is a data directory, no other process can write to it, so the migration need not
+  // wait for further writes after the initial copy.
   const isDirectory = data !== undefined;
   const options = { ...environmentOptions(), signal };
   const clients = { from: new ApiClient(from, options), to: new ApiClient(to, options) };

@@ -115,8 +115,8 @@ function parseMoves(texts: readonly string[], { nodes }: DirectorySurvey): Map<s
 }
 
 /**
- * Rejects nodes that would stay on a disk that is unmounted, unresponsive, failing or read-only. Their
- * files may be intact, and they cannot be rebuilt there.
+ * Throws if the recovery would leave a node on a disk that is unmounted, unresponsive, failing or
+ * read-only. The node's files may still be intact, and the node cannot be rebuilt on such a disk.
  */
 function checkDisks({ folders }: DirectorySurvey, moves: ReadonlyMap<string, string>): void {
   for (const folder of folders) {
@@ -138,7 +138,10 @@ function checkDisks({ folders }: DirectorySurvey, moves: ReadonlyMap<string, str
   }
 }
 
-/** True if a node's rack in the ring does not yet match the disk of the directory that it is in. */
+/**
+ * True if a node has moved to another disk and the ring does not reflect that yet. In a cluster
+ * with several data directories, a node's rack identifies its disk.
+ */
 function hasMoved(
   members: readonly { readonly id: string; readonly rack: string | null }[],
   folders: readonly Pick<FolderReport, 'nodes' | 'disk'>[],
@@ -159,8 +162,9 @@ function sayLosses(
   for (const problem of problems) say('lost', `${problem} (its spare copy will be used)`);
   const troubled = folders.filter(({ trouble }) => trouble !== null);
   const missing = describeMissing(losses);
-  // The remaining directories have no record of writes that an application made while they were
-  // offline themselves.
+  // The application may have kept writing to the lost directories while the surviving ones were
+  // offline. The surviving directories have no record of such writes, so the report mentions the
+  // possibility.
   const alone = `only writes after ${timeOf(cluster!.savedMs)} that reached none of the remaining directories`;
   const isOpen = troubled.length > 0 && !losses.mayMissWrites;
   say('missing', isOpen ? alone : missing);

@@ -159,8 +159,8 @@ async function addLines(
   let takenCount = 0;
   let brokenCount = 0;
   let steps = Promise.resolve();
-  // Starts the faults that are due. Progress counts written lines instead of read lines, because
-  // thousands can be in flight.
+  // Starts the faults that are due. Their schedule counts the invoice lines that have been written
+  // rather than read, because thousands of writes can be in flight.
   const runSteps = () => {
     while (script.length > 0 && replay.doneCount + brokenCount >= script[0]!.line) {
       steps = steps.then(script.shift()!.run);
@@ -196,7 +196,7 @@ async function addLines(
   };
 }
 
-/** Yields the lines that the survey counted, including invalid ones. */
+/** Yields as many invoice lines as the first pass over the file counted, including invalid ones. */
 async function* takeLines(file: string, { lineCount, decimalMark }: InvoiceSurvey) {
   let count = 0;
   for await (const items of readInvoices(file, decimalMark)) {

@@ -47,8 +47,8 @@ export class RestorePoints {
   /** The temporary directory of the restore point that is being saved. */
   private readonly unfinished: string;
   /**
-   * The file that records the name and content of the last restore point, so that a restarted
-   * follower does not save a duplicate.
+   * The file that records the name of the last restore point and identifies its content, so that
+   * the command does not save a duplicate after a restart.
    */
   private readonly lastFile: string;
   private readonly ending = new AbortController();
@@ -69,7 +69,7 @@ export class RestorePoints {
 
   /**
    * Starts saving a restore point in the background if one is due. Call this after each successful
-   * pass.
+   * update of the continuous backup.
    */
   saveIfDue(): void {
     if (this.work !== null || this.ending.signal.aborted || performance.now() < this.retryMs)
@@ -103,7 +103,8 @@ export class RestorePoints {
       fs.rmSync(this.lastFile, { force: true });
       createPrivateFile(this.lastFile, `${name} ${content}`);
     } catch {
-      // Without this file, the only cost is one more restore point with the same content.
+      // The error is ignored. If the last restore point is not recorded, the only cost is one more
+      // restore point with the same content.
     }
     this.emit({ type: 'saved', path: backupPath, removed });
     if (error !== null) this.emit({ type: 'undeleted', reason: error.message });
@@ -117,15 +118,16 @@ export class RestorePoints {
     try {
       return fs.readFileSync(this.lastFile, 'utf8') !== `${last} ${this.follower.content}`;
     } catch {
-      // A missing or unreadable file must not prevent all further restore points.
+      // If the record of the last restore point is missing or unreadable, a new restore point is
+      // due. Otherwise, none would ever be saved again.
       return true;
     }
   }
 
   private async onFailed(error: unknown): Promise<void> {
     this.retryMs = performance.now() + Math.min(RETRY_MS, this.options.everyMs);
-    // A partial restore point would keep a full disk full. If it cannot be removed, the next
-    // attempt reports that.
+    // The partial restore point is deleted to free its space, because the disk may be full. If the
+    // deletion fails, the next attempt to save reports the error.
     await fs.promises.rm(this.unfinished, { recursive: true, force: true }).catch(() => {});
     if (this.ending.signal.aborted) return;
     this.emit({
@@ -143,7 +145,7 @@ export class RestorePoints {
 
 /**
  * Runs `ringlet inspect` in a child process. Inspection reads every page of each store
- * synchronously, so it would block the passes in this process.
+ * synchronously, so in this process it would block the continuous backup.
  */
 function inspect(
   directory: string,

@@ -36,12 +36,12 @@ interface CommandRecord {
 }
 
 export async function start(given: StartArguments, terminal: Terminal): Promise<ExitStatus> {
-  // A script file is checked before the cluster opens. A pipe is opened later, because its writer
-  // may be waiting for the cluster.
+  // If stdin is a file, it is checked before the cluster opens. A pipe is read only afterwards,
+  // because the process that writes to it may be waiting for the cluster to open.
   const isFile = process.stdin.isTTY !== true && fstatSync(process.stdin.fd).isFile();
   const script = isFile ? await openScript() : null;
-  // The directory is opened as shared, because an application may be using it and must be able to
-  // continue.
+  // The data directory is opened in shared mode, so that the REPL and an application can use it at
+  // the same time.
   const options = { ...clusterOptionsOf(given), shared: given.data !== undefined };
   return withCluster(options, terminal, async (cluster) => {
     const { output } = terminal;
@@ -57,8 +57,8 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
       given.data === undefined
         ? [[], []]
         : await Promise.all([cluster.maps({ r }), cluster.buckets({ r })]).catch((error) => {
-            // This is only a warning, because the user may need the REPL to restart the nodes that
-            // are down.
+            // A failure to list the maps and buckets is only a warning, because the user may need
+            // the REPL to restart the nodes that are down.
             output.remark(
               `Warning: the existing maps and buckets cannot be listed. ${messageOf(error)}`,
             );

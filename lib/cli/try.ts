@@ -44,14 +44,17 @@ export interface TryArguments {
 /** The number of runs with mixed faults if `--only` names `mixed` and `--mixed` is not given. */
 const MIXED_COUNT = 3;
 
-/** The default timeout of the baseline run. */
+/** The default timeout of the baseline run, which runs the tests without faults. */
 const BASELINE_TIMEOUT_MS = 3_600_000;
-/** If the baseline run takes longer than this, the command warns that the tests may be hanging. */
+/**
+ * If the baseline run (the tests without faults) takes longer than this, the command warns that the
+ * tests may be hanging.
+ */
 const HINT_MS = 60_000;
 const LATER_TIMEOUT_MS = 60_000;
 /**
- * Faults slow tests down, so a later run times out only after this multiple of the baseline run's
- * duration.
+ * Faults slow tests down, so the default timeout of a run with faults is at least this multiple of
+ * the duration of the run without faults.
  */
 const SLOWDOWN_MAX = 10;
 
@@ -172,7 +175,8 @@ const NO_REQUEST =
 const NOT_BEGUN = /not found|not recognized as|missing script|no test specified/i;
 
 /**
- * Checks that the baseline run is usable for comparison with later runs.
+ * Checks that the baseline run (the tests without faults) can be compared with the later runs that
+ * inject faults.
  * @param isFree True if the user did not pass `--port`.
  * @throws {InputError} if the tests did not complete or sent no requests
  */
@@ -183,8 +187,8 @@ function checkBaseline(run: Run, isFree: boolean): void {
   const noRequest = isTaken
     ? `${NO_REQUEST} The usual DynamoDB port, ${DYNAMO_PORT}, is in use by another process.`
     : NO_REQUEST;
-  // Most applications fail if they cannot reach their server, so that is the likely cause unless
-  // the command did not start at all.
+  // If the tests failed without sending a request, they probably could not reach the server. The
+  // exception is output which shows that the test command did not start at all.
   const advice =
     hasRequests || NOT_BEGUN.test(lastLines.join('\n'))
       ? 'Make the command pass on its own first.'
@@ -205,8 +209,8 @@ function checkBaseline(run: Run, isFree: boolean): void {
 }
 
 /**
- * Returns the command line that reruns only this plan.
- * @param only The comma-separated faults to include, by default all faults of the plan.
+ * Returns the `ringlet try` command line that repeats one test run with the same faults and seed.
+ * @param only The comma-separated faults to include, by default all faults of the run's plan.
  */
 function reproductionCommand(
   command: readonly string[],

@@ -131,8 +131,8 @@ let needsStdout = true;
 let hasLostOutput = false;
 
 /**
- * Lets the command continue if stdout fails. Commands whose main result is not their output call
- * this.
+ * Lets the command keep running if a write to stdout fails. This is for commands that print only
+ * their status, such as `backup` and `import`.
  */
 export function continueWithoutStdout(): void {
   needsStdout = false;

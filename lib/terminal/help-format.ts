@@ -8,8 +8,8 @@ interface StatusMeanings {
   readonly 1: string;
   readonly 2?: string;
   /**
-   * The meaning of an interrupt, or `null` to omit it for a command that is normally stopped with
-   * Ctrl-C.
+   * The help text for exit status 130 (interrupted), or `null` to omit that status for a command
+   * that is normally stopped with Ctrl-C.
    */
   readonly 130?: string | null;
 }

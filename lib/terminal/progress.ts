@@ -77,8 +77,8 @@ export function showProgress(
   const stop = () => {
     clearInterval(timer);
     if (shown !== bar) return;
-    // The library erases the bar at the saved cursor position. That position is saved again here,
-    // because lines may have been printed since.
+    // `cli-progress` erases the bar at the terminal's saved cursor position. That position is saved
+    // again here, because lines may have been printed since the bar first appeared.
     process.stderr.write(SAVE_CURSOR);
     bar.stop();
     shown = null;

@@ -52,7 +52,7 @@ export class RingletCommand extends Command {
         return suggestion(flag, flags) || `${seeHelp} to list the options.`;
       }
       case 'commander.invalidArgument':
-        // The message already says which values are valid.
+        // No advice is added, because the error message already says which values are valid.
         return '';
       case 'commander.conflictingOption':
         return 'Remove one of them.';

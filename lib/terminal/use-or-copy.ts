@@ -19,8 +19,8 @@ export async function useOrCopy<T>(
   work: (path: string, isCopy: boolean) => Promise<T>,
   parent?: string,
 ): Promise<T> {
-  // A continuous backup is always copied first, because it cannot continue once a cluster has
-  // opened it.
+  // The directory of a continuous backup is always copied first, because the backup could no longer
+  // be updated once a cluster had opened that directory.
   const held = await lockBackupCopy(directory);
   if (held === null && isWritable(directory)) {
     try {

@@ -18,8 +18,8 @@ import type { BenchPlan } from './plan.ts';
 export const ROUND_COUNT = 21;
 
 /**
- * Returns the plan for one round of one setting, which has an equal part of the operations and
- * time.
+ * Returns the benchmark plan for one round of a comparison. The operation count and the time limit
+ * are divided evenly among the rounds.
  */
 function planRound(plan: BenchPlan): BenchPlan {
   const { operationCount, secondsMax } = plan.workload;

@@ -33,8 +33,9 @@ export interface OperationFigures extends Readonly<Record<Percentile, Spread | n
   readonly errors: number;
   readonly opsPerSecond: Spread;
   /**
-   * The difference from the baseline, which is the first setting, or `null` for the baseline
-   * itself. Totals are compared by their {@link Measure}, and single operation types by p50.
+   * The difference from the baseline (the first N, R and W setting), or `null` for the baseline
+   * itself. Totals are compared by throughput, or by p50 latency in an open-loop run. Single
+   * operation types are always compared by p50 latency.
    */
   readonly difference: Difference | null;
 }
@@ -46,7 +47,10 @@ export interface OperationFigures extends Readonly<Record<Percentile, Spread | n
 export type Measure = 'opsPerSecond' | 'p50';
 
 export interface Difference {
-  /** The median of this setting divided by the median of the baseline. */
+  /**
+   * The median result of this N, R and W setting divided by that of the baseline (the first
+   * setting).
+   */
   readonly ratio: number;
   /**
    * True if the difference is significant, meaning that most rounds agree on which setting is
@@ -125,8 +129,9 @@ function sum(values: readonly number[]): number {
 }
 
 /**
- * A difference is significant if at most 20% of the rounds disagree. For equal settings, 17 of 21
- * rounds agree by chance in one of 139 comparisons.
+ * A difference between two settings is significant if at most 20% of the benchmark rounds favor the
+ * other setting. For two equally fast settings, 17 of 21 rounds agree by chance in only one of 139
+ * comparisons.
  */
 const DISAGREEING_FRACTION_MAX = 0.2;
 
@@ -143,7 +148,8 @@ export function compare(
   measure: Measure,
 ): Difference | null {
   const [values, others] = [rounds, first].map((some) => some.map((round) => round[measure]));
-  // The rounds cannot be paired if a rare operation type is missing from some of them.
+  // The benchmark rounds of two settings are compared in pairs, which is impossible if a rare
+  // operation type did not occur in some rounds.
   if (values!.length !== others!.length) return null;
   const ratio = spreadOf(values!).median / spreadOf(others!).median;
   if (!Number.isFinite(ratio)) return null;

@@ -56,7 +56,8 @@ export function runLoad(
 }
 
 /**
- * Runs the plan's number of operations. `source` may have more operations left for a later round.
+ * Runs YCSB's run phase, with as many operations as the plan specifies. `source` may have
+ * operations left afterwards, which a later round of a comparison uses.
  */
 export function runTransactions(
   plan: BenchPlan,

@@ -80,8 +80,8 @@ const comparedSeconds = ['maxexecutiontime', '8'] as const;
  */
 export async function createPlan(given: BenchArguments, output: Output): Promise<BenchPlan> {
   const sourced = await Promise.all(given.properties.map((name) => readWorkload(name, output)));
-  // A single file may contain only database settings, so it is an error only if no file has a
-  // workload property.
+  // Some property files contain only the settings of a database binding. The input is therefore
+  // rejected only if none of the files has a workload property.
   if (sourced.length > 0 && sourced.every(({ properties }) => properties.size === 0)) {
     throw new InputError(
       `No workload properties were found in ${given.properties.join(', ')}. Pass a YCSB property file to -P, or one of the built-in workloads, workloada to workloadf.`,

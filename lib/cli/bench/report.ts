@@ -117,7 +117,10 @@ function pluralOf(kind: string): string {
   return `${kind.toLowerCase()}s`;
 }
 
-/** Returns the label and the note that a chart shows above a setting. */
+/**
+ * Returns the text that a chart shows above the row of one N, R and W setting: its label, and a
+ * note on its difference from the first setting.
+ */
 function textsOf(setting: SettingFigures, difference: Difference | null, measure: Measure) {
   const note = describeDifference(difference, measure);
   return { label: labelOf(setting), note, isNoteStrong: difference?.isClear === true };

@@ -51,7 +51,10 @@ export interface CartCheck {
    * there.
    */
   missing: number;
-  /** The number of lines in carts that do not belong there or differ from the file. */
+  /**
+   * The number of stored cart lines that the invoice file does not list for that cart, or lists
+   * with different content.
+   */
   invented: number;
   /** Descriptions of the first {@link DIFFERENCES_MAX} differences. */
   readonly differences: string[];
@@ -71,7 +74,7 @@ interface Addition {
 
 export class CartReplay {
   readonly store: CountedStore<Cart>;
-  /** The number of lines that have been added so far. */
+  /** The number of invoice lines that have been added to carts so far. */
   doneCount = 0;
   retryCount = 0;
   /** The callback that runs after each successfully added line. */
@@ -123,7 +126,7 @@ export class CartReplay {
     await this.runner.start(() => ({ client, invoice, line }));
   }
 
-  /** Resolves when no line is in flight. */
+  /** Resolves when no write of an invoice line is in flight. */
   drain(): Promise<void> {
     return this.runner.drain();
   }

@@ -23,7 +23,10 @@ export type ChaosAction =
   | { readonly type: 'heal' | 'restart' | 'repair' };
 
 export interface ChaosStep {
-  /** The fraction of the input lines, from 0 to 1, after which the step is due. */
+  /**
+   * The fraction of the invoice file's lines, from 0 to 1, after which this step of the fault
+   * schedule is due.
+   */
   readonly fraction: number;
   readonly action: ChaosAction;
 }
@@ -96,7 +99,10 @@ function drawPartition(random: Prng, nodeIds: readonly string[]): NetworkPartiti
 }
 
 interface FaultTime {
-  /** The start of the fault's time slot, by which the previous fault has ended. */
+  /**
+   * The start of the time slot that is reserved for this fault, as a fraction of the run. The
+   * previous fault has ended by then.
+   */
   readonly slotFraction: number;
   readonly startFraction: number;
   readonly endFraction: number;

@@ -16,7 +16,8 @@ import { corruptFile, wipeFiles } from './file-faults.ts';
 import { isRepaired, waitUntilRepaired } from './repair.ts';
 
 /**
- * The minimum and maximum durations of faults, regardless of how many lines are added during them.
+ * The minimum and maximum durations of injected faults. Faults are scheduled by position in the
+ * invoice file, and these limits apply however fast its lines are written.
  */
 const STEP_MS_MIN = 300;
 const PARTITION_MS_MAX = 3000;
@@ -52,9 +53,12 @@ interface ChaosOptions {
   readonly faults: FaultInjector;
   readonly lineCount: number;
   readonly signal: AbortSignal;
-  /** Resolves when no line is in flight. */
+  /** Resolves when no write of an invoice line is in flight. */
   readonly drain: () => Promise<void>;
-  /** Receives a description of each event that the fault injector does not report itself. */
+  /**
+   * Receives a description of each chaos event other than the network partitions, kills and
+   * restarts that `FaultInjector` reports itself.
+   */
   readonly onEvent: (event: string) => void;
 }
 
@@ -80,7 +84,7 @@ export class Chaos {
   private readonly options: ChaosOptions;
   private readonly steps: ChaosStep[];
   private readonly random: Prng;
-  /** Settles when the most recently started step has finished. */
+  /** Settles when the most recently started step of the fault schedule has finished. */
   private inFlight = Promise.resolve();
   /** True unless the last repair step timed out before all replicas were repaired. */
   private isRepaired = true;
@@ -104,7 +108,7 @@ export class Chaos {
   }
 
   /**
-   * Starts the faults that are due. Call this before each line.
+   * Starts the faults that are due. Call this before each invoice line is written.
    * @param count The number of lines before this one.
    */
   async beforeLine(count: number): Promise<void> {
@@ -112,15 +116,16 @@ export class Chaos {
       await this.inFlight;
       const { action } = this.steps.shift()!;
       this.inFlight = this.perform(action);
-      // The error is not lost here, because the next step awaits this promise.
+      // This handler only prevents an unhandled rejection. The error is thrown later, when the next
+      // step of the schedule awaits the promise.
       this.inFlight.catch(() => {});
       if (action.type === 'repair') await this.inFlight;
     }
   }
 
   /**
-   * Runs the remaining steps. The fault injector's `end` clears any faults that are still active
-   * afterwards.
+   * Runs the remaining steps of the fault schedule. The caller must then call `FaultInjector.end`
+   * to clear any faults that are still active.
    */
   async end(): Promise<void> {
     await this.beforeLine(Number.POSITIVE_INFINITY);

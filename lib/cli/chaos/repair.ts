@@ -57,8 +57,9 @@ export async function waitUntilRepaired(
   for (let pollCount = 0; ; pollCount++) {
     signal.throwIfAborted();
     const isLate = elapsedMs() >= timeoutMs;
-    // Only `verify` proves convergence, but it is slow. It therefore runs only once the nodes'
-    // counters show no backlog.
+    // Only `verify` proves that the replicas have converged, but it is slow. It therefore runs only
+    // at the timeout, or once the nodes report no undelivered hints and no partitions that are out
+    // of sync.
     if (isLate || (backlog.hintCount === 0 && backlog.behindCount === 0)) {
       const report = await cluster.verify();
       if (isLate || isRepaired(report)) return { report, seconds: elapsedMs() / 1000 };

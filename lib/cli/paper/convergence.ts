@@ -1,7 +1,7 @@
 /**
  * Measures how fast a ring change reaches all nodes (Dynamo §4.8.1), by gossip alone and with a
- * steward that pushes it. The experiment runs in the simulator with virtual time, and on threads
- * with real time.
+ * steward, which is a node that broadcasts (pushes) each change. The experiment runs in the
+ * simulator with virtual time, and on threads with real time.
  *
  * The change increases the weight of one node. A node counts as knowing the change once it has
  * started to apply it, even if the new ring is not active yet.
@@ -58,7 +58,10 @@ const fullScale: ConvergenceScale = {
   ],
 };
 
-/** The median convergence times of one cluster size, by gossip and by push. */
+/**
+ * The median times in which a ring change reaches all nodes of a cluster, by gossip alone and when
+ * one node broadcasts (pushes) it.
+ */
 interface Times {
   /** The number of nodes. */
   readonly count: number;
@@ -84,8 +87,8 @@ export async function convergence(
   const total = [...simulated, ...onThreads].reduce((sum, [, runs]) => sum + 2 * runs, 0);
   let doneCount = 0;
   /**
-   * Measures one cluster size with and without a steward, and returns a function that gives the
-   * medians of a named time.
+   * Measures one cluster size with gossip alone and with a node that broadcasts ring changes. It
+   * returns a function that gives the median results for one of the times that `run` measures.
    */
   const measure = async <Name extends string>(
     count: number,
@@ -257,8 +260,9 @@ function seriesOf(where: string, times: readonly Times[]): Series[] {
 }
 
 /**
- * Checks the times against theory, because the paper gives no figures. In each gossip round, every
- * informed node informs another one, so their number should double.
+ * Checks the convergence times against theory, because the paper gives no figures. In each gossip
+ * round, every node that knows the ring change passes it to another node, so the number of informed
+ * nodes should double.
  */
 function deviationsOf({ count, gossipMs, pushMs }: Times): string[] {
   const gossipMsMax = ROUNDS_MAX * Math.log2(count) * defaultBackground.gossipMs;

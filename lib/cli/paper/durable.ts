@@ -59,7 +59,8 @@ export async function durable(
     const onProgress = (fraction: number) =>
       options.onProgress((index + fraction) / variants.length);
     const durationsMs = await measure(durable, writeCount, { ...options, onProgress });
-    // All three configurations get the same link delays, so that they differ only in their fsyncs.
+    // The three durability configurations get the same random network delays, so that they differ
+    // only in how many replicas fsync.
     const latenciesMs = withLinkDelays(durationsMs, new Prng(options.seed).split('journeys'));
     rows.push({ durable, ...summarize(latenciesMs) });
     series.push({ name, points: distribution(latenciesMs), hasMarks: true });

@@ -21,7 +21,10 @@ const NODE_COUNT = 5;
  */
 const REQUEST_TIMEOUT_MS = 60_000;
 
-/** The factor by which the buffer is expected to lower the p99.9 write latency. */
+/**
+ * The factor by which a store's write buffer is expected to lower the p99.9 write latency, compared
+ * with writing directly to the database file.
+ */
 const GOAL = 2;
 
 const stores = [
@@ -46,11 +49,14 @@ interface Fig5Report extends ExperimentReport {
     readonly nodes: number;
     readonly goal: number;
     /**
-     * The p99.9 latency of direct writes divided by that of buffered writes without fsync, as in
-     * the paper.
+     * The p99.9 latency of writes that go directly to the database file, divided by that of
+     * buffered writes that respond before the fsync. The paper makes the same comparison.
      */
     readonly ratio: number;
-    /** The p99.9 latency of direct writes divided by that of buffered writes with fsync. */
+    /**
+     * The p99.9 latency of writes that go directly to the database file, divided by that of
+     * buffered writes that respond after the fsync.
+     */
     readonly ratioSynced: number;
     readonly rows: readonly Row[];
   };

@@ -51,8 +51,8 @@ export function planExchange(
       const moved = work[a]! - work[b]!;
       if (moved <= 0) continue;
       const relief = load - Math.max(load - moved, loads[other]! + moved, mean);
-      // The added 1 is the fixed cost of a ring change, which applies even if there is nothing to
-      // copy.
+      // The cost of a swap is the number of records that it copies, plus 1 for the ring change
+      // itself, which is needed even if there is nothing to copy.
       const gain = relief / (1 + sizes[a]! + sizes[b]!);
       if (relief < RELIEF_MIN * mean || gain <= bestGain) continue;
       if (isCrowding(owners, a, b, distance)) continue;
@@ -76,9 +76,9 @@ function isCrowding(owners: Uint16Array, a: number, b: number, distance: number)
 }
 
 /**
- * For each partition, sums the work or the records that its node has because the partition is
- * assigned to it. That node stores replicas of the partition itself and of the N - 1 preceding
- * partitions.
+ * Returns, for each partition, the total work or record count that a node has because that
+ * partition is assigned to it. The total covers the partition itself and the N - 1 preceding
+ * partitions, because the node stores replicas of all of them.
  * @param amountOf Returns a node's work or record count for the keys of a partition.
  */
 export function sumByOwner(

@@ -40,7 +40,10 @@ const PARTITION_COUNT = 256;
  */
 const CLIENT_COUNT = 8;
 
-/** The simulated duration of an interval, which stands for half an hour of the day. */
+/**
+ * The simulated duration of each of the 48 intervals of the day. An interval stands for half an
+ * hour.
+ */
 const INTERVAL_MS = 60_000;
 const REPLY_MS = 5;
 const READ_FRACTION = 0.8;
@@ -63,7 +66,10 @@ export interface DayLoad {
 interface Interval {
   /** The interval's load as a fraction of the peak load. */
   readonly fraction: number;
-  /** The partition of each request's key, plus {@link READ} if the request is a read. */
+  /**
+   * One number for each request: the partition of its key, plus the flag value {@link READ} if the
+   * request is a read.
+   */
   readonly requests: Uint32Array;
   /** The number of keys in each partition, including keys that are no longer active. */
   readonly keyCounts: Float64Array;
@@ -132,8 +138,8 @@ interface PendingReply {
 }
 
 /**
- * A model of a cluster that counts the work of each node under one policy. It stores no data and
- * sends no messages.
+ * A model of a cluster that counts the work of each node under one request routing policy. It
+ * stores no data and sends no messages.
  */
 export class ClusterModel {
   private readonly policy: Policy;
@@ -163,8 +169,8 @@ export class ClusterModel {
   }
 
   /**
-   * The number of messages for balancing (load reports and moved records), relative to the number
-   * for requests.
+   * The number of messages for load balancing (load reports and moved records), divided by the
+   * number of messages for reads and writes.
    */
   get extraTraffic(): number {
     return this.extraCount / this.messageCount;

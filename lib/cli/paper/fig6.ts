@@ -44,7 +44,10 @@ const curveNames: Readonly<Record<string, string>> = {
   'two choices, R of N': 'Less loaded of two coordinates; reads go to R replicas (Ringlet)',
 };
 
-/** The default settings of real clusters. Only their result is checked against the goal. */
+/**
+ * The routing policy and the `steward` option that real clusters use by default. Only the result of
+ * this combination is checked against the load balance goal.
+ */
 const defaults = { policy: 'two choices, R of N', steward: 'auto' } as const;
 
 const stewards: readonly Steward[] = ['off', 'auto', 'pinned'];
@@ -90,8 +93,8 @@ export async function fig6(
   const results: PolicyResult[] = [];
   const curves = new Map<string, readonly Balance[]>();
   for (const [index, { name, ...policy }] of policies.entries()) {
-    // For a given policy, the result depends only on which node is the steward, so results are
-    // cached by that node.
+    // For a given routing policy, the result depends only on which node is the steward (the node
+    // that plans partition swaps). Results are therefore cached by that node.
     const days = new Map<number | null, DayResult>();
     for (const choice of stewards) {
       const steward = stewardOf(workload.ring.members, choice, () => true);

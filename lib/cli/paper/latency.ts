@@ -26,8 +26,8 @@ const HOUR_COUNT = 24;
 const END_COUNT = 6;
 
 /**
- * The accepted range for "about ten times": factors that are closer to 10 than to 1 or 100 on a
- * logarithmic scale.
+ * The accepted range for the p99.9 latency divided by the mean, which is expected to be about 10.
+ * It covers the ratios that are closer to 10 than to 1 or 100 on a logarithmic scale.
  */
 const MAGNITUDE_MIN = Math.sqrt(10);
 const MAGNITUDE_MAX = 10 * Math.sqrt(10);
@@ -67,7 +67,8 @@ export async function latency(
       summarize(
         withLinkDelays(
           some.flatMap(({ durationsMs }) => durationsMs[operation]),
-          // All hours get the same link delays, so that they differ only in their load.
+          // Every hour of the simulated day gets the same random network delays, so that the hours
+          // differ only in their load.
           new Prng(options.seed).split('journeys'),
         ),
       );

@@ -25,7 +25,10 @@ export interface Partitioning {
    * hash of the previous one.
    */
   readonly ends: Uint32Array;
-  /** The node of each token or partition in clockwise order, as an index into the weights. */
+  /**
+   * The node that holds each token or partition, in clockwise order. A node is identified by its
+   * index in the list of node weights.
+   */
   readonly nodes: Uint16Array;
   /** For each partition, the index in `nodes` at which its preference list begins. */
   readonly starts: Uint32Array;

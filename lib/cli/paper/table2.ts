@@ -156,7 +156,10 @@ function drawTravelMs({ coordination }: Scenario, random: Prng): number {
   return travelMs;
 }
 
-/** Measures how long coordinators take for each task. */
+/**
+ * Measures how long coordinators take for each kind of request, without the network delay to the
+ * application.
+ */
 async function measure(
   options: ExperimentOptions,
   requestCount: number,

@@ -78,8 +78,8 @@ export async function showQueue(source: QueueSource, name: string): Promise<Comm
 }
 
 /**
- * Lists the jobs in one state. Unlike a survey, it scans until it has found enough, so it finds a
- * few failed jobs among a million others.
+ * Lists the jobs of a queue that are in one state. Unlike the queue overview, it scans until it has
+ * found enough jobs, so it finds a few failed jobs among a million others.
  */
 export async function showState(
   source: QueueSource,

@@ -59,7 +59,7 @@ export function createRepl(target: ReplTarget, screen: Screen | null = null): Re
       if (trace.spans.length === 0) return trace.result;
       const [text, result] = [String(trace).split('\n'), trace.spans];
       try {
-        // The getter throws the error of the traced command.
+        // Reading `trace.result` throws if the traced command failed.
         void trace.result;
         return { text, result };
       } catch (error) {

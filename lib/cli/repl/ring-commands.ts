@@ -17,7 +17,8 @@ import {
 
 const NOTHING_CHANGED = 'No ring change is in progress, and this session has not started one.';
 
-// Scripts compare the `--json` results, so these keep their released wording.
+// These texts appear only in `--json` results. They keep the wording of earlier releases, because
+// scripts may compare them.
 const NOTHING_CHANGED_RESULT = 'no change of the ring is under way, and none was started here';
 const changeResults = { paused: 'is paused', resumed: 'goes on', canceled: 'is taken back' };
 const transferResults = { paused: 'paused', resumed: 'resumed', canceled: 'cancelled' };

@@ -131,8 +131,8 @@ class SweepOutcome {
   }
 
   /**
-   * True if the sweep must reach every rare condition, because it had enough seeds and no `--off`
-   * or `--set`.
+   * True if the sweep is required to reach every rare condition (`sometimes` label). That applies
+   * if it ran enough seeds and used neither `--off` nor `--set`.
    */
   get isFull(): boolean {
     return this.isUnchanged && this.main.seeds >= FULL_SWEEP_SEED_COUNT;
@@ -266,13 +266,13 @@ function rowsOf({ main, lastWriterWins, failureCount }: SweepOutcome, wallSecond
     ['elapsed time (s)', wallSeconds.toFixed(1)],
   ];
   if (lastWriterWins === null) return [...rows, ...main.rows()];
-  // Writes lost to last-writer-wins share a row with the writes lost in sibling mode, which should
-  // be zero.
+  // The table compares the runs that keep siblings with the last-writer-wins runs. One row shows
+  // the lost writes of both, and that count should be zero for the runs that keep siblings.
   const others = new Map(lastWriterWins.rows());
   others.set(LOST_IN_VIOLATION, others.get(LOST_TO_LATER_WRITER)!);
   const compared = main.rows().filter(([name]) => name !== LOST_TO_LATER_WRITER);
-  // Losing a write to last-writer-wins violates no guarantee, so the shared row has a neutral
-  // label.
+  // Losing a write to last-writer-wins violates no guarantee, so the row that shows the lost writes
+  // of both modes gets a neutral label.
   const labelOf = (name: string) => (name === LOST_IN_VIOLATION ? 'lost writes' : name);
   return [
     ['', 'siblings', 'last writer wins'],

@@ -27,7 +27,8 @@ const DIGITS_MAX = 15;
 const LENGTH_MAX = 64;
 
 /**
- * The format of nearly all numbers. It has a fast path, because files contain millions of numbers.
+ * Matches plain numbers such as `6` and `-2.55`. Nearly all numbers have this format, and they take
+ * a fast path because a file can contain millions of them.
  */
 const USUAL = /^-?\d{1,9}(?:(\.)\d\d?)?$/;
 

@@ -60,8 +60,9 @@ const NO_TEXT = Buffer.of(0xff);
 const BYTE_ORDER_MARK = '\ufeff';
 
 /**
- * The number of carriage returns up to which line ending detection waits for a line feed, because
- * some programs write several before one. A longer run is treated as empty lines.
+ * The maximum number of consecutive carriage returns after which line ending detection still waits
+ * for a line feed. Some programs write several carriage returns before a line feed. A longer run is
+ * treated as empty lines.
  */
 const RETURNS_MAX = 8;
 
@@ -266,8 +267,8 @@ async function* splitLines(
   for await (let chunk of chunks) {
     const lines: Buffer[] = [];
     if (lineEnd === null) {
-      // The previous chunk ended with a carriage return, so it is joined with this one to see what
-      // follows. That is safe because no line has been yielded yet.
+      // If the previous chunk ended with a carriage return, the two chunks are joined to see
+      // whether a line feed follows. That is safe because no line has been yielded yet.
       if (pieces.at(-1)?.at(-1) === CR) {
         [chunk, pieces, length] = [Buffer.concat([...pieces, chunk]), [], 0];
       }

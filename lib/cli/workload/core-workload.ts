@@ -172,8 +172,8 @@ function createChooser(
     case 'latest':
       return latest(random, newest);
     case 'zipfian': {
-      // As in YCSB, the range includes twice the expected number of inserts, plus one because both
-      // of its ends count.
+      // As in YCSB, the range of record indexes is extended by twice the expected number of
+      // inserts. One more is added because YCSB's range includes its upper bound.
       const added = Math.floor(settings.operationCount * settings.proportions.INSERT * 2);
       return scrambledZipfian(random, start, count + added + 1);
     }

@@ -18,11 +18,15 @@ export interface NumberGenerator {
 /** The exponent of YCSB's Zipfian distributions. A larger exponent gives more skew. */
 export const ZIPFIAN_CONSTANT = 0.99;
 
-/** The scrambled generator draws from this many items, as in YCSB, and then hashes the draw into the real range. */
+/**
+ * As in YCSB, the scrambled Zipfian generator draws from this many items, and then hashes the
+ * result into the range of record indexes.
+ */
 const SCRAMBLED_ITEM_COUNT = 10_000_000_000;
 
 /**
- * The precomputed zeta of {@link SCRAMBLED_ITEM_COUNT} items, which would take minutes to compute.
+ * The precomputed normalizing sum (zeta) of a Zipfian distribution over
+ * {@link SCRAMBLED_ITEM_COUNT} items. Computing it would take minutes.
  */
 const SCRAMBLED_ZETA = 26.469_028_201_783_02;
 

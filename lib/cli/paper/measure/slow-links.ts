@@ -18,7 +18,8 @@ const EXTRA_MS_MAX = 200;
 const TAIL_INDEX = 1.2;
 
 /**
- * The probability that a message gets the delay of a step, given that it did not get a shorter one.
+ * The possible delays of a message form an ascending list. This is the probability that a message
+ * gets a given delay from the list, provided that it did not get a shorter one.
  */
 const STEP_PROBABILITY = 0.1;
 
