@@ -20,8 +20,8 @@ const ENDED = 'ended';
 /** The principal under which DynamoDB's TTL process deletes expired items. */
 const SERVICE = 'dynamodb.amazonaws.com';
 /**
- * The prefix of a position that holds a shard iterator, which is used until the first change of
- * that shard has been copied.
+ * The prefix of a saved stream position that holds a shard iterator instead of a sequence number. A
+ * DynamoDB stream shard has such a position until its first change has been copied.
  */
 const ITERATOR = 'iterator ';
 
@@ -60,9 +60,9 @@ export interface Changes {
 }
 
 /**
- * Returns the latest position of each shard, from which a copy that starts now must follow the
- * stream. If such an iterator expires before it is used, the shard is read from its oldest retained
- * change.
+ * Returns an iterator at the current end of each open shard of a DynamoDB stream. A table copy that
+ * starts now must read the stream from there. If an iterator expires before it is used, its shard
+ * is read from the oldest retained change.
  */
 export async function latestPositions(
   client: ApiClient,
@@ -158,7 +158,9 @@ export class ChangeReader {
       if (!next) hasEnded = true;
       if (next && last === undefined) this.iterators.set(id, next);
       else {
-        // A closed shard gives no time bound, because its child shards may hold further changes.
+        // The last record of an open stream shard shows up to which time its changes have been
+        // read. A closed shard gives no such time, because its child shards may hold further
+        // changes.
         const seconds = next ? records.at(-1)!.dynamodb.ApproximateCreationDateTime : undefined;
         untilSeconds = Math.min(untilSeconds, seconds ?? 0);
         steps.push(() => {
@@ -185,8 +187,8 @@ export class ChangeReader {
     const position = this.positions[id] ?? '';
     const first = position.startsWith(ITERATOR) ? position.slice(ITERATOR.length) : undefined;
     const known = this.iterators.get(id) ?? first;
-    // The cached iterator is dropped, so that changes that are not copied are read again from the
-    // saved position.
+    // The shard's cached iterator is dropped before the read. If the changes are then not copied to
+    // the target, the next read returns them again from the saved position.
     this.iterators.delete(id);
     if (known !== undefined) {
       try {

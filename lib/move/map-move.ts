@@ -98,7 +98,8 @@ export class MapMove {
   /** The number of source items that the latest scan has reached. */
   itemCount = 0;
   /**
-   * Incremented whenever a differing item is not copied, which invalidates any earlier comparison.
+   * The number of times that an item which differs between source and target was not copied. An
+   * increase invalidates any earlier comparison of the two sides.
    */
   missCount = 0;
   private byteCount = 0;
@@ -108,8 +109,8 @@ export class MapMove {
   private readonly textOf: (key: ItemKey) => string;
   private watch: ItemChanges<Uint8Array> | null = null;
   /**
-   * True while the watch has run without a gap since the last full scan, so that {@link changed}
-   * has all pending keys.
+   * True while the watch on the source map has run without a gap since the last full scan, so that
+   * {@link changed} has every key that still needs to be copied.
    */
   private isListed = false;
   private changed = new Map<string, ItemKey>();
@@ -190,8 +191,9 @@ export class MapMove {
         if (this.changed.set(this.textOf(key), key).size > CHANGED_COUNT_MAX) break;
       }
     } catch (error) {
-      // A closed or lagging watch and transient errors lead to a rescan with a new watch. Any other
-      // error means that the source cannot be watched.
+      // If the watch was closed, fell too far behind the source's changes or had a transient error,
+      // the map is scanned again with a new watch. Any other error means that the source cannot be
+      // watched.
       const hasEnded = isRingletError(error) && watchClosedCodes.has(error.code);
       if (!hasEnded && !isTransient(error)) {
         if (this.watch === watch) this.context.onUnwatched(problemOf(error));
@@ -288,8 +290,8 @@ export class MapMove {
     let isComplete = true;
     for await (const suspects of inBatches(this.differing(maps), PART_COUNT)) {
       await inParallel(suspects, WRITE_COUNT_MAX, async (suspect) => {
-        // Each suspect is read again, because it may have expired between the scans of the two
-        // sides.
+        // Each item that differed in the scans is read again on both sides, because it may have
+        // expired after one side was scanned and before the other.
         const pair = await readPair(maps, suspect);
         if (isEqual(pair)) return;
         if (this.context.isReplacing) this.changed.set(pair.text, pair.key);
@@ -328,7 +330,7 @@ async function readItem(map: ByteMap, key: ItemKey): Promise<ByteItem | null> {
     const { value, version, expiresMs = null } = await map.entry(key);
     return value === undefined ? null : { key, value, version, expiresMs };
   } catch (error) {
-    // A key that is too large for this store can exist only in the other one.
+    // A key that exceeds this store's size limit cannot exist in it, so the item counts as missing.
     if (isRingletError(error, 'RINGLET_KEY_TOO_LARGE')) return null;
     throw error;
   }

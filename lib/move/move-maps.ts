@@ -89,8 +89,8 @@ class MapsMover implements Disposable {
 
   private async findMaps(): Promise<void> {
     const { from, to } = this.options.stores();
-    // The target's maps are included, because a map disappears from the source when its last item
-    // is deleted.
+    // The target's maps are listed too. A map disappears from the source when its last item is
+    // deleted, and that deletion must still reach the target.
     const names = this.options.names ?? (await Promise.all([from.maps(), to.maps()])).flat();
     for (const name of names) {
       if (!this.moves.has(name)) this.moves.set(name, new MapMove(name, this.options));
@@ -130,7 +130,8 @@ class MapsMover implements Disposable {
 
   /**
    * Runs `work`, and retries it after transient errors such as an application restart or a server
-   * outage. Progress resets the failure count.
+   * outage. The count of consecutive failures restarts if an attempt has written or deleted any
+   * item in the target.
    */
   private async withRetries(work: () => Promise<void>): Promise<void> {
     const { prepare, remark, signal } = this.options;

@@ -82,8 +82,8 @@ export class ProgressFile {
   private readonly content: Content;
   private isDirty = false;
   /**
-   * True once the file's directory entry is fsynced. If a power loss removed the file, the copied
-   * items would look like someone else's.
+   * True once the progress file's directory entry is fsynced. If a power loss removed the file, the
+   * next run would mistake the items that were already copied for an application's data.
    */
   private isDurable = false;
   private writing: Promise<void> | null = null;

@@ -60,10 +60,11 @@ export class TableAccess {
   }
 
   /**
-   * Scans the unfinished segments in `range`.
+   * Runs a parallel scan over those segments of the table in `range` that are not finished yet.
    *
-   * @param handle Processes a page. It must call `advance` synchronously with recording the page's
-   * results, so that both are saved together.
+   * @param handle Processes a page of items. It must record its results and call `advance`, which
+   * moves the segment's scan position, in one synchronous step, so that a checkpoint has both or
+   * neither.
    */
   async read(
     segments: readonly SegmentProgress[],

@@ -22,11 +22,14 @@ import { creationOf, definitionDifferences, type TableDescription } from './tabl
 import { copySettings, expiryAttribute, findTable, untilActive } from './table-settings.ts';
 
 /**
- * The number of segments to copy before catching up with the stream, which retains changes for only
- * 24 hours.
+ * The number of scan segments that are copied before the migration pauses to copy the changes from
+ * the table's stream, which retains them for only 24 hours.
  */
 const STAGE_SEGMENT_COUNT = 16;
-/** A safety margin, because the timestamps of stream records are approximate. */
+/**
+ * The migration also copies stream records from this many seconds before its start, because the
+ * timestamps of stream records are approximate.
+ */
 const CLOCK_ERROR_SECONDS = 10;
 
 /**
@@ -184,8 +187,9 @@ export class TableMove {
     let isWritten = false;
     if (this.changes === null) return isWritten;
     const { from } = this.context.clients;
-    // Without this cutoff, continuous writes would keep the loop running forever. The server's
-    // clock has a resolution of one second.
+    // The loop stops once it has copied the changes up to the source's current time, because
+    // continuous writes would otherwise keep it running forever. One second is added for the
+    // resolution of the server's clock.
     const endSeconds = from.clockSeconds + 1;
     for (;;) {
       const changes = await this.changes.read();
@@ -251,9 +255,9 @@ export class TableMove {
   }
 
   /**
-   * Deletes the target's items that have expired in the source, and returns the remaining
-   * differences. Without a stream, such expiries are not reported, and with one they can still
-   * happen during a comparison.
+   * Deletes the target's items whose TTL has expired and that the source no longer has, and returns
+   * the remaining differences. Without a stream, the migration never learns of the source's TTL
+   * deletions. With a stream, they can still happen during a comparison.
    */
   private async withoutExpired(differences: readonly Difference[]): Promise<Difference[]> {
     const extra = differences.filter(({ problem }) => problem === 'only there');

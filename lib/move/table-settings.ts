@@ -63,8 +63,8 @@ export async function copySettings(clients: Sides<ApiClient>, name: string): Pro
   notCopied.push(...(await copyTags(clients, source)));
   notCopied.push(...(await copyBackups(clients, name)));
   notCopied.push(...(await copyTimeToLive(clients, name)));
-  // Deletion protection comes last, because a protected table could not be replaced if another
-  // setting failed.
+  // Deletion protection is copied last, so that the target table can still be deleted and recreated
+  // if copying another setting fails.
   const protection = protectionOf(source, clients.to);
   if (protection !== null) notCopied.push(...(await copy(protection)));
   return notCopied;
@@ -219,8 +219,9 @@ async function copyTimeToLive({ from, to }: Sides<ApiClient>, TableName: string)
   };
   const present = await findPresent();
   if (attribute === present) return [];
-  // A different TTL attribute is only reported. DynamoDB does not allow changing it immediately,
-  // and a wrong one deletes items.
+  // If the target already uses another TTL attribute, the difference is reported but not corrected.
+  // DynamoDB does not allow changing the attribute immediately, and a wrong attribute deletes
+  // items.
   if (present !== null) {
     const own = attribute === null ? 'has no TTL' : `uses the attribute ${attribute}`;
     return [

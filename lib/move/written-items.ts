@@ -19,8 +19,8 @@ export interface ItemContent {
 }
 
 /**
- * The size of a digest. Two bytes select one of many sets, because a `Set` holds at most 2^24
- * members, and the other four are the member.
+ * The size of an item's digest. Its first two bytes select one of many `Set` objects, because one
+ * `Set` holds at most 2^24 members. The other four bytes are stored in that set.
  */
 export const DIGEST_BYTES = 6;
 const READ_BYTES = 65_536 * DIGEST_BYTES;

@@ -94,8 +94,8 @@ export class ClusterWatch<Thread extends WatchedThread> {
     const disks = await cluster.disks?.();
     const atMs = this.time.nowMs;
     const stats = new Map(threads.flatMap(({ nodes }) => nodes.map((node) => [node.id, node])));
-    // The order comes from `nodeIds`, because a thread lists its nodes in the order in which they
-    // started.
+    // Nodes are listed in the order of `nodeIds`. The threads' statistics would give an unstable
+    // order, because each thread lists its nodes in the order in which they started.
     const running = cluster.nodeIds
       .flatMap((id) => stats.get(id) ?? [])
       .filter(({ id, state }) => state !== 'stopped' && cluster.node(id).isUp);

@@ -41,8 +41,8 @@ export class LinkWatch {
     );
     const last = this.earlier.at(-1);
     const isCounting = [...counters].some(([key, { sent }]) => sent !== last?.get(key)?.sent);
-    // The counters advance only while a network fault is active. Once all faults are healed,
-    // earlier losses are discarded.
+    // The message counters of the links advance only while a network fault is active. If they have
+    // stopped, all faults are healed, so the earlier readings are discarded and no loss is shown.
     if (!isCounting) this.earlier = [];
     const [oldest = counters] = this.earlier;
     const lossOf = (from: string, to: string) =>

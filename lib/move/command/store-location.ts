@@ -54,7 +54,8 @@ interface Opening extends Terminal {
 const RESTART_POLL_MS = 20;
 
 /**
- * Matches the files of which every data directory has at least one from the moment it is created.
+ * Matches the file names that identify a Ringlet data directory. Every data directory has at least
+ * one such file from the moment it is created.
  */
 const OWN_FILE = /^(?:cluster\.json|ringlet\.lock)/;
 
@@ -130,7 +131,8 @@ async function openDirectory(dataDir: string, opening: Opening): Promise<OpenedS
   };
   let isClient = await isServed(dataDir);
   let cluster = await open(!isClient);
-  // An application that starts after this command becomes its client.
+  // If this command hosts the data directory, an application that starts later connects to it as a
+  // client process, so the check looks for other processes instead of a host.
   const isInUse = () => (isClient ? isServed(dataDir) : hasOtherProcesses(dataDir));
   return {
     get store() {
@@ -148,8 +150,8 @@ async function openDirectory(dataDir: string, opening: Opening): Promise<OpenedS
         cluster = await open(true);
         isClient = false;
         await previous.close();
-        // If the command was interrupted during the reopen, its cleanup has closed only the
-        // previous cluster.
+        // If the command was interrupted while the directory was being reopened, its cleanup has
+        // closed only the previous cluster, so the new cluster is closed here.
         if (signal.aborted) await cluster.close();
       }
     },
@@ -167,8 +169,8 @@ async function openDirectory(dataDir: string, opening: Opening): Promise<OpenedS
 }
 
 /**
- * Returns a warning about buckets, which are not migrated. An error only becomes a warning, because
- * the maps are already copied.
+ * Returns a warning that lists the source's buckets, because only maps are migrated. A failure to
+ * list the buckets also becomes a warning, because the maps have already been copied.
  */
 async function describeBuckets(cluster: Cluster): Promise<string[]> {
   try {

@@ -5,7 +5,10 @@
 import type { ViewSource } from '../view.ts';
 import { showCluster } from './page.ts';
 
-/** Returns a view source that talks to the HTTP server that served this page. */
+/**
+ * Returns the web UI's connection to the cluster, which goes through the HTTP server that served
+ * this page.
+ */
 function openServerSource(): ViewSource {
   return {
     canHaveJobs: true,

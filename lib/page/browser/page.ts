@@ -88,8 +88,8 @@ export function showCluster(source: ViewSource): void {
     }
     const isFirst = view === null;
     view = next;
-    // Users of `ringlet serve` are testing an application, so its items and faults come before the
-    // nodes.
+    // Users of `ringlet serve` are testing an application, so the Keys and Faults panels matter
+    // most to them and are placed before the ring and its nodes.
     if (isFirst && next.isServed === true) {
       panels.lead(['keys', 'faults']);
       document.querySelector('main')!.prepend(byId('panels').parentElement!);
@@ -159,8 +159,8 @@ function createLoadButton(container: HTMLElement, { call }: ViewSource) {
   let isOn = false;
   button.addEventListener('click', () => {
     const code = isOn ? undefined : CODE;
-    // Errors are ignored, because the next view shows the result and the header reports an
-    // unreachable cluster.
+    // Errors are ignored, because the next update of the page shows whether the load is on, and the
+    // page header reports an unreachable cluster.
     call('load', !isOn, code).catch(() => {});
   });
   container.prepend(button);

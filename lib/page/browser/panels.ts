@@ -10,7 +10,10 @@ interface PanelKind {
   /** The panel's name in the URL fragment. */
   readonly id: string;
   readonly title: string;
-  /** True if the panel's tab is hidden until it is passed to `lead`. */
+  /**
+   * True if the panel's tab starts hidden. The `lead` method reveals such a tab and moves it to the
+   * front.
+   */
   readonly isOptional?: boolean;
   /** Renders the panel into its container. Called once. */
   readonly create: (container: HTMLElement) => void;

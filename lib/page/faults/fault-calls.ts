@@ -80,8 +80,9 @@ export function createFaultCalls(server: FaultInjectingServer | null, time: Cloc
       checkInteger('known', known, 0, Number.MAX_SAFE_INTEGER);
       const found = find();
       const { requestCount, counts, last } = found.faultsMet();
-      // If the previous newest entry is gone, the faults were reset or the list has wrapped. Either
-      // way, all listed entries are new.
+      // The sequence number advances by the number of affected requests since the last poll. If the
+      // newest request of that poll is no longer listed, the faults were reset or the list has
+      // overflowed, so all listed requests are new.
       next += last.length - 1 - (newest === undefined ? -1 : last.lastIndexOf(newest));
       newest = last.at(-1) ?? newest;
       const met = last.slice(Math.max(0, last.length - Math.max(0, next - known)));

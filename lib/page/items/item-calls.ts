@@ -109,8 +109,9 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
   return {
     async listStores(request) {
       const copy = readModeOf(request);
-      // All replica nodes are asked first, because a bucket may have fewer replicas than the
-      // cluster's default. That fails while a node is down, so `r` is the fallback.
+      // Buckets are first listed from all replica nodes, because a smaller quorum could miss a
+      // bucket that has fewer replicas than the cluster's default. That listing fails while a node
+      // is down, so it falls back to a quorum of `r`.
       const r = copy === undefined ? replication.r : 1;
       const buckets = await cluster
         .buckets({ timeoutMs: ALL_OWNERS_TIMEOUT_MS })

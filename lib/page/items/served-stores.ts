@@ -28,7 +28,8 @@ export function openServedStores(cluster: MapSource): ServedStores {
    */
   async function isRedis(name: string, copy: ReadMode): Promise<boolean> {
     const map = cluster.map<Uint8Array>(name, { codec: bytes });
-    // An encoded Redis value starts with a lower byte than any text value does.
+    // The first byte of a value identifies Redis data, because Ringlet's Redis encoding starts with
+    // a lower byte than any text value does.
     for await (const value of map.values({ limit: 1, copy })) return value[0]! <= FIRST_BYTE_MAX;
     return false;
   }

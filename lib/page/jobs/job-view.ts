@@ -53,8 +53,8 @@ export interface JobCalls {
 export function codeOfChange({ queue, change, state, id }: ChangeRequest): string {
   const start = `await new JobQueue(cluster, ${quoted(queue)})`;
   if (id === null) return `${start}.${change}({ state: '${state}' });`;
-  // A dead or completed run shares its ID with its recurring job, so the state is passed to leave
-  // the schedule intact.
+  // A dead or completed run of a recurring job has the same ID as the job itself. Passing the state
+  // removes only that run and leaves the schedule intact.
   if (change === 'remove') return `${start}.remove({ state: '${state}', id: ${quoted(id)} });`;
   return `${start}.${change === 'retry' && state === 'dead' ? 'revive' : change}(${quoted(id)});`;
 }

@@ -88,8 +88,8 @@ export function codeOfRequest(request: ClientRequest): string {
   if (request.context === undefined) {
     return `${bucket}\nawait bucket.put(${key}, ${value}${options});`;
   }
-  // The code uses the literal context, because a fresh read would also replace values that this
-  // client has not seen.
+  // The generated code contains the client's causal context as a literal. With the context of a
+  // fresh read, the write would also replace values that this client has not seen.
   return `${bucket}
 const context = ${quoted(request.context)};
 await bucket.put(${key}, ${value}, { context${through && `, ${through}`} });`;

@@ -94,13 +94,14 @@ function stepsOf(span: TraceSpan, firstMs: number): Draft[] {
     hasFailed: false,
   };
   if (endMs === null) {
-    // A span that has no end and has not failed is drawn without a response. Read repairs expect
-    // none, and only the client's first attempt gets one.
+    // A trace span that has neither ended nor failed is drawn as a request without a response. That
+    // is normal for read repairs, and for a client's retries, because only its first attempt is
+    // recorded with a response.
     if (!hasFailed) return [request];
     return [{ ...request, text: `${text}: ${status.replace('dropped: ', '')}`, hasFailed }];
   }
-  // A failed client request may have timed out without any response, so its last step starts at the
-  // client.
+  // A failed client request may have timed out without any response from a node, so the failure is
+  // drawn on the client's own lifeline.
   const response = { ...request, from: hasFailed && from === null ? from : to, to: from };
   return [
     request,

@@ -88,8 +88,8 @@ export function createFaultsPanel(
 
   const wanted = (): FaultOptions => {
     const { killed, ...others } = keptFaults(present);
-    // A node may have been restarted since the `killed` fault stopped it, and must not be killed
-    // again.
+    // The `killed` fault keeps only the nodes that are still down. Otherwise, applying the faults
+    // would kill a node again that has since been restarted.
     const dead = killed?.filter((id) => nodes().some((node) => node.id === id && isDown(node)));
     const entered = Object.assign({}, ...fields.map(({ read }) => read())) as FaultOptions;
     return { ...entered, ...others, ...(dead?.length ? { killed: dead } : {}) };
@@ -253,8 +253,8 @@ function createFieldRow(name: EnteredFault) {
       filled = text;
     },
     /**
-     * Captures the entered text, and returns a function that marks that text as applied. Edits made
-     * in between stay pending.
+     * Captures the input's current text, and returns a function to call once the server has applied
+     * that value. Edits that the user makes in between stay pending.
      */
     hold(): () => void {
       const { value } = input;
@@ -266,8 +266,8 @@ function createFieldRow(name: EnteredFault) {
 }
 
 /**
- * Returns the faults that have no input in this panel and are preserved on Apply. Nodes are killed
- * and isolated from the action bar instead.
+ * Returns the faults that have no input field in this panel, and that the Apply button therefore
+ * leaves unchanged. For example, nodes are killed and isolated from the action bar instead.
  */
 function keptFaults({ burstSeconds, killed, cutOff, retriesSucceed }: FaultOptions) {
   return {
@@ -278,7 +278,10 @@ function keptFaults({ burstSeconds, killed, cutOff, retriesSucceed }: FaultOptio
   };
 }
 
-/** Creates read-only rows for the preserved faults that are active or have affected a request. */
+/**
+ * Creates read-only table rows for the faults that have no input field in this panel, if they are
+ * active or have affected a request.
+ */
 function createKeptRows({ present, counts }: FaultsUpdate): HTMLElement[] {
   const { burstSeconds, killed = [], cutOff = [], retriesSucceed } = keptFaults(present);
   const saved = burstSeconds === undefined ? '' : `${burstSeconds} s of burst capacity`;

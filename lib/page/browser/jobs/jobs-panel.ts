@@ -28,13 +28,14 @@ import { createButton, html, setAttribute, setText } from '../dom.ts';
 import { formatCount, plural } from '../format.ts';
 
 /**
- * The bounds of the poll interval. The interval grows for a large queue, so that reading takes at
- * most `READING_FRACTION_MAX` of the time.
+ * The bounds of the interval at which the selected job queue is polled. The interval grows for a
+ * large queue, so that reading the queue takes at most `READING_FRACTION_MAX` of the time.
  */
 const [POLL_MS_MIN, POLL_MS_MAX] = [1000, 15_000];
 const READING_FRACTION_MAX = 1 / 10;
 /**
- * The poll interval for the list of queues. It is longer because listing reads a key of every map.
+ * The poll interval for the list of job queues. It is longer than that of a single queue, because
+ * listing the queues reads one key from every map.
  */
 const QUEUES_MS = 5000;
 /** The number of jobs that are listed initially, and added by each "Show more". */

@@ -135,8 +135,8 @@ export function createKeysPanel(
   const wantedIndex = () => [...indexInputs].find(([, { value }]) => value !== '');
 
   /**
-   * Disables the filters that do not apply. Key parts must be filled in from first to last, and an
-   * index filter excludes all others.
+   * Disables the filter inputs that cannot be used at the moment. The parts of a key must be filled
+   * in from first to last, and a filter on an index disables all other filters.
    */
   const showOrder = (): void => {
     const wanted = wantedIndex()?.[1];

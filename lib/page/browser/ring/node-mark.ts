@@ -15,14 +15,14 @@ import { formatShort, plural } from '../format.ts';
 export type SelectNodes = (ids: readonly string[], hasModifierKey: boolean) => void;
 
 /**
- * A node with a smaller radius gets smaller icons and no hint count. The node's tile still shows
- * the count.
+ * The smallest radius at which a node is drawn in full detail. A smaller node gets smaller icons
+ * and no hint count, which its tile in the node list still shows.
  */
 const FULL_RADIUS = 20;
 
 /**
- * The minimum message rate for a full load arc. Without it, the background traffic of idle nodes
- * would make the arcs jump.
+ * The lowest message rate at which the arc that shows a node's load is drawn as full. Without this
+ * floor, the background traffic of idle nodes would make the arcs jump.
  */
 const FULL_MESSAGES_PER_SECOND_MIN = 100;
 
@@ -42,7 +42,10 @@ export function ownersOfHints({ hintCount, hintsFor }: NodeView): string {
   return hintCount === 0 ? '' : ` for ${hintsFor.join(', ') || 'other nodes'}`;
 }
 
-/** Returns the message rate per second at which a node's load arc is full. */
+/**
+ * Returns the number of messages per second at which the arc that shows a node's load is drawn as
+ * full.
+ */
 export function fullLoadOf(nodes: readonly NodeView[]): number {
   const rates = nodes.map(({ messagesPerSecond }) => messagesPerSecond);
   return Math.max(FULL_MESSAGES_PER_SECOND_MIN, ...rates);

@@ -46,8 +46,8 @@ class RecentMoves {
   private readonly owners = new Map<string, { readonly id: string; readonly untilMs: number }>();
 
   /**
-   * Records the current node of a segment, and returns true for `MOVED_MS` after that node has
-   * changed.
+   * Records which node stores the replica that a segment of the ring diagram represents. Returns
+   * true for `MOVED_MS` after the replica has moved to another node.
    */
   note(segment: string, id: string): boolean {
     const before = this.owners.get(segment);
@@ -114,7 +114,8 @@ export function createRingPicture(container: HTMLElement, choose: SelectNodes) {
       ),
       links,
       ...[...marks.values()].map(({ group }) => group),
-      // The link targets follow the nodes so that the nodes come first in the Tab order.
+      // The invisible click targets of the links are appended after the nodes, so that the nodes
+      // come first in the Tab order.
       linkTargets.group,
     );
   };
@@ -168,7 +169,7 @@ function describe(nodes: readonly NodeView[]): string {
   return `${nodes.length} nodes; ${states.length === 0 ? 'all running' : states.join(', ')}`;
 }
 
-// ----------------------------------------------------------------------------------------- partitions
+// ------------------------------------------------------------ Drawing the partitions of the ring
 
 /** Creates one segment for each replica of a partition, with the first replica on the outside. */
 function createSegments(
@@ -211,7 +212,7 @@ function pointAt(share: number, radius: number): Point {
   return { x: radius * Math.sin(angle), y: -radius * Math.cos(angle) };
 }
 
-// ---------------------------------------------------------------------------------------------- nodes
+// ---------------------------------------------------------- Positioning the nodes inside the ring
 
 function placeNodes(count: number): { points: Point[]; radius: number } {
   const isOneCircle = count <= CIRCLE_COUNT_MAX;
@@ -223,7 +224,7 @@ function placeNodes(count: number): { points: Point[]; radius: number } {
   return { points, radius: Math.min(isOneCircle ? 26 : 14, 0.36 * room) };
 }
 
-// ---------------------------------------------------------------------------------------------- links
+// ---------------------------------------------- Drawing links, hints and transfers between nodes
 
 /**
  * Draws the links. A link gets a label with its latency and loss if it is slow, loses messages or
@@ -240,7 +241,7 @@ function drawLinks(
     if (from === undefined || to === undefined) return [];
     const isPoor = !isCut && (isSlow || loss > 0);
     const line = drawLine(`link${isCut ? ' broken' : isPoor ? ' poor' : ''}`, from, to);
-    // Not in the middle, where many links cross.
+    // The link's label is placed off center, because many links cross at their midpoints.
     const x = from.x + (to.x - from.x) * LABEL_POSITION;
     const y = from.y + (to.y - from.y) * LABEL_POSITION;
     if (positions.size > LABELS_NODE_COUNT_MAX) return [line];
@@ -261,8 +262,9 @@ function describeLink({ isCut, replyMs, loss }: LinkView): string {
 }
 
 /**
- * Draws a line from each node with hints to their targets that are down or paused. Running targets
- * need no line: they receive their hints immediately, or the broken link is already marked.
+ * Draws a line from each node that stores hints to each down or paused node that those hints are
+ * for. A running node needs no line, because it receives its hints immediately unless the link is
+ * broken, which the diagram already shows.
  */
 function drawHints(
   nodes: readonly NodeView[],

@@ -1,6 +1,6 @@
 /**
- * A view source for a simulated cluster that runs in the browser. Its virtual clock advances at the
- * speed of real time.
+ * Connects the web UI to a simulated cluster that runs in the browser. The cluster's virtual clock
+ * advances at the speed of real time.
  */
 import { nodeAddress, splitRecordKey } from '../../../core/base/address.ts';
 import { storedKeys } from '../../../sim/internal.ts';
@@ -19,8 +19,8 @@ import { SimulatedLoad } from './simulated-load.ts';
 const VIEW_MS = 400;
 const STEP_MS = 20;
 /**
- * The most virtual time that one step may advance, so that the cluster resumes without catching up
- * after the tab was suspended.
+ * The maximum virtual time by which one timer tick advances the simulation. After the browser tab
+ * was suspended, the simulation therefore skips the missed time instead of running through it.
  */
 const STEP_MS_MAX = 1000;
 /** The settings of a healthy link. */

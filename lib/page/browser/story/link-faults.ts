@@ -1,6 +1,6 @@
 /**
- * Describes the active network faults of a simulated world, both as text and as pairs of nodes that
- * cannot communicate.
+ * Describes the active network faults of a simulated cluster, both as text and as pairs of nodes
+ * that cannot communicate.
  */
 import type { ActorAddress } from '../../../core/base/address.ts';
 import type { NetworkCommand } from '../../../sim/internal.ts';
@@ -56,7 +56,10 @@ function directedFaultOf(
   return { from: sources ?? nodes, to: targets ?? nodes, what: 'delayed' };
 }
 
-/** Merges the faults of the same kind that have the same nodes on the side `equal`. */
+/**
+ * Merges network faults of the same kind that have the same senders (if `equal` is `from`) or the
+ * same receivers (if it is `to`). The nodes on the other side are combined.
+ */
 function mergeFaults(
   faults: readonly DirectedFault[],
   equal: 'from' | 'to',

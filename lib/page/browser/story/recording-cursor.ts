@@ -63,14 +63,14 @@ export class RecordingCursor {
     return faults.filter(({ from, to }) => from <= this.index && this.index < to).reverse();
   }
 
-  /** The log entries of the current moment, excluding client requests. */
+  /** The simulation's log entries at the cursor's position, excluding client requests. */
   get entries(): readonly Entry[] {
     return this.entriesOf(this.index, this.index).filter(({ kind }) => kind !== 'request');
   }
 
   /**
-   * Returns the latest responses to clients, newest first. `isNow` marks those of the current
-   * moment.
+   * Returns the latest responses to clients, newest first. `isNow` marks the responses at the
+   * cursor's position.
    */
   latestRequests(countMax: number): { text: string; isNow: boolean }[] {
     const { entries, moments } = this.recording;
@@ -95,7 +95,7 @@ export class RecordingCursor {
     return entries.slice(moments[first - 1]?.entryCount ?? 0, moments[last]!.entryCount);
   }
 
-  // ------------------------------------------------------------------------------- replicas
+  // ------------------------------------------------- Comparing the replicas of each key
 
   /**
    * The keys whose replicas differ between nodes that are up. The key of an invariant violation
@@ -153,9 +153,9 @@ export class RecordingCursor {
       .join(', ');
   }
 
-  // ------------------------------------------------------------------------------- the ring
+  // ------------------------------------------------- Building the view for the ring diagram
 
-  /** The current moment as a cluster view, which the ring diagram can draw. */
+  /** The cluster's state at the cursor's position, in the form that the ring diagram draws. */
   get cluster(): ClusterView {
     const { nodes, owners } = this.state;
     const { n, r, w } = this.recording.report.plan;

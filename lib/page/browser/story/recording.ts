@@ -43,10 +43,11 @@ import {
 
 export interface Moment {
   readonly timeMs: number;
-  /** The number of simulator steps up to this moment. */
+  /** The number of simulator steps that had run by this point of the recording. */
   readonly step: number;
   /**
-   * The number of state changes up to this moment. `entryCount` counts the log entries likewise.
+   * The number of changes to the cluster's state up to this point of the recording. `entryCount` is
+   * the number of log entries up to the same point.
    */
   readonly changeCount: number;
   readonly entryCount: number;
@@ -61,11 +62,17 @@ export interface Entry {
   readonly link: readonly [source: ActorAddress, target: ActorAddress] | null;
 }
 
-/** A fault, with the indexes of the moments at which it starts and ends. */
+/**
+ * An injected fault. Its start and end are indexes into the recording's `moments`, which are the
+ * points in virtual time that the timeline can show.
+ */
 export interface FaultSpan {
   readonly text: string;
   readonly from: number;
-  /** The index of the first moment at which the fault is no longer active. */
+  /**
+   * The index of the first recorded point in time (in `moments`) at which the fault is no longer
+   * active.
+   */
   readonly to: number;
 }
 
@@ -116,7 +123,8 @@ class Recorder {
   readonly writes: Write[] = [];
   private world: World | null = null;
   /**
-   * The virtual time of the instant that is being recorded. `entryMs` is that of the latest entry.
+   * The virtual time for which events are currently being recorded. `entryMs` is the virtual time
+   * of the latest log entry.
    */
   private nowMs = 0;
   private entryMs = 0;
@@ -125,11 +133,13 @@ class Recorder {
   private readonly changes: Change[] = [];
   private readonly entries: Entry[] = [];
   private readonly faults: FaultSpan[] = [];
-  /** Maps the description of each active fault to the moment at which it started. */
+  /**
+   * Maps the description of each active fault to the index in `moments` at which the fault started.
+   */
   private inForce = new Map<string, number>();
   private readonly keyLocations = new Map<RecordKey, KeyLocation>();
   private readonly conditions = new Map<ActorAddress, number>();
-  /** For each node, the keys that it has committed during the current instant. */
+  /** For each node, the keys that it has committed since the virtual clock last advanced. */
   private readonly touched = new Map<ActorAddress, Set<RecordKey>>();
   private ring: unknown = null;
   private links: unknown = null;
@@ -149,7 +159,8 @@ class Recorder {
 
   /** Records a trace line from the fault injector (nemesis) or from a client. */
   noteLine(line: string): void {
-    // This line is redundant, because the previous line already gave the reason for the failure.
+    // A trace line that only says that a map operation failed is skipped, because the previous line
+    // already gave the reason for the failure.
     if (/^map: o\d+ failed$/.test(line)) return;
     const isRequest = /^(session|map)\b/.test(line);
     const text = line.replace(/^nemesis: /, '');
@@ -183,8 +194,8 @@ class Recorder {
   }
 
   /**
-   * Called between simulator steps. Completes the previous instant if the virtual clock has
-   * advanced.
+   * Called between simulator steps. If the virtual clock has advanced, it records the cluster's
+   * state for the previous point in time.
    */
   onPause(): void {
     const nowMs = this.world?.nowMs ?? 0;
@@ -204,7 +215,7 @@ class Recorder {
     return { report, moments, changes, entries, faults, writes: this.writes.map(viewWrite), keys };
   }
 
-  // ------------------------------------------------------------------------------- states
+  // ------------------------------------------------- Recording changes to the cluster's state
 
   private endInstant(): void {
     const { world, changes, entries } = this;

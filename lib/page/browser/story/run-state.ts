@@ -1,6 +1,6 @@
 /**
- * The state of a simulated cluster as the timeline page shows it, and the functions that read it
- * from a world.
+ * The state of a simulated cluster as the timeline page shows it, and the functions that read this
+ * state from the simulator.
  *
  * Invariant: a state is fully determined by its sequence of changes, so a recording stores only the
  * changes.
@@ -99,7 +99,7 @@ export class RunState {
   }
 }
 
-// ------------------------------------------------------------------------- reading from a world
+// ------------------------------------------------------ Reading the state of a simulated cluster
 
 export function readNode(world: World, node: ActorAddress): NodeState {
   const id = describeAddress(node);
@@ -116,13 +116,15 @@ function troublesOf(world: World, node: ActorAddress): string[] {
   const skewMs = world.isUp(node) ? world.cell(node).wallSkewMs : 0;
   return [
     ...(world.disk(node).isFull ? ['disk is full'] : []),
-    // The amount of skew is omitted, because it would change constantly while a clock is stopped.
+    // The amount of clock skew is not shown, because it would change constantly while a node's
+    // clock is stopped.
     ...(skewMs === 0 ? [] : [`clock is ${skewMs > 0 ? 'ahead' : 'behind'}`]),
   ];
 }
 
 /**
- * Returns a number that changes whenever the result of {@link readNode} changes, ignoring hints.
+ * Encodes a simulated node's status (running, paused or down, full disk, direction of clock skew)
+ * as one number, so that changes are cheap to detect.
  */
 export function conditionOf(world: World, node: ActorAddress): number {
   const isFull = world.disk(node).isFull ? 1 : 0;

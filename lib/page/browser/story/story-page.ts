@@ -19,7 +19,10 @@ import { createTimeline, formatTime } from './timeline.ts';
  * moves.
  */
 const [FAULT_COUNT_MAX, KEY_COUNT_MAX, REQUEST_COUNT_MAX, ENTRY_COUNT_MAX] = [6, 5, 6, 12];
-/** A failed run opens this many moments before its last one. */
+/**
+ * The timeline of a failed run opens this many slider positions before its end, shortly before the
+ * invariant violation.
+ */
 const MOMENTS_BEFORE_FAILURE = 5;
 
 /**
@@ -101,7 +104,7 @@ function showViolation(violation: Violation | null): void {
   setText(byId('violation-story'), violation.story.join('\n'));
 }
 
-// ------------------------------------------------------------------------------- lists
+// ------------------------------------------------------------ Rendering the lists of the page
 
 function showFaults({ faults, recording }: RecordingCursor): void {
   const items = faults.map(({ text, from }) => {
