@@ -448,7 +448,7 @@ export class Bucket<T> {
               expiresMs: expiresMs === NO_EXPIRY ? null : expiresMs,
             },
       );
-      // The key's last value may have expired since the scan checked it.
+      // The key is skipped if its last value has expired since the scan found it to be live.
       if (siblings.length === 0) return null;
       const { replicationFactor: n, lastWriterWins } = set;
       const context = tokenOf(contextOf(set), coordinator, hash);
@@ -496,7 +496,7 @@ export class Bucket<T> {
   }
 
   /**
-   * Scans the bucket and yields a view of each record.
+   * Scans the bucket and yields each record as converted by `view`.
    *
    * @param view Converts a record into the value to yield, or returns `null` to skip the key.
    */

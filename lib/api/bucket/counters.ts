@@ -60,12 +60,13 @@ export interface BucketSource {
 
 const ZERO: Total = Object.freeze([0, 0]);
 
-/** A retry limit that is never reached, because the deadline comes first. */
+/** The retry limit for a counter's write. It is never reached, because the deadline comes first. */
 const RETRY_COUNT = 1000;
 
 /**
- * The maximum number of counters whose totals are cached. After an eviction, the counter's next
- * increment uses a new name, which adds about 40 bytes to its record.
+ * The maximum number of counters for which an instance remembers its own total. After an eviction,
+ * the counter's next increment starts a total under a new writer name, which adds about 40 bytes to
+ * the counter's record.
  */
 const WRITER_COUNT_MAX = 65_536;
 
@@ -214,7 +215,7 @@ interface CounterWriterOptions {
 class CounterWriter {
   private readonly options: CounterWriterOptions;
   private name: string;
-  /** The total that is stored under the current name. */
+  /** The sums of increments and decrements that are stored under this writer's current name. */
   private total: Total = ZERO;
   /** The increments and decrements that the next write will include. */
   private waiting: Total = ZERO;

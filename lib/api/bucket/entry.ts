@@ -19,14 +19,15 @@ export interface PutResult {
 }
 
 /**
- * Gives the getter that all entries share access to private members. A shared getter is used
- * because objects with their own getters are slow to create.
+ * Returns an entry's context token. `Entry` assigns this function, so that the `context` getter can
+ * reach its private members. All entries share one getter, because objects with their own getters
+ * are slow to create.
  */
 let contextOfEntry: (entry: Entry<unknown>) => string;
 
 /**
- * The `context` property, which is encoded lazily. Most contexts are never used, and encoding one
- * takes a fifth of the time of a direct read.
+ * The descriptor of an entry's `context` property, which is encoded lazily. Most contexts are never
+ * used, and encoding one takes a fifth of the time of a read from the shared-memory cache.
  */
 const entryContext = {
   get(this: Entry<unknown>): string {

@@ -40,8 +40,8 @@ export async function readIntactReplicas(
   if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
   const { replication } = settings;
   const ownerCount = Math.min(replication.n, ring.members.length);
-  // Try smaller quorums in descending order, so the first success includes all intact replicas. The
-  // last attempt requires every replica node, and fails if one is down.
+  // Smaller read quorums are tried in descending order, so the first success includes all intact
+  // replicas. The last attempt requires every replica node, and fails if one is down.
   const fewer = Array.from({ length: replication.r - 1 }, (_, index) => replication.r - 1 - index);
   const quorums = [
     ...fewer.map((r) => ({ r, pr: Math.min(r, replication.pr) })),

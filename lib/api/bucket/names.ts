@@ -50,7 +50,7 @@ export async function listNames(
     from = null;
     for await (const { key } of scanRecords(environment, first, settings)) {
       const { name } = splitRecordKey(key);
-      // Names are validated as UTF-8 on creation, so this is always a string.
+      // The names of buckets and maps are always valid UTF-8, so `publicKey` returns a string.
       names.push(publicKey(name) as string);
       from = keyAfterPrefix(key.slice(0, 1 + name.length)) as RecordKey;
     }

@@ -33,15 +33,20 @@ export interface Page<Item> {
   readonly cursor: string | null;
 }
 
-/** A listing that can start after any of its positions. */
+/**
+ * A sorted source of items for pagination. Each item has a unique sort key, called its position,
+ * and the listing can resume after any position.
+ */
 export interface Listing<Found> {
   readonly scope: CursorScope;
   /**
-   * @param after The position of the previous page's last item, or `null` for the first page.
-   * @param limit The number of items that will be read at most.
+   * Yields the items in sort order.
+   *
+   * @param after The sort key of the previous page's last item, or `null` for the first page.
+   * @param limit The maximum number of items that the caller will read.
    */
   list(after: string | null, limit: number): AsyncIterable<Found>;
-  /** Returns an item's position as a binary string. */
+  /** Returns an item's unique sort key as a binary string, which is stored in the cursor. */
   positionOf(found: Found): string;
 }
 
@@ -69,9 +74,9 @@ export async function readPage<Found>(
 }
 
 /**
- * Returns the part of a range that follows a position.
+ * Narrows a key range to the keys that follow a cursor's position in scan order.
  *
- * @param start The common prefix of the range's keys, which positions omit.
+ * @param start The common prefix of the range's keys, which the position omits.
  */
 export function rangeAfter<Range extends Pick<Scan, 'from' | 'to' | 'order'>>(
   range: Range,

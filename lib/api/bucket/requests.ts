@@ -118,8 +118,8 @@ export class BucketRequests {
       const bound = { ...settings, required, session: null };
       return await this.read(located, fanout, bound, (result) => {
         const seen = view(result);
-        // Record the read only after `view`, because the application never sees a value that cannot
-        // be decoded.
+        // The session records the read only after `view` has succeeded, because the application
+        // never sees a value that cannot be decoded.
         known.onRead(vectorOf(result.record), required);
         return seen;
       });
@@ -128,7 +128,7 @@ export class BucketRequests {
     }
   }
 
-  // ------------------------------------------------------------------------------------- writes
+  // ----------------------------------------------------------------- Writing and deleting keys
 
   put(write: CheckedWrite, settings: Settings): Promise<PutResult> {
     if (write.isConditional) return this.readThenWrite(write, settings);
@@ -274,6 +274,8 @@ export async function rejected(error: unknown): Promise<never> {
 }
 
 /**
+ * Checks the `ifContext` condition of a write against the key's current version vector.
+ *
  * @throws {RingletError} RINGLET_CONTEXT_STALE if `found` includes a write that `given` does not
  */
 function checkCurrent(given: VersionVector, found: VersionVector): void {
@@ -285,11 +287,11 @@ function checkCurrent(given: VersionVector, found: VersionVector): void {
   );
 }
 
-// ------------------------------------------------------------------------------------- results
+// ------------------------------------------------- Write results with lazily encoded contexts
 
 /**
- * Gives the getter that all results share access to private members, as in
- * `lib/api/bucket/entry.ts`.
+ * Returns the context token of a write's result. `StoredPut` assigns this function, so that the
+ * `context` getter, which all results share, can reach its private members.
  */
 let contextOfPut: (put: StoredPut) => string | undefined;
 

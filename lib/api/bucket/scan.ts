@@ -80,7 +80,10 @@ export interface Scan {
    * The only partition that can contain the key `from`. @default the partition of that key's hash
    */
   readonly home?: PartitionId;
-  /** True if all keys of the range are in the partition `home`. @default false */
+  /**
+   * True if all keys of the range are in one partition (`home`), so that no other is scanned.
+   * @default false
+   */
   readonly isHomeOnly?: boolean;
 }
 
@@ -152,8 +155,8 @@ const HOME_PAGE_COUNT_MIN = 128;
 const HOME_PAGE_COUNT_MAX = 256;
 
 /**
- * The total size of one page from every partition. A page may still have {@link PAGE_BYTES_MIN}
- * bytes, because a smaller one is not worth a message.
+ * The size budget in bytes for one page from each scanned partition, divided equally among them. A
+ * page always gets at least {@link PAGE_BYTES_MIN}, because a smaller one is not worth a message.
  */
 const PAGES_BYTES = 8 * 1024 * 1024;
 const PAGE_BYTES_MIN = 1024;
@@ -219,7 +222,7 @@ export function keyAfterPrefix(start: string): string {
 /** The state of a scan in one partition. */
 interface Cursor {
   readonly partition: PartitionId;
-  /** The start of the unread range, which ends before `to`. */
+  /** The first key of the range that has not been fetched yet. That range ends before `to`. */
   from: RecordKey;
   to: RecordKey;
   isComplete: boolean;
@@ -293,8 +296,8 @@ class ScanReader {
     this.order = order;
     this.keysOnly = keysOnly;
     this.settings = settings;
-    // Only one partition can contain the key `from`. The others start after it, which is less work
-    // for their stores.
+    // Only one partition can contain the key `from`. The scans of the other partitions start after
+    // that key, which is less work for their stores.
     const { home = partitionOf(ring, from), isHomeOnly = false } = scan;
     const afterFirst = keyAfter(from);
     const partitions = isHomeOnly ? [home] : partitionsOf(ring);
@@ -313,7 +316,7 @@ class ScanReader {
   }
 
   /**
-   * Fetches the next page of each partition that has few records left.
+   * Fetches the next page of each partition that has few buffered records left.
    *
    * @returns the next records in order, up to the first key that might not have been fetched
    */
@@ -362,7 +365,8 @@ class ScanReader {
   }
 
   /**
-   * Fetches a record that its page omitted, because it is large or the scanned replica is corrupt.
+   * Reads a record with a separate get. A scan's page omits a record that is large, or whose
+   * scanned replica is corrupt.
    */
   async readAlone({ partition, key }: FoundRecord): Promise<Uint8Array | null> {
     const { record } = await this.ask(() =>

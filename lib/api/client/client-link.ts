@@ -29,7 +29,10 @@ export interface ClientLink {
   send(source: ActorAddress, target: ActorAddress, message: Message): boolean;
   /** Sends the queued messages now instead of at the end of this event loop iteration. */
   flush(): void;
-  /** Ensures that `Client.sweep` is called periodically for as long as requests are pending. */
+  /**
+   * Ensures that the client's check for timeouts and due retries (`Client.sweep`) runs periodically
+   * for as long as requests are pending.
+   */
   keepSweeping(): void;
   /** Returns the monotonic time in milliseconds. */
   nowMs(): number;

@@ -69,7 +69,10 @@ interface ClientOptions {
   readonly onEnded?: EndListener;
 }
 
-/** The client yields to the event loop after this many direct reads, which take 1 to 2 ms. */
+/**
+ * The client yields to the event loop after this many reads from the shared-memory cache, which
+ * together take 1 to 2 ms.
+ */
 const DIRECT_COUNT_MAX = 256;
 
 /** The internal client that routes requests to coordinator nodes and tracks their responses. */
@@ -84,7 +87,7 @@ export class Client {
    * The cache reader in use. It is `null` during tracing, which must see every read as a message.
    */
   private direct: DirectReads | null;
-  /** The number of direct reads in this iteration of the event loop. */
+  /** The number of reads from the shared-memory cache in this iteration of the event loop. */
   private directCount = 0;
   /** The encoded membership state that the client last received from a node. */
   private heardState: Uint8Array | null = null;
@@ -100,7 +103,10 @@ export class Client {
     this.requests = new ClientRequests({ address, link, nodes, limits, firstId, onEnded });
   }
 
-  /** A second client that sends requests for the same application, and is traced with this one. */
+  /**
+   * The host's own client, if the host runs in this process. It also sends requests on behalf of
+   * this client's application, so it gets the same tracer.
+   */
   helper: Pick<Client, 'trace'> | null = null;
 
   /** Sets the tracer for all subsequent requests. `null` stops tracing. */
@@ -115,8 +121,8 @@ export class Client {
   }
 
   /**
-   * Prepares for the host's shutdown. Requests in flight still get their responses, and unsent
-   * requests wait for {@link moveTo}.
+   * Prepares for the shutdown of the host that runs the nodes. Requests in flight still get their
+   * responses, and unsent requests wait for the failover to a new host ({@link moveTo}).
    */
   prepareToLeave(): void {
     for (const { address } of this.ring.members) this.nodes.onMemberStatus(address, 'returning');
@@ -128,7 +134,10 @@ export class Client {
     return this.requests.sentCount;
   }
 
-  /** Handles the loss of the host. Reads wait for {@link moveTo}, and writes in flight fail. */
+  /**
+   * Handles the loss of the host that runs the nodes. Writes in flight fail, and reads wait for the
+   * failover to a new host ({@link moveTo}).
+   */
   leaveHost(): void {
     this.requests.requeueReads();
     for (const { address } of this.ring.members) this.onMemberStatus(address, 'returning');
@@ -187,8 +196,9 @@ export class Client {
   }
 
   /**
-   * Records a read whose result the caller has cached. A cached result must not hide faults, so it
-   * may be used only while all replica nodes of the partition would respond.
+   * Checks whether the caller may serve a read from its own cache, and if so counts the read as a
+   * request. A cached result must not hide faults, so it may be used only while all replica nodes
+   * of the partition would respond.
    *
    * @param onDone Receives `false` if the caller must read from the nodes instead.
    */
@@ -231,8 +241,8 @@ export class Client {
   }
 
   /**
-   * Yields after {@link DIRECT_COUNT_MAX} direct reads, so that a loop of reads cannot starve the
-   * event loop.
+   * Delivers the result of a read that needed no message. After {@link DIRECT_COUNT_MAX} such
+   * reads, it yields to the event loop first, so that a loop of reads cannot starve other work.
    */
   private endDirectly<Result>(found: Result, onDone: (result: Result) => void): void {
     if (this.directCount++ === 0) this.options.link.inNextRound(this.resetDirectCount);
@@ -381,7 +391,10 @@ export class Client {
     this.requests.onNodesChanged();
   }
 
-  /** Handles timeouts and retries. See {@link ClientRequests.sweep}. */
+  /**
+   * Fails overdue requests, resends rejected ones and hedges slow ones. The host calls it
+   * periodically.
+   */
   sweep(): void {
     this.requests.sweep();
   }

@@ -6,8 +6,9 @@
  * never needs a merge or read repair. Otherwise, the client sends the read to a coordinator.
  *
  * The result is as fresh as a quorum read, because a node evicts a cached record before it stores a
- * new version, and an acknowledged write is on W replicas. When that does not hold, or during a
- * ring change, the read gate disables direct reads.
+ * new version, and an acknowledged write is on W replicas. The latter does not hold while a
+ * fallback node stands in for a replica node, or during a ring change. A flag in shared memory, the
+ * read gate, then disables direct reads.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
 import type { RingDisks } from '../../core/ring/disks.ts';

@@ -29,7 +29,10 @@ export class HostReadCaches {
     if (this.shared !== null) this.copies.set(node, createReadCache(this.copyBytes));
   }
 
-  /** Forgets a permanently removed node, so that it no longer keeps the read gate closed. */
+  /**
+   * Discards the cache of a permanently removed node, and clears its state in the read gate, which
+   * could otherwise disable reads from the shared-memory caches forever.
+   */
   forgetNode(node: ActorAddress): void {
     this.gate.forget(node);
     this.copies.delete(node);
@@ -40,14 +43,20 @@ export class HostReadCaches {
     this.gate.setPaused(node, isPaused);
   }
 
-  /** Disables direct reads while links have faults or observers, which such reads would bypass. */
+  /**
+   * Disables reads from the shared-memory caches while network links have injected faults or
+   * observers, which such reads would bypass.
+   */
   setWatched(isWatched: boolean): void {
     if (isWatched) this.gate.close(HOST);
     else this.gate.forget(HOST);
   }
 }
 
-/** Returns a node's read cache and the read gate, or `null` if caching is disabled. */
+/**
+ * Returns a node's shared-memory read cache and the gate that tells clients whether they may use
+ * the caches, or `null` if caching is disabled.
+ */
 export function memoryOf(
   memory: SharedMemory | null,
   node: ActorAddress,

@@ -64,8 +64,8 @@ export class NodeSelector {
   /** The assignment of nodes to disks, or `null` if the cluster uses a single disk. */
   disks: RingDisks | null;
   /**
-   * The replica nodes and the quorum of the selection in progress. They are fields so that no
-   * closure is allocated for each request.
+   * The replica nodes and the quorum of the request whose coordinator is being selected. They are
+   * fields so that no closure is allocated for each request.
    */
   private owners: readonly ActorAddress[] = [];
   private needed = 0;
@@ -77,7 +77,7 @@ export class NodeSelector {
     this.learnWeights();
   }
 
-  /** Switches to this ring, unless it is older than the current one. */
+  /** Switches to the given ring, unless it is older than the current one. */
   updateRing(ring: Ring): void {
     if (ring.epoch < this.lists.ring.epoch || ring === this.lists.ring) return;
     this.lists = new PreferenceLists(ring);
@@ -103,8 +103,9 @@ export class NodeSelector {
   }
 
   /**
-   * Returns the quorums of a request, capped at the number of replica nodes that are not excluded
-   * from quorums. Returns the same object if nothing has to be lowered.
+   * Returns the quorums of a request, capped at the number of replica nodes that still count. A
+   * node whose disk has failed is excluded from quorums. Returns `asked` itself if nothing is
+   * lowered.
    */
   quorumsOf(partition: PartitionId, asked: Replication): Replication {
     if (this.excused.size === 0) return asked;
@@ -239,7 +240,7 @@ export class NodeSelector {
   }
 }
 
-/** The timestamp of a node that has no unanswered request. */
+/** The value that replaces the send time in `NodeHealth` while a node has no unanswered request. */
 const NOT_SET = Number.POSITIVE_INFINITY;
 
 /** Tracks which nodes are unresponsive, and which are isolated from their peers. */
@@ -252,8 +253,8 @@ export class NodeHealth {
   onSent(node: ActorAddress, nowMs: number): void {
     const sinceMs = this.sinceMs[node]!;
     if (sinceMs === NOT_SET) this.sinceMs[node] = nowMs;
-    // This request is a probe. The node must stay unresponsive, or all other requests would go to
-    // it too.
+    // This request probes an unresponsive node. The node must stay marked as unresponsive, or all
+    // other requests would go to it too.
     else if (nowMs - sinceMs >= READ_RETRY_MS) this.sinceMs[node] = nowMs - UNRESPONSIVE_MS;
   }
 

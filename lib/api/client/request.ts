@@ -64,7 +64,8 @@ export abstract class Request implements Linked<Request> {
   readonly bytes: number;
   readonly reject: (error: RingletError) => void;
 
-  // This and the next two fields are part of the message, which is updated before each resend.
+  // The request's ID. Like `timeoutMs` and `ringEpoch`, it is part of the message to the
+  // coordinator, which is updated before each resend.
   requestId: RequestId = NOT_SENT;
   /** The part of the remaining timeout that the coordinator may use. */
   timeoutMs = 0;
@@ -79,7 +80,7 @@ export abstract class Request implements Linked<Request> {
   deadlineMs = 0;
   /**
    * The reply with which the coordinator rejected the request, or `null` while a response is
-   * awaited. The next sweep resends a rejected request.
+   * awaited. The client's next periodic check of pending requests resends a rejected request.
    */
   rejection: Reply | null = null;
   /** True if the request may be hedged: sent to a second node when the first is unresponsive. */
@@ -89,7 +90,8 @@ export abstract class Request implements Linked<Request> {
   /** The nodes that reported that they cannot reach a quorum for this request. */
   isolatedNodes: readonly ActorAddress[] = NO_NODES;
   /**
-   * Earlier coordinators of this request that were unresponsive or isolated, but may still respond.
+   * Earlier coordinators of this request that were unresponsive or could not reach a quorum, but
+   * may still respond.
    */
   earlier: readonly ActorAddress[] = NO_NODES;
   /**
@@ -98,7 +100,10 @@ export abstract class Request implements Linked<Request> {
   mayHaveApplied = false;
   /** True if a node has rejected the write because its disk is full. */
   sawFullDisk = false;
-  /** True if the request was sent with lowered quorums, because some replica nodes are excluded. */
+  /**
+   * True if the request was sent with lowered quorums, because replica nodes on a failed disk do
+   * not count toward them.
+   */
   isLowered = false;
   onAbort: (() => void) | null = null;
   /** True if the timeout starts at the call instead of at the first send. */
@@ -144,12 +149,15 @@ export abstract class Request implements Linked<Request> {
     nowMs: number,
   ): ActorAddress | null;
 
-  /** Adjusts the message's quorums to the nodes that are currently excluded from quorums. */
+  /**
+   * Sets the quorums in the message, lowering them if replica nodes on a failed disk do not count.
+   */
   fitQuorums(_: NodeSelector): void {}
 
   /**
-   * Rechecks the successful reply to a strict request that was sent with lowered quorums. If an
-   * excluded node has caught up since then, the responses may no longer form a quorum.
+   * Rechecks the successful reply to a strict request whose quorums were lowered to exclude the
+   * nodes on a failed disk. If such a node has since caught up with the other replicas, it counts
+   * again, and the responses may no longer form a quorum.
    *
    * @returns the reply, or a failure in its place
    */
@@ -194,8 +202,8 @@ export interface RequestSettings extends RequestTiming {
    */
   readonly coordinatorId?: string | undefined;
   /**
-   * True if the read must also reach the replicas that are excluded from quorums, so its quorum is
-   * not lowered. @default false
+   * True if the read must also reach the nodes that are excluded from quorums after a disk failure,
+   * so its quorum is not lowered. @default false
    */
   readonly countsExcused?: boolean;
 }
@@ -211,7 +219,7 @@ export type ClientRequest =
   | RepairRequest
   | ChangeRingRequest;
 
-// ------------------------------------------------------------------------------------- reads
+// --------------------------------------------------------------- Get and scan requests
 
 export interface GetResult {
   /**
@@ -285,8 +293,8 @@ abstract class ReadRequest extends Request {
   }
 
   /**
-   * Turns a reply without a full quorum into a `moved` reply, which makes the client retry the
-   * read.
+   * Turns a reply with fewer responses than the current quorum requires into a `moved` reply, which
+   * makes the client retry the read.
    */
   override recount(nodes: NodeSelector, reply: Reply): Reply {
     const { kind } = reply;
@@ -372,7 +380,7 @@ export class ScanRequest extends ReadRequest implements ClientScan {
   }
 }
 
-// ------------------------------------------------------------------------------------- writes
+// ------------------------------------------------------------------------ Put requests
 
 /** The value of a put, and the context that identifies the versions it replaces. */
 export interface ClientWrite {
@@ -381,10 +389,13 @@ export interface ClientWrite {
    * the request may be sent later or resent.
    */
   readonly value: Uint8Array | null;
-  /** A prefix that is stored as part of the value. @default no bytes */
+  /** Bytes that are stored in front of the value, such as a map item's header. @default no bytes */
   readonly head?: Uint8Array;
   readonly context: VersionVector;
-  /** The preferred coordinator. See {@link NodeSelector.coordinator}. */
+  /**
+   * The node that should coordinate the write if it is up, `'first'` for the first replica node
+   * that is up, or `null` for no preference.
+   */
   readonly preferred: ActorAddress | 'first' | null;
   readonly lastWriterWins: boolean;
   /** The expiry time, as an integer Unix time in milliseconds. @default NO_EXPIRY */
@@ -416,7 +427,10 @@ export class PutRequest extends Request implements ClientPut {
   declare readonly partition: PartitionId;
   declare readonly key: RecordKey;
   declare head: Uint8Array;
-  /** The value. It is `null` for a tombstone, and after {@link versioned} has replaced it. */
+  /**
+   * The value to write. It is `null` for a tombstone, and once a coordinator has turned it into a
+   * version with a dot, which {@link versioned} then holds.
+   */
   declare value: Uint8Array | null;
   declare readonly context: VersionVector;
   declare readonly replicationFactor: number;
@@ -472,8 +486,8 @@ export class PutRequest extends Request implements ClientPut {
   ): ActorAddress | null {
     const { partition, rejection, coordinator } = this;
     const replication = nodes.quorumsOf(partition, this.replication);
-    // A preferred node that rejected the write may be isolated and full of stalled requests. It
-    // would reject every retry, so any replica node is accepted instead.
+    // A preferred coordinator that rejected the write may be cut off from the other nodes and full
+    // of stalled requests. It would reject every retry, so any replica node is accepted instead.
     const hasRefused = rejection !== null && this.preferred === coordinator;
     const preferred = hasRefused ? null : this.preferred;
     return nodes.coordinator('put', partition, replication, preferred, avoided, nowMs);
@@ -493,7 +507,10 @@ export class PutRequest extends Request implements ClientPut {
     return reply.received < needed ? { ...reply, status: 'quorum-unmet', needed } : reply;
   }
 
-  /** Keeps the version that a coordinator created, so that later coordinators only replicate it. */
+  /**
+   * Keeps the version (the value with its dot) that a coordinator created for this write, so that
+   * later coordinators replicate that version instead of creating a second one.
+   */
   override onMade(made: VersionedWrite): void {
     this.versioned = made;
     this.head = NO_BYTES;
@@ -513,8 +530,8 @@ export class PutRequest extends Request implements ClientPut {
     assert(reply.kind === MessageKind.ClientPutReply, 'a put is answered by its reply');
     const { status, context, dot } = reply;
     if (status !== 'stored') {
-      // A node stops when its disk fills up, so `unavailable` from the next node has the same
-      // cause.
+      // A node stops when its disk fills up. If an earlier coordinator reported a full disk, a
+      // later `unavailable` reply is therefore reported as a full disk too.
       const cause = this.sawFullDisk && status === 'unavailable' ? 'disk-full' : status;
       this.reject(putError(this, this.mayHaveApplied ? 'timeout' : cause, reply));
     } else {
@@ -524,7 +541,7 @@ export class PutRequest extends Request implements ClientPut {
   }
 }
 
-// ------------------------------------------------------------------ repairs and ring changes
+// --------------------------------------------------- Requests for repairs and ring changes
 
 /** A request for a replica node to run anti-entropy with the other replicas of a partition. */
 export interface ClientRepair {

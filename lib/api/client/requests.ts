@@ -98,7 +98,7 @@ interface ClientRequestsOptions {
 export class ClientRequests {
   private readonly options: ClientRequestsOptions;
   private readonly window: SendWindow;
-  /** All pending requests by ID. Each of them is also in exactly one of the lists below. */
+  /** All pending requests by ID. Each is also in exactly one of `sent`, `queued` and `awaiting`. */
   readonly table = new RequestTable<ClientRequest>(TABLE_SLOT_COUNT_MIN);
   private lastId: number;
   private readonly nextId = () => ++this.lastId as RequestId;
@@ -223,7 +223,7 @@ export class ClientRequests {
     signal.addEventListener('abort', request.onAbort);
   }
 
-  // ------------------------------------------------------------------------------- sending
+  // ----------------------------------------------------------- Sending and queueing requests
 
   /** Sends a request for the first time. Returns `false` if the send buffer is full. */
   private sendFirst(request: ClientRequest, coordinator: ActorAddress, nowMs: number): boolean {
@@ -270,8 +270,9 @@ export class ClientRequests {
   private enqueue(request: ClientRequest, list: RequestList<ClientRequest>): boolean {
     const { clientHeldCountMax, clientHeldBytesMax } = this.options.limits;
     const { queued } = this;
-    // The application may issue requests for a long time before it yields to the event loop. Flush
-    // now, so that the nodes can start on those that fit in the window.
+    // The application may issue requests for a long time before it yields to the event loop. The
+    // send buffer is flushed now, so that the nodes can start on the requests that are already in
+    // it.
     if (queued.count === 0) this.options.link.flush();
     const count = queued.count + this.awaiting.count;
     if (!request.isThrottled || count >= clientHeldCountMax) return false;
@@ -336,7 +337,7 @@ export class ClientRequests {
     return Math.max(openedMs, this.answeredMs) + QUEUED_TIMEOUTS_MAX * timeoutMs;
   }
 
-  // ------------------------------------------------------------------------------- responses
+  // ---------------------------------------------------------- Handling replies and rejections
 
   receive(source: ActorAddress, answer: Reply): void {
     // Every reply shows that the node is responsive, and most also report its load.
@@ -376,7 +377,7 @@ export class ClientRequests {
       if (request.operation === 'get') nodes.load.onLatency(source, latencyMs);
     }
 
-    // The first response may come from an earlier coordinator.
+    // If the request went to several nodes, the winning response may come from an earlier one.
     request.coordinator = source;
     if (this.end(request, nowMs, hasFailed, reply)) request.settle(reply);
     if (this.queued.count > 0) this.sendQueued();
@@ -477,7 +478,7 @@ export class ClientRequests {
     this.send(request, node, nowMs, keepsTime ? deadlineMs : nowMs + settings.timeoutMs);
   }
 
-  // ------------------------------------------------------------------------------- timeouts
+  // ------------------------------------------------------ Handling timeouts and node failures
 
   /**
    * Fails overdue requests, resends rejected ones, and hedges those whose coordinator is
@@ -588,7 +589,7 @@ export class ClientRequests {
     }
   }
 
-  // ------------------------------------------------------------------------------- completion
+  // ----------------------------------------------- Finishing requests and notifying observers
 
   /**
    * Removes a finished request and notifies the observers.
@@ -642,7 +643,10 @@ function leaveToEarlier(request: ClientRequest): boolean {
   return true;
 }
 
-/** Wraps a message for the coordinator that the caller requested, which may forward it. */
+/**
+ * Wraps a request for the node that the `coordinator` option names, so that this node can forward
+ * it if it is not a replica node of the key.
+ */
 function routedTo(client: ActorAddress, message: Message): Message {
   const isRoutable = isTraceable(message) || message.kind === MessageKind.TracedRequest;
   return isRoutable ? routedRequest({ client, request: message }) : message;

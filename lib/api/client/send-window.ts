@@ -7,12 +7,15 @@
  * sent.
  */
 
-/** The window at the start of a burst, as a fraction of its maximum size. */
+/**
+ * The size of the send window when a request starts while none is in flight, as a fraction of the
+ * maximum. A window that has shrunk below it keeps its size.
+ */
 const FIRST_SHARE = 1 / 4;
 
 /**
- * After the first slow response, the window grows by this fraction for each full window of fast
- * responses. Until then it doubles (slow start).
+ * After the first slow response, the send window grows by this fraction of its maximum for each
+ * full window of fast responses. Until then it doubles (slow start).
  */
 const STEP = 1 / 16;
 
@@ -74,8 +77,8 @@ export class SendWindow {
   /** Adjusts the window. Call this for each response, and for each request that timed out. */
   onResponse(bytes: number, latencyMs: number, timeoutMs: number): void {
     if (latencyMs > timeoutMs * LATE_SHARE) this.shrink(bytes, LATE_SHARE_MIN);
-    // The next burst starts with the initial window, so the last response of this one need not grow
-    // it further.
+    // Once no request is in flight, the window is capped at its initial size again. The response to
+    // the last request in flight therefore does not grow it beyond that size.
     else if (this.share < (this.count === 1 ? FIRST_SHARE : 1)) {
       const step = this.isSlowStart ? this.share : Math.min(STEP, this.share);
       this.share = Math.min(1, this.share + this.partOf(bytes) * step);

@@ -67,20 +67,26 @@ export class SessionKey {
   }
 
   /**
-   * Records that a read returned `vector`. `required` is what the session required when that read
-   * started.
+   * Records that a read of the key returned the version vector `vector`.
+   *
+   * @param required The writes that the session required the read to include when it started.
    */
   onRead(vector: VersionVector, required: VersionVector): void {
-    // A read returns less than was required only if the key's history was garbage collected. If
-    // `required` has grown since the read started, the newer writes must still be required.
+    // A read omits a write that the session required only if the key's history was garbage
+    // collected, and the session then forgets that history. It does not if `required` has grown
+    // since the read started, because later reads must still include the newer writes.
     const isGone = !descends(vector, required) && required === this.required;
     this.seen = isGone ? vector : joinVectors(this.seen, vector);
     this.required = isGone ? vector : joinVectors(this.required, vector);
   }
 
   /**
-   * Records a successful write with the context `written`, which returned the context `after` or a
-   * dot.
+   * Records a successful write in the session.
+   *
+   * @param written The context that the write was sent with.
+   * @param after The key's new context, or `null` if the key has siblings that the writer has not
+   * seen.
+   * @param dot The write's dot, which is used only if `after` is `null`.
    */
   onWritten(written: VersionVector, after: VersionVector | null, dot: VersionVectorEntry | null) {
     const known = after ?? joinVectors(written, dot === null ? EMPTY_VECTOR : [dot]);
@@ -209,7 +215,7 @@ export class Session {
     if (!reader.isAtEnd) throw new MalformedError('unexpected trailing bytes');
   }
 
-  // ------------------------------------------------------------------------------- for buckets
+  // ---------------------------------------------------- Internal methods for bucket requests
 
   /**
    * For internal use. Returns whether this session can be used with the cluster that `ring`

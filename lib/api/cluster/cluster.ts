@@ -78,11 +78,14 @@ interface ClusterParts<NodeStats> {
   /** The events that were emitted while the cluster was opening. */
   readonly openEvents: readonly HostEvent[];
   /**
-   * Provides access to map items.
-   * @default opened with the environment's client
+   * The interface through which maps read and write their items.
+   * @default a new sequencer that uses the environment's client
    */
   readonly items?: ClusterItems;
-  /** Receives the access to map items, so that it can be offered to clients in other threads. */
+  /**
+   * Called with the cluster's interface for reading and writing map items, so that the host can
+   * serve the map requests of clients in other threads.
+   */
   readonly serveItems?: (items: OwnItems) => void;
 }
 

@@ -118,7 +118,10 @@ const eventTypes = [
 
 const RECENT_COUNT_MAX = 1000;
 
-/** The maximum number of buckets that get a `copies` event. It bounds the set of reported names. */
+/**
+ * The maximum number of buckets that get a `copies` event, which warns of under-replicated keys. It
+ * bounds the memory for the names of the buckets that were already reported.
+ */
 const REPORTED_BUCKET_COUNT_MAX = 1000;
 
 /**
@@ -168,7 +171,8 @@ export class ClusterEvents {
     if (isTyped) checkOneOf('event type', typeOrListener, eventTypes);
     checkFunction('listener', listener);
     const guarded = guardListener(listener, this.onListenerError);
-    // Each call gets its own wrapper, so a listener that was added twice can be removed once.
+    // Each subscription gets its own wrapper. If a listener was added twice, unsubscribing once
+    // therefore leaves the other subscription active.
     const own: Listener = (event) => {
       if (!isTyped || event.type === typeOrListener) guarded(event);
     };

@@ -96,11 +96,12 @@ export async function* exportLines(
   const hintCount =
     readsAll && bucketScans.length > 0 ? await awaitHints(environment, settings) : 0;
   for (const scan of bucketScans) yield* linesOf(environment, scan, settings);
-  // This check follows the scan, because the scan's own error is more helpful if nodes are down.
+  // Undelivered hints are reported only after the scan, because the scan's own error is more
+  // helpful if nodes are down.
   if (hintCount > 0) throw incompleteError(hintCount);
   if (mapScans.length === 0) return;
-  // Items are resolved through a majority only if `r` is not given. With a lower `r`, a majority
-  // may be unreachable.
+  // In-doubt writes of map items are resolved with majority reads only if `r` is not given. With a
+  // lower `r`, a majority may be unreachable.
   const isWhole = options.r === undefined && (await hasAny(environment, allKeys.maps, settings));
   if (await hasAny(environment, allKeys.transactions, settings)) {
     await environment.items.ready(settings);
@@ -120,7 +121,8 @@ async function awaitHints(
   { timeoutMs, signal }: RequestSettings,
 ): Promise<number> {
   const { time, memberCount } = environment;
-  // Once a node has had no hints, any new ones belong to writes that are concurrent with the export.
+  // This set holds the nodes that were seen without hints. Any hints that they get later belong to
+  // writes that are concurrent with the export, and are not awaited.
   const drained = new Set<string>();
   let [lowestCount, endMs] = [Number.POSITIVE_INFINITY, 0];
   for (;;) {
@@ -154,8 +156,8 @@ function scansOf(option: 'buckets' | 'maps', names: readonly string[] = []): Sca
 }
 
 /**
- * Returns true if the range contains a key. The export checks this to avoid map recovery, which
- * writes, when there is nothing to recover.
+ * Returns true if the range contains a key. The export uses this to skip the crash recovery of maps
+ * when there is nothing to recover, because that recovery writes to the cluster.
  */
 async function hasAny(
   environment: ExportEnvironment,
@@ -183,9 +185,10 @@ async function* linesOf(
       names.kind === 'map'
         ? newestOf(record, time.wallMs)
         : valuesOf(withoutExpired(set, time.wallMs));
-    // The key's last value may have expired since the scan checked it.
+    // The key is skipped if its last value has expired since the scan found it to be live.
     if (values.length === 0) continue;
-    // A line includes `n` only if it differs from the cluster's. Maps always use the cluster's.
+    // A line includes the replication factor `n` only if it differs from the cluster's. Maps always
+    // use the cluster's replication factor.
     const isUsual = names.kind === 'map' || replicationFactor === replication.n;
     const n = isUsual ? null : replicationFactor;
     yield formatRecord({ ...names, n, lastWriterWins, values });

@@ -90,7 +90,10 @@ const importOptionNames = { onBadLine: true, timeoutMs: true, signal: true } as 
 /** The maximum number of keys that are written concurrently. */
 const KEY_COUNT_MAX = 256;
 
-/** A line with more characters or bytes than this is written alone, which bounds memory use. */
+/**
+ * A line with more characters or bytes than this is written while no other line is in flight, which
+ * bounds memory use.
+ */
 const SHARED_LENGTH_MAX = 64 * 1024;
 
 /** The maximum number of retries for one key. The deadline usually comes first. */
@@ -153,7 +156,9 @@ class Importer {
     return this.failure !== null;
   }
 
-  /** Starts to import a line. Resolves when there is room for the next one. */
+  /**
+   * Starts to import a line. Resolves when the concurrency limit allows the next line to be added.
+   */
   async add(text: string | Uint8Array): Promise<void> {
     this.lineCount++;
     checkAborted('import()', this.signal);

@@ -225,10 +225,11 @@ class Repair {
   }
 
   /**
-   * Checks all partitions again if a node may have lost its data, or received a hint, since their check.
+   * Verifies all partitions again if a node may have lost its data, or received a hint, since they
+   * were verified. Returns `true` if the repair is confirmed as complete.
    *
-   * @param firstOutageCount The client's count of node outages before the first check.
-   * @param hadHints Hints were pending before the first check.
+   * @param firstOutageCount The client's count of node outages before the first verification.
+   * @param hadHints True if hints were pending before the first verification.
    */
   private async confirm(firstOutageCount: number, hadHints: boolean): Promise<boolean> {
     const { client } = this.environment;

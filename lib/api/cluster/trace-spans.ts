@@ -32,7 +32,10 @@ type ClientObservation =
       readonly status: string;
     };
 
-/** An event that the client or a link recorded. */
+/**
+ * An event of a traced request: either a step that the client recorded, or what the network did
+ * with one of the request's messages.
+ */
 export type Observation = ClientObservation | (VerdictEvent & { readonly type?: never });
 
 type ObservationOf<Type> = Extract<ClientObservation, { readonly type: Type }>;
@@ -50,7 +53,7 @@ interface SpanDraft {
   endMs: number | null;
   status: string;
   hasFailed: boolean;
-  /** True if a response or a hinted handoff may still follow. */
+  /** True if the span is unfinished, because a response or a hinted handoff may still follow. */
   isOpen: boolean;
 }
 
@@ -162,7 +165,8 @@ class SpanBuilder {
     const status = problem ?? (isSilent ? 'sent' : NO_ANSWER);
     const known = this.asked.get(name);
     if (known !== undefined) {
-      // This is a resent message, or one that a link has released after holding it.
+      // The message already has a span, because it was resent or a link released it after holding
+      // it.
       if (known.endMs === null) known.status = status;
       return;
     }
@@ -196,7 +200,8 @@ class SpanBuilder {
     if (kind !== MessageKind.ReplicaPut) return { type: 'read', parent };
     if (requestId < 0) return { type: 'repair', parent };
     if (isHandoff) {
-      // Without a `hint` span, the coordinator was not a replica node and stored the hint itself.
+      // The parent of a handoff is the span that stored the hint. There is none if the coordinator
+      // was not a replica node and stored the hint itself.
       const hint = own.find((draft) => draft.target === source && draft.hintFor === target);
       return { type: 'handoff', parent: hint ?? parent };
     }

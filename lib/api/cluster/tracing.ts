@@ -50,7 +50,7 @@ const optionNames = { waitMs: true, onProgress: true, signal: true } as const;
 export interface TraceScope {
   run<T>(recorder: TraceRecorder, work: () => T): T;
   getStore(): TraceRecorder | undefined;
-  /** Turns the scope off, so that no code belongs to a trace. */
+  /** Stops tracking the async context, so that no running code belongs to a trace. */
   disable(): void;
 }
 
@@ -74,12 +74,12 @@ const WAIT_MS_MAX = 3_600_000;
 /** The interval at which a trace checks whether any of its messages are still in flight. */
 const POLL_MS = 40;
 /**
- * The maximum number of observations in a trace, which bounds its memory. A span takes two or
- * three.
+ * The maximum number of client and network events that a trace records, which bounds its memory.
+ * Each span is built from two or three events.
  */
 const OBSERVATION_COUNT_MAX = 3000;
 
-/** Collects the observations of one trace. */
+/** Collects the client and network events of one trace. */
 export class TraceRecorder {
   readonly observations: Observation[] = [];
   omittedCount = 0;
@@ -137,7 +137,10 @@ export class Tracing implements ClientTracer {
     }
   }
 
-  /** Stops waiting for late spans at shutdown, since the timers would keep the process alive. */
+  /**
+   * Makes active traces stop waiting for messages in flight when the cluster shuts down, since
+   * their polling timers would keep the process alive.
+   */
   close(): void {
     this.isClosed = true;
   }

@@ -38,19 +38,25 @@ interface AppliedIntentsOptions {
   readonly records: Pick<IntentRecords, 'release'>;
   /** The settings of background requests. */
   readonly settings: () => TimedSettings;
-  /** Retries a failed removal in the background until it succeeds. */
+  /** Retries the failed removal of a transaction's intent in the background until it succeeds. */
   readonly retry: (record: ItemLocation, remove: (settings: TimedSettings) => Steps<void>) => void;
 }
 
 export interface AppliedIntent extends FreeRecord {
-  /** The keys of the items for which the intent has a value. */
+  /**
+   * The keys of the items that the intent's transaction wrote a value to, as opposed to deleting
+   * them.
+   */
   readonly keys: readonly RecordKey[];
   /**
    * The sequence number of the write that removes the intent. It is lower than that of any later
    * intent in the same record, so the removal cannot overwrite one.
    */
   readonly removalSequenceNumber: number;
-  /** True after a failed write to the record. The context may then be outdated. */
+  /**
+   * True after a failed write to the intent's record. The write may have been stored anyway, so
+   * `context` may be outdated.
+   */
   isInDoubt: boolean;
 }
 
@@ -66,7 +72,10 @@ export class AppliedIntents {
   private readonly options: AppliedIntentsOptions;
   private readonly byRecord = new Map<RecordKey, AppliedIntent>();
   private readonly byItem = new Map<RecordKey, Set<AppliedIntent>>();
-  /** The intents that no write has tried to replace or remove yet, with the latest one last. */
+  /**
+   * The intents of completed transactions that no write has tried to replace or remove yet, oldest
+   * first.
+   */
   private readonly waiting: AppliedIntent[] = [];
   /** Serializes the writes that replace or remove an intent. */
   private readonly locks: KeyQueue;
@@ -77,7 +86,11 @@ export class AppliedIntents {
     this.locks = new KeyQueue({ time: options.time });
   }
 
-  /** True if the item must not be deleted or given an expiry time before {@link removeOf}. */
+  /**
+   * True if the stored intent of a completed transaction has a value for the item. Replaying that
+   * intent could resurrect the item, so call {@link removeOf} before deleting it or giving it an
+   * expiry time.
+   */
   hasValueOf(key: RecordKey): boolean {
     return this.byItem.has(key);
   }
@@ -115,11 +128,12 @@ export class AppliedIntents {
   }
 
   /**
-   * Chooses the intent that a transaction overwrites, and removes all others that have a value for one
-   * of these items. The caller must pass the result to {@link replace} without waiting in between.
+   * Chooses a completed transaction's intent for a new transaction to overwrite, and removes all
+   * other intents that have a value for one of `expiringKeys`. The caller must pass the result to
+   * {@link replace} without waiting in between.
    *
-   * @param expiringKeys The items that the transaction deletes or gives an expiry time.
-   * @throws {RingletError} definite
+   * @param expiringKeys The items that the new transaction deletes or gives an expiry time.
+   * @throws {RingletError} Always definite.
    */
   *take(
     expiringKeys: readonly RecordKey[],
@@ -127,7 +141,8 @@ export class AppliedIntents {
   ): Steps<AppliedIntent | undefined> {
     const named = this.intentsOf(expiringKeys);
     if (named.length === 1 && this.stopWaiting(named[0]!)) return named[0];
-    // No intent is held during this wait, so two transactions cannot wait for each other.
+    // The transaction claims an intent to overwrite only after this wait, so two transactions
+    // cannot deadlock on each other's intents.
     yield* this.removeFor(named, settings);
     return this.waiting.pop();
   }
@@ -145,7 +160,8 @@ export class AppliedIntents {
       yield* store;
       this.forget(intent);
     } catch (error) {
-      // A transaction with an unknown outcome keeps the record, and retries its write.
+      // If the new intent may have been stored, its transaction keeps the record and retries the
+      // write. Otherwise, the old intent is removed.
       if (isRingletError(error) && !error.definite) intent.isInDoubt = true;
       else this.removeInBackground(intent);
       throw error;
@@ -155,9 +171,10 @@ export class AppliedIntents {
   }
 
   /**
-   * Removes the intents that have a value for an item.
+   * Removes the stored intents of completed transactions that have a value for an item, so that no
+   * replay can resurrect it.
    *
-   * @throws {RingletError} definite
+   * @throws {RingletError} Always definite.
    */
   removeOf(key: RecordKey, settings: TimedSettings): Steps<void> {
     return this.removeFor(this.intentsOf([key]), settings);
@@ -178,7 +195,10 @@ export class AppliedIntents {
     return index !== -1;
   }
 
-  /** Removes intents within the deadline of a caller, whose own write has not been sent yet. */
+  /**
+   * Removes the intents of completed transactions within the deadline of the calling operation.
+   * Errors are definite, because that operation's own write has not been sent yet.
+   */
   private *removeFor(intents: readonly AppliedIntent[], caller: TimedSettings): Steps<void> {
     if (intents.length === 0) return;
     const { timeoutMs, endMs, signal } = caller;
@@ -224,8 +244,8 @@ export class AppliedIntents {
   }
 
   /**
-   * Makes the first attempt to remove an intent, which needs no read. The record is reused only if
-   * this attempt succeeds.
+   * Makes the first attempt to remove a completed transaction's intent, which needs no read because
+   * the context is known. Other transactions may reuse the record only if this attempt succeeds.
    */
   private *removeFirst(intent: AppliedIntent, settings: TimedSettings): Steps<void> {
     const { requests, records, time, retry } = this.options;

@@ -114,8 +114,9 @@ export class ChangeWriter {
     const { outageCount } = this.options.client;
     const replaced = yield* this.options.appliedIntents.take(expiringKeys, settings);
     const { location: record, context } = replaced ?? this.options.intents.allocate();
-    // The intent needs its own sequence number. While the index entries were being stored, its
-    // record may have received a higher one than the items have.
+    // The transaction's intent needs a fresh sequence number. While the index entries were being
+    // stored, another write to the intent's record may have used a higher number than the items
+    // have.
     const own = this.options.sequenceNumbers.take(sequenceNumber);
     const intent = { location: record, context, isStored: false, sequenceNumber: own, writes };
     const transaction = new Transaction(this.options.requests, intent, (context) => {
@@ -124,7 +125,8 @@ export class ChangeWriter {
     });
     const complete = (settings: TimedSettings) =>
       this.applyTransaction(transaction, record, settings);
-    // From now on, a caller that accesses one of the items first completes the entire transaction.
+    // The items are registered as unfinished, so that any caller that accesses one of them
+    // completes the entire transaction first.
     for (const { location } of writes) {
       this.options.unfinished.set(location.recordKey, { location, complete });
     }
@@ -141,8 +143,8 @@ export class ChangeWriter {
       throw error;
     }
     this.forget(writes);
-    // A node that went down during the transaction may have lost the earlier writes, so they are
-    // not cached.
+    // A node that went down during the transaction may have lost the writes that it had stored, so
+    // the transaction's writes are not cached after an outage.
     if (this.options.client.outageCount !== outageCount) return;
     for (const [key, stored] of transaction.firstStored) this.options.latest.put(key, stored);
   }

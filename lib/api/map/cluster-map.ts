@@ -167,8 +167,8 @@ export class ClusterMap<T> {
         advice: 'Use a codec for objects, such as json(), or omit `indexes`.',
       });
     }
-    // A failure is ignored here, because the first write retries the declaration and reports the
-    // error.
+    // A failure to declare the indexes is ignored here, because the first write retries the
+    // declaration and reports the error.
     this.indexes.ensureDefined(this.reads.settingsOf(noOptions)).catch(() => {});
   }
 
@@ -520,7 +520,8 @@ export class ClusterMap<T> {
     options: ItemListOptions | IndexQuery = noOptions,
   ): AsyncGenerator<ItemKey, void, void> {
     if (isQuery(options) || options.copy !== undefined) {
-      // Comparing replicas and verifying index entries both require the values.
+      // A keys-only scan is not enough here. The `copy` option compares replicas and an index query
+      // verifies its entries, and both require the values.
       for await (const [key] of this.entries(options)) yield key;
       return;
     }
@@ -711,7 +712,7 @@ export class ClusterMap<T> {
 
   private entryOf(key: ItemKey, item: Item): ItemEntry<T> {
     const { value, ticket, expiresMs } = item;
-    // All missing keys share one version.
+    // A missing item always has version 0, even if it was deleted or has expired.
     if (value === null) return { value: undefined, version: versionOf(0), expiresMs: undefined };
     return {
       value: this.valueFormat.decode(value, key),

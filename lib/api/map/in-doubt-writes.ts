@@ -58,7 +58,7 @@ export class InDoubtWrites {
   private readonly options: InDoubtWritesOptions;
   /** The partitions that may still contain in-doubt writes. */
   private readonly partitions = new Set<PartitionId>();
-  /** An upper bound on the sequence numbers of earlier processes. */
+  /** An upper bound on the sequence numbers that earlier processes gave to their writes. */
   private earlierMax = 0;
   private unresponsiveUntilMs = 0;
   private isClosed = false;
@@ -68,8 +68,8 @@ export class InDoubtWrites {
   }
 
   /**
-   * Marks all partitions as in doubt and starts comparing them. Call it after an unclean shutdown,
-   * before any read.
+   * Marks all partitions as possibly containing in-doubt writes, and starts comparing their
+   * replicas in the background. Call it after an unclean shutdown, before any read.
    */
   begin(earlierMax: number): void {
     this.earlierMax = earlierMax;
@@ -86,7 +86,7 @@ export class InDoubtWrites {
     return this.partitions.has(partition);
   }
 
-  /** Stops the background comparison. */
+  /** Stops comparing the replicas of partitions in the background. */
   close(): void {
     this.isClosed = true;
   }
@@ -100,8 +100,8 @@ export class InDoubtWrites {
     if (nowMs < this.unresponsiveUntilMs) return null;
     const endMs = Math.min(nowMs + REPLICA_TIMEOUT_MS, (nowMs + settings.endMs) / 2);
     try {
-      // A node that is excluded from quorums has no acknowledged write that the others lack, but it
-      // may have an in-doubt write.
+      // The read includes nodes that are excluded from quorums after a disk failure. Such a node
+      // has no acknowledged write that the others lack, but it may have an in-doubt write.
       const found = yield* requests.readAllReplicas(location, {
         ...settings,
         endMs,
@@ -124,7 +124,8 @@ export class InDoubtWrites {
     const { requests, nextSequenceNumber, time } = this.options;
     const fromAll = yield* this.readAllReplicas(location, settings);
     const found = fromAll ?? (yield* requests.read(location, settings));
-    // A write of this process is newer than anything that an unreachable node can bring back.
+    // The write that was found is the newest if all replicas responded, or if this process made it.
+    // In the latter case, it is newer than any in-doubt write on an unreachable node.
     const isNewest = fromAll !== null || found.sequenceNumber > this.earlierMax;
     if (isNewest && found.isOnMajority) return found;
     if (isNewest) return yield* requests.store(location, found, found.context, settings);
@@ -169,8 +170,8 @@ export class InDoubtWrites {
       ),
     );
     if (isDone) return true;
-    // The node may no longer store the partition. Reading any key from it updates the client's view
-    // of the ring.
+    // The comparison may have failed because the client asked a node that no longer stores the
+    // partition. Reading any key of the partition updates the client's view of the ring.
     const location = { partition, recordKey: INTENT_PREFIX as RecordKey };
     yield* wait<void>((onDone) =>
       run(

@@ -22,7 +22,10 @@ import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.
 import { type Steps, wait } from './steps.ts';
 import { decodeWrites, type Intent } from './transaction.ts';
 
-/** An unused intent record, with the context that its next write replaces. */
+/**
+ * An unused record for a transaction's intent, with the context (version vector) for its next
+ * write.
+ */
 export type FreeRecord = Pick<Intent, 'location' | 'context'>;
 
 interface RemainingRecords {
@@ -97,9 +100,9 @@ export class IntentRecords {
   }
 
   /**
-   * Reads an intent, or returns `null` if it was removed. Its process may have crashed before a
-   * majority had the record. It must then be stored again before it is replayed, or a later read
-   * could miss it.
+   * Reads a transaction's intent, or returns `null` if it was removed. The process that wrote it
+   * may have crashed before a majority of the replicas had it. The intent must then be stored again
+   * before it is replayed, or a later read could miss it.
    */
   *read(location: ItemLocation, settings: TimedSettings): Steps<Intent | null> {
     const found = yield* this.requests.read(location, settings);

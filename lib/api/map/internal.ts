@@ -33,7 +33,10 @@ export function encodeItem<T>(map: ClusterMap<T>, key: ItemKey, value: T): Uint8
   return handleOf(map, key).encode(value, noOptions).value!;
 }
 
-/** Marks an item as ephemeral, or clears that mark. See `ItemAccess.setEphemeral`. */
+/**
+ * Sets whether an item is ephemeral, which means that it is deleted when the caller's thread or
+ * process exits. See `ItemAccess.setEphemeral`.
+ */
 export function setEphemeral<T>(
   map: ClusterMap<T>,
   key: ItemKey,
@@ -48,7 +51,10 @@ export function registerQueueMap<T>(map: ClusterMap<T>): void {
   environmentOfMap(map).queues?.register(formatOf(map).name);
 }
 
-/** Returns the means to watch a JSON map of a job queue. See `QueueSupport.watch`. */
+/**
+ * Returns the object through which a job queue watches one of its JSON maps. In a cluster, that is
+ * the map itself. On a DynamoDB table, its `watch` polls instead of reading the table's stream.
+ */
 export function queueWatcherOf<T>(map: ClusterMap<T>): Pick<ClusterMap<T>, 'watch'> {
   const environment = environmentOfMap(map) as StoreEnvironment;
   const { queues, items } = environment;

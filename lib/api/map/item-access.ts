@@ -77,8 +77,9 @@ export interface SequencerEpoch {
  */
 export interface OwnItems extends ItemAccess {
   /**
-   * Shared counters of the keys with unfinished changes, for `mayHaveKey`. Clients must read these
-   * items through the sequencer, or they could see part of a transaction.
+   * A counting Bloom filter in shared memory (see `mayHaveKey`) of the keys whose writes are in
+   * doubt or only partly applied. Clients must read these items through the sequencer, or they
+   * could see part of a transaction.
    */
   readonly unfinishedKeys: Int32Array;
   /**
@@ -90,8 +91,8 @@ export interface OwnItems extends ItemAccess {
   /** Deletes the ephemeral item of a client that has exited. A failure is ignored. */
   deleteEphemeral(location: ItemLocation): void;
   /**
-   * Stops deleting ephemeral items. Clients that disconnect from now on may reconnect to the next
-   * sequencer.
+   * Stops deleting the ephemeral items of clients that disconnect, because from now on they may
+   * reconnect to the next sequencer.
    */
   keepEphemeral(): void;
   /**

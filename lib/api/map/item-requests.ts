@@ -67,8 +67,8 @@ export class ItemRequests {
   }
 
   /**
-   * Reads an item from all replica nodes, except those excluded from quorums, whose writes the
-   * others also have.
+   * Reads an item from all replica nodes. By default, it skips nodes that are excluded from quorums
+   * after a disk failure, because the others also have their acknowledged writes.
    */
   *readAllReplicas(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
     const count = Math.min(settings.replication.n, this.client.ring.members.length);
@@ -90,8 +90,8 @@ export class ItemRequests {
   }
 
   /**
-   * Stores a write that a read found on a majority, so that every later read sees it or a newer
-   * write.
+   * Writes the result of a read back to a majority of the replicas, unless it is already there, so
+   * that every later read sees it or a newer write.
    */
   *writeBack(location: ItemLocation, found: FoundItem, settings: TimedSettings): Steps<void> {
     const isNothing = found.sequenceNumber === 0;
@@ -109,8 +109,8 @@ export class ItemRequests {
   }
 
   /**
-   * Completes an in-doubt write before any newer one is made. A corrupt record is overwritten, because it
-   * cannot have held anything newer.
+   * Ensures that a majority stores a write whose outcome is unknown. It must run before any newer
+   * write of the item, so a corrupt record cannot have held anything newer and is overwritten.
    *
    * @param context The context of the first attempt.
    */
@@ -215,13 +215,17 @@ export class ItemRequests {
   /** Returns the settings for the next request, with the time until the deadline as its timeout. */
   remaining(settings: TimedSettings): RequestSettings {
     const leftMs = settings.endMs - this.time.nowMs;
-    // Less than a millisecond has passed before the first request, so its settings need no copy.
+    // If less than a millisecond of the timeout has elapsed, the settings are reused to avoid a
+    // copy.
     if (leftMs > settings.timeoutMs - 1) return settings;
     return { ...settings, timeoutMs: Math.max(1, leftMs) };
   }
 }
 
-/** True if a coordinator detected that it had lost one of its own writes. A retry then succeeds. */
+/**
+ * True if a coordinator rejected the context, because it includes a write that the coordinator
+ * itself made and has since lost. A retry with a new context then succeeds.
+ */
 function isUnknownDot(error: unknown): boolean {
   return isRingletError(error, 'RINGLET_CONTEXT_UNKNOWN_DOT');
 }

@@ -18,14 +18,21 @@ const BYTES_MAX = 16 * 1024 * 1024;
 const BYTES_MIN = 4096;
 
 /**
- * Longer values are not copied, because they already have their own buffer (see `allocateBytes`).
+ * The maximum size of a value that is copied into the cache's buffer. Longer values are kept by
+ * reference, because they already have their own buffer (see `allocateBytes`).
  */
 const COPIED_BYTES_MAX = 4096;
 
-/** A cached write. After a change has taken it, its space is reused for the item's next write. */
+/**
+ * The cached latest write of an item. A change of the item marks it as taken, which counts as
+ * removed, and the item's next write then reuses its space.
+ */
 interface CachedWrite {
   isTaken: boolean;
-  /** The value if it is long, or `null` if it is stored in the generation's buffer. */
+  /**
+   * The value if it is longer than {@link COPIED_BYTES_MAX}, or `null` if it was copied into the
+   * cache's buffer.
+   */
   long: Uint8Array | null;
   /**
    * The offset of a short value in the generation's buffer, where `capacity` bytes are reserved for
@@ -100,8 +107,8 @@ class Generation {
   }
 
   /**
-   * Marks a cached write as taken and returns it. The result is valid until the item's next write
-   * is added.
+   * Returns an item's cached write and marks it as removed. The result is valid until the item's
+   * next write is added, which reuses its space.
    */
   take(key: RecordKey): CachedWrite | null {
     const cached = this.writes.get(key);
@@ -165,8 +172,8 @@ export class LatestWrites {
   }
 
   /**
-   * Returns the latest write without removing it. Returns `null` if it is not cached, or if a
-   * change has taken it.
+   * Returns an item's latest write without removing it from the cache. Returns `null` if it is not
+   * cached, which includes a write that {@link take} has removed.
    */
   peek(key: RecordKey): FoundItem | null {
     if (this.outages.outageCount !== this.outageCount) this.invalidate();

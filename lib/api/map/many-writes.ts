@@ -62,8 +62,8 @@ export function writeMany(
       const end = () => {
         inFlightCount--;
         bytes -= size;
-        // If the write completed synchronously, the loop that started it continues, which avoids
-        // recursion.
+        // If the write completed synchronously, the loop that started it is still running and
+        // starts the next write, which avoids recursion.
         if (!isBeginning) advance();
       };
       const onStored = () => {

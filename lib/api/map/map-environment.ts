@@ -8,15 +8,22 @@ import type { Client } from '../client/client.ts';
 import type { ItemAccess } from './item-access.ts';
 import type { ItemReads } from './item-reads.ts';
 
-/** The services of a store whose job queues poll, because its watches are a scarce resource. */
+/**
+ * The services for job queues on a DynamoDB table. These queues poll for changes, because the
+ * table's stream supports only a few readers.
+ */
 export interface QueueSupport {
   /** How often a queue looks for the changes of other processes, in milliseconds. */
   readonly pollMs: number;
-  /** Declares that a map belongs to a queue, so that most of its items are soon deleted. */
+  /**
+   * Declares that a map belongs to a job queue, which tells the store that most of its items will
+   * soon be deleted.
+   */
   register(name: string): void;
   /**
-   * Opens a watch that reports the writes of this store immediately. It reports those of other
-   * stores only if it also lists the initial items, and then once per `pollMs`.
+   * Opens a watch that immediately reports the writes made through this store object. It reports
+   * the writes of others, such as other processes, only with `isInitial`, and then once per
+   * `pollMs`.
    */
   readonly watch: ItemAccess['watch'];
 }

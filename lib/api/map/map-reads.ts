@@ -76,7 +76,8 @@ export class MapReads {
     const { prefix, publicName: name } = this.format;
     const { start } = this.format.rangeOf(group);
     const selection = `group ${start.slice(prefix.length)}`;
-    // A position can have an escaped group, the separator and a key.
+    // The longest position in a cursor consists of a group, which escaping can double, the
+    // separator and a key.
     const positionBytesMax = 3 * this.environment.limits.keyBytesMax + GROUP_SEPARATOR.length;
     return {
       scope: { kind: 'map', name, selection, order: range.order, positionBytesMax },

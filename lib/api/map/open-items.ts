@@ -53,7 +53,8 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     ready: (settings) => promised(sequencer.ready(settings)),
     indexes: openIndexes(sequencer, promised),
     watch: (...request) => watches.open(...request),
-    // A caller in this thread exits together with the sequencer, so its items need no tracking.
+    // Ephemeral items are deleted when their owner exits. A caller in this thread exits together
+    // with the sequencer, so its items need no tracking.
     setEphemeral: async (_location, _isEphemeral, settings) => {
       await items.ready(settings);
       return { term: sequencer.earlierMax, isBeside: true };

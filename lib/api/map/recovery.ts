@@ -51,16 +51,17 @@ export class Recovery {
   *complete(settings: TimedSettings): Steps<TimedSettings> {
     for (let hasWaited = false; ; hasWaited = true) {
       const isFirst = this.waiting === null;
-      // The first caller joins the queue too, so that all callers resume in arrival order.
+      // The caller that starts recovery joins the wait list too, so that all callers resume in
+      // arrival order.
       const error = yield* wait<unknown>((onDone) => {
         this.waiting ??= [];
         this.waiting.push(onDone);
         if (isFirst) this.begin(settings);
       });
       if (this.isDone) return this.extendDeadline(settings);
-      // The first caller may have had a shorter timeout, or may have started before the nodes were
-      // back, so a waiting caller retries. After a second failure it gives up, unless that was a
-      // timeout.
+      // Recovery has failed. The caller that started it may have had a shorter timeout, or may have
+      // started before the nodes were up again, so a caller that only waited retries. It gives up
+      // after a second failure, unless that was a timeout.
       const mayTryAgain = isRingletError(error, 'RINGLET_TIMEOUT') || !hasWaited;
       const isLate = this.options.time.nowMs >= this.extendDeadline(settings).endMs;
       if (isFirst || isLate || !mayTryAgain || !isTransient(error)) throw error;
@@ -81,8 +82,9 @@ export class Recovery {
   }
 
   /**
-   * Counts a request's timeout from the first yield to the event loop. An application may start
-   * thousands of requests before any response can be processed.
+   * Extends the deadline of a request that waited for recovery, so that its timeout counts from the
+   * application's first yield to the event loop. An application may start thousands of requests
+   * before any response can be processed.
    */
   private extendDeadline(settings: TimedSettings): TimedSettings {
     const endMs = this.firstYieldMs + settings.timeoutMs;
@@ -119,8 +121,8 @@ export class Recovery {
     if (intent.sequenceNumber > sequenceNumbers.resolvedUpTo) {
       yield* new Transaction(requests, intent).complete(settings);
     }
-    // The intent is removed now, because a later removal could hit a new transaction that reuses
-    // the record.
+    // The replayed intent is removed before recovery ends, because a later removal could erase the
+    // intent of a new transaction that reuses the record.
     const { context } = yield* requests.read(location, settings);
     yield* requests.store(location, this.removalAfter(intent.sequenceNumber), context, settings);
   }

@@ -19,7 +19,9 @@ import { runInBackground, type Steps } from './steps.ts';
 /** Sequence numbers follow the wall clock, with this many numbers per millisecond. */
 const NUMBERS_PER_MS = 1024;
 
-/** The size of a reserved range, which corresponds to ten minutes. */
+/**
+ * How many sequence numbers a process reserves at a time: ten minutes' worth of wall-clock time.
+ */
 const RESERVED_COUNT = 600_000 * NUMBERS_PER_MS;
 
 const CLOSED = 1;
@@ -74,8 +76,8 @@ export class SequenceNumbers {
   }
 
   take(above: number): number {
-    // If the clock jumps forward, the numbers follow it only to the middle of the reserved range,
-    // so that half remains.
+    // Sequence numbers follow the wall clock, but only up to the middle of the reserved range. Half
+    // of the range thus remains available even if the clock jumps forward.
     const half = this.reserved - RESERVED_COUNT / 2;
     const atLeast = Math.min(Math.floor(this.options.time.wallMs) * NUMBERS_PER_MS, half);
     this.last = Math.max(this.last + 1, above + 1, atLeast);
@@ -110,8 +112,9 @@ export class SequenceNumbers {
       const isOwn = found.sequenceNumber === this.reserved;
       const atLeast = Math.floor(this.options.time.wallMs) * NUMBERS_PER_MS;
       const from = Math.max(this.last, atLeast, isOwn ? 0 : found.sequenceNumber);
-      // A failed attempt of this process may have been stored, and must not be mistaken for an
-      // earlier process's record.
+      // The first reservation learns the previous process's state from the stored record. A failed
+      // attempt of this process may have been stored anyway, and must not be mistaken for that
+      // state.
       if (this.reserved === 0 && (this.tried === 0 || found.sequenceNumber !== this.tried)) {
         this.earlierMax = from;
         this.isFirst = found.sequenceNumber === 0 && found.isOnMajority;
@@ -146,8 +149,8 @@ export class SequenceNumbers {
   }
 
   /**
-   * Reads the record from any intact replica. If all replicas are corrupt, only the clock
-   * determines the next number.
+   * Reads the record of reserved sequence numbers from any intact replica. If all replicas are
+   * corrupt, only the clock determines the next number.
    */
   private *findIntact(settings: TimedSettings): Steps<FoundItem> {
     try {
@@ -169,8 +172,9 @@ export class SequenceNumbers {
       return yield* this.findIntact(settings);
     }
     try {
-      // If the replication factor used to be lower, a single replica node may have the record. This
-      // read gets half of the remaining time.
+      // A majority has no record of reserved sequence numbers. If the replication factor used to be
+      // lower, a single replica node may still have it, so all are read within half of the
+      // remaining time.
       const { nowMs } = this.options.time;
       const endMs = nowMs + (settings.endMs - nowMs) / 2;
       return yield* requests.readAllReplicas(this.location, { ...settings, endMs });

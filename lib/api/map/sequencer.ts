@@ -67,7 +67,8 @@ import { ChangeFeed, type WrittenItem } from './watch/change-feed.ts';
 
 export interface SequencerEnvironment {
   /**
-   * The client that sends requests to the nodes. If it has no `recall`, reads never use the cache.
+   * The client that sends requests to the nodes. Its `recall` checks whether a read may be served
+   * from the sequencer's cache of latest writes. Without that method, reads never use the cache.
    */
   readonly client: Pick<
     Client,
@@ -103,7 +104,7 @@ export class Sequencer {
   readonly changes = new ChangeFeed();
   /**
    * The changes that are not known to be completely stored, by item key. Clients in other threads
-   * can check the keys.
+   * can check through shared memory whether a key is among them.
    */
   readonly unfinished: UnfinishedChanges;
   private readonly writer: ChangeWriter;
@@ -205,8 +206,8 @@ export class Sequencer {
         : yield* this.requests.read(location, timed);
       if (found?.isOnMajority === true) return this.itemOf(found);
     }
-    // A write to the item is in flight or in doubt, so the read takes the lock and runs as an empty
-    // change.
+    // A write to the item is in flight or in doubt, so the read runs as a change that writes no new
+    // value. That takes the item's lock and completes the write first.
     let item!: Item;
     const decide = ([present]: readonly Item[]) => {
       item = present!;
@@ -228,7 +229,7 @@ export class Sequencer {
    * Writes an item unconditionally. It reads the old value only if an index or a watch needs it.
    *
    * @param shouldCache Whether to cache the write, so that the item's next change needs no read.
-   * Caching costs as much as all other work in this thread.
+   * Caching costs as much CPU time as all other work for the write in this thread.
    * @returns The sequence number of the write.
    * @throws {RingletError} The same errors as `bucket.put()`.
    */
@@ -307,8 +308,8 @@ export class Sequencer {
         const decided = decide(items);
         decision = 'then' in decided ? yield* awaited(decided) : decided;
       } catch (error) {
-        // The callback has seen these values, so they must be on a majority before its error is
-        // reported.
+        // The callback's error may depend on the values that it saw, so they must be on a majority
+        // of the replicas before that error is reported.
         yield* this.writeBack(locations, found, timed);
         throw error;
       }
@@ -331,7 +332,10 @@ export class Sequencer {
     }
   }
 
-  /** Converts a decision into writes, which all share one sequence number. */
+  /**
+   * Converts the new values that a change's callback returned into writes, which all share one
+   * sequence number.
+   */
   private writesOf(
     decision: Decision,
     locations: readonly ItemLocation[],
@@ -451,8 +455,8 @@ export class Sequencer {
   }
 
   /**
-   * Waits for recovery, which replays the transactions of earlier processes. Returns
-   * {@link isSettled}.
+   * Waits for recovery, which replays the transactions of earlier processes. Returns true if no
+   * in-doubt writes can exist (see {@link isSettled}).
    */
   *ready(settings: RequestSettings): Steps<boolean> {
     if (!this.recovery.isDone) yield* this.recovery.complete(this.withDeadline('scan', settings));
@@ -460,8 +464,8 @@ export class Sequencer {
   }
 
   /**
-   * True if no earlier process has written items, so that every item has passed through
-   * {@link changes}.
+   * True if no earlier process has written items, so that this process's change feed has published
+   * every item.
    */
   get hasWrittenAll(): boolean {
     return this.recovery.isDone && this.sequenceNumbers.isFirst;
@@ -501,12 +505,12 @@ export class Sequencer {
     return this.sequenceNumbers.close(this.backgroundSettings(CLOSE_TIMEOUT_MS));
   }
 
-  // ------------------------------------------------------------------------ locks and reads
+  // ---------------------------------------------- Locking items and reading their current state
 
   /**
-   * Waits for recovery, and then locks the keys. The caller must free them.
+   * Waits for recovery, and then locks the keys. The caller must release the locks.
    *
-   * @param bytes The size of the value that is held in memory while it waits.
+   * @param bytes The size of the value that the caller holds in memory while it waits.
    */
   private *lock(
     keys: readonly RecordKey[],
@@ -594,7 +598,7 @@ export class Sequencer {
     }
   }
 
-  // --------------------------------------------------------------------------------- writes
+  // -------------------------------------------------- Sequence numbers and settings for writes
 
   /**
    * Returns the sequence number for a new write.

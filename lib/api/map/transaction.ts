@@ -42,7 +42,10 @@ export interface Intent {
 }
 
 export class Transaction {
-  /** The items that the first attempt stored, which the sequencer can cache. */
+  /**
+   * The items that the first attempt to apply the transaction stored, which the sequencer can
+   * cache.
+   */
   readonly firstStored: [RecordKey, FoundItem][] = [];
   private readonly requests: ItemRequests;
   private readonly intent: Intent;
@@ -99,8 +102,9 @@ export class Transaction {
   }
 
   /**
-   * Applies a write of an earlier process. A corrupt item is skipped: it may have had a newer value, and
-   * its error must not make all other items unavailable. Reads of that item report the corruption.
+   * Replays one write from the intent of an earlier process's transaction. A corrupt item is
+   * skipped: it may have had a newer value, and its error must not fail recovery and so make all
+   * other items unavailable. Reads of that item report the corruption.
    */
   private *replay({ location, write }: LocatedWrite, settings: TimedSettings): Steps<void> {
     try {
@@ -127,8 +131,8 @@ export class Transaction {
   }
 
   /**
-   * Retries storing an intent that some nodes may already have, unless its record has a newer
-   * write.
+   * Retries storing a transaction's intent that some nodes may already have. If the intent's record
+   * has a newer write by now, that write is stored on a majority instead.
    */
   private *storeAgain(write: ItemWrite, settings: TimedSettings): Steps<FoundItem> {
     const { location } = this.intent;

@@ -24,7 +24,10 @@ interface Unfinished {
 
 interface UnfinishedChangesOptions {
   readonly time: StepTime;
-  /** Runs an empty change of an item, which completes its unfinished change under the item's lock. */
+  /**
+   * Locks an item without giving it a new value, which first completes any write to it that is in
+   * doubt or only partly applied.
+   */
   readonly finish: (location: ItemLocation) => Steps<unknown>;
 }
 

@@ -27,7 +27,7 @@ export interface CursorScope {
   /** A binary string that identifies the listed part of the collection, such as a group. */
   readonly selection: string;
   readonly order: KeyOrder;
-  /** The length of the longest position that the listing can have. */
+  /** The maximum length in bytes of an item's sort key, which a cursor stores as its position. */
   readonly positionBytesMax: number;
 }
 
@@ -39,7 +39,10 @@ const POSITION_OFFSET = 9;
 const CHECKSUM_BYTES = 4;
 const HASH_SEED = 0x63_75_72_73;
 
-/** The options that make up the selection, as an error message names them. */
+/**
+ * For each kind of collection, the options that select which items are listed. The error for a
+ * cursor of another listing names them.
+ */
 const selectionNames: Readonly<Record<CursorScope['kind'], string>> = {
   map: '`index`, `equals` or `group`',
   bucket: 'selection',

@@ -94,14 +94,14 @@ export function createHashSeed(seed: number): HashSeed {
 }
 
 /**
- * The output of {@link absorbKey}. A typed array avoids allocations, because its numbers are never
- * boxed.
+ * The two 32-bit hash states (lanes) that {@link absorbKey} outputs. A typed array avoids
+ * allocations, because its numbers are never boxed.
  */
 const lanes = new Int32Array(2);
 
 /**
- * Hashes `text` into both {@link lanes} in one pass, and finalizes only the low lane. This is a hot
- * path (see `bench/micro/hash.bench.ts`).
+ * Hashes `text` into two 32-bit states in one pass, stores them in {@link lanes}, and finalizes
+ * only the low one. This is a hot path (see `bench/micro/hash.bench.ts`).
  */
 function absorbKey(text: string, seed: HashSeed): void {
   let high = seed.high | 0;
@@ -126,8 +126,8 @@ function absorbKey(text: string, seed: HashSeed): void {
 /**
  * Returns the high half of {@link hashKey} without allocating an object.
  *
- * The result depends on both lanes. For a single MurmurHash3 lane, there are known sets of keys
- * that collide under every seed, and all keys of such a set would land in one partition.
+ * The result combines both 32-bit hash states. For a single MurmurHash3 state, there are known sets
+ * of keys that collide under every seed, and all keys of such a set would land in one partition.
  */
 export function hashKeyHigh(text: string, seed: HashSeed): number {
   absorbKey(text, seed);

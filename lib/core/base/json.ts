@@ -47,8 +47,9 @@ export function json<T>(options: { readonly depthMax?: number } = {}): Codec<T> 
       check.value(value);
       const marked = check.hasMarks ? withMarkedBuffers({ value }).value : value;
       const text = JSON.stringify(marked, check.hasMarks ? mark : undefined);
-      // Only Ringlet passes `bytesMax`. An application that calls `encode` directly may transfer
-      // the buffer, so it gets an unshared one.
+      // Only Ringlet passes `bytesMax`, and it accepts bytes in a pooled buffer. An application
+      // that calls `encode` directly may transfer the buffer to another thread, so it gets an
+      // unshared one.
       return bytesMax === undefined ? encoder.encode(text) : bytesOfText(text);
     }),
     decode(encoded: Uint8Array): T {
@@ -58,7 +59,7 @@ export function json<T>(options: { readonly depthMax?: number } = {}): Codec<T> 
   });
 }
 
-// ------------------------------------------------------------------------------------------- dates and buffers
+// ------------------------------------------------------ Preserving dates and Buffers in JSON
 
 /**
  * TypeScript has no type for `JSON.rawJSON` yet. In browsers that lack it, dates are read back as
@@ -137,13 +138,16 @@ function isBuffer(value: unknown): value is Uint8Array {
   return isBytes(value) && 'toJSON' in value && nodeBuffer?.isBuffer(value) === true;
 }
 
-// ------------------------------------------------------------------------------------- validation
+// ---------------------------------------------------- Validating values before they are encoded
 
 const USE_STRUCTURED = 'use the `structured()` codec from `ringlet/structured`';
 
 /** Traverses a value before it is encoded, and throws if JSON cannot represent some part of it. */
 class JsonCheck {
-  /** True if the value contains dates or Buffers, which must be tagged. */
+  /**
+   * True if the value contains dates or Buffers, which must be tagged in the JSON text so that
+   * decoding restores their types.
+   */
   hasMarks = false;
   private readonly depthMax: number;
   private readonly bytesMax: number;

@@ -13,7 +13,7 @@ import { Alarm } from './alarm.ts';
 import { callName } from './check.ts';
 import type { StepTiming } from './time.ts';
 
-/** A request for keys, with the limits on how long it waits for them. */
+/** A request to lock keys, with the limits on how long it waits for the locks. */
 export interface Caller {
   /** The name of the caller's operation, for error messages. */
   readonly operation: string;
@@ -86,8 +86,8 @@ const UNCONTENDED: WaitList = Object.freeze({ first: null, last: null, succeeded
 const WAITING_COUNT_MAX = 100_000;
 
 /**
- * The rate limit for checking deadlines. Each check scans all waiters that have one, so the
- * interval between checks grows by 1 ms for this many waiters.
+ * The rate limit for checking the deadlines of waiters. Each check scans all waiters that have a
+ * deadline, so the interval between checks grows by 1 ms for each group of this many waiters.
  */
 const DEADLINE_CHECKS_PER_MS = 1000;
 

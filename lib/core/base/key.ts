@@ -89,7 +89,10 @@ export function publicKey(binary: string): Key {
   }
 }
 
-/** The public identity of a record. The internal records of maps have neither a name nor a key. */
+/**
+ * The bucket or map name and the key of a record, as an application sees them. Internal records
+ * (transaction intents, the sequence number reservation and indexes) have only a kind.
+ */
 type PublicNames =
   | { readonly kind: 'bucket'; readonly name: string; readonly key: Key }
   | { readonly kind: 'map'; readonly name: string; readonly key: ItemKey }

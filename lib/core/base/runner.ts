@@ -64,8 +64,8 @@ export class Runner<Operation> {
   }
 
   /**
-   * Waits until a client is free, and then starts the operation that `take` returns. Returns false
-   * if there was none.
+   * Waits until fewer than `clients` operations are in flight, and then starts the operation that
+   * `take` returns. Returns false if `take` returned `null`.
    */
   async start(take: () => Operation | null, intendedMs?: number): Promise<boolean> {
     await this.slots.acquire();

@@ -63,7 +63,7 @@ const otherNames: Readonly<Record<string, string>> = {
   cron: 'pattern schedule',
   everyMs: 'every interval',
   timeZone: 'tz',
-  // Commands
+  // Subcommands of the `ringlet` CLI
   move: 'migrate copy sync',
   start: 'repl shell cli console cluster',
   serve: 'server listen',
@@ -86,7 +86,7 @@ const otherNames: Readonly<Record<string, string>> = {
   verify: 'check',
   help: '? h man',
   quit: 'q',
-  // Flags
+  // Flags of the `ringlet` CLI
   '--page': '--ui --web --dashboard --gui',
   '--data': '--data-dir --db-path --dir --directory --path',
   '--memory': '--in-memory',
@@ -171,8 +171,8 @@ function containingName(name: string, known: readonly string[]): string | null {
 export function nearestName(name: string, candidates: readonly string[]): string | null {
   if (name.length > NAME_LENGTH_MAX) return null;
   let best: string | null = null;
-  // The limit is below the name's length, because any two one-letter names are at distance 1
-  // without being similar.
+  // The allowed edit distance stays below the name's length, because any two one-letter names are
+  // at distance 1 without being similar.
   let bestDistance = Math.min(Math.max(2, Math.ceil(name.length / 3)), name.length - 1) + 1;
   for (const candidate of candidates) {
     const distance = editDistance(name.toLowerCase(), candidate.toLowerCase());

@@ -123,8 +123,8 @@ export function resolveReplication(
 }
 
 /**
- * Resolves the durable write quorum (DW). If it is omitted, it follows W when the defaults have DW
- * = W, and is otherwise the default DW capped at W.
+ * Validates the durable write quorum (DW), or applies its default. An omitted DW equals `w` if the
+ * default DW equals the default W. Otherwise, it is the default DW, capped at `w`.
  */
 function resolveDurableQuorum(value: number | undefined, w: number, defaults: Replication): number {
   const { dw = defaults.w } = defaults;

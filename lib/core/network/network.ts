@@ -189,7 +189,7 @@ export class Network {
     return this.faults.activeFaultCommands();
   }
 
-  // ------------------------------------------------------------------------------- verdicts
+  // ------------------------------------------------------ Deciding what happens to a message
 
   private decide(link: Link, message: Message, step: Step): void {
     if (this.faults.isDisconnected(link)) {
@@ -265,7 +265,7 @@ export class Network {
     this.forward(link, message, dueMs, !isReordered, step);
   }
 
-  // ------------------------------------------------------------------------------- delivery
+  // ------------------------------------------------- Delivering, holding and dropping messages
 
   /**
    * Delivers a message now, or queues it until it is due. An ordered message also waits for the
@@ -313,8 +313,8 @@ export class Network {
   }
 
   /**
-   * Delivers the held messages that a command releases. Messages that a link held arrive after the
-   * messages that are currently delayed on that link.
+   * Delivers the held messages that a fault command releases. If the link itself held them, rather
+   * than a rule, they arrive after the messages that are currently delayed on that link.
    */
   private releaseHeld(command: NetworkCommand, step: Step): void {
     if (this.held.length === 0) return;

@@ -24,8 +24,8 @@ export const LEAVES_BYTES = LEAF_COUNT * DIGEST_BYTES;
 const LEAF_SET_BYTES = LEAF_COUNT / 8;
 
 /**
- * The hash seed for leaves. It differs from the ring's seed, so that a key's leaf is independent of
- * its partition.
+ * The seed of the hash that assigns keys to Merkle tree leaves. It differs from the ring's seed, so
+ * that a key's leaf is independent of its partition.
  */
 const LEAF_SEED = { high: 0x4c656131, low: 0x66732132 };
 const ROOT_SEED_HIGH = 0x526f6f31;

@@ -16,7 +16,7 @@ import { CORRUPT, type StoreEntry } from './partition-store.ts';
  */
 export const REMOVAL: Uint8Array = new Uint8Array(0);
 
-/** The size up to which pages grow while a scan skips removed records. */
+/** The number of entries up to which a scan's page size doubles while it skips removed records. */
 const PAGE_COUNT_MAX = 64;
 
 export function isRemoval(record: Uint8Array): boolean {
@@ -109,8 +109,8 @@ export function mergedPage(
   countMax: number,
   order: KeyOrder,
 ): StoreEntry[] {
-  // Each layer usually supplies only a part of the page, so it is first asked for an equal share
-  // and later for more if needed.
+  // Each layer of the store usually supplies only some of a page's entries. It is therefore first
+  // asked for an equal share of them, and later for more if needed.
   const firstCount = Math.ceil(countMax / layers.length);
   const readers = layers.map(
     (layer) => new LayerReader(layer, keyspaceId, after, firstCount, order),

@@ -14,9 +14,15 @@ import { isRemoval, layeredEntries, layeredNextPartition, REMOVAL } from './laye
 import { ObjectBuffer } from './object-buffer.ts';
 import type { PartitionStore, StoredRecord, StoreEntry, StoreStats } from './partition-store.ts';
 
-/** The state that survives a simulated crash, which is all commits and the incarnation. */
+/**
+ * The state of an in-memory store that survives a simulated crash: all commits, and the incarnation
+ * ID that appears in the dots of the node's writes.
+ */
 export interface MemoryImage {
-  /** The store's incarnation, or `null` until a store is first opened on the image. */
+  /**
+   * The incarnation ID in the dots of the node's writes, or `null` until a store is first opened on
+   * this state.
+   */
   incarnation: number | null;
   /**
    * The number of the last commit. Other nodes remember it, so resetting it would make the store
@@ -31,7 +37,10 @@ export function createMemoryImage(): MemoryImage {
 }
 
 interface MemoryStoreOptions {
-  /** The incarnation for a new image. An image that was used before keeps its own incarnation. */
+  /**
+   * The incarnation ID for the dots of the node's writes. It is ignored if `image` holds the state
+   * of an earlier store, which keeps its own.
+   */
   readonly incarnation: number;
   /** The image to open. @default an empty image */
   readonly image?: MemoryImage | undefined;

@@ -12,7 +12,7 @@ import { isSameBoot } from './boot.ts';
 
 /**
  * The high-water mark, which records a store's last commit in a separate file that is written after
- * the commit. If the store ends before its mark, it has lost commits.
+ * the commit. If the store's last commit number is below the high-water mark, it has lost commits.
  */
 export interface HighWaterMark {
   /** The number of the last committed row in the write-ahead log. */
@@ -21,9 +21,9 @@ export interface HighWaterMark {
 }
 
 /**
- * The entry in `cluster.json` that records that a store has been opened, and its position at that
- * time. It reveals losses that also affect the high-water mark, such as a directory that was
- * emptied or restored from a backup.
+ * The entry in `cluster.json` that records that a store has been opened, and its commit number at
+ * that time. It reveals data loss that also affects the high-water mark file, such as a directory
+ * that was emptied or restored from a backup.
  */
 export interface RecordedState {
   /** The number of a commit that was durable, or 0 if only the store's first start was recorded. */
@@ -106,8 +106,8 @@ export function classifyFoundStore(found: FoundStore): OpenReport {
       detail: 'the file is older than the state recorded in cluster.json',
     };
   }
-  // The mark is written after the store's file, so an empty store without a mark means that the
-  // process died while creating it.
+  // The high-water mark file is written after the store's file, so an empty store without one means
+  // that the process died while creating the store.
   const isNew = found.highWaterMark === null && found.lastNumber === 0 && found.damagedCount === 0;
   if (isNew) return { status: 'created', detail: '' };
   const problem = rollbackProblem(found);
@@ -172,8 +172,8 @@ export function knownDurableNumber(
 ): number {
   // Without a power loss, the operating system loses no writes, even those that were not fsynced.
   if (!hasLostPower(meta, bootId)) return Number.POSITIVE_INFINITY;
-  // With durability `normal`, the mark is written without waiting for an fsync, so it proves
-  // nothing.
+  // With durability `normal`, the high-water mark is written without waiting for an fsync, so it
+  // does not prove that any commit is durable.
   return meta.durability === 'normal' ? 0 : (mark?.commitNumber ?? 0);
 }
 

@@ -29,8 +29,8 @@ export class SortedRecords<Content extends StoreEntry['record']> {
     if (record === null) this.records.delete(key);
     else this.records.set(key, record);
     if ((previous === null) === (record === null)) return previous;
-    // Appending keeps the sorted keys valid. This matters for partition transfers, which insert in
-    // key order and scan between batches.
+    // A new key that sorts last is appended to the sorted keys, which avoids sorting them again.
+    // This matters for partition transfers, which insert in key order and scan between batches.
     const isLast = record !== null && this.sortedKeys !== null && this.sortedKeys.at(-1)! < key;
     if (isLast) this.sortedKeys!.push(key);
     else this.sortedKeys = null;

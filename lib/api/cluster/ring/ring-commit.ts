@@ -37,8 +37,8 @@ export interface PlanHost extends RingHost {
 export type PlannedChange = Exclude<ChangeRequest, { type: 'exchange' }>;
 
 /**
- * Starts the joining nodes, and stops the nodes to be removed. If such a node kept running, it
- * could be the only member to learn of its own removal.
+ * Starts the joining nodes, and stops the nodes to be removed. If a node to be removed kept
+ * running, it could be the only member to learn of its own removal.
  *
  * @param joining The options of the joining nodes.
  * @returns a function that rolls these steps back

@@ -75,8 +75,9 @@ interface PreviewScope {
   /** The nodes that the plan removes. */
   readonly removed: readonly ActorAddress[];
   /**
-   * The ring that is currently in effect. Its replica nodes have every acknowledged write, whereas
-   * those of {@link before} may still be receiving their data.
+   * The ring that is currently in effect, whose replica nodes have every acknowledged write. In
+   * contrast, {@link before} includes pending changes, so its replica nodes may still be receiving
+   * their data.
    */
   readonly settled: Ring;
   /** Previously removed nodes that are still replica nodes in the current ring. */

@@ -286,7 +286,7 @@ export class RingTransition {
       this.isCancelled = false;
       throw error;
     }
-    // Resume transfers, because a paused change could never be rolled back.
+    // Data transfers are resumed, because the rollback could never finish while they are paused.
     if (!host.isClosed) await this.resume();
     const problem = this.lateProblem();
     if (problem !== null) throw problem;

@@ -96,7 +96,8 @@ function encodedStart(value: unknown, what: () => string, bytesMax: number): str
   try {
     ordered = orderedValue(value, bytesMax);
   } catch (error) {
-    // The string is too long or is not well-formed Unicode.
+    // A RingletError here means that the value is too long, or is a string that is not well-formed
+    // Unicode.
     if (!isRingletError(error)) throw error;
     const advice =
       error.code === 'RINGLET_KEY_TOO_LARGE'
@@ -175,7 +176,10 @@ export interface IndexBounds {
 export interface EntryRange {
   readonly from: RecordKey;
   readonly to: RecordKey;
-  /** The common prefix of their keys, which ends with the values of `equals`. */
+  /**
+   * The common prefix of the selected entries' keys, which ends with the encoded values of
+   * `equals`.
+   */
   readonly start: string;
   /** True if all entries have the same first value, and are therefore in one partition. */
   readonly isHomeOnly: boolean;
@@ -192,7 +196,10 @@ export function entryPartition(
   return partitionOfValues(ring, start, key.slice(start.length));
 }
 
-/** Returns the greatest length of an entry's values and item key. Escaping can double each of them. */
+/**
+ * Returns the maximum combined length of the indexed values and the item key in an index entry's
+ * key. Escaping zero bytes can double the length of each part.
+ */
 export function entryBytesMax({ fields }: MapIndex, keyBytesMax: number): number {
   return (fields.length + 2) * 2 * (Math.max(keyBytesMax, ORDERED_BYTES_MAX) + 2);
 }

@@ -78,12 +78,13 @@ export function openIndexes(
     define: (map, wanted, settings) =>
       promised(
         (function* () {
-          // The result may come from memory, in which case no request would detect an abort or a
-          // shutdown.
+          // The index definitions may come from memory without any request to the nodes, so an
+          // abort or a shutdown must be detected here.
           checkAborted('Map request', settings.signal);
           if (sequencer.isClosed) throw closedError('map');
           yield* sequencer.ready(settings);
-          // Every query calls this with no new indexes, and must not have to wait for the lock.
+          // Every index query calls `define` without new indexes, and must not have to wait for the
+          // lock on the index definitions.
           if (wanted.length > 0) {
             yield* indexes.define(map, wanted, sequencer.withDeadline('map', settings));
           }

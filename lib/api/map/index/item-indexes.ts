@@ -106,7 +106,7 @@ export class ItemIndexes {
     return this.maps.get(map)?.indexes ?? [];
   }
 
-  // ------------------------------------------------------------------------------ entries
+  // ------------------------------------------------------- Writing and removing index entries
 
   /**
    * Stores the index entries that a write adds. The caller must hold the item's lock, and write the
@@ -125,7 +125,8 @@ export class ItemIndexes {
     settings: TimedSettings,
   ): Steps<() => void> {
     const entries = yield* this.read(map, write.value, indexer);
-    // If the old value cannot be decoded, its entries remain until a query finds and removes them.
+    // If the item's old value cannot be decoded, its index entries remain until a query finds and
+    // removes them.
     const oldEntries = yield* this.readOld(map, before, indexer);
     if (entries === null) yield* this.markIncomplete(map.name, settings);
     const isLonger = before === null || write.expiresMs > before.expiresMs;
@@ -195,12 +196,12 @@ export class ItemIndexes {
   ): Steps<void> {
     const { latest, requests, time } = this.options;
     const write = removalWith(sequenceNumber, time.wallMs);
-    // Without a cached context, the entry must be read first, so that a newer write is not
-    // overwritten.
+    // If the index entry's context is not cached, the entry must be read first, so that the delete
+    // does not overwrite a newer write.
     const known = latest.takeVersion(entryLocation.recordKey);
     if (known === null) yield* requests.ensureStored(entryLocation, write, settings);
-    // The delete is not cached as the latest write, because the item may have this entry again by
-    // now.
+    // The delete is not cached as the index entry's latest write, because a newer write of the item
+    // may have recreated the entry by now.
     else yield* requests.store(entryLocation, write, known.context, settings);
   }
 
@@ -268,7 +269,7 @@ export class ItemIndexes {
     yield* this.remove(entry, nextSequenceNumber(found.sequenceNumber, settings), settings);
   }
 
-  // ------------------------------------------------------------------------------ definitions
+  // ---------------------------------------------------- Loading and storing index definitions
 
   /** Loads the index definitions that an earlier process stored for a map. */
   *load({ recordKey }: ItemLocation, settings: TimedSettings): Steps<void> {
@@ -309,8 +310,8 @@ export class ItemIndexes {
   ): Steps<void> {
     const present = this.maps.get(map) ?? {
       name: map,
-      // The map may have had indexes before, so IDs start at an arbitrary point to avoid reusing
-      // theirs.
+      // The map may have had indexes that were since removed, so index IDs start at an arbitrary
+      // point to avoid reusing an old ID.
       lastId: nextId(this.options.nextSequenceNumber(0, settings)),
       indexes: [],
       dropped: [],
@@ -388,8 +389,8 @@ export class ItemIndexes {
     const unknownCount = present.unknownCount + 1;
     const indexes = present.indexes.map((index) => ({ ...index, isWhole: false }));
     const isKnown = present.indexes.every(({ isWhole }) => !isWhole);
-    // The incomplete state must be stored before the first unindexed item, so that the next process
-    // sees it. Later writes only need to be counted in memory.
+    // The indexes must be stored as incomplete before the first item is written without entries, so
+    // that the next process backfills them. Further such writes only need to be counted in memory.
     if (isKnown) this.maps.set(map, { ...present, unknownCount });
     else yield* this.save({ ...present, unknownCount, indexes }, settings);
   }

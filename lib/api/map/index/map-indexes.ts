@@ -117,8 +117,8 @@ export class MapIndexes {
     this.defining ??= this.define(settings).then(
       (indexes) => {
         this.isMissing = false;
-        // A failure is ignored here, because the next query restarts the backfill and reports the
-        // error.
+        // A failure of the backfill is ignored here, because the next query restarts it and reports
+        // the error.
         if (indexes.some(({ isWhole }) => !isWhole)) this.backfill().catch(() => {});
       },
       (error: unknown) => {
@@ -130,8 +130,8 @@ export class MapIndexes {
   }
 
   /**
-   * Returns the map's current indexes. It declares the wanted ones only once, so that an index that
-   * was removed later is not created again.
+   * Returns the map's current indexes. It declares those in the map's `indexes` option only until
+   * that has succeeded once, so that an index that was removed later is not created again.
    */
   private define(settings: RequestSettings, asked?: string): Promise<readonly MapIndex[]> {
     const wanted = this.isMissing ? this.wanted : [];
@@ -197,7 +197,8 @@ export class MapIndexes {
     const { start, ...range } = entryRange(this.map.name, index, bounds, keyBytesMax);
     const scopeOf = () => this.scopeOf(index, start, order);
     return {
-      // Only pagination reads the scope, so other queries do not compute it.
+      // The scope ties a page cursor to this query. Only pagination needs it, so it is computed
+      // lazily.
       get scope() {
         return scopeOf();
       },
@@ -208,7 +209,8 @@ export class MapIndexes {
   }
 
   private scopeOf(index: MapIndex, start: string, order: KeyOrder): CursorScope {
-    // The index's id is left out, so that a cursor survives a rebuild of the index or a migration.
+    // The cursor's scope omits the index ID, so that a cursor survives a rebuild of the index or a
+    // migration.
     const equal = start.slice(indexPrefix(this.map.name, index.id).length);
     const definition = JSON.stringify([index.name, index.fields]);
     return {
@@ -318,8 +320,8 @@ export async function* scanIndex(
   ): Promise<boolean> => {
     const [entries = []] = (item.value && (await map.indexer(item.value, [index]))) ?? [];
     if (entries.includes(values)) return true;
-    // The item may be in the middle of a write, so the store verifies the entry again before it
-    // deletes it.
+    // The index entry looks stale, but its item may be in the middle of a write. The store
+    // therefore verifies the entry again before it deletes it.
     if (!reader.mayBeStale)
       indexes.check(location, entryLocation, map.indexer, settings).catch(() => {});
     return false;
@@ -327,7 +329,8 @@ export async function* scanIndex(
   let { from, to, limit } = scan;
   while (limit > 0) {
     let [foundCount, entryCount] = [0, 0];
-    // Only the home partition is asked for the key `from` itself, and that key changes in each round.
+    // A scan looks for the key `from` itself only in the partition `home`. Each iteration starts at
+    // a different key, so that partition is recomputed.
     const home = map.partitionOfEntry(index, from);
     const found = reader.keys({ ...scan, from, to, limit, home });
     for await (const part of inBatches(found, PARALLEL_COUNT)) {

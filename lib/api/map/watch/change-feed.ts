@@ -40,7 +40,10 @@ export interface WrittenItem {
   readonly write: ItemWrite;
   /** The previous write, even if it has expired, or `null` if it was not read. */
   readonly before: FoundItem | null;
-  /** The Unix time at which `before` was read, which decides whether it counts as expired. */
+  /**
+   * The Unix time at which the previous write (`before`) was read. That write counts as expired if
+   * it had expired by this time.
+   */
   readonly seenMs: number;
 }
 

@@ -38,8 +38,8 @@ export class ExpiryQueue {
   private readonly countMax: number;
   private readonly expiries = new Map<RecordKey, QueuedExpiry>();
   /**
-   * The expiries in order of time. A postponed expiry keeps its position, and is requeued when that
-   * comes up.
+   * The items' expiries in order of time. A postponed expiry stays queued under its old time, and
+   * is requeued with the new one when the old time is reached.
    */
   private readonly queue = new DelayQueue<QueuedExpiry>();
   /** The earliest expiry time that was evicted because the queue was full. */
@@ -67,7 +67,7 @@ export class ExpiryQueue {
       return;
     }
     if (expiresMs === Number.POSITIVE_INFINITY) return;
-    // An earlier expiry time needs a new queue entry. The old entry is ignored when it comes up.
+    // An earlier expiry time needs a new queue entry. The old entry is ignored when it becomes due.
     const expiry = { location, expiresMs };
     this.expiries.set(location.recordKey, expiry);
     this.queue.push(expiresMs, expiry);

@@ -66,7 +66,10 @@ export class ItemWatch {
     else if (!this.changing.has(recordKey)) this.queue.add(change);
   }
 
-  /** Marks an item for rereading if the scan may miss it because of a delete in flight. */
+  /**
+   * Marks an item for rereading if the watch's initial scan has not reached it yet, and may miss it
+   * because of a delete in flight.
+   */
   mayMiss(key: RecordKey): void {
     if (key > this.position) this.readAgain(key);
   }
@@ -80,7 +83,10 @@ export class ItemWatch {
     return [...this.changing];
   }
 
-  /** Reports the current state of a reread item. No change of the item may be in flight. */
+  /**
+   * Reports the current state of an item that was reread because it changed during the initial
+   * scan. No change of the item may be in flight.
+   */
   show(change: StoredChange): void {
     this.changing.delete(change.recordKey);
     if (change.item.value !== null) this.queue.add(change);

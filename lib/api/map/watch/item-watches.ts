@@ -61,8 +61,8 @@ interface OpenWatch extends ChangeListener, Range {
 /** The maximum number of ranges that are cached as having no expiring items. */
 const RANGE_COUNT_MAX = 64;
 /**
- * The maximum number of maps with expiring values to track. Beyond it, any map is assumed to have
- * some.
+ * The maximum number of maps that are remembered as having expiring values. Beyond this limit,
+ * every map is assumed to have such values.
  */
 const EXPIRING_COUNT_MAX = 1024;
 
@@ -81,8 +81,8 @@ export class ItemWatches {
   private readonly all = new Set<OpenWatch>();
   private readonly expiries: ExpiryQueue;
   /**
-   * The ranges in which no item expires. A write with an expiry time removes its range from this
-   * list and from `beingRead`.
+   * The key ranges in which no item expires. A write with an expiry time removes the ranges that
+   * contain its key from this list, and from the ranges that are being scanned (`beingRead`).
    */
   private rangesWithoutExpiry: readonly Range[] = [];
   private beingRead: readonly Range[] = [];
@@ -156,7 +156,7 @@ export class ItemWatches {
     for (const { queue } of this.all) queue.close(null);
   }
 
-  // --------------------------------------------------------------------------- initial scan
+  // ------------------------------------------------- Listing the existing items for a new watch
 
   private async list(open: OpenWatch): Promise<void> {
     const { request, watch, queue } = open;
@@ -169,8 +169,8 @@ export class ItemWatches {
         for (const recordKey of watch.endPartition()) {
           await new Promise<void>((onDone, onFailed) => {
             const show = (item: Item) => {
-              // The next change may already hold the item's lock, but it cannot have been applied
-              // yet.
+              // The reread state is still current here. The item's next change may already hold its
+              // lock, but cannot have been applied yet.
               watch.show(initialChange(recordKey, item));
               onDone();
             };
@@ -188,8 +188,8 @@ export class ItemWatches {
   private async listPartition(open: OpenWatch, home: PartitionId): Promise<void> {
     const { settings, watch, queue, sinceMs } = open;
     const scan = { ...scanOf(open, false), home, isHomeOnly: true };
-    // The scan uses the watch's start time, so items that have expired since are listed, and their
-    // expiry follows.
+    // The scan evaluates expiry as of the watch's start, so items that have expired since then are
+    // still listed, and their expiry is reported afterward.
     const time = { wallMs: sinceMs };
     const environment = { ...this.environment, ...this.readerFor(open, home), time };
     for await (const { key, partition, record } of scanItems(environment, scan, settings)) {
@@ -204,9 +204,9 @@ export class ItemWatches {
   }
 
   /**
-   * Wraps the reads of a partition's initial scan. A response omits items whose delete is stored
-   * but not yet published. Those items are reread, because the consumer would otherwise see the
-   * delete of an item that it never received.
+   * Wraps the reads of a watch's initial scan of one partition. A response omits items whose delete
+   * is stored but not yet published to the change feed. Those items are marked for rereading,
+   * because the consumer would otherwise see the delete of an item that it never received.
    */
   private readerFor({ from, to, watch }: OpenWatch, home: PartitionId) {
     const { client } = this.environment;
@@ -227,7 +227,7 @@ export class ItemWatches {
     return { client: noting, items };
   }
 
-  // --------------------------------------------------------------------------- expiry
+  // ---------------------------------------------------- Tracking and deleting expiring items
 
   private trackExpiry(location: ItemLocation, { value, expiresMs }: Item): void {
     this.expiries.schedule(location, value === null ? NO_EXPIRY : expiresMs);
@@ -241,9 +241,9 @@ export class ItemWatches {
    */
   private async loadExpiries(open: OpenWatch): Promise<boolean> {
     if (this.rangesWithoutExpiry.some((range) => covers(range, open))) return true;
-    // Another watch of this range may already have loaded the expiry times, and its changes keep
-    // them current. Only existing watches are awaited, because a later one may be waiting for this
-    // one.
+    // Another watch that covers this range may already have loaded the expiry times, and keeps them
+    // current. Only loads that have already started are awaited, because a later load may be
+    // waiting for this one.
     const others = [...this.all].filter((other) => other !== open && covers(other, open));
     for (const areKnown of others.map(({ areExpiriesLoaded }) => areExpiriesLoaded)) {
       if (areKnown !== null && (await areKnown)) return true;
