@@ -1,10 +1,6 @@
 /**
- * `ringlet bench`: runs a YCSB core workload and measures throughput and latency, for one setting
- * of N, R and W or for several.
- *
- * A record is stored as one value. An update overwrites the whole record without reading it, as in
- * YCSB's bindings for key-value stores. By default, the bucket uses last-writer-wins. With
- * `--versioned` it keeps siblings, and an update first reads the record to get its context.
+ * `ringlet bench`: runs a YCSB core workload and measures throughput and latency. This file
+ * validates the options and selects the mode. The modes are implemented in `lib/cli/bench/`.
  */
 
 import { resolve } from 'node:path';
@@ -28,11 +24,21 @@ import {
 } from './bench/plan.ts';
 import { commandOf, drawReport, type Report } from './bench/report.ts';
 import { checkReportFile, writeReportFile } from './bench/report-file.ts';
+import { storeOf } from './bench/store.ts';
 import { notesOf, tablesOf } from './bench/tables.ts';
 import { CoreWorkload } from './workload/core-workload.ts';
 import { operationKinds } from './workload/settings.ts';
 
+/** The time that a benchmark has after Ctrl-C to print its partial results and write its report. */
+const INTERRUPT_GRACE_MS = 5000;
+
 export async function bench(given: BenchArguments, terminal: Terminal): Promise<ExitStatus> {
+  const status = await runMode(given, { ...terminal, interruptGraceMs: INTERRUPT_GRACE_MS });
+  terminal.signal.throwIfAborted();
+  return status;
+}
+
+async function runMode(given: BenchArguments, terminal: Terminal): Promise<ExitStatus> {
   const { compare, out } = given;
   if (compare?.length === 1) {
     throw new InputError(
@@ -67,11 +73,10 @@ async function runOnce(
   const { config } = cluster;
   const { workload } = plan;
   announce(plan, clusterLine(config), terminal.output);
-  const bucket = cluster.bucket<Uint8Array>(workload.table, { lastWriterWins: !plan.isVersioned });
+  const store = storeOf(cluster, plan);
   const source = new CoreWorkload(workload, config.seed);
-  const load = given.load ? await runLoad(plan, source, bucket, terminal) : null;
-  const run =
-    given.loadOnly === true ? null : await runTransactions(plan, source, bucket, terminal);
+  const load = given.load ? await runLoad(plan, source, store, terminal) : null;
+  const run = given.loadOnly === true ? null : await runTransactions(plan, source, store, terminal);
   report(plan, config, load, run, terminal.output);
   if (run !== null && given.out !== undefined) {
     const measure = measureOf(plan);

@@ -24,7 +24,6 @@ import {
   integer,
   JSON_DESCRIPTION,
   number,
-  parseComparison,
   parseInterval,
   parsePercent,
   parseReplication,
@@ -33,6 +32,8 @@ import {
 import { createOutput } from '../terminal/output.ts';
 import { RingletCommand } from '../terminal/ringlet-command.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
+import { benchHelp } from './bench/help.ts';
+import { addBenchOptions } from './bench/options.ts';
 import * as help from './help.ts';
 import { experiments } from './paper/experiments.ts';
 
@@ -152,40 +153,9 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .action(run(async () => (await import('./start.ts')).start));
   addClusterOptions(start);
 
-  const bench = addCommand(program, 'bench', help.benchHelp)
-    .option(
-      '-P, --properties <workload>',
-      'built-in workload (see below) or YCSB property file; repeatable (default: 95% reads, 5% updates)',
-      addValue,
-      [],
-    )
-    .option('-p, --property <name=value>', 'set one workload property; repeatable', addValue, [])
-    .option(
-      '--clients <count>',
-      "number of concurrent operations (default: the workload's threadcount, or 64)",
-      integer(1, 65_536),
-    )
-    .option(
-      '--target <rate>',
-      'start operations at this fixed rate, in ops/s (default: as fast as possible)',
-      integer(1, 1e9),
-    )
-    .option('--no-load', 'skip the load phase and use the records that are already in --data')
-    .addOption(new Option('--load-only', 'run only the load phase').conflicts(['compare', 'out']))
-    .option(
-      '--versioned',
-      'keep concurrent writes as siblings instead of using last-writer-wins; each update then reads the record first',
-    )
-    .addOption(
-      new Option(
-        '--compare <n,r,w...>',
-        'benchmark several replication settings, such as "3,1,1 3,2,2", in alternating rounds; the first is the baseline',
-      )
-        .argParser(parseComparison)
-        .conflicts('replication'),
-    )
-    .option('--out <file>', 'also write an HTML report with charts')
-    .action(run(async () => (await import('./bench.ts')).bench));
+  const bench = addBenchOptions(addCommand(program, 'bench', benchHelp)).action(
+    run(async () => (await import('./bench.ts')).bench),
+  );
   addClusterOptions(bench);
 
   addCommand(program, 'page', help.pageHelp)

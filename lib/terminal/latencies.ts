@@ -32,16 +32,23 @@ export class Latencies {
    * @throws `error` if it is not a {@link RingletError}, because any other error is a bug
    */
   record(kind: string, latencyMs: number, error: unknown): void {
-    if (error !== null) {
-      if (!isRingletError(error)) throw error;
-      this.codes.set(error.code, (this.codes.get(error.code) ?? 0) + 1);
-    }
+    if (error === null) this.recordOutcome(kind, latencyMs, null);
+    else if (isRingletError(error)) this.recordOutcome(kind, latencyMs, error.code);
+    else throw error;
+  }
+
+  /**
+   * Records one operation.
+   * @param code The error code with which the operation failed, or `null` if it succeeded.
+   */
+  recordOutcome(kind: string, latencyMs: number, code: string | null): void {
+    if (code !== null) this.codes.set(code, (this.codes.get(code) ?? 0) + 1);
     let recorder = this.kinds.get(kind);
     if (recorder === undefined) {
       recorder = new LatencyRecorder();
       this.kinds.set(kind, recorder);
     }
-    recorder.record(latencyMs, error !== null);
+    recorder.record(latencyMs, code !== null);
   }
 
   /** Returns the number of errors for each error code. */

@@ -15,18 +15,23 @@ export interface Terminal {
   readonly output: Output;
   /** The signal that aborts when the command is interrupted, for example by Ctrl-C or SIGTERM. */
   readonly signal: AbortSignal;
+  /**
+   * How long {@link withCluster} still waits for its work after an interrupt. A command sets this if
+   * its work watches the signal and then reports partial results. @default 0
+   */
+  readonly interruptGraceMs?: number;
 }
 
 /**
  * Opens a cluster, runs `work` on it, and closes it.
  * @param hasInjectedCorruption True if the command corrupts files on purpose. A node may detect the corruption
  * only when it closes. That error is then ignored, because other nodes have the records.
- * @throws the error of `work`, or {@link InterruptedError} on Ctrl-C. In that case `work` is not
- * awaited, and its requests fail when the cluster closes.
+ * @throws the error of `work`, or {@link InterruptedError} if `work` has not finished
+ * `interruptGraceMs` after Ctrl-C. Its requests then fail when the cluster closes.
  */
 export async function withCluster<T>(
   options: ClusterOptions,
-  { output, signal }: Terminal,
+  { output, signal, interruptGraceMs = 0 }: Terminal,
   work: (cluster: Cluster) => Promise<T>,
   hasInjectedCorruption = false,
 ): Promise<T> {
@@ -43,7 +48,7 @@ export async function withCluster<T>(
     });
   let result: T;
   try {
-    result = await untilAborted(work(cluster), signal);
+    result = await untilInterrupted(work(cluster), signal, interruptGraceMs);
   } catch (error) {
     // A failure to close must not hide the error that ended the command.
     await close().catch((closeError: unknown) => output.remark(errorLine(closeError)));
@@ -51,6 +56,22 @@ export async function withCluster<T>(
   }
   await close();
   return result;
+}
+
+/** Settles as `work` does, but rejects with the signal's reason `graceMs` after the signal aborts. */
+export async function untilInterrupted<T>(
+  work: Promise<T>,
+  signal: AbortSignal,
+  graceMs: number,
+): Promise<T> {
+  try {
+    return await untilAborted(work, signal);
+  } catch (error) {
+    if (!signal.aborted || graceMs === 0) throw error;
+    const expired = new AbortController();
+    const timer = setTimeout(() => expired.abort(signal.reason), graceMs);
+    return untilAborted(work, expired.signal).finally(() => clearTimeout(timer));
+  }
 }
 
 async function hasHostProcess(dataDir: string): Promise<boolean> {

@@ -14,6 +14,7 @@ import type { Terminal } from '../../terminal/with-cluster.ts';
 import { CoreWorkload } from '../workload/core-workload.ts';
 import { type PhaseReport, runLoad, runTransactions } from './phase.ts';
 import type { BenchPlan } from './plan.ts';
+import { storeOf } from './store.ts';
 
 export const ROUND_COUNT = 21;
 
@@ -50,14 +51,13 @@ export async function measureInRounds(
   const contestants = settings.map((replication) => {
     const { n, r, w } = replication;
     const name = `${plan.workload.table} ${n},${r},${w}`;
-    const options = { lastWriterWins: !plan.isVersioned, replication };
-    const store = cluster.bucket<Uint8Array>(name, options);
+    const store = storeOf(cluster, plan, name, replication);
     const source = new CoreWorkload(total, cluster.config.seed);
     return { name, store, source, rounds: [] as PhaseReport[] };
   });
   for (const { name, store, source } of contestants) {
     if (!isLoaded) await runLoad(plan, source, store, terminal);
-    else if ((await store.keys({ limit: 1 }).next()).done === true) {
+    else if ((await store.scan('user', 1)) === 0) {
       throw new InputError(
         `--no-load needs records in the bucket ${quote(name)}, but it is empty. Run the same comparison once without --no-load.`,
       );

@@ -1,5 +1,5 @@
 /**
- * Runs one phase of a YCSB workload (load or run) on a bucket, and measures throughput and latency.
+ * Runs one phase of a YCSB workload (load, warm-up or run) on a store, and measures throughput and latency.
  */
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import { runOperations } from '../../core/base/runner.ts';
@@ -9,8 +9,8 @@ import { round } from '../../terminal/output.ts';
 import { showProgress } from '../../terminal/progress.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
 import type { CoreWorkload, Operation } from '../workload/core-workload.ts';
-import type { WorkloadStore } from '../workload/store.ts';
 import type { BenchPlan } from './plan.ts';
+import { type BenchStore, StoreError } from './store.ts';
 
 /** The time by which a Node.js timer can fire late. */
 const TIMER_MS = 2;
@@ -31,10 +31,6 @@ const exactClock: Timing = {
   },
 };
 
-export interface RecordStore extends WorkloadStore<Uint8Array> {
-  entries(range: { readonly gte: string; readonly limit: number }): AsyncIterable<unknown>;
-}
-
 /** The results of the load phase or the run phase. */
 export interface PhaseReport extends OperationSummary {
   readonly seconds: number;
@@ -48,22 +44,50 @@ export interface PhaseReport extends OperationSummary {
 export function runLoad(
   plan: BenchPlan,
   source: CoreWorkload,
-  store: RecordStore,
-  terminal: Terminal,
+  store: BenchStore,
+  terminal: Pick<Terminal, 'signal'>,
 ): Promise<PhaseReport> {
   const phase = { label: 'load', count: plan.workload.insertCount, next: () => source.nextLoad() };
   return runPhase({ ...plan, targetPerSecond: null }, phase, store, terminal);
 }
 
 /**
- * Runs YCSB's run phase, with as many operations as the plan specifies. `source` may have
- * operations left afterwards, which a later round of a comparison uses.
+ * Runs the workload for `plan.warmupSeconds`, so that the JIT compiler and the caches are warm when
+ * the measurement starts.
+ * @returns the results of the warm-up, or `null` if the plan has none
+ */
+export async function runWarmup(
+  plan: BenchPlan,
+  source: CoreWorkload,
+  store: BenchStore,
+  terminal: Pick<Terminal, 'signal'>,
+): Promise<PhaseReport | null> {
+  if (plan.warmupSeconds === 0) return null;
+  const phase = {
+    label: 'warm-up',
+    count: Number.POSITIVE_INFINITY,
+    secondsMax: plan.warmupSeconds,
+    next: () => source.nextOperation(),
+    onInserted: (operation: Operation) => source.finishInsert(operation),
+  };
+  return runPhase(plan, phase, store, terminal);
+}
+
+export interface PhaseObserver {
+  /** Called when an operation completes, with its error or `null`. */
+  onFinished?(operation: Operation, latencyMs: number, error: unknown): void;
+}
+
+/**
+ * Runs YCSB's run phase until the plan's operation count or time limit is reached, or the command is
+ * interrupted. A later call with the same `source` continues its sequence of operations.
  */
 export function runTransactions(
   plan: BenchPlan,
   source: CoreWorkload,
-  store: RecordStore,
-  terminal: Terminal,
+  store: BenchStore,
+  terminal: Pick<Terminal, 'signal'>,
+  observer: PhaseObserver = {},
 ): Promise<PhaseReport> {
   const { operationCount, secondsMax } = plan.workload;
   let takenCount = 0;
@@ -73,6 +97,7 @@ export function runTransactions(
     secondsMax,
     next: () => (takenCount++ < operationCount ? source.nextOperation() : null),
     onInserted: (operation: Operation) => source.finishInsert(operation),
+    observer,
   };
   return runPhase(plan, phase, store, terminal);
 }
@@ -81,32 +106,38 @@ interface Phase {
   readonly label: string;
   readonly count: number;
   readonly secondsMax?: number | null;
+  readonly observer?: PhaseObserver;
   next(): Operation | null;
   onInserted?(operation: Operation): void;
 }
 
 export async function runPhase(
-  plan: Pick<BenchPlan, 'clients' | 'targetPerSecond' | 'isVersioned'>,
+  plan: Pick<BenchPlan, 'clients' | 'targetPerSecond'>,
   phase: Phase,
-  store: RecordStore,
+  store: BenchStore,
   { signal }: Pick<Terminal, 'signal'>,
 ): Promise<PhaseReport> {
   const latencies = new Latencies();
-  const executor = new OperationExecutor(store, plan.isVersioned);
   const startMs = performance.now();
   const endMs = startMs + (phase.secondsMax ?? Number.POSITIVE_INFINITY) * 1000;
   let doneCount = 0;
+  let notFoundCount = 0;
   using _progress = showProgress(phase.label, phase.count, () => doneCount);
   await runOperations<Operation>({
     clock: exactClock,
     clients: plan.clients,
     targetPerSecond: plan.targetPerSecond,
     next: () => phase.next(),
-    perform: (operation) => executor.perform(operation),
+    perform: async (operation) => {
+      if (!(await perform(store, operation))) notFoundCount += 1;
+    },
     finish: (operation, latencyMs, error) => {
       doneCount += 1;
-      latencies.record(operation.kind, latencyMs, error);
+      if (error instanceof StoreError)
+        latencies.recordOutcome(operation.kind, latencyMs, error.code);
+      else latencies.record(operation.kind, latencyMs, error);
       if (operation.kind === 'INSERT') phase.onInserted?.(operation);
+      phase.observer?.onFinished?.(operation, latencyMs, error);
     },
     isStopped: () => signal.aborted || performance.now() >= endMs,
   });
@@ -114,52 +145,29 @@ export async function runPhase(
   return {
     seconds: round(seconds, 3),
     ...latencies.total(seconds),
-    notFound: executor.notFoundCount,
+    notFound: notFoundCount,
     byOperation: latencies.byKind(seconds),
     errorsByCode: latencies.errorsByCode(),
   };
 }
 
-/** Executes the operations of a workload as requests to a bucket. */
-class OperationExecutor {
-  notFoundCount = 0;
-  private readonly store: RecordStore;
-  private readonly isVersioned: boolean;
-
-  constructor(store: RecordStore, isVersioned: boolean) {
-    this.store = store;
-    this.isVersioned = isVersioned;
-  }
-
-  perform({ kind, key, value, scanLength }: Operation): Promise<unknown> {
-    switch (kind) {
-      case 'READ':
-        return this.read(key);
-      case 'INSERT':
-        return this.store.put(key, value);
-      case 'UPDATE':
-        return this.isVersioned ? this.readAndWrite(key, value) : this.store.put(key, value);
-      case 'SCAN':
-        return this.scan(key, scanLength);
-      case 'READ-MODIFY-WRITE':
-        return this.readAndWrite(key, value);
-    }
-  }
-
-  private async scan(gte: string, limit: number): Promise<void> {
-    let count = 0;
-    for await (const _ of this.store.entries({ gte, limit })) count++;
-    if (count === 0) this.notFoundCount += 1;
-  }
-
-  private async read(key: string) {
-    const entry = await this.store.get(key);
-    if (entry.siblings.length === 0) this.notFoundCount += 1;
-    return entry;
-  }
-
-  private async readAndWrite(key: string, value: Uint8Array): Promise<void> {
-    const { context } = await this.read(key);
-    await this.store.put(key, value, { context });
+/** Performs an operation, and returns false if it tried to read a record but found none. */
+async function perform(
+  store: BenchStore,
+  { kind, key, value, scanLength }: Operation,
+): Promise<boolean> {
+  switch (kind) {
+    case 'READ':
+      return (await store.read(key)) !== undefined;
+    case 'INSERT':
+      await store.insert(key, value);
+      return true;
+    case 'UPDATE':
+      await store.update(key, value);
+      return true;
+    case 'SCAN':
+      return (await store.scan(key, scanLength)) > 0;
+    case 'READ-MODIFY-WRITE':
+      return store.readModifyWrite(key, value);
   }
 }

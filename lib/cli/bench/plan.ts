@@ -55,6 +55,10 @@ export interface BenchPlan {
    */
   readonly source: string | null;
   readonly workload: WorkloadSettings;
+  /** The kind of collection that holds the records. */
+  readonly api: 'bucket' | 'map';
+  /** The duration of the unmeasured run that precedes the measured run, or 0 for none. */
+  readonly warmupSeconds: number;
   readonly clients: number;
   readonly targetPerSecond: number | null;
   readonly isVersioned: boolean;
@@ -100,6 +104,8 @@ export async function createPlan(given: BenchArguments, output: Output): Promise
     name: given.properties.map((file) => basename(file)).join('+') || 'defaults',
     source: sourced.map(({ source }) => source).join('+') || null,
     workload,
+    api: 'bucket',
+    warmupSeconds: 0,
     clients: given.clients ?? workload.clients ?? CLIENTS_DEFAULT,
     targetPerSecond: given.target ?? workload.targetPerSecond,
     isVersioned: given.versioned ?? false,

@@ -2,6 +2,7 @@
 import test from 'ava';
 import { compare, describeDifference } from '../../../lib/cli/bench/figures.ts';
 import { runPhase } from '../../../lib/cli/bench/phase.ts';
+import { bucketStore } from '../../../lib/cli/bench/store.ts';
 import { CoreWorkload } from '../../../lib/cli/workload/core-workload.ts';
 import { resolveWorkload } from '../../../lib/cli/workload/settings.ts';
 import { parseComparison } from '../../../lib/terminal/options.ts';
@@ -25,10 +26,15 @@ test('bench: operations become requests, and reads that find nothing are counted
   );
   const workload = new CoreWorkload(settings, 1);
   const store = new SiblingStore<Uint8Array>({ resolve: (siblings) => siblings[0]! });
-  const plan = { clients: 4, targetPerSecond: null, isVersioned: true };
+  const plan = { clients: 4, targetPerSecond: null };
   const session = { signal: never };
   const next = () => workload.nextLoad();
-  const load = await runPhase(plan, { label: 'load', count: 20, next }, store, session);
+  const load = await runPhase(
+    plan,
+    { label: 'load', count: 20, next },
+    bucketStore(store, true),
+    session,
+  );
   t.is(load.operations, 20);
   t.is(store.versions.size, 20);
   const run = await runPhase(
@@ -39,7 +45,7 @@ test('bench: operations become requests, and reads that find nothing are counted
       next: () => workload.nextOperation(),
       onInserted: (operation) => workload.finishInsert(operation),
     },
-    store,
+    bucketStore(store, true),
     session,
   );
   t.is(run.operations, 400);
@@ -55,7 +61,7 @@ test('bench: operations become requests, and reads that find nothing are counted
   const empty = new SiblingStore<Uint8Array>({ resolve: (siblings) => siblings[0]! });
   const reads = new CoreWorkload(resolveWorkload(new Map([['updateproportion', '0']])), 1);
   const phase = { label: 'run', count: 1000, next: () => reads.nextOperation() };
-  t.is((await runPhase(plan, phase, empty, session)).notFound, 1000);
+  t.is((await runPhase(plan, phase, bucketStore(empty), session)).notFound, 1000);
 });
 
 test('bench: settings to compare, as people write them', (t) => {
