@@ -104,7 +104,7 @@ export function storeOf(
       "A map cannot have its own N, R and W, because it uses the cluster's N and majority quorums. Use --api bucket to compare replication settings.",
     );
   }
-  return mapStore(cluster.map<Uint8Array>(name, { codec: bytes() }));
+  return mapStore(cluster.map<Uint8Array>(name, { codec: bytes }));
 }
 
 async function countOf(entries: AsyncIterable<unknown>): Promise<number> {
