@@ -88,9 +88,9 @@ export class RingletStore {
   set namespace(namespace: string | undefined) {
     this.namespaces.add(namespace);
     this.latestNamespace = namespace;
-    // Hide `setMany`, because Keyv 5.3.0 to 5.5.2 call it with keys that lack the namespace.
-    // Without it, Keyv 5 calls `set` for each entry, but Keyv 6 would store nothing and report
-    // success.
+    // `setMany` is hidden, because Keyv 5.3.0 to 5.5.2 call it with keys that lack the namespace.
+    // Keyv 5 then calls `set` for each entry. It stays visible once Keyv 6 has detected it, because
+    // Keyv 6 would otherwise store nothing and report success.
     if (!this.isSetManyKnown) Object.defineProperty(this, 'setMany', { value: undefined });
   }
 

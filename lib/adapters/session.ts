@@ -85,7 +85,8 @@ export class SessionStore extends EventEmitter {
     callback: (error: unknown, session?: Session | null) => void,
   ): void {
     respond(callback, async () => {
-      // Express passes the result to createSession(), which is synchronous.
+      // The methods of `express-session` are loaded now, because Express passes the result to
+      // `createSession()`, which needs them and is synchronous.
       if (this.generate !== undefined) await this.loadExpressMethods();
       return ((await this.sessions.get(id)) ?? null) as Session | null;
     });

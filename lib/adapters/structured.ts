@@ -116,7 +116,8 @@ export function structured<T>(): Codec<T> {
 function checkContent(value: unknown): void {
   if (value === undefined) throw new TypeError('it is undefined');
   const found = new Set<unknown>([value]);
-  // Iterating over a Set also visits the elements that are added during the loop.
+  // The loop reaches all nested values, because iterating over a Set also visits the elements that
+  // are added during the loop.
   for (const part of found) {
     if (typeof part !== 'object' || part === null || ArrayBuffer.isView(part)) continue;
     const type = typeName(part);

@@ -48,8 +48,8 @@ class DrawSequence {
   private readonly rate: number;
   private group: boolean[] = [];
   /**
-   * The fractional fault that is carried over from earlier groups, because each group has a whole
-   * number of faults.
+   * The fraction of a fault that is carried over to the next group of draws. Each group has a whole
+   * number of faults, so the carry keeps the overall rate exact.
    */
   private remainder: number;
 

@@ -11,7 +11,10 @@ export interface FaultSelector {
   readonly options: { readonly faults: readonly FaultName[] };
   /** True while a test has set its own faults. The server then ignores the selector. */
   readonly isPaused: boolean;
-  /** Returns the table namespace for the address that a client was configured with. */
+  /**
+   * Returns the table namespace, which is a separate set of tables, for the address that a client
+   * was configured with.
+   */
   readonly spaceOf: (address: string) => string;
   /** Records a request, and returns the object that selects its faults. */
   begin(operation: string, about: string, sender: Sender | null, timeMs: number): RequestSelection;
@@ -23,7 +26,10 @@ export interface FaultSelector {
 export interface RequestSelection {
   /** Returns true if this fault may be injected into the request. */
   mayInject(fault: FaultName): boolean;
-  /** Records the fault. Returns false in a baseline run, in which it must not be injected. */
+  /**
+   * Records that the request gets this fault. Returns false in the baseline run, which records
+   * possible faults without injecting them.
+   */
   inject(fault: FaultName): boolean;
   /** Returns true if a stale read may miss the writes of this sender. */
   mayMiss(writer: Sender | null): boolean;

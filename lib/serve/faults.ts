@@ -53,7 +53,10 @@ export interface DrawnRequest {
    * batch.
    */
   draw(kind: DrawnFault, part?: string): boolean;
-  /** Tosses a seeded coin, for the details of a fault that was drawn. */
+  /**
+   * Returns a seeded random boolean, which decides details of an injected fault, such as which
+   * items it affects.
+   */
   toss(): boolean;
   /**
    * Records a fault that `draw` does not record: one without a rate, or one that counts only when
@@ -66,8 +69,9 @@ export interface DrawnRequest {
   /** True if a stale read by this request may miss the given write. */
   mayMiss(change: { readonly writer: Sender | null }): boolean;
   /**
-   * True if the request is part of a run of `ringlet try`. A write that such a request has missed
-   * once is visible from then on, and responses are lost only where that can cause harm.
+   * True if the request is part of a run of `ringlet try`. In such a run, a write that a stale read
+   * has missed once is visible from then on, and a write's response is lost only if a retry would
+   * have a visible effect.
    */
   readonly isTried: boolean;
   /** Records the result of the request: `ok`, or the name of an error. */
@@ -130,8 +134,8 @@ export class Faults implements FaultDraws {
   private readonly seed: number;
   private sampler: FaultSampler;
   /**
-   * The requests and batch items whose retries must succeed. See
-   * {@link FaultOptions.retriesSucceed}.
+   * The requests and batch items that an injected fault has failed, and whose retries therefore get
+   * no fault under {@link FaultOptions.retriesSucceed}.
    */
   private readonly exemptions = new RetryExemptions();
   private readonly selector: FaultSelector | null;
@@ -210,8 +214,9 @@ export class Faults implements FaultDraws {
       isTried: selection !== null,
       end: (outcome) => {
         selection?.end(outcome);
-        // A retry can fail because its first attempt was applied. The next request is then exempt
-        // too, so that an application that starts over, as with a lock, also finishes.
+        // A retry can fail because its first attempt was applied. The next request for the item is
+        // then exempt from faults too, so that an application that starts over, for example to
+        // acquire a lock, also finishes.
         if (isExempt && outcome !== 'ok') exemptions.add(name);
       },
     };
@@ -225,7 +230,8 @@ export class Faults implements FaultDraws {
   }
 
   /**
-   * The selector of `ringlet try`, or `null` outside of it and while a test has set its own faults.
+   * The object through which `ringlet try` selects the faults to inject. It is `null` outside of
+   * `ringlet try`, and while a test has set its own faults.
    */
   private get activeSelector(): FaultSelector | null {
     return this.selector?.isPaused ? null : this.selector;

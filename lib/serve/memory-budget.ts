@@ -15,8 +15,8 @@ interface Waiting {
 }
 
 /**
- * The decay of the size estimate. After this many small values, about a third of a large value's
- * size remains.
+ * The decay constant of the estimated value size. After a large value and then this many small
+ * ones, the estimate has fallen to about a third.
  */
 const REMEMBERED_COUNT = 32;
 

@@ -49,8 +49,8 @@ interface OwnClusterOptions {
 const inMemory = {
   threads: 0,
   durability: 'memory',
-  // This is the minimum number of partitions. Fewer are faster, because a table scan queries each
-  // one.
+  // The cluster uses the minimum number of partitions, because a table scan has to query each of
+  // them.
   partitions: 8,
 } as const;
 

@@ -35,8 +35,8 @@ export class RetryExemptions {
    */
   add(name: string, sender: Sender | null = null): void {
     const invocation = sender?.invocation;
-    // The item is always exempted by name, because the application may retry with a new invocation
-    // id.
+    // The next request with the same operation and item is exempt from faults in any case, because
+    // the application may retry with a new SDK invocation id.
     this.names.add(name);
     if (invocation != null) {
       this.names.add(invocation);

@@ -20,8 +20,8 @@ export interface Caller {
    */
   readonly places: readonly string[];
   /**
-   * The number of leading `places` that were captured when the SDK was called. The rest were
-   * captured when the request was sent.
+   * The number of leading call sites in `places` that come from the stack trace taken when the SDK
+   * was called. The rest come from the stack trace taken when the request was sent.
    */
   readonly calledCount: number;
   /**

@@ -77,8 +77,8 @@ export async function openServed(
   const reads = checkOneOf('redisReads', given.redisReads ?? 'last', ['last', 'any']);
   const check = like === 'alternator' ? checkAlternatorSupport : undefined;
   const faults = new Faults(cluster, seed, selector);
-  // Setting faults heals the network first. Without the option, link faults that the application
-  // set itself must remain.
+  // Faults are set only if the option is given, because setting them heals the network first. That
+  // would remove link faults that the application has set itself.
   if (given.faults !== undefined) await faults.set(given.faults);
   const served = Promise.withResolvers<ServedCluster>();
   const control = createControl(served.promise);
@@ -99,8 +99,8 @@ export async function openServed(
     return served.promise;
   } catch (error) {
     await dynamo?.close();
-    // The faults are undone here, because the caller gets no server with which to restart the nodes
-    // and heal the links.
+    // The server failed to start, so its faults are turned off here. The caller gets no server with
+    // which to restart the killed nodes and heal the links.
     if (given.faults !== undefined) await faults.set().catch(() => {});
     throw error;
   }

@@ -50,8 +50,8 @@ const testCredentials = {
 const MARK = 'RINGLET_TESTING';
 
 /**
- * The name that `ringlet try` writes into {@link MARK}. A test process may replace its server with
- * one of its own.
+ * The name with which `ringlet try` records in {@link MARK} that it has set the endpoint variables.
+ * A test process may override those variables to point to its own server.
  */
 export const TRY_MARK = 'try';
 
@@ -92,7 +92,8 @@ export function redirectClients(
 ): readonly string[] {
   const [marker, ...marked] = (env[MARK] ?? '').split(' ');
   const isMarked = (name: string) => marked.includes(env[name] ?? '');
-  // An empty variable counts as unset, because the SDK would then connect to AWS.
+  // Endpoint variables are overridden if this thread or `ringlet try` set them. An empty variable
+  // counts as unset, because the SDK would connect to AWS if it were kept.
   const isReplaced = marker === thread || marker === TRY_MARK;
   const given = addressNames.filter((name) => env[name] && !(isMarked(name) && isReplaced));
   if (!given.includes('AWS_ENDPOINT_URL_DYNAMODB')) {

@@ -24,9 +24,9 @@ import { type Attributes, createTableRing, isRecord, itemLocationOf } from './ta
 const OWN_PARTITION_KEY = /^maps$|^.+\/\d+(?:#\d+|~)?$/s;
 
 /**
- * Combines the indexes of a record that was created after the table was emptied with those that
- * this store had cached. An index that only one side knows may be missing entries, so it gets a new
- * id and is backfilled.
+ * Merges two catalog records of a map: the one that another store created after the table was
+ * emptied, and the one that this store had cached. An index that only one record has may be missing
+ * entries, so it gets a new id and is backfilled.
  *
  * @returns `found` itself if it needs no change
  */

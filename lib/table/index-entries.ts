@@ -48,7 +48,8 @@ export class IndexEntries {
   /**
    * Computes the index entries that a write adds and removes.
    *
-   * @param orphanedEntries Entries that failed attempts of this write have added separately.
+   * @param orphanedEntries Entries that failed attempts of this write have added outside of a
+   * transaction.
    * @throws {RingletError} RINGLET_VALUE_TYPE, RINGLET_VALUE_UNREADABLE, RINGLET_KEY_TOO_LARGE
    */
   async changesOf(
@@ -89,8 +90,9 @@ export class IndexEntries {
     if (value === null || indexes.length === 0) return new Map();
     const entries = await indexer(value, indexes);
     if (entries === null) {
-      // A cluster would accept the value and backfill the indexes again. In a table, other
-      // processes would keep treating the indexes as complete, so the write is rejected.
+      // The writer's codec cannot compute the index entries. A cluster would accept the value and
+      // backfill the indexes again. In a table, other processes would keep treating the indexes as
+      // complete, so the write is rejected.
       const problem = `The value cannot be indexed: the indexes of the map ${show(splitRecordKey(recordKey).name)} were built with the codec ${show(indexes[0]!.codec)}`;
       throw new RingletError('RINGLET_VALUE_UNREADABLE', problem, {
         advice: 'Open the map with that codec to write to it.',
@@ -171,7 +173,8 @@ export class IndexEntries {
   ): Promise<void> {
     const record = await this.records.get(location, call);
     if (record.expiresMs <= hostTime.wallMs) return;
-    // A value that one index cannot store must still be added to the other indexes.
+    // Entries are computed for each index separately, so that a value that one index cannot store
+    // is still added to the others.
     const each = indexes.map((index) =>
       this.oldEntryLocationsOf(location, record, [index], indexer),
     );
@@ -180,7 +183,8 @@ export class IndexEntries {
     try {
       for (const entryLocation of locations) checkFits(entryLocation);
     } catch (error) {
-      // A cluster would index this item, so the index must not be marked complete without it.
+      // The entry's key exceeds DynamoDB's size limit. A cluster would index this item, so the
+      // backfill fails instead of marking the index complete without it.
       const key = show(publicItemKey(splitRecordKey(location.recordKey).key).toString());
       const advice =
         "Shorten that item's key or indexed values, or delete the item, then query the index again.";
@@ -204,7 +208,9 @@ export class IndexEntries {
     const before = await this.records.get(entry, call);
     const { etag, writtenMs = 0 } = before;
     if (etag === 0 || hostTime.wallMs < writtenMs + REQUEST_MS_MAX) return;
-    // Entries from transactions of earlier releases have no write time, so they may be new.
+    // The item is read in isolation from transactions, because the entry may belong to one that is
+    // still in flight. Earlier releases stored no write time in such entries, so the age check
+    // above does not rule that out.
     const [item] = await this.records.getIsolated([location], call);
     const locations = await this.entryLocationsOf(location, item!.value, indexes, indexer);
     if (!locations.has(entry.recordKey))

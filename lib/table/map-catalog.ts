@@ -24,7 +24,10 @@ import type { Call } from './table-requests.ts';
 
 /** The catalog record of a map. It is stored as JSON, so its property names must not change. */
 export interface MapRecord extends DeclaredIndexes {
-  /** A random number that is chosen when the record is created. Older records do not have one. */
+  /**
+   * A random number that is chosen when the record is created. A changed number reveals that the
+   * table was emptied and the record re-created. Older records do not have one.
+   */
   readonly origin?: number;
   /**
    * True once any item of the map was written with an expiry time. Otherwise watches skip the scan
@@ -32,8 +35,9 @@ export interface MapRecord extends DeclaredIndexes {
    */
   readonly hasEnds: boolean;
   /**
-   * Present if the map belongs to a job queue, whose writers must use guards. From this Unix time
-   * on, all writers know that, and tombstones may be archived. See `tombstone-archive.ts`.
+   * Present if the map belongs to a job queue. A write that depends on an item's absence must then
+   * also check the item's archived tombstone. From this Unix time on, all writers know that, and
+   * tombstones may be moved to the archive (see `tombstone-archive.ts`).
    */
   readonly archivesFromMs?: number;
 }
@@ -68,8 +72,9 @@ export const catalogScan: ItemScan = {
 const KNOWN_COUNT_MAX = 10_000;
 
 /**
- * Precedes the JSON of a map that needs guards. A running process that knows only format 1 cannot
- * parse such a record, so its writes to the map fail instead of bypassing the guards.
+ * The prefix of the catalog record of a map whose writers must check archived tombstones. A running
+ * process that knows only format 1 cannot parse such a record, so its writes to the map fail
+ * instead of bypassing that check.
  */
 const GUARDED_PREFIX = 'Format 2: ';
 
@@ -136,7 +141,8 @@ export class MapCatalog {
   }
 
   /**
-   * Ensures that the map's record exists and reflects an item that is about to be written.
+   * Ensures before an item is written that its map's catalog record exists, and that the record
+   * shows whether the map has expiring items or belongs to a job queue.
    *
    * @throws {RingletError} Always definite.
    */
@@ -145,14 +151,16 @@ export class MapCatalog {
       map === NO_MAP || (hasExpiry && !map.hasEnds) || this.lacksGuards(name, map)
         ? { ...map, hasEnds: map.hasEnds || hasExpiry }
         : map;
-    // Validity is checked against the time of the call. Otherwise, if reads took longer than the
-    // lease, every record would have expired on arrival.
+    // The cached record must be valid at the start of this call, not when its read finishes.
+    // Otherwise, if reads took longer than the cache lease, every record would have expired on
+    // arrival.
     const { nowMs } = hostTime;
     const usable = () => {
       const known = this.recent(name, nowMs);
       return known !== null && complete(known.map) === known.map ? known : null;
     };
-    // Writes that wait in the queue use the record that the first one has read.
+    // The cache is checked again after waiting in the map's queue, so that concurrent writes share
+    // one read of the catalog record.
     const ask = async () => usable() ?? this.changeLocked(name, call, complete);
     try {
       return usable() ?? (await this.queue.run([name], call, ask));
@@ -161,7 +169,10 @@ export class MapCatalog {
     }
   }
 
-  /** Returns `found`, unless the table was emptied since this store last read the map's record. */
+  /**
+   * Returns the catalog record that was just read. If the table was emptied since this store last
+   * read that record, it returns a record that is restored from the cache instead.
+   */
   private async recover(name: string, found: MapRecord, call: Call): Promise<MapRecord> {
     const cached = this.known.get(name)?.map ?? NO_MAP;
     if (cached === NO_MAP || (found !== NO_MAP && found.origin === cached.origin)) return found;

@@ -35,8 +35,8 @@ interface PolledWatch {
   /** The items as they were last reported. Only a watch with `isInitial` keeps them. */
   readonly known: Map<RecordKey, Item>;
   /**
-   * The keys that this store has written during the current listing, which may show an older state
-   * of them.
+   * The keys that this store has written during the current listing. The listing may show an
+   * outdated state of those items.
    */
   readonly written: Set<RecordKey>;
 }

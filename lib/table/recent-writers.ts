@@ -27,7 +27,8 @@ export function withWrite(writes: Uint8Array, writer: number, etag: number): Uin
 }
 
 /**
- * Determines whether a write was applied. Its store must not have written the record since.
+ * Determines from a record's list of recent writers whether an in-doubt write was applied. The
+ * store that sent the write must not have written the record since.
  *
  * @param sent The list that the write would have stored in the record.
  * @param found The list that the record has now.
@@ -38,8 +39,8 @@ export function wasApplied(sent: Uint8Array, found: Uint8Array): boolean | null 
   const [own, ...earlier] = split(sent);
   const present = new Set(split(found));
   if (present.has(own!)) return true;
-  // The oldest entry is evicted first. If an earlier entry is still present, this write's entry
-  // would be too.
+  // The list evicts its oldest entry first. If it is not full, or still has an entry that predates
+  // this write, the write's entry cannot have been evicted, so the write was not applied.
   const isKnown = present.size < COUNT_MAX || earlier.some((write) => present.has(write));
   return isKnown ? false : null;
 }

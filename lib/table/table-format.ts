@@ -51,7 +51,10 @@ export interface TableRecord extends ItemValue {
   readonly replacesExpired?: boolean;
   readonly writtenMs?: number | undefined;
   readonly isGuarded?: boolean | undefined;
-  /** When the record may be removed without a trace. It is set only on records that were read. */
+  /**
+   * The Unix time in milliseconds from which the record may be physically deleted. It is set only
+   * on records that were read from the table.
+   */
   readonly removableMs?: number | undefined;
 }
 
@@ -126,7 +129,7 @@ export function createTableRing(partitionCount: number): Ring {
 export function startOf(key: RecordKey): string {
   if (key.startsWith(INDEXED_PREFIX)) return INDEXED_PREFIX;
   const { kind, key: rest } = splitRecordKey(key);
-  // An index ID takes two bytes.
+  // For an index entry, the prefix also includes the two bytes of the index ID.
   return key.slice(0, key.length - rest.length + (kind === 'index' ? 2 : 0));
 }
 

@@ -174,7 +174,8 @@ export class TableItems {
     for (let count = 0; ; count++) {
       const etags = await this.attempt(change);
       if (etags !== null) return etags;
-      // The first attempts may have failed only because of a wrong guess, so they need no backoff.
+      // The first attempts may have failed only because they assumed the item's state instead of
+      // reading it, so they need no backoff.
       if (count >= 2) {
         change.guess = undefined;
         await this.options.requests.pause(count, call);
@@ -197,10 +198,13 @@ export class TableItems {
     change.guess = undefined;
     const found = guess === undefined ? await records.getSnapshot(locations, call) : [guess];
     const { wallMs } = hostTime;
-    // Without a write, no condition verifies a single item that was guessed or read by a plain get.
+    // If the change writes nothing, no write condition verifies the state that `decide` saw. A
+    // single item whose state was assumed, or read outside of a transaction, may therefore have to
+    // be read again.
     const isConfirmed = async () => {
       if (locations.length === 1 && call.operation === 'transaction') {
-        // A plain get can miss a transaction whose other writes the caller has already seen.
+        // A plain GetItem can miss the write of a transaction whose other writes the caller has
+        // already seen, so the item is reread in isolation from transactions.
         return (await records.getIsolated(locations, call))[0]!.etag === found[0]!.etag;
       }
       return guess === undefined || (await records.get(locations[0]!, call)).etag === guess.etag;
@@ -224,8 +228,8 @@ export class TableItems {
     try {
       if (writes.length > 0) return (await this.store(change, writes, checks)) ? etags : null;
     } catch (error) {
-      // The rejected value may have been computed from a wrong guess. In that case, the change is
-      // retried.
+      // The invalid key or value may have been computed from an assumed state of the item that was
+      // wrong. In that case, the change is retried.
       const isOfValue =
         isRingletError(error) && error.definite && /_(?:KEY|VALUE)_/.test(error.code);
       if (!isOfValue || (await isConfirmed())) throw error;
@@ -346,7 +350,10 @@ export class TableItems {
     }
   }
 
-  /** Archives the tombstone of a deleted item if its map allows that, and otherwise caches the write. */
+  /**
+   * Moves the tombstone of a deleted item to the archive, which scans do not read, if its map
+   * allows that. Otherwise it caches the written record.
+   */
   private cacheOrArchive(
     write: RecordWrite,
     known: CachedMap | null,
@@ -355,7 +362,8 @@ export class TableItems {
     const { location, record } = write;
     const isArchivable = record.value === null && record.isGuarded === true;
     if (!isArchivable || known === null || !mayArchive(known.map)) return this.remember(write);
-    // The delete has succeeded either way. If this fails, a later scan archives the tombstone.
+    // The item has already been deleted, so a failure to archive its tombstone is ignored. A later
+    // scan archives it.
     return this.options.archive.move(location, record, call).catch(() => {});
   }
 

@@ -88,7 +88,7 @@ export class TableRecords {
     this.writer = random.uint32();
   }
 
-  // ------------------------------------------------------------------------------- reads
+  // ---------------------------------------------------------------- Reading records and snapshots
 
   /**
    * Reads one record.
@@ -160,8 +160,8 @@ export class TableRecords {
       // DynamoDB rejects a transaction whose items exceed its size limit.
       if (rejectionOf(error, 'ValidationException', 'ValidationError') === null) throw error;
     }
-    // Etags never repeat, so if two rounds of reads agree, all records were current at once between
-    // them.
+    // The records are read repeatedly until two consecutive passes return the same etags. Etags
+    // never repeat, so all records were then current at the same time between those passes.
     let found = await this.withHistory(locations, await this.getMany(locations, () => call), call);
     for (;;) {
       const again = await this.withHistory(
@@ -175,8 +175,9 @@ export class TableRecords {
   }
 
   /**
-   * Returns items with a fingerprint of their etags. It includes archived tombstones, which reveal
-   * that an absent item was created and deleted since the last read.
+   * Returns the items together with a fingerprint of their etags. The fingerprint includes the
+   * archived tombstones of absent items, which reveal that an item was created and deleted between
+   * two reads.
    */
   private async withHistory(locations: readonly ItemLocation[], items: TableRecord[], call: Call) {
     const absent = locations.filter((_, at) => this.hasTransactions && items[at]!.etag === 0);
@@ -230,7 +231,7 @@ export class TableRecords {
     this.hasTransactions = false;
   }
 
-  // ------------------------------------------------------------------------------- writes
+  // ---------------------------------------------------------- Conditional writes and transactions
 
   /**
    * Returns a new etag: a random positive integer, which in practice never repeats for a record.
@@ -288,8 +289,8 @@ export class TableRecords {
     } catch (error) {
       throw doubt.mayHaveApplied ? indefinite(error) : error;
     }
-    // This is checked even if no attempt is in doubt, because a proxy may have duplicated the
-    // request.
+    // The write may have been applied even if no attempt is in doubt, because a proxy may have
+    // duplicated the request.
     const isWritten =
       latest.etag === record.etag ||
       (record.writers.length > 0 && wasApplied(record.writers, latest.writers));
@@ -346,8 +347,8 @@ export class TableRecords {
         this.detectNoTransactions(error);
         return false;
       }
-      // DynamoDB deduplicates a transaction by its idempotency token for only ten minutes, so an
-      // earlier attempt may have been applied.
+      // DynamoDB deduplicates a transaction by its idempotency token for only ten minutes, so the
+      // condition may have failed because an earlier attempt was applied.
       return (
         doubt.mayHaveApplied &&
         (await this.resolveOutcome(writes[0]!, undefined, call, doubt)) === null

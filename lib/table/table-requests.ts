@@ -73,7 +73,8 @@ interface Attempts {
 }
 
 /**
- * The SDK's pool has 50 connections. Further requests would queue there and be mistaken for lost.
+ * The maximum number of requests in flight. The SDK's pool has 50 connections, and further requests
+ * would queue there and be mistaken for lost requests.
  */
 const IN_FLIGHT_COUNT_MAX = 48;
 
@@ -188,8 +189,8 @@ export class TableRequests {
       try {
         const response = client.send(command as never, { abortSignal: abort.signal });
         const waitMs = backoffMs({ firstMs: attemptMs, maxMs: call.endMs - hostTime.nowMs }, count);
-        // A recorded failure means that the SDK is between two attempts. Otherwise an attempt is in
-        // flight, and may be applied.
+        // Cancels the request. If the SDK is between two of its own attempts, the last failure is
+        // known. Otherwise an attempt is in flight, so a write is in doubt.
         const giveUp = () => {
           failure = attempts.failure ?? failure;
           if (doubt !== null && attempts.failure === null) doubt.mayHaveApplied = true;

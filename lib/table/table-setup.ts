@@ -103,7 +103,8 @@ async function findTable(setup: Setup): Promise<TableDescription> {
       if (Table?.TableStatus !== 'CREATING' && Table?.TableStatus !== 'DELETING') return Table!;
     } catch (error) {
       if (!mayCreate || rejectionOf(error, 'ResourceNotFoundException') === null) throw error;
-      // A new table would belong to the client's account and region, which need not be those in the ARN.
+      // A table that is given by ARN is never created. The new table would belong to the client's
+      // account and region, which need not be those in the ARN.
       if (requests.table.startsWith('arn:')) throw error;
       if (!isMade) await create(setup, true);
       isMade = true;
@@ -288,8 +289,8 @@ async function disableTimeToLive({ requests, nextCall, mayCreate }: Setup): Prom
 }
 
 /**
- * Warns if the table is a global table. A store cannot tell where other stores write, so it cannot
- * reject a second writing region.
+ * Warns if the table is a global table, on which writes from two regions would lose updates. A
+ * store cannot tell in which region other stores write, so it can only warn.
  */
 function warnOfReplicas({ requests }: Setup, { Replicas = [] }: TableDescription): void {
   if (Replicas.length === 0) return;

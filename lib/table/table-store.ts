@@ -130,8 +130,8 @@ const partitionCounts = [2, 4, 8, 16, 32, 64, 128, 256];
 const limits = Object.freeze({ ...defaultLimits, valueBytesMax: VALUE_BYTES_MAX });
 
 /**
- * The number of items per transaction that leaves room for an index entry and a guard for each
- * item.
+ * The maximum number of items in a transaction. It leaves room within DynamoDB's limit for two more
+ * records per item: an index entry, and a check of the item's archived tombstone.
  */
 const transactionItemCountMax = Math.floor(RECORD_COUNT_MAX / 3);
 
@@ -308,7 +308,8 @@ export class TableStore extends MapAccess implements MapStore {
     const { settings } = this.reads;
     const timeoutMs = checkTimeout('timeoutMs', given.timeoutMs ?? settings.timeoutMs);
     const own = { ...settings, timeoutMs, signal: checkSignal(given.signal) };
-    // After the table was emptied, a map can have items before its record is restored.
+    // The names of cached maps are included, because after the table was emptied, a map can have
+    // items before its catalog record is restored.
     const all = new Set(this.catalog.names.map((name) => publicKey(name) as string));
     for await (const { key } of this.reads.readerOf(undefined, own).keys(catalogScan)) {
       all.add(publicKey(key.slice(INDEXED_PREFIX.length)) as string);
@@ -346,8 +347,8 @@ function settingsOf({ requestTimeoutMs: timeoutMs }: TableConfig): RequestSettin
 }
 
 /**
- * Awaits a request, and gives an error that was created in a timer the stack trace of the
- * application's call.
+ * Awaits a request. If it fails with an error that was created in a timer, that error gets the
+ * stack trace of the application's call.
  */
 async function fromCaller<Result>(request: Promise<Result>): Promise<Result> {
   try {

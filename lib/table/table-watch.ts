@@ -14,7 +14,10 @@ import { RingletError } from '../core/errors.ts';
 import type { StreamedWrite } from './stream-reader.ts';
 import { recordAsItem, type TableRecord } from './table-format.ts';
 
-/** Replaces a scanned item's etag once the stream has caught up with that version. */
+/**
+ * The sentinel that replaces an item's etag from the initial scan once the stream has reached that
+ * version. All further stream records of the item are reported.
+ */
 const REACHED = -1;
 
 /** An upper bound on how long a write takes to appear in the stream. */
@@ -30,7 +33,8 @@ export class TableWatch {
   readonly sinceMs = hostTime.wallMs;
   private readonly bytesMax: number;
   /**
-   * The etags of the items in the initial scan, or `null` once the stream has passed all of them.
+   * The etags of the items in the initial scan, or `null` once the stream can no longer deliver
+   * writes that predate the scan.
    */
   private listed: Map<RecordKey, number> | null;
   private listedMs = Number.POSITIVE_INFINITY;

@@ -58,7 +58,10 @@ const BACKPRESSURE_DELAY_MS = 5;
 
 export class TableWatches {
   private readonly options: TableWatchesOptions;
-  /** The watches that have not started yet, each with a promise that resolves when it starts. */
+  /**
+   * The watches that are waiting for the reader to catch up with the stream, each with a promise
+   * that resolves when the watch starts.
+   */
   private readonly opening = new Map<TableWatch, PromiseWithResolvers<void>>();
   private readonly started = new Set<TableWatch>();
   private readonly expiries: ExpiryQueue;
@@ -138,7 +141,7 @@ export class TableWatches {
     for (const { queue } of this.all) queue.close(error);
   }
 
-  // --------------------------------------------------------------------------- stream reader
+  // ------------------------------------------------------ Polling the stream and starting watches
 
   private async keepReading(): Promise<void> {
     const { requests, loadStreams, settings, pollMs } = this.options;
@@ -163,8 +166,8 @@ export class TableWatches {
   private async readOnce(reader: StreamReader, nextCall: () => Call): Promise<boolean> {
     const startMs = hostTime.nowMs;
     const waiting = [...this.opening.keys()];
-    // Watches with an initial scan can start immediately, because they recognize earlier writes by
-    // their etags.
+    // A watch with an initial scan need not wait for the reader to catch up with the stream,
+    // because it recognizes writes that predate its scan by their etags.
     this.start(waiting.filter(({ request }) => request.isInitial));
     try {
       const isAtEnd = await reader.read((write) => this.onWrite(write), nextCall);
@@ -179,8 +182,9 @@ export class TableWatches {
           advice: rewatchAdvice,
         });
       }
-      // Started watches miss nothing by waiting. Those that have not started would block requests
-      // for their items, so they fail.
+      // After a failed poll, running watches lose no changes by waiting for the next one. Watches
+      // that have not started yet fail, because requests for their items are blocked until they
+      // start.
       for (const watch of waiting) if (this.opening.has(watch)) watch.queue.close(error);
       return true;
     }
@@ -205,7 +209,7 @@ export class TableWatches {
     }
   }
 
-  // --------------------------------------------------------------------------- initial scan
+  // ------------------------------------------------------- Scanning the existing items of a watch
 
   private async list(watch: TableWatch, settings: RequestSettings): Promise<void> {
     const { queue } = watch;
@@ -261,7 +265,7 @@ export class TableWatches {
     }
   }
 
-  // --------------------------------------------------------------------------- expiry
+  // ------------------------------------------------------ Deleting watched items when they expire
 
   /**
    * Schedules the expiry of a watched item.

@@ -35,7 +35,10 @@ const DELETED = { value: null, expiresMs: 0 } as const;
 /** The number of tombstones that are restored concurrently. */
 const RESTORE_COUNT_MAX = 16;
 
-/** Returns true if the guarded tombstones of a map may be archived now. */
+/**
+ * Returns true if a map's tombstones may be archived now, because all writers have learned that
+ * they must check the archive.
+ */
 export function mayArchive({ archivesFromMs }: MapRecord): boolean {
   return archivesFromMs !== undefined && archivesFromMs <= hostTime.wallMs;
 }
@@ -50,7 +53,8 @@ export class TombstoneArchive {
   }
 
   /**
-   * Adds a guard for each absent item that needs one.
+   * Adds a guard, which is a condition on an item's archived tombstone, for each absent item that
+   * needs one.
    *
    * @param maps The map of each write, or `undefined` if the write is not to an item of a map.
    * @returns the writes and checks to send, or `null` if the caller must read the items again
@@ -69,7 +73,8 @@ export class TombstoneArchive {
     for (const check of checks) {
       if (check.before.etag !== 0) continue;
       const map = await this.mapOf(check.location, call);
-      // A map that has no record yet can become a queue without any delay.
+      // A map without a catalog record could become a job queue and archive tombstones immediately,
+      // so the archive must be checked for its absent items too.
       if (map === NO_MAP || map.archivesFromMs !== undefined) absent.push(check);
     }
     if (absent.length === 0) return { writes, checks };
@@ -97,7 +102,10 @@ export class TombstoneArchive {
     return { writes: guarded, checks: [...checks, ...guards.values()] };
   }
 
-  /** Writes a tombstone in place of an absent item, for a transaction that has no room for a guard. */
+  /**
+   * Writes a tombstone back to the location of an absent item. It is used if a transaction is too
+   * large to also check the item's archived tombstone.
+   */
   private async restore(location: ItemLocation, guard: FoundRecord, call: Call): Promise<void> {
     const { records } = this;
     const record = { ...records.next(guard.before, DELETED), isGuarded: true };
@@ -105,7 +113,8 @@ export class TombstoneArchive {
     await records
       .transact({ writes, checks: [guard], added: [], removed: [] }, call)
       .catch((error: unknown) => {
-        // The item is absent whether or not this write was applied.
+        // The error is reported as definite, because the item is absent whether or not the
+        // tombstone was written.
         throw asDefinite(error);
       });
   }
@@ -123,7 +132,8 @@ export class TombstoneArchive {
     const write = { location: archivedAt(location), record };
     let archived = await records.put({ ...write, before: NO_RECORD }, call);
     while (archived !== null) {
-      // The archived tombstone is the older one only if this one is still in place.
+      // The archive already has a tombstone for this item. It is known to be older, and may be
+      // replaced, only if the record that is being moved is still in the item's partition.
       if ((await records.get(location, call)).etag !== ended.etag) return;
       archived = await records.put({ ...write, before: archived }, call);
     }

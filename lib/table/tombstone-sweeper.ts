@@ -19,15 +19,20 @@ interface SweeperOptions {
   readonly catalog: MapCatalog;
   readonly archive: TombstoneArchive;
   readonly settings: RequestSettings;
-  /** False if the server does not remove records, so that the store has to. */
+  /** False if the server's TTL is not used, so that the store must remove old records itself. */
   readonly hasSafeTtl: boolean;
 }
 
-/** The limit of the backlog. Records beyond it are left for a later scan. */
+/**
+ * The maximum number of records that wait to be removed or archived. Further records are left for a
+ * later scan.
+ */
 const BACKLOG_COUNT_MAX = 10_000;
 const IN_FLIGHT_COUNT_MAX = 8;
 
-/** A newer tombstone is left to its writer, which normally archives it immediately. */
+/**
+ * A tombstone younger than this is skipped, because its writer normally archives it immediately.
+ */
 const GRACE_MS = 10_000;
 
 /**
@@ -82,7 +87,8 @@ export class TombstoneSweeper {
       return records.delete({ location, before: listed }, call);
     }
     if (!mayArchive(await archive.mapOf(location, call))) return;
-    // A scan of keys does not return the list of writers.
+    // The record is read in full, because a keys-only scan omits the list of recent writers, which
+    // the archived tombstone must keep.
     const record = await records.get(location, call);
     if (record.etag === listed.etag) await archive.move(location, record, call);
   }

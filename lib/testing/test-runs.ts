@@ -50,8 +50,8 @@ export class TestRuns {
   }
 
   /**
-   * Runs a reset, for which the next test waits. If it fails, the test that just ended fails
-   * instead of the next one.
+   * Resets the test server, and makes the next test wait for that. If the reset fails, the test
+   * that just ended fails instead of the next one.
    */
   private async restore(restore: () => Promise<void>): Promise<void> {
     const restored = restore();

@@ -204,8 +204,9 @@ function ignoreClosed(error: unknown): void {
 const { env } = process;
 const given = redirectClients(env, server, `${process.pid}.${threadId}`);
 /**
- * The key that records that the warning below was printed. It is kept in `node:worker_threads`,
- * because Jest reloads this module for each test file, but not the built-in modules.
+ * The key of the flag that records that the warning about preset endpoint variables was printed.
+ * The flag is kept in `node:worker_threads`, because Jest reloads this module for each test file,
+ * but not the built-in modules.
  */
 const SAID = 'ringlet/testing: said where tests go';
 if (given.length > 0 && getEnvironmentData(SAID) === undefined) {
@@ -222,7 +223,8 @@ type Hook = (run: () => Promise<void>) => void;
 const jest = globalThis as { readonly afterEach?: Hook; readonly afterAll?: Hook };
 
 if (env.JEST_WORKER_ID !== undefined) {
-  // Jest does not call hooks for concurrent tests, so no test is running when this hook is called.
+  // Jest does not call `afterEach` for concurrent tests, so no test is running when it is called,
+  // and the server can be reset immediately.
   jest.afterEach?.(() => testRuns.begin(jest).then(() => testRuns.end(jest)));
   jest.afterAll?.(() => server.close());
 } else if (env.NODE_TEST_CONTEXT !== undefined || process.execArgv.includes('--test')) {

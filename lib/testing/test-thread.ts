@@ -29,8 +29,9 @@ const trial = runConfig === null ? null : new Trial(runConfig.trial);
  */
 let faultLogCount = 0;
 /**
- * The number of the latest report of recorded requests. Each has only new requests, and the numbers
- * are negative so that they differ from those of fault reports.
+ * The number of the latest report file with recorded requests. Each file has only the requests
+ * since the previous one. The numbers are negative, so that they differ from those of fault
+ * reports.
  */
 let requestReportCount = 0;
 
@@ -46,7 +47,8 @@ function report(server: ServedCluster): void {
     if (asked.length > 0)
       writeReport(runConfig, --requestReportCount, { ...EMPTY_REPORT, asked, events });
   } catch (error) {
-    // Failing here would skip the reset after a test, and `ringlet try` would blame the test.
+    // A failure to write the report is only a warning. Throwing would skip the server's reset after
+    // a test, and `ringlet try` would blame the test.
     process.emitWarning(`The report for \`ringlet try\` is incomplete: ${messageOf(error)}`);
   }
 }
@@ -76,8 +78,8 @@ async function run(server: ServedCluster, { name, faults, port }: TestCall): Pro
     return;
   }
   try {
-    // The report is written on every call, because runners call this after each test and may kill
-    // the process after the last one.
+    // The report for `ringlet try` is written on every call from the test process. Such a call
+    // follows each test, and the test runner may kill the process after the last one.
     report(server);
     if (name === 'setFaults' || name === 'reset') await setFaults(server, faults);
     if (name === 'clear' || name === 'reset') await server.clear();

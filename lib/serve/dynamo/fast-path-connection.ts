@@ -55,7 +55,7 @@ export class FastPathConnection implements RequestClient {
   private chunks: Buffer[] = [];
   private missingBytes = 0;
   private response: ApiResponse | null = null;
-  /** The bytes of `options.memory` that the current request and its response hold. */
+  /** The bytes that the current request and its response have charged to the memory budget. */
   private heldBytes = 0;
 
   constructor(socket: Socket, options: FastPathOptions) {
@@ -109,8 +109,9 @@ export class FastPathConnection implements RequestClient {
   private onData(bytes: Buffer): void {
     const { socket, chunks } = this;
     if (this.isBusy) {
-      // Pipelined bytes go back into the stream. That keeps it from ending, and `node:http` cannot
-      // take over an ended stream.
+      // A pipelined request is pushed back into the socket until the current one has finished. The
+      // unread bytes keep the stream from ending, which matters because `node:http` cannot take
+      // over an ended stream.
       socket.pause();
       socket.unshift(bytes);
       return;

@@ -37,16 +37,22 @@ export interface RequestContext {
 export interface RequestFaults
   extends Pick<FaultDraws, 'options'>,
     Pick<DrawnRequest, 'draw' | 'toss' | 'inject' | 'mayInject' | 'isTried'> {
-  /** The request's charge against the token buckets. It is absent if throughput is not limited. */
+  /**
+   * The capacity that the request takes from the token buckets that throttle its tables. It is
+   * absent if throughput is not limited.
+   */
   readonly charge?: CapacityCharge;
   /** A long read stops early if this client disconnects. */
   readonly client?: WaitingClient | undefined;
   readonly sender: Sender | null;
-  /** Creates the lag for a stale read that may miss changes up to this age. */
+  /**
+   * Creates the simulated replication lag for a stale read, which may miss the changes of the last
+   * `ms` milliseconds.
+   */
   readonly openLag: (ms: number) => ReplicationLag;
   /**
-   * Reports whether the application could observe a retry of this write. It is set only under
-   * `ringlet try`.
+   * Reports whether a retry of this write would change the item or the response. The callback is
+   * present only under `ringlet try`.
    */
   readonly reportRetryEffect?: (isObservable: boolean) => void;
 }
@@ -159,7 +165,8 @@ async function execute(
     mayInject: next,
     openLag: faultFree.openLag,
   };
-  // If the replay fails because too few nodes are up, the first result is assumed to be current.
+  // If rereading without lag fails because too few nodes are up, the first result is assumed not to
+  // be stale.
   const current = await perform(repeated).catch(() => response);
   if (isDeepStrictEqual(current, response)) return response;
   const isLate = target.index != null && Boolean(options.indexLagMs);
@@ -183,7 +190,8 @@ async function injectRejections(
     throw notFound();
   if (request.draw('throttled')) {
     const reasonFor = async (name: string) => {
-      // An on-demand table has no provisioned throughput, but each of its partitions has a limit.
+      // An on-demand table has no provisioned throughput, so its throttling reason names the limit
+      // of a partition (`KeyRange`) instead.
       const isOnDemand = (await catalog.find(name))?.record.billingMode === 'PAY_PER_REQUEST';
       const limit = isOnDemand ? 'KeyRange' : 'Provisioned';
       return { reason: `Table${kind}${limit}ThroughputExceeded`, resource: arnOf(name) };

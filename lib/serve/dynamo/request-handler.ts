@@ -76,7 +76,8 @@ export async function handleRequest(
     if (!isOperation(name)) throw unsupported(name);
     checkSignature(headers);
     const reservation = memory.reserve(1, readBytesMaxOf(name, given));
-    // The reservation usually succeeds synchronously, which saves an `await`.
+    // Memory is usually reserved synchronously, and the check for a number then avoids the cost of
+    // an `await`.
     const reservedBytes = typeof reservation === 'number' ? reservation : await reservation;
     let text = '';
     try {

@@ -26,9 +26,9 @@ export type NamedRequest =
   | { readonly TransactStatements: readonly object[] };
 
 /**
- * Returns a readable name for what a request accesses, such as `carts {"user":{"S":"ann"}}`.
- * Requests with equal names share their random draws. An item is identified by its key, because its
- * other attributes may differ between test runs.
+ * Returns a readable name for what a request accesses, such as `carts {"user":{"S":"ann"}}`. Fault
+ * injection uses one random sequence for requests with the same name. An item is identified by its
+ * key, because its other attributes may differ between test runs.
  */
 export async function nameOfRequest(catalog: Catalog, request: NamedRequest): Promise<string> {
   if ('Statement' in request) {

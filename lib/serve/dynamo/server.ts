@@ -37,8 +37,8 @@ import type { DynamoCluster } from './tables/dynamo-cluster.ts';
 const SHOWN_LENGTH_MAX = 100;
 
 /**
- * An `import` would also load the client side of `node:http`, which takes longer than the rest of
- * this module.
+ * An `import` of `node:http` would also load its client side, which takes longer than loading the
+ * rest of this module.
  */
 const { createServer } = process.getBuiltinModule('node:http');
 
@@ -71,8 +71,8 @@ export interface DynamoServerOptions {
    */
   readonly check?: RequestCheck | undefined;
   /**
-   * Maps the address that a request was originally sent to onto a table namespace (see
-   * {@link TableNamespaces}).
+   * Maps the address that a request was sent to, before `ringlet try` redirected it, onto a table
+   * namespace. Each namespace has its own set of tables.
    */
   readonly spaceOf?: ((address: string) => string) | undefined;
   /**
@@ -124,8 +124,8 @@ export class DynamoServer {
         else void respond(request, response);
       });
       server.timeout = keepAliveMs;
-      // A client may half-close the connection before the response. Without this flag, its write
-      // would be applied but get no response.
+      // A client may half-close the connection before it gets the response. Without
+      // `httpAllowHalfOpen`, its write would be applied but get no response.
       Object.assign(server, { httpAllowHalfOpen: true });
       const [takeOver] = server.listeners('connection');
       server.removeAllListeners('connection').on('connection', (socket: Socket) => {
@@ -194,8 +194,8 @@ function createResponder(namespaces: TableNamespaces, memory: MemoryBudget) {
       send(response, other);
       return;
     }
-    // Without a listener, Node.js would also close connections whose request is merely slow to
-    // execute.
+    // A timeout closes the connection only if the client has stopped reading. Without this
+    // listener, Node.js would also close connections whose request is merely slow to execute.
     response.on('timeout', () => {
       if (socket.writableLength > 0) socket.destroy();
     });
@@ -220,7 +220,8 @@ function clientOf(response: ServerResponse, socket: Socket, memory: MemoryBudget
       return socket.destroyed;
     },
     releaseWhenSent(bytes) {
-      // If the client has disconnected, the response will not emit another `close` event.
+      // If the client has disconnected, the response will not emit another `close` event, so its
+      // memory is released immediately.
       if (socket.destroyed) memory.change(-bytes);
       else response.once('close', () => memory.change(-bytes));
     },

@@ -69,7 +69,8 @@ type ItemRequest = CapacityRequest & { readonly ReturnItemCollectionMetrics?: st
   );
 
 /**
- * Builds the pipeline of an item operation. Steps 2 and 5 do nothing for most requests.
+ * Builds the handler of an item operation, which parses, validates and executes a request. The
+ * steps for capacity reports and metrics do nothing for most requests.
  * @param prepare Validates the request, and returns the function that executes it.
  */
 function onItems<T extends ItemRequest>(
@@ -225,8 +226,9 @@ const CLEAR_DELAY_MS = 60_000;
 const CLEAR_WRITE_COUNT = 10_000;
 
 /**
- * Items that an earlier process left behind are removed soon after startup, because they would pile
- * up with short-lived processes. The delay lets the first requests go first.
+ * The delay after startup until the items of tables that an earlier process deleted are removed. It
+ * lets the first requests run first, but is short because those items would pile up if processes
+ * are short-lived.
  */
 const START_DELAY_MS = 100;
 
@@ -258,7 +260,8 @@ export class DynamoService {
     this.unregisterLags = this.catalog.registerLags(() => lagsOf(faults.options));
     // An earlier process may have left items of deleted tables behind.
     setTimeout(() => this.clearNow(), START_DELAY_MS).unref();
-    // Errors are ignored here, because they recur when a request uses the table.
+    // An error from opening the tables is ignored here, because it recurs when a request uses the
+    // affected table.
     void tryOnce(() => this.catalog.open());
   }
 
@@ -283,7 +286,8 @@ export class DynamoService {
     try {
       const context = { operation: name, faults, client, sender };
       const handle = await operations[name]!(this.catalog, given, context, address);
-      // Both operations can leave unreachable items or index entries behind.
+      // Deleting a table or an index leaves unreachable items or index entries, which are removed
+      // in the background.
       if (name === 'DeleteTable' || name === 'UpdateTable') this.clearLater();
       return handle;
     } catch (error) {

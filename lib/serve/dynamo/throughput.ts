@@ -53,7 +53,10 @@ export function refill(options: FaultOptions): void {
 
 const leastUnits: Readonly<Record<RequestKind, number>> = { Read: 0.5, Write: 1 };
 
-/** The tokens that one request reserves and then pays from the token buckets. */
+/**
+ * The capacity that one request takes from the token buckets: a minimum that is reserved up front,
+ * and the actual cost once that is known.
+ */
 export class CapacityCharge {
   private readonly kind: RequestKind;
   private readonly burstSeconds: number;

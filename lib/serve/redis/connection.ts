@@ -149,12 +149,18 @@ export class Connection {
   private pendingBytes = 0;
   /** The part of `pendingBytes` that belongs to requests in flight. */
   private runningBytes = 0;
-  /** The bytes added since the last call of {@link count}. */
+  /**
+   * The bytes that the connection has added since {@link count} last updated its charge to the
+   * memory budget.
+   */
   private uncountedBytes = 0;
   /** The bytes currently charged to the memory budget, as of the last call of {@link count}. */
   private heldBytes = 0;
   private sender: Sender | null = null;
-  /** True while a barrier task is in flight, which blocks the next request. */
+  /**
+   * True while a barrier task is in flight. Such a task can change the meaning of the next request,
+   * which is therefore not parsed yet.
+   */
   private isAtBarrier = false;
   /** True if the client has half-closed the connection. It may still read replies. */
   private isInputClosed = false;
@@ -263,8 +269,9 @@ export class Connection {
       if (isPaused) this.socket.pause();
       else this.socket.resume();
     }
-    // Parsed requests take more memory than their raw bytes. They have already started, so
-    // exceeding the budget here does not close the connection.
+    // The charge to the memory budget is updated, because parsed requests take more memory than
+    // their raw bytes. They have already started, so exceeding the budget here does not close the
+    // connection.
     this.count();
     this.flushSoon();
   }
@@ -319,7 +326,8 @@ export class Connection {
     const { faults } = this.server;
     faults.log.requestCount++;
     if (!isWrite || !faults.isOn) return false;
-    // The fault is named after the first key, because a script's first argument is its source.
+    // Fault injection identifies the request by its first key instead of its first argument,
+    // because a script's first argument is its source code.
     const about = keys?.[0] === undefined ? word : keyIn(keys[0]);
     return faults
       .begin(name.toUpperCase(), about?.toString() ?? '', this.sender)
@@ -353,8 +361,8 @@ export class Connection {
     const requestBytes = slot.bytes;
     this.runningBytes += requestBytes;
     const end = (reply: Reply) => {
-      // From now on the reply is charged instead of the values that were read. A write has already
-      // reserved its reply's memory before taking effect.
+      // The memory budget is now charged for the reply instead of the values that were read. A
+      // write has already reserved its reply's memory before taking effect.
       const hasRoom = this.hold(slot, requestBytes + sizeOfReply(reply) - slot.bytes);
       this.runningBytes -= slot.bytes;
       slot.reply = hasRoom || task.isWrite ? reply : outOfMemory();

@@ -29,8 +29,8 @@ export interface KeyBounds extends Pick<ReadOptions, 'copy'> {
 }
 
 /**
- * The map key for the empty Redis key in database 0, since map keys cannot be empty. It has a
- * group, so it cannot collide with a client's key.
+ * The map key for the empty Redis key in database 0, since map keys cannot be empty. It is the only
+ * two-part key, so it cannot collide with a client's key.
  */
 const EMPTY_KEY: ItemKey = ['\0', '\0'];
 
@@ -39,8 +39,8 @@ const EMPTY_NAME = keyName(0, Buffer.alloc(0));
 const ASCII = /^[\0-\x7f]*$/;
 
 /**
- * An upper bound for the keys of all databases in the second map. The parts of large hashes sort
- * after it.
+ * An exclusive upper bound for the Redis keys in the map that databases 1 to 15 share. The items
+ * that store the fields of large hashes sort after it.
  */
 const DATABASES_END = String.fromCharCode(DATABASE_COUNT);
 
@@ -163,7 +163,8 @@ export class Databases {
 
 function listOptionsOf(database: number | undefined, bounds: KeyBounds): ItemListOptions {
   const { gt, prefix, limit, copy } = bounds;
-  // The limit is raised by one, because the empty key may have to be filtered out.
+  // The limit is raised by one, because the listing may include the stand-in for the empty Redis
+  // key, which is then filtered out.
   const countMax = limit === undefined ? undefined : limit + 1;
   if (database === undefined) return { lt: DATABASES_END, limit: countMax, copy };
   if (database === 0) {
@@ -180,7 +181,8 @@ function listOptionsOf(database: number | undefined, bounds: KeyBounds): ItemLis
 }
 
 /**
- * False for the empty key if a prefix is given. That key's group could otherwise match the prefix.
+ * True unless the map key is the stand-in for the empty Redis key and a prefix is given. The
+ * stand-in could match the prefix, although the empty key does not.
  */
 function isWithin(key: ItemKey, { prefix }: KeyBounds): boolean {
   return !Array.isArray(key) || !prefix?.length;

@@ -35,20 +35,23 @@ export interface HashFields extends Iterable<[string, Uint8Array]> {
 }
 
 /**
- * A hash with more fields or bytes than these limits is split into parts. It can be merged again
- * once it has at most half as many fields.
+ * A hash with more fields or bytes than these limits is split into parts, which are separate map
+ * items. The parts can be merged again once the hash has at most half as many fields.
  */
 const SMALL_COUNT_MAX = 128;
 const SMALL_BYTES_MAX = 32 * 1024;
 
-/** If one part exceeds these limits, the number of parts doubles. */
+/**
+ * A large hash is stored in parts. If one part exceeds these limits, the number of parts doubles.
+ */
 const PART_FIELD_COUNT_MAX = 256;
 const PART_BYTES_MAX = 64 * 1024;
 
 export const PART_COUNT_MAX = 64;
 
 /**
- * Thrown if a part does not match its key's layout, because the hash changed between the two reads.
+ * Thrown if a large hash changed between the read of its key and the read of one of its parts, so
+ * that the two are inconsistent.
  */
 export class StaleParts extends Error {}
 
@@ -57,12 +60,12 @@ interface HashLayout {
   readonly count: number;
 }
 
-/** Encodes the value that a large hash stores under its key. */
+/** Encodes the value that a large hash stores under its key: its number of parts, and its ID. */
 function valueOfKey({ id, count }: HashLayout): Uint8Array {
   return Buffer.from(String.fromCharCode(count) + id, 'latin1');
 }
 
-/** Returns the layout of a large hash, or `null` for any other value. */
+/** Returns the ID and the number of parts of a large hash, or `null` for any other value. */
 export function layoutOf(value: StoredValue | undefined): HashLayout | null {
   if (!value?.isDivided) return null;
   const text = Buffer.from(value.bytes).toString('latin1');
@@ -146,7 +149,9 @@ function indexOf(name: string, count: number): number {
   return Math.floor((hashString(name, 0) / 2 ** 32) * count);
 }
 
-/** Distributes all fields over at least `countMin` parts, and writes those parts. */
+/**
+ * Splits the fields of a hash into at least `countMin` parts, and writes each part as a map item.
+ */
 function divide(snapshot: Snapshot, id: string, fields: HashFields, countMin: number): HashLayout {
   let count = countMin;
   const { size } = fields;
@@ -198,7 +203,8 @@ function checkBytes({ settings }: Snapshot, bytes: number): void {
 }
 
 /**
- * Writes the back references of the large hashes that a transaction created or moved.
+ * Writes the back references, which map a hash's ID to its key, for the large hashes that a
+ * transaction created or moved.
  * @returns the IDs of the hashes that no key refers to anymore
  */
 export function updateBackReferences(snapshot: Snapshot): string[] {
@@ -233,7 +239,8 @@ export class DividedFields implements HashFields {
   }
 
   /**
-   * Loads the parts that hold these fields together, so that the transaction restarts only once.
+   * Requests all parts of the hash that hold these fields at once. The transaction restarts to load
+   * missing parts, and this way it restarts only once.
    */
   prefetch(names: readonly string[]): void {
     const { id, count } = this.layout;
@@ -268,8 +275,9 @@ export class DividedFields implements HashFields {
   }
 
   /**
-   * Returns the fields of consecutive parts, and the next position. Positions range from 0 to
-   * {@link PART_COUNT_MAX}, and keep their meaning when the number of parts grows.
+   * Returns the fields in consecutive parts of the hash, and the position at which `HSCAN`
+   * continues. Positions range from 0 to {@link PART_COUNT_MAX}, and keep their meaning when the
+   * number of parts grows.
    * @param position The position at which to start.
    * @param partCount The number of parts to read.
    */
@@ -301,7 +309,8 @@ export class DividedFields implements HashFields {
     }
     for (const [index, part] of changed) {
       const bytes = writePart(snapshot, partName(id, index), part, count);
-      // The total size can exceed the limit only if some part exceeds its proportion of that limit.
+      // The whole hash can exceed the size limit only if some part exceeds an equal fraction of
+      // that limit, so only then are all parts read and measured.
       if (bytes > snapshot.settings.valueBytesMax / PART_COUNT_MAX) {
         checkBytes(snapshot, encodeFields(this).length);
       }

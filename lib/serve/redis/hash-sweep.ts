@@ -10,7 +10,10 @@ import type { Snapshot } from './items.ts';
 import { backReferenceName, partName } from './key-names.ts';
 
 const PAUSE_MS = 30_000;
-/** The pause after a slow sweep is this multiple of its duration. */
+/**
+ * After a slow scan for orphaned hashes, the delay until the next scan is this multiple of its
+ * duration.
+ */
 const PAUSE_FACTOR = 20;
 
 /** The maximum number of hashes queued for removal. Any others are left to the next sweep. */
@@ -31,12 +34,18 @@ export class HashSweep {
     this.databases = databases;
   }
 
-  /** Sweeps periodically until the signal aborts. */
+  /**
+   * Periodically deletes the stored fields of large hashes that no key refers to, until the signal
+   * aborts.
+   */
   work(signal: AbortSignal): Promise<void> {
     return runPeriodically(() => this.sweep(), PAUSE_MS, PAUSE_FACTOR, signal);
   }
 
-  /** Queues orphaned hashes for removal in the background. */
+  /**
+   * Queues the large hashes with these IDs, which no key refers to anymore, for deletion in the
+   * background.
+   */
   drop(ids: readonly string[]): void {
     for (const id of ids) if (this.dropped.size < DROPPED_COUNT_MAX) this.dropped.add(id);
     if (!this.isRemoving && this.dropped.size > 0) void this.removeDropped();
@@ -51,7 +60,7 @@ export class HashSweep {
     this.isRemoving = false;
   }
 
-  /** Removes all orphaned hashes. */
+  /** Checks all large hashes, and deletes the stored fields of those that no key refers to. */
   async sweep(): Promise<void> {
     for await (const id of this.databases.hashIds()) await this.remove(id);
   }
@@ -61,12 +70,15 @@ export class HashSweep {
     const { databases } = this;
     const indexes = Array.from({ length: PART_COUNT_MAX }, (_, index) => index);
     await Promise.all(indexes.map((index) => databases.delete(partName(id, index))));
-    // The back reference is deleted last, so that a later sweep can find the parts if this one is
-    // interrupted.
+    // The back reference from the hash's ID to its key is deleted last. If this removal is
+    // interrupted, a later sweep can still find the hash through it.
     await databases.delete(backReferenceName(id));
   }
 
-  /** True if a hash still has a back reference, but its key no longer refers to it. */
+  /**
+   * True if a large hash still has a back reference to a key, but that key no longer holds the
+   * hash.
+   */
   private isOrphaned(id: string): Promise<boolean> {
     const reference = backReferenceName(id);
     return this.keys.change([reference], (snapshot) => {

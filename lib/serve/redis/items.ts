@@ -24,7 +24,10 @@ export interface SnapshotSettings {
   readonly nowMs: number;
   readonly valueBytesMax: number;
   readonly random: Prng;
-  /** The IDs of new hashes. A restarted transaction reuses them. */
+  /**
+   * The IDs generated for the large hashes that this transaction creates. The transaction reuses
+   * them if it restarts.
+   */
   readonly ids: string[];
   /** The pub/sub registry, from which `PUBLISH` gets its number of receivers. */
   readonly pubSub: PubSub;
@@ -117,8 +120,8 @@ export class Snapshot {
     return () => {
       while (this.undoLog.length > changeCount) this.changes!.set(...this.undoLog.pop()!);
       this.messages.length = messageCount;
-      // The ID counter is rolled back too. Otherwise later commands would request the parts of
-      // different IDs than they use after a restart.
+      // The counter of new hash IDs is rolled back too. Otherwise later commands would request the
+      // items for one hash ID, and then get a different ID after the transaction restarts.
       this.idCount = idCount;
     };
   }

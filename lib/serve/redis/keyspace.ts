@@ -74,7 +74,7 @@ type VersionOf = Snapshot['versionOf'];
 
 export interface ReplicaChoice {
   readonly copy: ReadOptions['copy'];
-  /** Called if the `oldest` replica was read and returned a stale value. */
+  /** Called if the read deliberately used the most outdated replica, and returned a stale value. */
   onStale(): void;
 }
 
@@ -97,7 +97,7 @@ export class Keyspace {
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
   private readonly cluster: MapSource;
-  /** Removes the orphaned parts of large hashes. */
+  /** The garbage collector for the stored fields of large hashes that no key refers to. */
   readonly sweep: HashSweep;
   private readonly databases: Databases;
   private readonly chooseReplica: (names: readonly string[]) => ReplicaChoice;
@@ -158,7 +158,10 @@ export class Keyspace {
     return false;
   }
 
-  /** Continues a read whose command also needs the parts of a large hash. */
+  /**
+   * Continues a read whose command also needs the fields of a large hash, which are stored in
+   * separate items (parts).
+   */
   private async readMore<T>(
     names: readonly string[],
     decide: (snapshot: Snapshot) => T,
@@ -167,8 +170,8 @@ export class Keyspace {
   ): Promise<T> {
     const [part, ...others] = needed.filter((name) => !values.has(name));
     if (others.length > 0) return this.change(needed, decide);
-    // A single part needs no transaction. If it matches the key's layout, it was current at some
-    // point after the key was read.
+    // Reading a single part of a large hash needs no transaction. If the part is consistent with
+    // the hash's key, it was current at some point after the key was read.
     values.set(part!, await this.readOne(part!));
     try {
       return decide(this.snapshot(values));
@@ -204,7 +207,7 @@ export class Keyspace {
    */
   async write(name: string, write: KeyWrite, caller: Caller = internalCaller): Promise<Reply> {
     const last = this.writing.get(name);
-    // The write joins the batch that is still waiting.
+    // If a batch of writes to this key has not run yet, the write joins it.
     if (last?.isDecided === false) return joined(last, write, caller);
     // An uncontended blind write needs no transaction.
     if (last === undefined && write.value !== null) {
@@ -238,7 +241,7 @@ export class Keyspace {
       for (const [index, { resolve }] of writes.entries()) resolve(replies[index]!);
     } catch (error) {
       const isDivisible = error instanceof TooManyItems && writes.length > 1;
-      // The loop also covers writes that join the batch while it runs.
+      // This loop also settles the writes that join the batch while the loop is awaiting.
       for (const { decide, resolve, reject } of writes) {
         if (isDivisible) await this.change([name], decide).then(resolve, reject);
         else reject(error);
@@ -259,7 +262,7 @@ export class Keyspace {
     decide: (snapshot: Snapshot) => T,
     onDecided = () => {},
   ): Promise<T> {
-    // A script can have no keys.
+    // A script may declare no keys, and then runs without a map transaction.
     if (names.length === 0) {
       const snapshot = this.snapshot(new Map());
       const result = decide(snapshot);
@@ -288,7 +291,8 @@ export class Keyspace {
   }
 
   /**
-   * Measures the values individually, before a transaction loads all of them at once.
+   * Reads the values separately to add up their sizes, before a transaction loads all of them into
+   * memory at once.
    * @throws {TooManyItems} if they exceed the memory budget
    */
   private async checkSizes(names: readonly string[]): Promise<void> {

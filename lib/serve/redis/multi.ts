@@ -47,7 +47,9 @@ interface Call<C extends Command = KeyCommand> {
   readonly database: number;
 }
 
-/** The results of the batches that have run so far. */
+/**
+ * The state of an `EXEC` that runs its commands in several atomic batches, with the results so far.
+ */
 interface Progress {
   /** For each command, one reply from each batch that ran a part of it. */
   readonly replies: readonly Reply[][];
@@ -59,7 +61,7 @@ interface Progress {
 /** Thrown to abort a transaction before its first write, because a watched key has changed. */
 class WatchedKeyChanged extends Error {}
 
-/** The calls that run in one map transaction, and the names of their keys. */
+/** The queued commands that run together in one map transaction, and the names of their keys. */
 interface Batch {
   readonly calls: Call[];
   readonly keys: Set<string>;
@@ -120,7 +122,8 @@ export class Multi {
       }
     }
     const isWatching = !watched.isEmpty;
-    // The first batch verifies the watched keys, so an empty one is added if necessary.
+    // The first batch of key commands verifies the watched keys. If the transaction does not start
+    // with such a batch, an empty one is added.
     if (isWatching && !(batches[0] && 'calls' in batches[0])) {
       batches.unshift({ calls: [], keys: new Set() });
     }
@@ -170,7 +173,10 @@ function mergeParts({ merge }: KeyCommand, parts: readonly Reply[]): Reply {
   return parts.find((part) => part instanceof ReplyError) ?? merge!(parts);
 }
 
-/** Adds a call to the last batch, or starts a new batch if that would have too many keys. */
+/**
+ * Adds a queued command to the last atomic batch, or starts a new batch if the last one would have
+ * too many keys.
+ */
 function addCall(
   batches: (Batch | Call<DatabaseCommand>)[],
   call: Call,
@@ -233,8 +239,8 @@ async function runBatch(
 }
 
 /**
- * Splits a batch's calls, or the keys of its only call, into two halves. Returns `null` if that is
- * impossible.
+ * Splits a batch into two halves: by commands, or by keys if it has only one command. Returns
+ * `null` if it cannot be split.
  */
 function halvesOf(calls: Call[]): Call[][] | null {
   if (calls.length > 1) {

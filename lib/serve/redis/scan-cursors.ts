@@ -13,7 +13,10 @@ const CURSOR_COUNT_MAX = 4096;
 /** The maximum size of the prefetched keys across all clients. */
 const READ_AHEAD_BYTES_MAX = 8 * 1024 * 1024;
 
-/** The keys that a scan covers. A client can change them between two calls. */
+/**
+ * The range of keys that a `SCAN` call covers. A client can use a different range in its next call
+ * with the same cursor.
+ */
 export interface Range {
   readonly database: number;
   /** The prefix that all keys in the range have. */

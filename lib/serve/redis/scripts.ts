@@ -58,8 +58,8 @@ export interface Script {
   readonly source: Buffer;
   run: LuaFunction;
   /**
-   * True if the script overflowed the JavaScript stack and was recompiled in deep mode (see
-   * `lua/compile.ts`).
+   * True if the script overflowed the JavaScript stack and was recompiled in deep mode, which uses
+   * an explicit call stack.
    */
   isDeep: boolean;
   readonly effect: ReturnType<typeof readShebang>;
@@ -132,7 +132,8 @@ export class Scripts {
       if (error instanceof LuaError) {
         throw new ReplyError(`ERR Error compiling script (new function): ${error.message}`);
       }
-      // The JavaScript compiler has its own nesting limits.
+      // A deeply nested script can exceed the JavaScript engine's own limits when the generated
+      // code is compiled.
       if (error instanceof RangeError || error instanceof SyntaxError) {
         throw new ReplyError(
           'ERR Error compiling script (new function): the script is nested too deeply',
@@ -143,8 +144,9 @@ export class Scripts {
   }
 
   /**
-   * Runs a script, and reruns it in deep mode after a stack overflow. A failing script returns a
-   * {@link ReplyError}, and its earlier writes are kept.
+   * Runs a script. After a stack overflow, it recompiles the script to use an explicit call stack
+   * (deep mode) and reruns it. A failing script returns a {@link ReplyError}, and its earlier
+   * writes are kept.
    */
   run(script: Script, call: ScriptCall, items: Items): Reply {
     const undo = items.snapshot.savepoint();
@@ -159,7 +161,11 @@ export class Scripts {
     }
   }
 
-  /** @throws {RangeError} if the script overflows the JavaScript stack outside deep mode */
+  /**
+   * Runs a script once, starting from a clean state.
+   * @throws {RangeError} if the script overflows the JavaScript stack, and was not compiled to use
+   * an explicit call stack (deep mode)
+   */
   private runOnce({ name, run, isDeep }: Script, call: ScriptCall, items: Items): Reply {
     const { operators, globals } = this;
     operators.isDeep = isDeep;

@@ -26,7 +26,10 @@ export interface StoredValue {
   readonly endMs: ExpiryMs;
   /** True for a hash. Its bytes come from {@link encodeFields}, unless `isDivided` is set. */
   readonly isHash?: true;
-  /** True for a large hash, whose bytes identify its parts (see `hash-fields.ts`). */
+  /**
+   * True for a large hash, whose fields are stored in separate map items. Its bytes then hold only
+   * its ID and the number of those items.
+   */
   readonly isDivided?: true;
   /** True for a sorted set. Its bytes are encoded fields whose values are scores. */
   readonly isSorted?: true;
@@ -42,8 +45,8 @@ const DIVIDED = 4;
 /** The flag for an inline expiry that is a 64-bit integer instead of a double. */
 const BIGINT_EXPIRY = 8;
 /**
- * The flag for a value that expires with its map item. It makes earlier releases reject the value,
- * because they would otherwise drop its expiry on their next write.
+ * The flag for a value that expires with its map item. Earlier releases reject a value with this
+ * flag, which is intended, because they would otherwise drop its expiry on their next write.
  */
 const ITEM_EXPIRY = 16;
 /** The flag for a sorted set. Earlier releases reject such values. */

@@ -28,7 +28,10 @@ export interface NumberedChange extends Change {
 /** The retention period of changes, which is 24 hours as in DynamoDB Streams. */
 export const CHANGE_TTL_MS = 24 * 3_600_000;
 
-/** The map group that holds all changes of a table, ordered by sequence number. */
+/**
+ * The group (the first part of the map key) of all changes of a table. A group's items are stored
+ * together in key order, which here is the order of sequence numbers.
+ */
 const GROUP = 'changes';
 
 /** A change log entry whose write is in flight. */
@@ -42,7 +45,9 @@ export class ChangeLog {
   private readonly map: ClusterMap<Change>;
   private readonly sequence: Sequence;
   private readonly pending = new Set<number>();
-  /** The changes in {@link pending} whose write failed in a way that may still have applied it. */
+  /**
+   * The sequence numbers of pending changes whose write failed, but may have been applied anyway.
+   */
   private readonly inDoubt = new Set<number>();
 
   /** @param map The map that stores the changes. Its TTL must be {@link CHANGE_TTL_MS}. */
@@ -74,7 +79,7 @@ export class ChangeLog {
   /** Returns the highest sequence number up to which no change is in flight or in doubt. */
   async settled(): Promise<number> {
     for (const number of this.inDoubt) {
-      // Reading the entry makes the cluster resolve the in-doubt write.
+      // Reading the log entry makes the cluster decide whether its in-doubt write was applied.
       await this.map.get(keyOf(number));
       this.inDoubt.delete(number);
       this.pending.delete(number);

@@ -25,8 +25,8 @@ interface NewVersion {
 }
 
 /**
- * Commits a transaction after a period in which only some of its writes are visible. The caller must
- * hold the transaction's items, so that no other request writes them.
+ * Commits a transaction after a period in which only some of its writes are visible. The caller
+ * must have locked the transaction's items, so that no other request writes them.
  *
  * @param check Throws if the transaction must be canceled. Nothing becomes visible in that case.
  */
@@ -53,7 +53,8 @@ export async function commitInParts(
 /** Returns the items that the transaction will modify, without writing them. */
 async function newVersionsOf(changes: readonly ItemChange[]): Promise<NewVersion[]> {
   const versions: (NewVersion | null)[] = [];
-  // A change that keeps its item, unlike a read, waits for writes that are already in flight.
+  // The new versions are computed in a write transaction that leaves each item unchanged. A plain
+  // read would not wait for writes that are already in flight.
   const previews = changes.map((change, index) => ({
     ...change,
     decide: (old: Item | undefined) => {
@@ -66,7 +67,10 @@ async function newVersionsOf(changes: readonly ItemChange[]): Promise<NewVersion
   return versions.filter((version) => version !== null);
 }
 
-/** Picks at least one of the versions, but not all of them. */
+/**
+ * Randomly picks the new item versions that become visible before the commit: at least one, but not
+ * all.
+ */
 function someOf(versions: readonly NewVersion[], toss: () => boolean): NewVersion[] {
   const picks = versions.map(() => toss());
   if (!picks.includes(!picks[0])) picks[0] = !picks[0];

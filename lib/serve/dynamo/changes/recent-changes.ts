@@ -61,8 +61,8 @@ export class RecentChanges {
   }
 
   /**
-   * True if stale reads are enabled, so that writes must be recorded. Otherwise the getter also
-   * drops the recorded changes.
+   * True if a replication lag is simulated, so that writes must be recorded. If there is no lag,
+   * reading this property also discards the recorded changes.
    */
   get isOn(): boolean {
     if (this.lagMs() > 0) return true;

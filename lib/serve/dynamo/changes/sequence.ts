@@ -20,8 +20,8 @@ export class Sequence {
   }
 
   /**
-   * Allocates a new range if necessary. The caller must call {@link next} directly afterward,
-   * without another `await`.
+   * Allocates a new range of sequence numbers if the current one is used up. The caller must call
+   * {@link next} directly afterward, without another `await`.
    */
   async ready(): Promise<void> {
     while (this.last >= this.end) {

@@ -32,7 +32,10 @@ export function readCondition(
 }
 
 class ExpressionConditions extends ConditionGrammar<ExpressionReader> {
-  /** The content of the last parentheses. DynamoDB rejects a second pair around the same node. */
+  /**
+   * The node inside the most recently parsed parentheses. It is kept to detect double parentheses,
+   * as in `((a = b))`, which DynamoDB rejects.
+   */
   private lastEnclosed: Node | null = null;
 
   protected readTerm(): Node {

@@ -47,8 +47,8 @@ export class ExpressionReader extends TokenReader<Placeholder> {
   private readonly parameter: string;
   private readonly placeholders: Placeholders;
   /**
-   * The error for too much nesting. Within the operator limit, only redundant parentheses can nest
-   * that deeply.
+   * The error message for an expression that is nested too deeply. The number of operators is
+   * limited too, so only redundant parentheses can reach the depth limit.
    */
   protected readonly tooDeep = 'The expression has redundant parentheses;';
   private problem: { readonly rank: ErrorRank; readonly message: string } | null = null;

@@ -49,7 +49,10 @@ interface Backup {
   readonly bytes: number;
 }
 
-/** The map group that holds all backup records, so that listing them involves few nodes. */
+/**
+ * The group (the first part of the map key) of all backup records. A group is stored together, so
+ * listing the backups involves few nodes.
+ */
 const ALL = 'all';
 /** The number of digits before the dash in DynamoDB's backup IDs. */
 const TIME_DIGITS = 14;

@@ -80,7 +80,10 @@ async function* listed(
 
 /** Defines the order of a listing, and which keys belong to it. */
 interface ViewOrder {
-  /** Returns an item's key in the view, or `null` if the view has no entry for the item. */
+  /**
+   * Returns an item's key in the table or index that is being listed, or `null` if the index has no
+   * entry for the item.
+   */
   readonly viewKeyOf: (item: Item) => PrimaryKey | null;
   readonly isWanted: (viewKey: PrimaryKey) => boolean;
   readonly isReverse: boolean;
@@ -89,7 +92,10 @@ interface ViewOrder {
 /** The version of an item that a read sees instead of the stored one. */
 interface Replacement {
   readonly item: Item | undefined;
-  /** The change that a stale read misses. It is absent for a partly visible transaction. */
+  /**
+   * The change that a stale read misses, and that replaced this version. It is absent if the
+   * version comes from a partly visible transaction instead.
+   */
   readonly missed?: RecentChange;
 }
 

@@ -99,7 +99,8 @@ function isRetryObservable(
     const second = { before: first.after, after: decide(first.after) };
     return !isDeepStrictEqual(outcomeOf(first), outcomeOf(second));
   } catch {
-    // The retry would fail, usually because its condition no longer holds.
+    // The retry would fail, usually because its condition no longer holds, and the application
+    // would see that error.
     return true;
   }
 }

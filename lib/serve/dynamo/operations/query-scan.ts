@@ -201,7 +201,9 @@ function readView(request: Query | Scan, table: Table, { paths }: Output): View 
   throw invalidParameter(problem);
 }
 
-/** Returns the requested attributes that the view's index does not project. */
+/**
+ * Returns the requested attributes that are missing from the projection of the index being read.
+ */
 function unprojectedAttributes(
   { index, keyNames }: View,
   paths: readonly Path[] | null,
@@ -306,8 +308,8 @@ async function readPage(
 }
 
 /**
- * True if the `smallPages` fault may shorten this page. With `retriesSucceed`, only the first page
- * is shortened.
+ * True if the `smallPages` fault may end this page after its first item. With the option
+ * `retriesSucceed`, only the first page of a Query or Scan may be shortened.
  */
 function mayBeSmall(
   { Limit: limit, ExclusiveStartKey: start }: Query | Scan,

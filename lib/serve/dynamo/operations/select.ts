@@ -125,8 +125,8 @@ function checkPage(
 }
 
 /**
- * Decides once whether a statement is a stale read, so that all of its queries use the same
- * decision.
+ * Decides once whether to inject a stale read into a SELECT, so that all of its queries use the
+ * same decision.
  */
 function shareDraw(faults: RequestFaults, isConsistent: boolean | undefined): RequestFaults {
   const isStale = !isConsistent && faults.draw('staleReads');
@@ -175,7 +175,8 @@ function readToken(request: ExecuteStatement, count: number): Position {
   const [index, after] = checksumOf(request, position).equals(token.subarray(0, DIGEST_BYTES))
     ? (JSON.parse(position) as [number, Item | null])
     : [count, null];
-  // The index can be out of range if the table was re-created with a different key schema.
+  // The token's position in the list of queries can be out of range if the table was re-created
+  // with a different key schema.
   if (index < count) return { index, after };
   throw validationError('NextToken does not match request');
 }

@@ -155,8 +155,8 @@ export async function getRecords(catalog: Catalog, request: GetRecords): Promise
   let last = after;
   let bytes = 0;
   let hasMore = true;
-  // Clients treat an empty page as the current end of the stream, so skipped changes must not
-  // produce one.
+  // Clients treat an empty page as the current end of the stream. If all changes that were read are
+  // skipped, the loop therefore reads more of the log.
   while (records.length === 0 && hasMore) {
     hasMore = false;
     for await (const change of table.log.read(last, limit, lastNumber)) {
@@ -198,7 +198,8 @@ function describeChange(
       SizeBytes: size,
       StreamViewType: view,
     },
-    // Applications recognize TTL deletions by this identity.
+    // DynamoDB marks the stream record of a TTL deletion with this `userIdentity`, which
+    // applications check.
     ...(isExpiry
       ? { userIdentity: { Type: 'Service', PrincipalId: 'dynamodb.amazonaws.com' } }
       : {}),

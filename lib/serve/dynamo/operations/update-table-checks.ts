@@ -69,8 +69,8 @@ const exclusiveChanges: readonly (readonly [Change, string])[] = [
 /** Returns the error message if a request's changes cannot be combined, or `null`. */
 function problemOfCombination(request: UpdateTable, changes: readonly Change[]): string | null {
   const has = (...names: readonly Change[]) => names.some((name) => changes.includes(name));
-  // DynamoDB rejects this combination, but earlier Ringlet releases accepted it, so it stays
-  // allowed.
+  // DynamoDB rejects a request that changes both deletion protection and the billing mode. Earlier
+  // Ringlet releases accepted such a request, so it stays allowed.
   const isGrandfathered =
     changes.length === 2 && has('DeletionProtectionEnabled') && has('BillingMode');
   const exclusive =

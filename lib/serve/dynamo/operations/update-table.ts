@@ -73,7 +73,8 @@ function changedDescriptiveSettings(
     throw invalidParameter('Table is already encrypted by default');
   }
   const { encryptionKey: key } = next;
-  // DynamoDB compares only ARNs, because an alias may point to a different key by now.
+  // DynamoDB rejects an unchanged KMS key only if the request gives its ARN, because an alias may
+  // point to a different key by now.
   if (key && isArn(key) && record.encryptionKey && keyArnOf(record.encryptionKey) === key) {
     throw invalidParameter(
       'Table is already encrypted with given KMSMasterKeyId. Use KMSMasterKeyId parameter if you want to change Master Key',

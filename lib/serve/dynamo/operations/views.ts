@@ -94,7 +94,8 @@ function tableView(table: Table): View {
     },
     query(partition, range, start, options) {
       const { consistency } = options;
-      // Without a sort key, a partition key has a single item, which is not stored in a map group.
+      // In a table without a sort key, a partition key has at most one item, which is fetched
+      // directly instead of by a range scan.
       if (keys.sort === null) return single(table, partition, start, consistency);
       const wanted = afterStart(range, start, options.reverse);
       return queryTable(table, partition, wanted, options, consistency);
@@ -199,7 +200,10 @@ async function* localScan(
   }
 }
 
-/** Applies a local index's projection to an item. Items of other views are returned unchanged. */
+/**
+ * Applies a local index's projection to an item. An item that was read from the table or a global
+ * index is returned unchanged.
+ */
 export function shownBy({ index }: View, table: KeySchema, item: Item): Item {
   return index?.kind === 'local' ? projected(index, table, item) : item;
 }

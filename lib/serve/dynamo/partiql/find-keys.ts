@@ -61,8 +61,8 @@ export function findReads({ where, order }: Select, keys: KeySchema): Reads {
     throw validationError('Too many decomposed read operations for a given query.');
   }
   const range = parts.find((part) => part !== bound && isRangeOf(part, keys.sort));
-  // A compound condition such as OR can restrict more than the partition key, so it also remains in
-  // the filter.
+  // The condition that yields the partition keys may be a compound, such as an OR, that also
+  // restricts other attributes. Such a condition must remain in the filter.
   const isExact = bound.kind === 'compare' || bound.kind === 'in';
   const rest = parts.filter((part) => part !== range && !(part === bound && isExact));
   const path = [keys.partition.name] as const;

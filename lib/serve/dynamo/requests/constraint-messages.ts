@@ -39,7 +39,8 @@ export function reportConstraint(
   { path, text, isHidden = false }: InvalidValue,
   constraint: string,
 ): void {
-  // Further violations would not be reported anyway.
+  // An error message lists a limited number of constraint violations, so further ones are not
+  // formatted.
   if (problems.length >= PROBLEM_COUNT_MAX) return;
   const value = text === null ? ' null' : isHidden ? '' : ` '${shorten(text(), SHOWN_LENGTH_MAX)}'`;
   const shownPath = shorten(isHidden ? asGiven(path) : path, SHOWN_LENGTH_MAX);

@@ -52,8 +52,8 @@ const action = {
 };
 
 /**
- * Validation errors are reported in member order, so this member is moved to the end as in
- * DynamoDB.
+ * Validation errors are reported in the order of a schema's members. DynamoDB reports
+ * `ReturnValuesOnConditionCheckFailure` last, so it is split off here and appended below.
  */
 const { ReturnValuesOnConditionCheckFailure, ...leading } = action;
 

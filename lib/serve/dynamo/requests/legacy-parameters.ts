@@ -155,8 +155,8 @@ const expressionNames = [
 type Expressions = { readonly [Name in (typeof expressionNames)[number]]?: unknown };
 
 /**
- * Returns the shape of a legacy parameter. Its type is `never`, because {@link toExpressions}
- * removes it from the request.
+ * Returns the schema of a legacy parameter. Its TypeScript type is `never`, because
+ * {@link toExpressions} removes the parameter from the request.
  */
 export function legacy(name: LegacyName): Shape<never> {
   return shapes[name] as unknown as Shape<never>;
@@ -191,7 +191,8 @@ function checkNotMixed(request: LegacyParameters & Expressions & PlaceholderPara
       `Can not use both expression and non-expression parameters in the same request: Non-expression parameters: {${legacies.join(', ')}} Expression parameters: {${expressions.join(', ')}}`,
     );
   }
-  // The constructor rejects placeholders in a request that has no expressions.
+  // `Placeholders` is constructed only for its validation, which rejects placeholders in a request
+  // that has no expressions.
   if (expressions.length === 0) new Placeholders(request, { ConditionExpression: undefined });
 }
 

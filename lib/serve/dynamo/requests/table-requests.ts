@@ -22,8 +22,8 @@ const NAME_PATTERN = '[a-zA-Z0-9_.-]+';
 export const tableNames = { min: 3, max: 255, pattern: NAME_PATTERN, isExempt: isArn };
 const anyName = text(tableNames);
 /**
- * Validates a table name. An empty name violates several constraints, but DynamoDB reports only the
- * one in `notEmpty`.
+ * Builds the schema of a table name. An empty name violates several constraints, but DynamoDB
+ * reports only one, so an empty name is checked against `notEmpty` alone.
  */
 const nameOrElse = (notEmpty: Shape<string>): Shape<string> => ({
   read: anyName.read,

@@ -22,7 +22,10 @@ import type { SecondaryIndex } from './secondary-index.ts';
 import { LOG, mapName, partsOf, Table, type TablesEnvironment } from './table.ts';
 import type { TableRecord, TableSettings } from './table-record.ts';
 
-/** The map group that holds all catalog entries, so that listing them involves few nodes. */
+/**
+ * The group (the first part of the map key) of all catalog entries. A group is stored together, so
+ * listing the tables involves few nodes.
+ */
 const ALL = 'all';
 
 /**
@@ -56,7 +59,10 @@ export interface Lags {
 export class Catalog {
   readonly transactionLocks = new TransactionLocks();
   readonly tokens: ClientTokens;
-  /** For each server on the cluster, a function that returns its current lags. */
+  /**
+   * For each server on the cluster, a function that returns the delays that its fault injection
+   * currently adds.
+   */
   private readonly lags = new Set<() => Lags>();
   /** The creation times of the tables that `tableLagMs` keeps in the CREATING state, by name. */
   private readonly creating = new Map<string, number>();
@@ -159,7 +165,7 @@ export class Catalog {
     return longest;
   }
 
-  /** Keeps a new table in the CREATING state until its lag has passed. */
+  /** Keeps a new table in the CREATING state for the duration of the `tableLagMs` fault. */
   delayActivation(name: string): void {
     this.creating.set(name, hostTime.wallMs);
   }
@@ -389,7 +395,8 @@ export class Catalog {
     // The indexes are removed first, because a map without indexes is cleared faster.
     const indexes = parts.filter((part) => part !== '' && part !== LOG);
     for (const index of indexes) await itemsOf('').removeIndex(index, { signal });
-    // Earlier releases stored each index in a separate map.
+    // Earlier releases stored each index in a separate map, so those maps are cleared too unless
+    // they are known to be gone.
     const maps = this.areOldMapsGone ? parts.filter((part) => !indexes.includes(part)) : parts;
     for (const part of maps) await itemsOf(part).clear({ signal });
   }

@@ -1,9 +1,10 @@
 /**
  * The layout of a table's items in its map: how primary keys become map keys.
  *
- * Each partition key is a map group, so its items are stored together in sort key order. The group
- * is prefixed with three bytes of the key's hash. As in DynamoDB, a Scan therefore returns
- * partition keys in an arbitrary order, and its segments are hash ranges of equal size.
+ * The partition key becomes the group, which is the first part of a two-part map key, so its items
+ * are stored together in sort key order. The group is prefixed with three bytes of the key's hash.
+ * As in DynamoDB, a Scan therefore returns partition keys in an arbitrary order, and its segments
+ * are hash ranges of equal size.
  *
  * | Item | Map key |
  * | --- | --- |

@@ -18,7 +18,10 @@ import { nameOfKey, type PrimaryKey } from './key-schema.ts';
 /** The objects that all tables of a cluster share. */
 export interface TableEnvironment {
   readonly cluster: DynamoCluster;
-  /** Serializes the logged changes of each item, keyed by {@link nameOfItem}. */
+  /**
+   * The per-item queue that runs writes one at a time if they also append to a change log. Its keys
+   * come from {@link nameOfItem}.
+   */
   readonly changeQueue: KeyQueue;
   /** Returns the time in milliseconds until a change is visible to all reads. */
   readonly lagMs: () => number;
@@ -252,11 +255,11 @@ export async function changeItems(
 ): Promise<void> {
   const { changeQueue } = changes[0]!.items.environment;
   let isWritten = false;
-  // The loop retries if another table's change log was enabled while this change waited in the
-  // queue.
+  // The loop retries if the change log of one of the tables was enabled while this write waited in
+  // the per-item queue.
   while (!isWritten) {
-    // Only logged changes need the queue, to match log order to write order. The cluster itself
-    // serializes the others.
+    // Only writes that append to a change log use the per-item queue, so that log order matches
+    // write order. The cluster itself serializes all other writes.
     const logged = changes.filter(({ items }) => items.isLogged);
     const names = logged.map(({ items, key }) => nameOfItem(items, key));
     const write = () => writeChanges(changes, logged, options);

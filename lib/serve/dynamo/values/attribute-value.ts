@@ -47,8 +47,9 @@ const NAME_BYTES_MAX = 65_535;
 /** The maximum nesting depth of lists and maps in an attribute. */
 const DEPTH_MAX = 32;
 /**
- * More names or elements than this cannot fit into a 400 KB item. They are counted first, because
- * validating the millions that fit into a request would take seconds.
+ * Upper bounds on the attribute names and the elements that fit into a 400 KB item. The counts are
+ * checked first, because validating the millions of values that fit into a request would take
+ * seconds.
  */
 const NAME_COUNT_MAX = 150_000;
 const ELEMENT_COUNT_MAX = 400 * 1024;

@@ -30,8 +30,8 @@ export function keyBytes(type: KeyType, content: string): Uint8Array {
 function numberBytes({ digits, exponent }: Decimal): Uint8Array {
   if (digits === 0n) return Uint8Array.of(128);
   const text = digitsOf(digits);
-  // `point` is the smallest power of ten above the number. If it is odd, the first pair is padded
-  // with a zero.
+  // 10^`point` is the smallest power of ten above the number's magnitude. Digits are encoded in
+  // pairs, so an odd `point` requires a leading zero.
   const point = text.length + exponent;
   const aligned = point % 2 === 0 ? text : `0${text}`;
   const bytes = [192 + Math.ceil(point / 2)];

@@ -124,7 +124,8 @@ function runBitpos([, key, given, ...range]: Request, items: Items): Reply {
   const found = bitposRange(bytes.length, range);
   if (found === null) return -1;
   const position = firstOf(bytes, Number(bit), found);
-  // Without an explicit end, the string counts as padded with zeros.
+  // If `BITPOS` has no end argument, the string counts as padded with zeros. A search for 0 in a
+  // string of ones therefore finds the first bit after the string.
   return position < 0 && bit === 0n && range.length < 2 ? 8 * bytes.length : position;
 }
 

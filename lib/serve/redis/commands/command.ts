@@ -167,7 +167,8 @@ export function nameOf([name]: Request): string {
 }
 
 /**
- * Returns the item names of a request's keys.
+ * Returns the internal names of a request's keys, each of which is the database number followed by
+ * the key.
  * @throws {ReplyError} if a key exceeds the cluster's size limit
  */
 export function namesOf(

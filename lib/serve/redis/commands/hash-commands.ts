@@ -82,14 +82,14 @@ function setAll(request: Request): (fields: HashFields) => number {
 }
 
 /**
- * The assumed number of fields in a part of a large hash, which converts the `COUNT` of `HSCAN`
- * into parts.
+ * A large hash is stored in several parts, and `HSCAN` reads whole parts. It assumes this many
+ * fields in each to convert its `COUNT` into a number of parts.
  */
 const PART_FIELD_COUNT = 128;
 
 /**
- * Implements `HSCAN`. As in Redis, a small hash is returned in one call. For a large hash, the
- * cursor is a position among its parts.
+ * Implements `HSCAN`. As in Redis, a small hash is returned in one call. A large hash is stored in
+ * several parts, and the cursor identifies the next part to read.
  */
 function runHscan([, key, cursor, ...options]: Request, items: Items): Reply {
   const given = cursor!.toString('latin1');

@@ -237,7 +237,7 @@ export const keyCommands: CommandTable = {
     items.set(key!, { ...value, endMs: NO_EXPIRY });
     return 1;
   }),
-  // Graphical Redis clients call `OBJECT` and `MEMORY`.
+  // `OBJECT` and `MEMORY` are supported because graphical Redis clients call them.
   object: subcommands('object', {
     encoding: about(3, (value) => Buffer.from(encodingOf(value))),
     refcount: about(3, () => 1),

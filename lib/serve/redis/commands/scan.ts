@@ -68,7 +68,7 @@ export async function runScan(request: Request, context: DatabaseContext): Promi
   const following =
     isOver || lastKey === undefined ? '0' : cursors.add({ lastKey, page: next.page, index: end });
   if (next.isNew) {
-    // The rest of the page is cached for the following calls.
+    // Keys that were prefetched but not returned are cached for the following `SCAN` calls.
     if (end < next.page.keys.length) cursors.keep(next.page);
     else next.page.keys = [];
   }
@@ -79,7 +79,8 @@ export async function runScan(request: Request, context: DatabaseContext): Promi
 }
 
 /**
- * Returns the cached or newly fetched page at which a call starts, and the index within that page.
+ * Returns the page of keys, cached or newly fetched, at which a `SCAN` call starts, and the index
+ * of its first key within that page.
  */
 async function readFrom(
   position: Position | undefined,

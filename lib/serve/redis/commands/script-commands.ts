@@ -48,15 +48,16 @@ export function scriptCommands(findCommand: FindCommand): CommandTable {
         const run = (_: Request, items: Items) => scripts.run(script, call, items);
         const keySpec = { keys: [3, 2 + keys.length, 1] } as const;
         if (isReadonly) return reading(-3, run, keySpec);
-        // A script without keys can still publish messages.
+        // A script without keys can still publish messages, so it is marked as having effects
+        // beyond its keys.
         return writing(
           -3,
           run,
           keys.length === 0 ? { ...keySpec, reachesBeyondKeys: true } : keySpec,
         );
       } catch (error) {
-        // The error is deferred to execution, so that inside `MULTI` it fails only this command and
-        // not the transaction.
+        // An error from preparing the script is thrown only when the command executes, so that
+        // inside `MULTI` it fails this command and not the whole transaction.
         const fail = () => {
           throw error;
         };

@@ -90,8 +90,8 @@ function readBounds(low: Buffer, high: Buffer): IsWithin {
 }
 
 /**
- * Selects from the ordered members of a set. It is built from the arguments before the key is read,
- * so argument errors come first.
+ * A function that selects members from a sorted set. It is built from a command's arguments before
+ * the key is read, so invalid arguments are reported before a wrong key type.
  */
 type Choose = (members: readonly Member[]) => readonly Member[];
 

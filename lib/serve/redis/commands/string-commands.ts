@@ -193,7 +193,8 @@ export const stringCommands: CommandTable<KeyCommand> = {
   set: writing(-3, runSet, {
     overwrite(request, nowMs) {
       const { words, value } = readSet(request, nowMs);
-      // An expiry in the past deletes the key, so it cannot use the blind write.
+      // Only a `SET` without flags can be a blind write. An expiry in the past also rules that out,
+      // because it must delete the key.
       return words.size === 0 && value.endMs > nowMs ? value : null;
     },
   }),

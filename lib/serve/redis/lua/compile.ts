@@ -16,8 +16,8 @@ interface Expression {
   readonly code: string;
   readonly isMultiValue?: true;
   /**
-   * For a call in deep mode, the code that creates the call without yielding it. Tail calls return
-   * this.
+   * If functions are compiled to generators (deep mode), the code that creates this call without
+   * yielding it to the trampoline. A tail call returns that value.
    */
   readonly later?: string;
   /** The assignment target, if the expression is assignable: a variable, or a table and a key. */
@@ -111,7 +111,7 @@ class Compiler {
     return { code: `(yield ${later})`, isMultiValue: true, later };
   }
 
-  // ------------------------------------------------------------------------------- tokens
+  // ---------------------------------------------------------------- Matching and consuming tokens
 
   private is(text: string): boolean {
     const { kind, text: found } = this.tokens.next;
@@ -139,7 +139,7 @@ class Compiler {
     return `k[${index}]`;
   }
 
-  // ------------------------------------------------------------------------------- variables
+  // ------------------------------------------------------------ Declaring and resolving variables
 
   private define(name: string): string {
     if (++this.frame.localCount > LOCAL_COUNT_MAX) this.tokens.fail('too many local variables');
@@ -167,7 +167,7 @@ class Compiler {
     return { code: `o.index(${object},${key})`, target: [object, key] };
   }
 
-  // ------------------------------------------------------------------------------- statements
+  // -------------------------------------------------------------- Compiling blocks and statements
 
   /** Compiles a function body, including the code that binds its parameters. */
   private body(frame: Frame, parameters: readonly string[]): string {
@@ -345,7 +345,7 @@ class Compiler {
     return `${targetCode}${temporary}=${listOf(values)};${assignments.reverse().join('')}`;
   }
 
-  // ------------------------------------------------------------------------------- expressions
+  // ------------------------------------------------------------------------ Compiling expressions
 
   private condition(): string {
     return `o.isTrue(${this.single()})`;

@@ -7,7 +7,10 @@ import { DEPTH_MAX, JsonReader } from './json-reader.ts';
 import type { Operators } from './operators.ts';
 import { formatNumber, LuaError, NULL, Table, toText, typeName, type Value } from './values.ts';
 
-/** A longer array is rejected as too sparse if more than half of its elements are missing. */
+/**
+ * An array with more than this many elements is rejected as too sparse if over half of them are
+ * missing.
+ */
 const SPARSE_LENGTH_MAX = 10;
 
 export function jsonFunctions(operators: Operators): Table {

@@ -60,8 +60,8 @@ function baseFunctions(operators: Operators): Readonly<Record<string, Define>> {
       return [true, ...run()];
     } catch (error) {
       if (error instanceof LuaError) return [false, ...onError(error.value)];
-      // Outside deep mode, a stack overflow must propagate, so that the script restarts in deep
-      // mode.
+      // A script can catch a stack overflow only in deep mode, which uses an explicit call stack.
+      // Otherwise the error must propagate, so that the script is rerun in that mode.
       if (error instanceof RangeError && operators.isDeep) {
         return [false, ...onError('stack overflow')];
       }

@@ -43,8 +43,8 @@ class Call {
 }
 
 /**
- * A function body in deep mode. It yields its calls, and returns a tail call so that its frame can
- * be dropped.
+ * A Lua function body that was compiled to a generator (deep mode). It yields its calls to the
+ * trampoline, and returns a tail call so that its frame can be dropped.
  */
 type Body = (...args: Value[]) => Generator<Call, Call | readonly Value[], readonly Value[]>;
 
@@ -55,7 +55,10 @@ export class Operators {
   line = 0;
   /** The state of the generator behind `math.random`. */
   randomState = 0x330en;
-  /** True if the current script was compiled in deep mode (see `compile.ts`). */
+  /**
+   * True if the current script was compiled in deep mode, in which its functions are generators and
+   * can recurse beyond the JavaScript stack limit.
+   */
   isDeep = false;
   private readonly bodies = new WeakMap<LuaFunction, Body>();
   private readonly stringLibrary: Table;
@@ -100,7 +103,7 @@ export class Operators {
     throw new LuaError(`user_script:${this.line}: ${problem}`);
   }
 
-  // ------------------------------------------------------------------------------- tables
+  // --------------------------------------------------------- Creating, reading and writing tables
 
   table(list: readonly Value[], pairs: readonly (readonly [Value, Value])[]): Table {
     this.step(10);
@@ -145,7 +148,7 @@ export class Operators {
     }
   }
 
-  // ------------------------------------------------------------------------------- calls
+  // ------------------------------------------------------------ Calling functions and metamethods
 
   call(target: Value, args: readonly Value[]): readonly Value[] {
     if (typeof target === 'function') return target(...args);
@@ -203,7 +206,7 @@ export class Operators {
     return handler === undefined ? null : this.call(handler, [a, b]);
   }
 
-  // ------------------------------------------------------------------------------- numbers
+  // ------------------------------------------------------------------------- Arithmetic operators
 
   private arithmetic(
     name: string,
@@ -249,7 +252,7 @@ export class Operators {
     );
   }
 
-  // ------------------------------------------------------------------------------- text
+  // ------------------------------------------------------ Concatenation and conversion to strings
 
   concat(a: Value, b: Value): Value {
     const [left, right] = [toText(a), toText(b)];
@@ -279,7 +282,7 @@ export class Operators {
       : String(value);
   }
 
-  // ------------------------------------------------------------------------------- order
+  // -------------------------------------------------------------- Equality and ordering operators
 
   equal(a: Value, b: Value): boolean {
     if (a === b || !(a instanceof Table) || !(b instanceof Table)) return a === b;
