@@ -76,8 +76,8 @@ export async function acceptLosses(name: string, acceptance: Acceptance): Promis
       await directories.recreateDirectoryOf(id, moves.has(id));
       progressTracker.forget(id);
       if (foreign.includes(id)) directory.setAside(id);
-      // Without its high-water mark, a store cannot detect the loss and opens with its remaining
-      // data.
+      // The store's high-water mark is deleted, because the store would otherwise detect the
+      // accepted loss again. The store then opens with its remaining data.
       const folder = directories.pathOf(id);
       attempt(folder, () => fs.rmSync(markPathIn(folder, id), { force: true }));
     }

@@ -55,7 +55,8 @@ export function createBackupDirectory(name: string, cluster: () => ClusterFile):
   try {
     fs.writeFileSync(unfinished, JSON.stringify({ clusterId: cluster().clusterId }));
   } catch {
-    // Retention needs the cluster ID in this file only to delete a backup whose process was killed.
+    // A failed write is ignored. The file's cluster ID is needed only so that backup retention can
+    // delete this backup if its process is killed.
   }
   return {
     path: directory,

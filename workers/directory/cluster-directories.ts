@@ -46,7 +46,10 @@ export interface HeldCluster {
   /** For each entry of `cluster.folders`, the locked directory or the reason why it is unusable. */
   readonly folders: readonly (HeldDirectory | DirectoryProblem)[];
   readonly isNew: boolean;
-  /** The IDs of the directories that have diverged (see `FoundCluster`). @default none */
+  /**
+   * The IDs of the directories that accepted writes on their own while another directory did too
+   * (split brain). @default none
+   */
   readonly diverged?: readonly string[];
 }
 
@@ -59,8 +62,8 @@ export class ClusterDirectories implements DirectoryContext {
   readonly lost: Promise<void>;
   readonly onLost: () => void;
   /**
-   * Called when the status of a directory changes (see {@link DirectoryContext.onTrouble}). The
-   * host sets it.
+   * The callback, set by the host, that is notified when a directory becomes unusable or otherwise
+   * changes its status.
    */
   listener: (report: FolderReport) => Promise<void> = async () => {};
   readonly diverged: Set<string>;
@@ -104,8 +107,9 @@ export class ClusterDirectories implements DirectoryContext {
   }
 
   /**
-   * Maps each directory with nodes to the first directory that counts as a different disk although
-   * it is on the same device. Disks that the user has named are ignored.
+   * The directories that count as separate disks although they share a device, each mapped to the
+   * first other directory on that device. Directories without nodes, and those whose disk the user
+   * has named, are ignored.
    */
   get onSameDevice(): Map<string, string> {
     const used = this.directories.filter(({ nodes }) => nodes.length > 0);
@@ -160,7 +164,7 @@ export class ClusterDirectories implements DirectoryContext {
     else this.changeIfPossible({});
   }
 
-  // -------------------------------------------------------------------------------- cluster.json
+  // -------------------------------------------------------- Saving cluster.json in all directories
 
   /**
    * Changes `cluster.json`. With several directories, the change is durable only after
@@ -182,7 +186,7 @@ export class ClusterDirectories implements DirectoryContext {
   }
 
   /**
-   * Upgrades and refreshes `cluster.json` and its spare. Call this only after the nodes have
+   * Upgrades and refreshes `cluster.json` and its spare copy. Call this only after the nodes have
    * started, so that a cluster that fails to open keeps its original file.
    */
   renewFile(): void {
@@ -203,8 +207,8 @@ export class ClusterDirectories implements DirectoryContext {
   }
 
   /**
-   * Checks and updates all directories. Resolves when each one has saved all changes so far, or has
-   * a problem.
+   * Checks all directories and updates their `cluster.json`. Resolves when each directory has
+   * either saved all changes so far or reported a problem.
    *
    * @param without The name of a disk to skip.
    */
@@ -234,7 +238,7 @@ export class ClusterDirectories implements DirectoryContext {
     this.cluster = { ...this.cluster, folders };
   }
 
-  // ------------------------------------------------------------------- adding and removing nodes
+  // --------------------------------------------------------------------- Adding and removing nodes
 
   /**
    * Returns the directories that the cluster would have after adding these nodes, or `null` if it
@@ -289,7 +293,8 @@ export class ClusterDirectories implements DirectoryContext {
       const members = this.cluster.members.map(({ id }) => id);
       const { trouble: _, ...first } = newDirectoryInfo(this.home.path, FIRST_DISK, members);
       try {
-        // The first directory must have saved its ID before the new directory refers to that ID.
+        // The cluster's original directory must save its own ID in `cluster.json` before the new
+        // directory's file refers to that ID.
         this.change({ folders: [first], folderId: first.id });
       } catch (error) {
         this.cluster = { ...this.cluster, folders: [], folderId: null };

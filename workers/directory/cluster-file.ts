@@ -50,8 +50,8 @@ export interface ClusterMembers {
 }
 
 /**
- * Records that a node has started, and how far its store has progressed. If the files of such a
- * node are missing, the node has lost its data and is not new.
+ * Records that a node has started, and a recent commit of its store. If the files of such a node
+ * are missing, the node has lost its data and is not new.
  */
 export interface ProgressEntry extends RecordedState {
   readonly id: string;
@@ -138,8 +138,8 @@ function exists(file: string): boolean {
 export function findSpare(directory: string): ClusterFile | null {
   try {
     const spare = findCluster(path.join(directory, MARKS_DIRECTORY));
-    // The spare is no longer updated once a cluster has several directories, because each has the
-    // file.
+    // The spare `cluster.json` is ignored once a cluster has several directories. It is no longer
+    // updated then, because each directory has its own copy of the file.
     return spare?.folders.length === 0 ? spare : null;
   } catch {
     return null;
@@ -196,20 +196,26 @@ export function newCluster(shape: ClusterShape): ClusterFile {
 
 /**
  * Returns the `cluster.json` for a copy of a cluster, such as a backup. The copy has all nodes in
- * one directory. Their progress is reset, because the copied stores may be older than the recorded
- * progress.
+ * one directory. The commits that the file records for the nodes are reset, because the copied
+ * stores may be older and would then look rolled back.
  */
 export function asCopy(cluster: ClusterFile): ClusterFile {
   const started = cluster.started.map(({ id }) => newProgressEntry(id));
   return { ...cluster, started, folders: [], folderId: null };
 }
 
-/** Returns the progress entry of a node, or `null` if the node has never started. */
+/**
+ * Returns the entry in which `cluster.json` records a node's start and its store's commits, or
+ * `null` if the node has never started.
+ */
 export function progressEntryOf({ started }: ClusterFile, nodeId: string): ProgressEntry | null {
   return started.find(({ id }) => id === nodeId) ?? null;
 }
 
-/** Returns a progress entry that records only that the node has started. */
+/**
+ * Returns an entry for `cluster.json` that records that the node has started, but no commit of its
+ * store.
+ */
 export function newProgressEntry(id: string): ProgressEntry {
   return { id, commitNumber: 0, incarnations: [] };
 }
@@ -286,8 +292,8 @@ function readCluster(file: string): ClusterFile {
     const folders = cluster.folders.map((one) => ({ ...one, mountPoint: one.mountPoint ?? null }));
     return { ...read, folders };
   }
-  // Formats before 3 do not record which nodes have started. Any node file shows that they all
-  // have, because only an in-memory cluster leaves none.
+  // Formats before 3 do not record which nodes have started. If any node has a file, all nodes are
+  // assumed to have started, because only an in-memory cluster runs without creating files.
   const directory = path.dirname(file);
   const hasRun = hasStores(directory) || hasMarks(directory);
   return {

@@ -36,8 +36,8 @@ export interface FoundCluster {
   /** The cluster's directories. The array is empty if {@link home} is the only one. */
   readonly folders: readonly FoundDirectory[];
   /**
-   * The first of the given directories that belongs to the cluster, or else another of its
-   * directories.
+   * The directory through which the cluster is opened: the first given one that belongs to the
+   * cluster, or else another of the cluster's directories.
    */
   readonly home: string;
   /**
@@ -96,8 +96,8 @@ export function searchCluster(names: readonly string[]): FoundCluster | null {
   const isOwn = (examined: ExaminedDirectory): examined is ExaminedCluster =>
     examined.file?.clusterId === clusterId;
   const candidates = new Map(given.map((examined) => [examined.path, examined]));
-  // If all directories were given, the recorded paths are ignored, because the given ones may be
-  // copies.
+  // The paths in `cluster.json` are followed only if the caller did not give all of the cluster's
+  // directories. The given ones may be copies, whose files still list the paths of the originals.
   const isGiven = ({ id }: DirectoryInfo) => given.some(({ file }) => file?.folderId === id);
   if (!latestOf(given.filter(isOwn)).file.folders.every(isGiven)) {
     // This loop also visits the entries that it adds to the map.
@@ -182,8 +182,8 @@ function latestOf(candidates: readonly ExaminedCluster[]): ExaminedCluster {
 }
 
 /**
- * Rejects a search that was given only abandoned directories. The user wants the files in them, and
- * must not silently get the data of the other directories.
+ * Throws if the cluster has stopped using all of the given directories. The user wants the files in
+ * them, and must not silently get the data of the cluster's current directories.
  */
 function checkNotAbandoned(given: readonly ExaminedCluster[], latest: ExaminedCluster): void {
   const isAbandoned = ({ path: name, file }: ExaminedCluster) =>
@@ -210,8 +210,9 @@ export function hasDiverged(file: ClusterFile, latest: ClusterFile): boolean {
 }
 
 /**
- * Returns `latest` with the sole-replica disks (`cover.alone`) of the diverged directories added.
- * If two disks each ran without the other, each records that only in its own file.
+ * Returns `latest` with the diverged directories' entries added to `cover.alone`, the list of disks
+ * that may hold the sole replica of a write. If two disks each ran without the other, each recorded
+ * that only in its own `cluster.json`.
  */
 function mergeSoleReplicaDisks(
   latest: ClusterFile,
@@ -242,8 +243,8 @@ export function troubleOf(
   if (error !== null && !isRingletError(error, 'RINGLET_STORE_CORRUPT')) {
     return { status: 'failing', detail: problemOf(error) };
   }
-  // If stores exist, only `cluster.json` is missing or corrupt. Each store records its own cluster
-  // and node.
+  // A directory that still has its stores is usable, because only its `cluster.json` is missing or
+  // corrupt. Each store records which cluster and node it belongs to.
   if (nodes.some((node) => fs.existsSync(storePathIn(name, node)))) return null;
   return MISSING;
 }

@@ -53,8 +53,8 @@ export function mountPointOf(name: string): string {
 }
 
 /**
- * True if a path would now be created on the file system that contains its former mount point, which
- * is what happens while a disk is not mounted.
+ * True if the disk that used to hold a path is not mounted. The path then falls on the parent file
+ * system, which contains the disk's former mount point.
  */
 export function isUnmounted(name: string, formerMountPoint: string): boolean {
   const present = mountPointOf(name);

@@ -57,8 +57,8 @@ export function withNodes(
     .filter(({ trouble }) => trouble === null)
     .map((directory) => directory.path);
   const names = [...present, ...nodes.flatMap(({ folder: directory }) => directory ?? [])];
-  // If all directories are on one device, the cluster is treated as an experiment in which each
-  // directory simulates a disk.
+  // Directories are normally grouped into disks by their devices. If all are on one device, the
+  // cluster is assumed to be an experiment, and each directory counts as its own disk.
   const devices = names.flatMap((name) => (hangsOnReads(name) ? [] : [devicesOf(name)]));
   const hasDevices = devices.some((one) => devices.some((other) => !shareDevice(one, other)));
   let directories = [...known];
@@ -116,8 +116,8 @@ function diskNamedBy({ rack }: NodeConfig): string | null {
 }
 
 /**
- * True if a disk's name was generated. A name that the user chose overrides the device that the
- * system reports.
+ * True if a disk's name was generated. A disk that the user has named counts as a separate disk,
+ * even if the system reports that it shares a device with another.
  */
 export function isNumberedDisk(disk: string): boolean {
   return /^\d+$/.test(disk.slice(DISK_PREFIX.length));

@@ -180,7 +180,8 @@ class RenewedLock implements HeldDirectory {
   private lockAgain(): void {
     const { database } = this;
     database.pragma('busy_timeout = 0');
-    // SQLite does not know that its lock was released, so the old transaction must be ended first.
+    // SQLite does not know that the operating system has released its lock, so the old transaction
+    // must end before a new one can retake the lock.
     if (database.inTransaction) database.exec('COMMIT');
     try {
       database.exec('BEGIN IMMEDIATE');
@@ -267,7 +268,8 @@ function openLocked(
   const { exitedOwner = null, sharing = 'no' } = options;
   const database = new Database(file, { fileMustExist: true, timeout: BRIEF_LOCK_MS });
   try {
-    // The content need not outlive the process, and a rollback journal would need disk space.
+    // The lock file needs no fsync or rollback journal. Its content need not outlive the process,
+    // and a journal would need disk space.
     database.pragma('synchronous = OFF');
     database.pragma('journal_mode = MEMORY');
     begin(database, directory, identity);
@@ -378,8 +380,8 @@ export function findOwner(directory: string): DirectoryOwner | null {
   const { lock, isBusy } = tryFile(file);
   lock?.close();
   if (!isBusy) return null;
-  // Windows can verify neither the owner record nor its container, so the recorded pid is the best
-  // guess.
+  // On Windows, the owner's pid and container cannot be verified, so the pid in the lock file is
+  // returned as the best guess.
   return { pid: process.platform === 'win32' ? (last?.pid ?? null) : null };
 }
 
@@ -411,7 +413,8 @@ const RESERVED_BYTE = 0x4000_0001;
  */
 function holderOf(identity: FileIdentity): number | null {
   try {
-    // A file on another disk may have the same inode number.
+    // The process must also have this file open, because a locked file on another disk may have the
+    // same inode number.
     return lockersOf(identity).find((pid) => hasOpen(pid, identity) !== false) ?? null;
   } catch {
     return null;

@@ -17,8 +17,9 @@ import { attempt, directoryError } from './directory-error.ts';
 export const CLUSTER_FILE = 'cluster.json';
 
 /**
- * Marks a backup as incomplete, and records its cluster ID as JSON. The name looks like a store file, so
- * no new cluster is created in that directory. No node can have this name.
+ * The file that marks a backup as incomplete, and records its cluster ID as JSON. Its name looks
+ * like that of a store, which prevents a new cluster from being created in the directory. No node
+ * can have this name.
  */
 export const UNFINISHED_FILE = '_unfinished.db';
 

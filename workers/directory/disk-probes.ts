@@ -22,7 +22,10 @@ export const HANGING: DirectoryProblem = {
 const HANGING_COUNT = 5;
 const HANGING_INTERVAL_MS = 1000;
 
-/** A name that no directory contains. The write probe tries to remove it. */
+/**
+ * A name that no directory contains. To test whether a disk responds to writes without changing
+ * anything, a probe tries to remove this name.
+ */
 const ABSENT_NAME = '.ringlet-absent';
 
 /** The probes in flight, by the absolute paths of their directories. */

@@ -58,11 +58,13 @@ export function openTemporaryDirectory(parent = os.tmpdir()): HeldDirectory {
   const endTouching = touchPeriodically(directory);
   const close = () => {
     endTouching();
-    // Removing the label first keeps other processes from removing the directory concurrently.
+    // The file that labels the directory as temporary is removed first, so that other processes do
+    // not remove the directory concurrently.
     try {
       removeLabel(directory);
     } catch {
-      // The lock must be released even if the label cannot be removed.
+      // The error is ignored, because the directory's lock must be released even if its label file
+      // cannot be removed.
     }
     lock.close();
     removeTemporaryDirectory(directory);
@@ -91,7 +93,8 @@ export function touchFiles(directory: string): void {
     const names = fs.readdirSync(directory, { recursive: true, encoding: 'utf8' });
     for (const name of ['', ...names]) fs.utimesSync(path.join(directory, name), now, now);
   } catch {
-    // A file was deleted concurrently. The remaining files are touched in the next round.
+    // A file was deleted concurrently. The next periodic call updates the times of the remaining
+    // files.
   }
 }
 
@@ -101,15 +104,15 @@ export function holdDirectory(name: string, options: LockOptions): HeldDirectory
   checkClusterLinks(directory);
   return withLabel(lockDirectory(directory, options), () => {
     removeLabel(directory);
-    // A stale socket of a killed process would refuse connections, which suggests that this owner
-    // has exited too.
+    // The socket of a killed previous owner is removed. It would refuse connections, from which
+    // other processes would conclude that the new owner has exited too.
     removeSocket(directory);
   });
 }
 
 /**
- * Adds or removes the label of a directory through `change`, and closes the directory if that
- * fails.
+ * Calls `change` to add or remove the label file that marks a directory as temporary, and closes
+ * the directory if that fails.
  */
 function withLabel(held: HeldDirectory, change: (directory: string) => void): HeldDirectory {
   try {
@@ -170,14 +173,17 @@ export function labelTemporary(directory: string): void {
   fs.writeFileSync(path.join(directory, LABEL_FILE), text, { mode: 0o600, flag: 'wx' });
 }
 
-/** Removes the label, so that no other process removes the directory. */
+/**
+ * Removes the label file that marks a directory as temporary, so that no other process removes the
+ * directory.
+ */
 function removeLabel(directory: string): void {
   fs.rmSync(path.join(directory, LABEL_FILE), { force: true });
 }
 
 /**
- * True if a directory has a label whose creator does not appear to be running. A process in another
- * container is invisible, so only the directory's lock gives certainty.
+ * True if a directory is labeled as temporary and its creator does not appear to be running. A
+ * process in another container is invisible, so only the directory's lock gives certainty.
  */
 function seemsAbandoned(directory: string): boolean {
   let text: string;
@@ -187,8 +193,8 @@ function seemsAbandoned(directory: string): boolean {
     return false;
   }
   const [name, pid, ...rest] = text.split(' ');
-  // A copy of a temporary directory also has the label, but a different name. It must not be
-  // removed.
+  // A copy of a temporary directory also has the label file, but its name differs from the one in
+  // that file. Such a copy must not be removed.
   if (name !== path.basename(directory) || !/^[1-9]\d*$/.test(pid ?? '')) return false;
   return describeProcess(Number(pid)) !== [pid, ...rest].join(' ');
 }
@@ -227,8 +233,8 @@ async function removeIfAbandoned(directory: string): Promise<boolean> {
   const lock = tryLock(directory, await awaitOwnerExit(directory, true));
   if (lock === null) return false;
   try {
-    // In the meantime, a process may have opened the directory by name and closed it, which removes
-    // the label.
+    // The directory is checked again under the lock, because a process may have opened it by name
+    // in the meantime, which makes it permanent.
     if (!seemsAbandoned(directory)) return false;
     for (const name of await fs.promises.readdir(directory)) {
       if (name === LOCK_FILE || name === LABEL_FILE) continue;

@@ -32,17 +32,23 @@ import type { Owner } from './owner.ts';
 import { awaitOwnerExit } from './owner-exit.ts';
 
 /**
- * The previous owner that has exited, for each directory path. A directory whose disk hangs is not
- * locked.
+ * For each directory path, the process that last owned the directory and has exited, or `null`. The
+ * value `hanging` means that the disk does not respond, so the directory must not be locked.
  */
 type ExitedOwners = ReadonlyMap<string, Owner | null | 'hanging'>;
 
 export interface HoldOptions extends LockOptions {
-  /** The result of {@link awaitOwnerExits}. It takes precedence over `exitedOwner`. */
+  /**
+   * The previous owner of each directory that is known to have exited, from
+   * {@link awaitOwnerExits}. It takes precedence over `exitedOwner`.
+   */
   readonly exitedOwners?: ExitedOwners;
 }
 
-/** Runs `awaitOwnerExit` for all directories of a cluster, and detects those whose disks hang. */
+/**
+ * Waits until the previous owner of each of a cluster's directories can be assumed to have exited,
+ * and detects the directories whose disks hang.
+ */
 export async function awaitOwnerExits(name: string, options: ShapeOptions): Promise<ExitedOwners> {
   const given = givenDirectories(name, options).map((directory) => path.resolve(directory));
   await probeCluster(given);
@@ -87,8 +93,8 @@ export function holdCluster(
       ({ folder: directory }) => directory !== undefined,
     );
     const isSeveral = hasNodeDirectories || (searchQuietly(given)?.folders.length ?? 0) > 0;
-    // If the cluster must already exist, the search runs before locking, which would recreate a
-    // missing directory.
+    // A cluster that must already exist is searched for before its directory is locked, because
+    // locking would recreate a missing directory.
     const isExpected = options.create === false || (options.clusterId ?? null) !== null;
     const seen =
       name !== null && (isSeveral || isExpected) ? findMatchingCluster(name, options) : null;

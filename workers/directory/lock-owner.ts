@@ -32,8 +32,8 @@ export function writeOwner(
 ): void {
   try {
     database.pragma(`busy_timeout = ${OWNER_READ_MS}`);
-    // Each field has its own row, because earlier releases could not write to a table with more
-    // columns.
+    // Each field of the owner record is stored as its own row, because earlier releases that open
+    // this lock file could not write to a table with more columns.
     database.exec('CREATE TABLE IF NOT EXISTS owner (pid INTEGER NOT NULL) STRICT');
     database.exec('DELETE FROM owner');
     const insert = database.prepare('INSERT INTO owner VALUES (?)');

@@ -15,7 +15,10 @@ import { isSameDirectory } from './real-paths.ts';
 
 /** The requirements that the user's options place on the cluster that is being opened. */
 export interface ShapeOptions {
-  /** The shape to use if a new cluster is created. */
+  /**
+   * The fixed settings (initial nodes, partitions and replication factor) to use if a new cluster
+   * is created.
+   */
   readonly shape: ClusterShape;
   /**
    * The settings that the user gave explicitly. An existing cluster with different values for them

@@ -43,7 +43,10 @@ const FREE_BYTES_MIN = 1024 * 1024;
 export interface DirectoryContext {
   readonly cluster: ClusterFile;
   readonly lockOptions: LockOptions;
-  /** The IDs of the directories for which `hasDiverged` was true when they were locked. */
+  /**
+   * The IDs of the directories that, when they were locked, turned out to have accepted writes on
+   * their own that the cluster had not recorded (split brain).
+   */
   readonly diverged: Set<string>;
   /**
    * Called when a directory's status has changed. Resolves when the nodes that can no longer run
@@ -114,8 +117,8 @@ export class NodeDirectory {
   }
 
   private async untilHanging(work: Promise<void>): Promise<void> {
-    // If the disk is already known to hang, as after opening the cluster, the timeout is not
-    // awaited again.
+    // A disk that is already known to hang, for example from opening the cluster, is reported
+    // without waiting for another timeout.
     if (this.trouble === HANGING || (await isHanging(work))) void this.setTrouble(HANGING);
   }
 
@@ -136,8 +139,8 @@ export class NodeDirectory {
       const text = textOfCluster({ ...cluster, folderId: this.id });
       const mayContinue = ({ dev }: fs.Stats) => !this.isClosed && dev === this.identity!.dev;
       const name = path.join(this.path, CLUSTER_FILE);
-      // The temporary file goes into `marks`, which disappears with the disk. The directory itself
-      // may be a mount point, which would remain.
+      // The temporary file goes into the `marks` subdirectory, so that the write fails if the disk
+      // is unmounted. The data directory itself may be a mount point, which would remain writable.
       const unfinished = path.join(this.path, MARKS_DIRECTORY, `${CLUSTER_FILE}.new`);
       const written = await publishInBackground({ name, unfinished }, text, mayContinue);
       if (written === null) return MISSING;
@@ -153,7 +156,8 @@ export class NodeDirectory {
       if (codeOf(error) !== 'ENOENT') throw error;
       return null;
     });
-    // A different inode means that the files were replaced, so the nodes must reopen them.
+    // If `cluster.json` has a different inode than this process last wrote, the directory's files
+    // were replaced, so the nodes must reopen them.
     return this.fileId === null || file?.ino === this.fileId ? null : MISSING;
   }
 

@@ -31,8 +31,8 @@ export function directoryOfNode<Directory extends WithNodes>(
 }
 
 /**
- * Returns the path of a node's directory, and the reason if it is unavailable. An abandoned
- * directory must not be read, because its files are outdated.
+ * Returns the path of a node's directory, and the reason if it is unavailable. A directory that the
+ * cluster has stopped using must not be read, because its files are outdated.
  */
 export function locateNode({ folders, home }: ClusterLayout, nodeId: string) {
   const { path = home, trouble = null } = directoryOfNode(folders, nodeId) ?? {};

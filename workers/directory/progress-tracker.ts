@@ -17,8 +17,8 @@ const INCARNATION_COUNT_MAX = 8;
 interface NodeProgress {
   readonly id: string;
   /**
-   * The store's latest commit, or `null` if its incarnation may not be saved yet, as on a full
-   * disk.
+   * The store's latest commit, or `null` if the store may not have saved its current incarnation
+   * yet, for example on a full disk.
    */
   readonly progress: HighWaterMark | null;
 }
@@ -43,8 +43,8 @@ export class ProgressTracker {
   }
 
   /**
-   * Saves the progress of these nodes if it has changed. On a full disk, the next change of
-   * `cluster.json` saves it.
+   * Saves the latest commits of these nodes in `cluster.json` if they have changed. On a full disk,
+   * they are saved with the next change of that file.
    */
   update(nodes: readonly NodeProgress[]): void {
     const { started } = this.directories.cluster;
@@ -56,8 +56,8 @@ export class ProgressTracker {
 
   private nextEntry({ id, progress }: NodeProgress): ProgressEntry {
     const entry = this.of(id) ?? newProgressEntry(id);
-    // Progress is useless with a single directory, because `cluster.json` would be rolled back with
-    // the stores.
+    // With a single directory, recording commits could not reveal a rollback, because
+    // `cluster.json` would be rolled back together with the stores.
     if (progress === null || !this.directories.areSeveral) return entry;
     const { incarnation, commitNumber } = progress;
     if (entry.incarnations[0] === incarnation && entry.commitNumber >= commitNumber) return entry;

@@ -79,7 +79,7 @@ function linkSpare(directory: string, socket: string): void {
     fs.linkSync(socket, `${socket}2`);
     renameFile(`${socket}2`, path.join(directory, SPARE_FILE));
   } catch {
-    // Some file systems have no hard links. The primary socket works without the spare link.
+    // Some file systems have no hard links. The socket works without its second link in `marks`.
   }
 }
 
@@ -131,8 +131,8 @@ export function removeSocket(directory: string): void {
 export async function connectIn(directory: string): Promise<Socket | null> {
   if (isWindows) return connect(pipeName(directory)).catch(() => null);
   for (const name of socketNames(directory)) {
-    // Any error means that no host is listening. If the short link cannot be created, a host could
-    // not create it either.
+    // Any error means that no host is listening. That includes a failure to create the link that
+    // shortens a long socket path, because a host would have failed to create it too.
     const socket = await withShortPath(directory, name, connect).catch(() => null);
     if (socket !== null) return socket;
   }
@@ -166,7 +166,10 @@ export async function probeSocket(directory: string): Promise<SocketProbeResult>
   return spare === 'none' ? primary : spare;
 }
 
-/** Like {@link probeSocket}, but tests only one of the socket's two names. */
+/**
+ * Tests whether a process is listening on one name of a directory's socket: either the primary one
+ * or its second hard link.
+ */
 export async function probeSocketName(directory: string, name: string): Promise<SocketProbeResult> {
   if (isWindows || !fs.existsSync(path.join(directory, name))) return 'none';
   try {

@@ -40,8 +40,8 @@ import { LogTail } from './log-tail.ts';
 const CHECKPOINT_BYTES = 64 * 1024 * 1024;
 
 /**
- * An upper bound for a switch of the link, which is the only time that a follower locks the current
- * copy.
+ * The longest time that a follower is expected to need to switch the link `latest` between the
+ * backup's two copies. Only then does it lock the copy that users restore from.
  */
 const SWITCH_MS = 200;
 
@@ -95,8 +95,8 @@ export class BackupCopy {
   }
 
   /**
-   * Recovers the copy after an interrupted pass: removes unusable files, and the nodes that have
-   * left the cluster. Call this first after taking the lock.
+   * Recovers this copy of the backup after an interrupted update: removes unusable files, and the
+   * nodes that have left the cluster. Call this first after taking the lock.
    */
   prepare({ clusterId, members }: ClusterFile): void {
     createMarksDirectory(this.path);
@@ -120,7 +120,8 @@ export class BackupCopy {
   /** Removes a node from the manifest, after which its files may be changed. */
   forget(id: string): void {
     this.changeCount++;
-    // Clearing `members` forces a rewrite of `cluster.json`, including the node's progress entry.
+    // Clearing the manifest's `members` hash forces a rewrite of the copy's `cluster.json`,
+    // including its entry for this node.
     const nodes = this.nodes.filter((node) => node.id !== id);
     this.save({ ...this.manifest!, members: '', nodes });
   }
@@ -153,16 +154,17 @@ export class BackupCopy {
       if (node === null) store.remove();
     }
     if (node === null) return false;
-    // A store that was restored from a backup takes a new incarnation when it is opened. With the
-    // same commit number, it has lost nothing.
+    // A store that was restored from a backup takes a new incarnation when it is opened. If its
+    // commit number is unchanged, it has lost nothing, so the manifest records the earlier
+    // incarnation as equivalent.
     const isSame = before?.commitNumber === node.position.commitNumber;
     this.add(isSame ? { ...node, formerIncarnation: before.incarnation } : node);
     return true;
   }
 
   /**
-   * Checkpoints the longest WAL if it has reached the threshold. The other logs wait for a later
-   * pass, unless they have reached twice the threshold.
+   * Checkpoints the longest WAL in this copy if it has reached `CHECKPOINT_BYTES`. The other logs
+   * wait for a later call, unless they have reached twice that size.
    */
   async checkpointLogs(): Promise<void> {
     const sorted = this.nodes.toSorted((one, other) => other.logBytes - one.logBytes);
@@ -180,8 +182,8 @@ export class BackupCopy {
   }
 
   /**
-   * Appends the new commits of these nodes to the copy. If a consistent cut is found, the copy is
-   * complete, and all other members count as absent.
+   * Appends the new commits of these nodes to this copy of the backup. If that reaches a consistent
+   * cut, the copy is complete, and the manifest lists the cluster's other members as absent.
    */
   appendNewCommits(source: FollowedSource, ids: readonly string[]): CutOutcome {
     const { cluster } = source;
@@ -194,7 +196,8 @@ export class BackupCopy {
         logs.push({ id: node.id, tail, appender: new LogAppender(store, node) });
       }
       const outcome = readToConsistentCut(logs);
-      // The cut is valid only if the membership was the same before and after it.
+      // The consistent cut is valid only if the cluster's membership did not change while the logs
+      // were read.
       const isSame = describeMembers(source.readCluster()) === members;
       this.finish(logs, cluster);
       return outcome.status === 'found' && !isSame ? { status: 'busy' } : outcome;

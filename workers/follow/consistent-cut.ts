@@ -12,8 +12,8 @@ import type { LogAppender } from './log-appender.ts';
 import type { LogTail } from './log-tail.ts';
 
 /**
- * The timeout of the search for a round without new commits. A round takes microseconds for each
- * node.
+ * The timeout of the search for a consistent cut, which reads all logs repeatedly until none has a
+ * new commit. One such round takes microseconds for each node.
  */
 const SEARCH_MS_MAX = 2000;
 
@@ -26,7 +26,8 @@ export interface FollowedLog {
 export type CutOutcome =
   | { readonly status: 'found'; readonly wallMs: number }
   /**
-   * The search timed out. The rows that were read are valid, but the logs end at different times.
+   * The search for a consistent cut timed out. The rows that were read are valid, but the copied
+   * logs end at different points in time.
    */
   | { readonly status: 'busy' }
   /**

@@ -113,7 +113,8 @@ export class CopiedStore {
   }
 
   /**
-   * Truncates the WAL to the size in the manifest, which removes the rows of an interrupted pass.
+   * Truncates the copied WAL to the size in the manifest, which removes any rows that an
+   * interrupted update appended.
    */
   truncateLog({ logBytes }: CopiedNode): void {
     if (sizeOf(this.logPath) <= logBytes) return;
@@ -139,8 +140,8 @@ export class CopiedStore {
       const before = mark.stored?.commitNumber ?? -1;
       if (before === commitNumber) return;
       mark.write({ commitNumber, incarnation });
-      // A mark that a power loss rolls back is harmless, unless that changes whether it reports
-      // missing commits.
+      // A power loss may revert the high-water mark to its previous value. The fsync is needed only
+      // if the old or the new value signals missing commits.
       if (isBehind || before > commitNumber) mark.sync();
     } finally {
       mark.close();

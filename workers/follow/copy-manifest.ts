@@ -30,8 +30,8 @@ export interface CopiedNode {
   readonly salt: number;
   readonly position: TailPosition;
   /**
-   * An earlier incarnation of the source store, all of whose commits the current one is known to
-   * have.
+   * An earlier incarnation of the source store whose commits are all known to be in the current
+   * incarnation too. The change between the two therefore does not count as data loss.
    */
   readonly formerIncarnation: number;
 }

@@ -52,7 +52,10 @@ export class FollowTarget {
   readonly device: number;
   private readonly held: HeldDirectory;
   private readonly link: LatestLink;
-  /** The most recent copy, if the link was missing when the target was opened. */
+  /**
+   * The more recent of the backup's two copies, if the link `latest` was missing when the target
+   * was opened.
+   */
   private readonly unlinked: BackupCopy | null;
   private readonly labelInode: number;
   private isLockLost = false;
@@ -125,14 +128,16 @@ export class FollowTarget {
   }
 
   /**
-   * The copy with the latest snapshot, which a pass leaves unchanged. It is normally the current
-   * copy.
+   * The copy of the backup that has the latest snapshot, and stays unchanged while the other copy
+   * is updated. It is normally the one that the link `latest` points to.
    */
   get previous(): BackupCopy | null {
     return this.current ?? this.unlinked;
   }
 
-  /** The copy that the next pass updates. */
+  /**
+   * The copy of the backup that the follower updates next, while users restore from the other one.
+   */
   get staging(): BackupCopy {
     return this.copies[this.previous === this.copies[0] ? 1 : 0];
   }
@@ -172,8 +177,9 @@ export class FollowTarget {
     const found = current?.verify() ?? 'intact';
     if (found === 'opened') throw openedError(current!);
     if (staging.verify() === 'opened') {
-      // An application resolved the link just before it was switched. The link is switched back, so
-      // that the application finds its writes again.
+      // An application resolved the link `latest` just before it was switched, and has opened what
+      // is now the staging copy. The link is switched back, so that the application finds its
+      // writes again.
       this.switchLink(staging);
       throw openedError(staging);
     }
@@ -197,7 +203,8 @@ export class FollowTarget {
   }
 
   /**
-   * Makes the staging copy the current one by switching the link.
+   * Makes the updated (staging) copy the one that users restore from, by switching the link
+   * `latest` to it.
    *
    * @returns `false` if an application is in the middle of opening the current copy
    * @throws as {@link check}

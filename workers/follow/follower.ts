@@ -45,21 +45,23 @@ import { explainUnlessFatal, FatalBackupError } from './fatal-backup-error.ts';
 import { FollowTarget, resolveTarget } from './follow-target.ts';
 import { FollowedSource } from './followed-source.ts';
 
-/** The maximum number of unsuccessful searches for a consistent cut in one pass. */
+/** The maximum number of unsuccessful searches for a consistent cut in one update of the backup. */
 const SEARCH_COUNT_MAX = 5;
 
 /**
- * How long the backup waits for an absent node before continuing without it. Files are briefly
- * missing when a node joins or leaves, and disappear one by one when a directory is deleted.
+ * How long the backup waits for a node whose files are unreadable before continuing without it.
+ * Files are briefly missing when a node joins or leaves, and disappear one by one when a directory
+ * is deleted.
  */
 const ABSENCE_WAIT_MS = 3000;
 
 /**
- * The maximum backoff between attempts to copy an absent node. Each attempt copies a whole store.
+ * The maximum backoff between attempts to copy a node whose files could not be read. Each attempt
+ * copies a whole store.
  */
 const RETRY_MS_MAX = 300_000;
 
-/** An event that the follower reports during a pass. */
+/** An event that the follower reports while it updates the backup. */
 export type FollowerEvent =
   /**
    * A whole store is being copied. The reason is `second` if the other copy already has the node,
@@ -83,7 +85,10 @@ export type FollowerEvent =
 export type PassOutcome =
   /** The current copy is a snapshot of the source as of `wallMs`. */
   | { readonly status: 'advanced' | 'unchanged'; readonly wallMs: number }
-  /** The current copy is lagging, for a reason that usually clears within seconds. */
+  /**
+   * The backup could not be brought up to date with its source, for a reason that usually clears
+   * within seconds.
+   */
   | { readonly status: 'waiting'; readonly reason: string };
 
 export class Follower {
@@ -94,7 +99,10 @@ export class Follower {
   private hasSlot = true;
   /** True while {@link saveSnapshot} reads a copy. Checkpoints are suspended during that time. */
   private isSaving = false;
-  /** The content that {@link preserve} saved last, so that a retried pass does not save it again. */
+  /**
+   * Identifies the content that {@link preserve} last saved as a separate backup, so that a retry
+   * does not save it again.
+   */
   private preservedContent: string | null = null;
   /**
    * The copies that must be rebuilt from the source, because corruption was found in one of them.
@@ -172,15 +180,17 @@ export class Follower {
     const earlier = previous?.manifest ?? null;
     const later = copy.manifest!;
     const stage = source.restoreStage;
-    // After a restore, the same commit number can stand for different data.
+    // Right after the source was restored, every new incarnation counts as a loss, because the same
+    // commit number can then stand for different data.
     const lossy = earlier === null ? [] : nodesWithLoss(earlier, later, stage === 'detected');
     if (lossy.length > 0 && stage !== null) {
       if (!(await this.preserve(previous!))) return inUse(previous!);
     } else if (lossy.length > 0) {
       if (!canTolerateLossOf(source.cluster, [...lossy, ...later.absentIds]))
         throw this.lossError(lossy);
-      // The other nodes may be about to be rolled back too, one by one. The last good copy is
-      // therefore kept until one of them commits.
+      // Some nodes have lost commits, and the others may be about to be rolled back too, one by
+      // one. The last good copy therefore stays current until one of the intact nodes makes a new
+      // commit.
       if (target.current !== null && !hasNewCommits(earlier!, later, lossy)) {
         return { ...outcome, status: 'unchanged' };
       }
@@ -206,7 +216,8 @@ export class Follower {
   }
 
   /**
-   * Saves a copy as a separate backup, under a name that retention does not match.
+   * Saves a copy as a separate backup, under a name that backup retention ignores, so it is never
+   * deleted automatically.
    *
    * @returns `false` if the copy changed in the meantime
    */
@@ -233,8 +244,8 @@ export class Follower {
   }
 
   /**
-   * True if the current copy needs a rebuild or a checkpoint. The copies are then switched even
-   * without new commits, because only the staging copy may be changed.
+   * True if the copy that users restore from needs a rebuild or a checkpoint. The backup's two
+   * copies then swap roles even without new commits, because only the staging copy may be changed.
    */
   private needsWork(current: BackupCopy, staging: BackupCopy): boolean {
     return this.suspectCopies.has(current) || (current.hasLongLog && !staging.hasLongLog);
@@ -277,7 +288,8 @@ export class Follower {
       }
       broken = outcome.status === 'broken' ? outcome.ids : [];
       if (outcome.status === 'busy') searchCount++;
-      // A node may have left the cluster during the search, so the copy is prepared again.
+      // A node may have left the cluster during the search for a consistent cut, so the copy is
+      // adjusted to the current members again.
       copy.prepare(source.cluster);
     }
     return {
@@ -287,7 +299,8 @@ export class Follower {
   }
 
   /**
-   * Returns a `waiting` outcome, or `null` if the copy may be promoted without these absent nodes.
+   * Returns `null` if the updated copy may become the current backup although these nodes could not
+   * be read. Otherwise it returns a `waiting` outcome.
    */
   private checkAbsences(ids: readonly string[]): PassOutcome | null {
     const { absent, source } = this;
@@ -309,7 +322,7 @@ export class Follower {
   }
 
   /**
-   * Copies a node's whole store, at most once in each pass.
+   * Copies a node's whole store, at most once in each update (pass) of the backup.
    *
    * @param copied The nodes that this pass has already copied.
    * @returns `false` if the node could not be copied and counts as absent
@@ -386,8 +399,8 @@ export class Follower {
   }
 
   /**
-   * Marks both copies as possibly corrupt, so that the next passes rebuild them from the source in
-   * turn.
+   * Marks both copies of the backup as possibly corrupt, so that the next updates rebuild them from
+   * the source, one after the other.
    */
   markCopiesSuspect(): void {
     for (const copy of this.target.copies) this.suspectCopies.add(copy);
@@ -428,7 +441,7 @@ class AbsentNodes {
     this.absences.set(id, { reason, sinceMs, retryMs });
   }
 
-  /** Forgets all absences except those of the given nodes. */
+  /** Forgets the recorded read failures of all nodes except the given ones. */
   keep(ids: readonly string[]): void {
     for (const id of this.absences.keys()) if (!ids.includes(id)) this.absences.delete(id);
   }

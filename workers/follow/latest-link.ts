@@ -78,7 +78,8 @@ export class LatestLink {
     try {
       if (movesAside) removeLink(this.oldPath);
     } catch {
-      // The switch has succeeded, and the next one removes the old link.
+      // The error is ignored, because the link already points to the new copy. The next switch
+      // removes the old link that was moved aside.
     }
   }
 

@@ -16,8 +16,8 @@ import type { TailPosition } from './log-tail.ts';
 const WAITING_BYTES_MAX = 1024 * 1024;
 
 /**
- * Appends rows to the WAL of a copied store. Each row is resealed with that log's salt, because the
- * rows come from several source logs.
+ * Appends rows to the WAL of a copied store. Each row gets that log's salt and a new checksum,
+ * because the rows come from several source logs with different salts.
  */
 export class LogAppender {
   private readonly store: CopiedStore;

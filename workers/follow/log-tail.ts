@@ -17,7 +17,10 @@ import { type LogRow, lengthAt, ROW_HEAD_BYTES, rowAt, SALT } from '../wal/log-f
 /** The maximum size of one read, unless a single row is larger. */
 const SLICE_BYTES = 1024 * 1024;
 
-/** The size of a read near the end of a log, where the read must finish before the next commit. */
+/**
+ * The size of a read near the end of a log. It is small because a consistent cut is found only if
+ * the read finishes before the store's next commit.
+ */
 const SLICE_BYTES_MIN = 16 * 1024;
 
 /** The position up to which a store's WAL has been read. */
@@ -25,8 +28,8 @@ export interface TailPosition {
   readonly commitNumber: number;
   readonly incarnation: number;
   /**
-   * The offset of that commit's row, and its header in hexadecimal. It is `null` if the row was
-   * never read.
+   * The file offset of the WAL row of commit `commitNumber`, and that row's header in hexadecimal.
+   * It is `null` if the row was never read.
    */
   readonly row: { readonly start: number; readonly head: string } | null;
 }
@@ -85,7 +88,8 @@ export class LogTail {
   }
 
   /**
-   * Finds the position by its commit number alone, which is all that a copied store file provides.
+   * Finds the read position in the source's logs by commit number alone, because a copied store
+   * file does not record a log offset.
    */
   private seek(logs: readonly OpenLog[]): void {
     const { commitNumber, incarnation } = this.position;

@@ -47,7 +47,7 @@ export interface BackupOptions {
   readonly onProgress?: ((progress: BackupProgress) => void) | undefined;
 }
 
-/** The options that the host handles. Retention is applied by the caller. */
+/** The backup options that the host handles. The caller handles `keep` by deleting old backups. */
 export type SnapshotOptions = Omit<BackupOptions, 'keep'>;
 
 /** The result of `cluster.backup`. */

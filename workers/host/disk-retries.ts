@@ -8,7 +8,7 @@ import { performance } from '../system/host-time.ts';
 /**
  * The number of restarts after disk errors that have no backoff. On a disk that is filling up, a
  * node may fail several times before so little space is left that it starts read-only. Its records
- * cannot be read until then, so these attempts must be quick.
+ * cannot be read until it has started, so these attempts must be quick.
  */
 const IMMEDIATE_COUNT = 5;
 

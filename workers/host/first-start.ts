@@ -139,8 +139,8 @@ function startupErrorOf(errors: readonly unknown[]): unknown {
 }
 
 /**
- * Adds another node's disk error to a startup error. That node has lost no data, so fixing its disk
- * may avoid a recovery.
+ * Adds another node's disk error to a startup error about lost data. That node has lost nothing, so
+ * fixing its disk may let the cluster open without `ringlet recover`.
  */
 function withDiskError(startupError: unknown, errors: readonly unknown[]): unknown {
   const other = errors.find(isDiskError);
@@ -190,8 +190,8 @@ export function canHaveAllWrites(
 }
 
 /**
- * Applies {@link canHaveAllWrites} to a cluster that is not open. W is not stored, so its default
- * is assumed.
+ * True if these nodes of a closed cluster together can have every acknowledged write (see
+ * {@link canHaveAllWrites}). The write quorum W is not stored, so its default is assumed.
  */
 export function canOpenWith(cluster: ClusterFile, ids: readonly string[]): boolean {
   const { members, replicationFactor: n, cover } = cluster;

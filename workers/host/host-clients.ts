@@ -78,7 +78,7 @@ export class HostClients {
     return endpoint;
   }
 
-  /** Closes a client of this thread. */
+  /** Closes a client that runs in the host's own thread. */
   end(endpoint: ClientEndpoint): void {
     endpoint.close();
     this.forget(endpoint);

@@ -28,14 +28,15 @@ import { isThreadGone, type Thread } from './thread-fleet.ts';
 const CHECK_INTERVAL_MS = 500;
 
 /**
- * The interval at which the nodes' progress is saved, which costs an fsync on every disk. If a
- * directory is rolled back by less than this, only the other nodes detect it.
+ * The interval at which the nodes' latest commits are saved in `cluster.json`, which costs an fsync
+ * on every disk. If a directory is rolled back by less than this, only the other nodes detect it.
  */
 const SAVE_PROGRESS_MS = 5000;
 
 /**
- * How long a closing cluster waits for a disk to catch up. Without the wait, short-lived
- * applications would never regain redundancy.
+ * How long a closing cluster waits for the nodes of a disk that was unavailable to receive the
+ * writes that they missed. Without the wait, short-lived applications would never regain disk
+ * redundancy.
  */
 const CATCH_UP_MS_MAX = 6000;
 const CATCH_UP_POLL_MS = 100;
@@ -57,13 +58,13 @@ export class HostDisks {
   private readonly polledThreads = new Set<Thread>();
   private progressSavedMs = hostTime.nowMs;
   /**
-   * The node named in the last `disks` event with the status `one`, or `null` once redundancy is
-   * restored.
+   * The node named in the last `disks` event that reported lost redundancy (status `one`), or
+   * `null` once redundancy is restored.
    */
   private oneDiskNode: ActorAddress | null = null;
   /**
-   * True if all nodes have caught up, but the status `two` is withheld because their directories
-   * share a device.
+   * True if all nodes have received the writes that they missed, but the `disks` event with the
+   * status `two` (redundancy restored) is withheld because their directories share a device.
    */
   private isTwoWithheld = false;
 
@@ -73,8 +74,9 @@ export class HostDisks {
   }
 
   /**
-   * True if the cluster is open and has several directories or disk racks. A backup has a single
-   * directory, but keeps the racks of its source.
+   * True if the cluster is open, and either has several directories or has racks that are named
+   * after disks. The latter applies to a backup, which has one directory but keeps the racks of its
+   * source.
    */
   private get hasDisks(): boolean {
     const { directory, ring, phase } = this.options;
@@ -111,8 +113,9 @@ export class HostDisks {
   }
 
   /**
-   * Stops monitoring, waits for a returned disk to catch up, and saves the nodes' final progress.
-   * Call this before the nodes are closed.
+   * Stops monitoring the disks, waits for the nodes of a disk that was unavailable to receive the
+   * writes that they missed, and saves each node's last commit in `cluster.json`. Call this before
+   * the nodes are closed.
    */
   async end(): Promise<void> {
     this.stop();
@@ -178,8 +181,8 @@ export class HostDisks {
   }
 
   /**
-   * Reports a rollback that was detected through the node's peers. A directory that was rolled back
-   * to a time after the last saved progress looks intact at startup.
+   * Reports that a node has learned from its peers that its store was rolled back. Startup cannot
+   * detect a rollback to a point after the last commit that `cluster.json` records.
    */
   private emitRollback(member: ActorAddress, { id }: HostedNode): void {
     const { directory, onEvent } = this.options;
@@ -187,7 +190,7 @@ export class HostDisks {
     onEvent({ type: 'store', member, status: 'rolled-back', detail });
   }
 
-  // ---------------------------------------------------------------------------------- redundancy
+  // ------------------------------------------------- Tracking disk redundancy and quorum exclusion
 
   private async checkRedundancy(): Promise<void> {
     if (!this.hasDisks) return;
@@ -221,7 +224,8 @@ export class HostDisks {
     const { supervisor, onExclusionChange } = this.options;
     for (const [address, node] of this.nodesToExclude(disk)) {
       node.isExcluded = true;
-      // A node on a full disk is still up, and must be stopped because it would serve stale reads.
+      // A node on a full disk is still up. It must be stopped, because it receives no more writes
+      // once it is excluded from quorums, and would serve stale reads.
       if (node.state === 'up')
         void supervisor.stopForDisk(
           address,
@@ -232,8 +236,8 @@ export class HostDisks {
   }
 
   private nodesToExclude(disk: string): [ActorAddress, HostedNode, string][] {
-    // A starting node is not excluded, because it may have been started without being told that it
-    // is behind.
+    // A node that is starting is not excluded from quorums, because its start parameters may not
+    // have told it that it will miss writes and must fetch them from its peers.
     const isUnavailable = ({ state, lastState, life, startingLife }: HostedNode) =>
       state === 'up' ? lastState!.isReadOnly : life !== startingLife;
     return this.members().filter(
@@ -302,7 +306,8 @@ export class HostDisks {
     if (isOnOne) this.isTwoWithheld = false;
     if (isOnOne === (this.oneDiskNode !== null) || !directory.directories.areSeveral) return;
     if (!isOnOne && this.report().isOnOneDisk) {
-      // The warning tells an operator who is waiting for the status `two` why it does not arrive.
+      // The warning about the shared device tells an operator why the `disks` event does not report
+      // that redundancy is restored (status `two`).
       if (!this.isTwoWithheld) this.warnOfSharing(false);
       this.isTwoWithheld = true;
       return;
@@ -324,7 +329,7 @@ export class HostDisks {
     onEvent({ type: 'disks', member, folder, status: isOnOne ? 'one' : 'two', detail });
   }
 
-  // --------------------------------------------------------------------------------- directories
+  // ------------------------------------------------------- Handling the status of data directories
 
   private async onDirectoryStatus(report: FolderReport): Promise<void> {
     if (this.timer === null) return;

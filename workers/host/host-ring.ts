@@ -67,8 +67,8 @@ export class HostRing {
       ...this.options.nodes.addresses,
       ...ring.members.map(({ address }) => address),
     ]);
-    // An address in the history is not reused, because a node that finds its own departure there
-    // would reject all requests.
+    // An address in the membership history is not reused, because a new node would mistake the
+    // earlier node's departure for its own and reject all requests.
     for (const { request } of [...changes, ...history]) {
       if ('address' in request) used.add(request.address);
     }
@@ -168,8 +168,8 @@ export class HostRing {
   }
 
   /**
-   * Retires the nodes that have left, and notifies the listeners. Called when the ring or a node's
-   * state has changed.
+   * Permanently stops the nodes that have left the cluster, and notifies the listeners. Called when
+   * the ring or a node's state has changed.
    */
   onChanged(): void {
     const { phase, nodes } = this.options;

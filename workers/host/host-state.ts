@@ -64,7 +64,8 @@ export interface HostedNode {
   /** True if the store's last session ended with a disk error, so its file must be checked. */
   isSuspect: boolean;
   /**
-   * The value of `life` for the start in flight, or -1. The node is starting if the two are equal.
+   * The generation number (`life`) of the node's start in flight, or -1. The node is starting if
+   * this equals its current `life`.
    */
   startingLife: number;
   /** The state that the node last reported, or `null` before its first start. */

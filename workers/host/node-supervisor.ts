@@ -25,7 +25,10 @@ import { isThreadGone, type Thread } from './thread-fleet.ts';
 interface NodeSupervisorOptions extends HostParts {
   readonly storeSettings: Partial<StoreSettings>;
   readonly memory: SharedMemory | null;
-  /** Returns the membership and the transfer setting that a node receives when it starts. */
+  /**
+   * Returns what a starting node must know about the ring: the latest membership, and whether
+   * partition transfers are paused.
+   */
   readonly ring: () => { readonly latest: MembershipState; readonly areTransfersPaused: boolean };
   /**
    * Called when a node has gone up or down, after the threads were notified.
@@ -70,7 +73,7 @@ export class NodeSupervisor {
     });
   }
 
-  // -------------------------------------------------------------------------------- start and stop
+  // ------------------------------------------------------------------- Starting and stopping nodes
 
   /**
    * Opens a node's store and starts the node, killing it first if it is running. Also starts the
@@ -125,7 +128,8 @@ export class NodeSupervisor {
     const { open, state, ring } = await started;
     this.checkLife(node, life);
     node.lastState = state;
-    // While the cluster is opening, the progress of all nodes is saved later in a single write.
+    // While the cluster is opening, the latest commits of all nodes are saved later, in a single
+    // write of `cluster.json`.
     if (phase.current === 'open') {
       const isFirst = directory.progressTracker.of(node.id) === null;
       this.saveProgress([node]);
@@ -135,7 +139,8 @@ export class NodeSupervisor {
     node.state = 'up';
     node.isExcluded = false;
     node.startProblem = null;
-    // On a full disk, the store could not write its new incarnation yet, so it stays suspect.
+    // A store whose last session had a disk error must start a new incarnation. On a full disk it
+    // could not write one yet, so the flag stays set for the next start.
     node.isSuspect &&= state.isReadOnly;
     await threads.notifyAll('setMemberStatus', address, 'up');
     this.checkLife(node, life);
@@ -215,8 +220,8 @@ export class NodeSupervisor {
   async stopForDisk(address: ActorAddress, reason: string): Promise<void> {
     const { config, nodes } = this.options;
     const node = nodes.get(address);
-    // A node that is down may be in the middle of starting, and incrementing `life` cancels that
-    // start.
+    // A node that is down may be in the middle of starting. Incrementing its generation number
+    // (`life`) cancels that start.
     if (node.state === 'up') this.setDown(address, 'down', reason);
     else node.life++;
     const { life } = node;
@@ -253,7 +258,7 @@ export class NodeSupervisor {
     this.options.onStatus(address, willReturn ? 'returning' : 'down', reason);
   }
 
-  // -------------------------------------------------------------------------------- failures
+  // -------------------------------------------------------- Handling failures and restarting nodes
 
   /**
    * Marks the nodes of a thread that has exited as down.
@@ -290,8 +295,8 @@ export class NodeSupervisor {
     // If the directory is unavailable, `HostDisks` calls this method again when it returns.
     if (!this.mayStart(this.options.nodes.get(address))) return;
     this.startOrReplace(address).catch((error: unknown) => {
-      // A thread that has exited and a node that was stopped concurrently are both handled
-      // elsewhere.
+      // The failure is not reported here if the thread has exited or the node was stopped
+      // concurrently, because the handlers of those events take care of the node.
       const isHandled = this.options.phase.current === 'closed' || isThreadGone(error);
       if (!isHandled) this.onStartFailed(address, error);
     });
@@ -348,8 +353,8 @@ export class NodeSupervisor {
     const isTransient = isDiskError(error) || (isStoreLoss(error) && nodes.count > 1);
     const willRetry = (isTransient || !this.mayStart(node)) && config.restartNodes;
     const outlook = willRetry ? ' and will keep retrying' : '';
-    // The advice of other errors is about opening a cluster, and does not apply to a node that
-    // recovers automatically.
+    // Only the advice of disk errors is passed on. That of other errors is about opening a cluster,
+    // and does not apply to a node that recovers automatically.
     const advice = isDiskError(error) ? adviceOf(error) : undefined;
     const reason = `the node failed to start${outlook}: ${problemOf(error)}${advice === undefined ? '' : `. ${advice}`}`;
     // Repeated failures with the same reason are reported only once.
@@ -368,7 +373,8 @@ export class NodeSupervisor {
     }
     const { life } = nodes.get(address);
     const timer = setTimeout(() => {
-      // A different `life` means that the node was started, killed or removed during the backoff.
+      // A different generation number (`life`) means that the node was started, killed or removed
+      // during the backoff.
       const isWaiting = nodes.find(address)?.life === life;
       if (phase.current !== 'closed' && isWaiting) this.startInBackground(address);
     }, backoffMs);

@@ -59,8 +59,8 @@ export interface OpenedHost {
   /** The path of the data directory. */
   readonly dataDir: string;
   /**
-   * The access to map items, if the host provides it. Otherwise `Cluster` creates it on the client
-   * in `environment`.
+   * The interface for reading and writing map items, if the host provides one. Otherwise `Cluster`
+   * builds it on top of the client in `environment`.
    */
   readonly items?: ClusterItems;
   /** Registers the object that serves the map operations of clients in other threads. */
@@ -270,7 +270,8 @@ function linkError(error: RingletError): RingletError {
 }
 
 /**
- * Returns the options that an existing data directory determines: its shape and its current nodes.
+ * Returns the options that an existing data directory determines: the cluster's fixed settings and
+ * its current nodes.
  */
 function optionsOf(
   { shape, found, directories }: DataDirectory,

@@ -174,8 +174,8 @@ export class ThreadFleet {
   }
 
   /**
-   * Makes a call whose effect is irrelevant if the thread exits. Resolves when the thread has
-   * responded or exited.
+   * Calls a method on a thread without failing if the thread exits, for calls whose effect is then
+   * irrelevant. Resolves when the thread has responded or exited.
    */
   async notify<Name extends keyof ThreadApi>(
     thread: Thread,
@@ -190,7 +190,7 @@ export class ThreadFleet {
     }
   }
 
-  /** Calls {@link notify} for all running threads. */
+  /** Calls a method on all running threads, and ignores the threads that exit before responding. */
   async notifyAll<Name extends keyof ThreadApi>(
     name: Name,
     ...parameters: Parameters<ThreadApi[Name]>
@@ -252,8 +252,8 @@ export class ThreadFleet {
     await over;
     clearTimeout(timer);
     await stopped;
-    // The port's close event may arrive later. Until then, calls that were queued after `stop`
-    // would keep their timers.
+    // The control port is closed now, because its close event may arrive later. Until then, calls
+    // that were queued after `stop` would keep their timeout timers running.
     control.close();
     await runner.end(new Error('stopped'));
     return problem;

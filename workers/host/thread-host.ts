@@ -105,7 +105,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   private closing: Promise<void> | null = null;
   private endWatch = () => {};
 
-  // -------------------------------------------------------------------------------- opening
+  // ------------------------------------------------------- Opening the host and starting its nodes
 
   /**
    * Starts all threads and nodes. After an error, nothing is left running.
@@ -232,7 +232,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     await Promise.all([this.disks.begin(), ...unannounced.map((one) => this.discardNode(one))]);
   }
 
-  // -------------------------------------------------------------------------------- threads
+  // -------------------------------------------------------- Handling thread events and node status
 
   private threadTask(threadIndex: number) {
     const { config, directory } = this.options;
@@ -339,7 +339,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     return this.disks.report();
   }
 
-  // -------------------------------------------------------------------------------- nodes
+  // ------------------------------------------------------------------ Controlling individual nodes
 
   isUp(address: ActorAddress): boolean {
     return this.supervisor.isUp(address);
@@ -400,7 +400,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     return isDamaged ? CORRUPT : record;
   };
 
-  // -------------------------------------------------------------------------------- the ring
+  // ------------------------------------------------------ Reading and changing the ring membership
 
   get nodes(): readonly HostNode[] {
     const staying = this.hosted.entries.filter(([, { isRetiring }]) => !isRetiring);
@@ -471,7 +471,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   readonly controlTransfer: ClusterHost<unknown>['controlTransfer'] = async (address, ...asked) =>
     this.supervisor.threadOf(address).control.call('controlTransfer', address, ...asked);
 
-  // -------------------------------------------------------------------------------- clients
+  // ------------------------------------------------------------------- Opening and serving clients
 
   /**
    * Opens a client in this thread. @param former An existing client that is failing over from
@@ -496,7 +496,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     return port2;
   }
 
-  // -------------------------------------------------------------------------------- the network
+  // ---------------------------------------------------------- Simulating and observing the network
 
   async applyNetwork(command: NetworkCommand): Promise<void> {
     this.phase.checkNotClosed();
@@ -512,7 +512,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     return this.network.observe(filter, listener);
   };
 
-  // -------------------------------------------------------------------------------- backup
+  // ------------------------------------------------------------------------- Taking online backups
 
   /**
    * Takes an online backup, of which only one may run at a time. This implements `Cluster.backup`.
@@ -569,7 +569,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     };
   }
 
-  // ------------------------------------------------------------------------------------ shutdown
+  // ------------------------------------------------------------------------ Shutting down the host
 
   /**
    * Shuts down gracefully: aborts any backup in progress and stops all nodes. A thread that has not
@@ -625,21 +625,23 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     this.clients.close();
     try {
       if (this.backup !== null) {
-        // The backup needs the threads to abort its copying. The wait has a timeout, because the
-        // target disk may hang.
+        // The threads must keep running until the backup has aborted its copying. The wait has a
+        // timeout, because the target disk may hang.
         const late = hostTime.sleep(this.options.config.controlTimeoutMs, true);
         await Promise.race([this.backup.catch(() => {}), late]);
       }
       if (this.disks.isActive) await this.disks.end();
       await this.threads.stopAll();
     } catch (error) {
-      // A temporary directory is about to be removed, so a store that fails to close loses nothing.
-      // A cleanup job may have deleted its files without an idle node noticing.
+      // A store that fails to close in a temporary directory is not an error, because the directory
+      // is about to be removed. Such a failure can occur if a system cleanup job has deleted an
+      // idle node's files.
       const isTemporary = this.options.config.dataDir === null;
       if (!isTemporary || !isRingletError(error, 'RINGLET_STORE_FAILED')) throw error;
     } finally {
       this.options.directory.close();
-      // A short-lived application may close before the delayed cleanup that opening has scheduled.
+      // Abandoned temporary directories are also removed on close, because a short-lived
+      // application may exit before the cleanup that was scheduled when it opened the cluster.
       if (this.options.config.dataDir === null) void removeAbandonedDirectories();
     }
   }

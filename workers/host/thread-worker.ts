@@ -27,7 +27,7 @@ const YOUNG_GENERATION_MIB = 48;
 export interface ThreadRunner {
   /** Resolves when the thread has stopped normally, and rejects with the reason if it died. */
   readonly ended: Promise<void>;
-  /** Sends the thread its task. Call this once. */
+  /** Sends the thread its startup configuration (its task). Call this once. */
   begin(task: ThreadTask): void;
   /**
    * Connects a client directly and returns the client's end. It exists only if the nodes run on the
@@ -91,7 +91,7 @@ export function startWorkers(options: ClusterOptions, entry?: string): ThreadWor
   return Array.from({ length: config.threads }, () => new ThreadWorker(config, entry));
 }
 
-/** Terminates the workers that received no task, and empties the array. */
+/** Terminates the workers that were started in advance but never used, and empties the array. */
 export async function endWorkers(workers: ThreadWorker[]): Promise<void> {
   await Promise.all(workers.splice(0).map((worker) => worker.end(new Error('not needed'))));
 }

@@ -148,8 +148,8 @@ async function readSpace(
     if (++tally.tableCount % SLICE_COUNT === 0) await yieldToEventLoop(signal);
     const key = row.key.toString('latin1') as RecordKey;
     const { partition, record } = row;
-    // A record that the write-ahead log replaces may be partly overwritten in the table, which is
-    // not corruption.
+    // A table row is skipped if the write-ahead log has a newer record for its key. Such a row may
+    // be partly overwritten, which is not corruption.
     if (buffer.get(keyspaceIdOf(space, partition as PartitionId), key) !== null) continue;
     if (record === null) tally.addCorrupt(partition, key);
     else tally.add(partition, key, record);

@@ -395,8 +395,8 @@ export function combineReports(
   const problems = [
     ...survey.problems,
     ...nodes.flatMap((node) => {
-      // A node without a file or a high-water mark looks new, but it must have lost them if other
-      // nodes have commits.
+      // A node without a store file or a high-water mark looks new. If other nodes have commits,
+      // however, it must have run too and lost its files.
       const isGone = hasCommits && node.opening.status === 'created';
       const lost = isGone ? ['the file and its high-water mark are missing'] : [];
       return [...node.problems, ...lost].map((problem) => `${node.id}: ${problem}`);
@@ -470,8 +470,8 @@ export function findLosses(cluster: ClusterFile, nodes: readonly NodeReport[]): 
   const addresses = intact.map(({ address }) => address);
   const n = cluster.replicationFactor;
   const mayMissWrites = lost.length > 0 && !canOpenWith(cluster, left);
-  // If the only problem is that a lost disk held sole replicas, then only the writes since it lost
-  // its redundancy are missing.
+  // If the only problem is a lost disk that held the sole replicas of some writes, then writes can
+  // be missing only from the time at which that disk began to run without the others.
   const isRecent = mayMissWrites && canOpenWith({ ...cluster, cover: { alone: [] } }, left);
   const alone = cluster.cover.alone.find(({ disk }) => others.some((one) => diskOf(one) === disk));
   const orphans = Array.from({ length: ring.partitionCount }, (_, id) =>

@@ -50,7 +50,10 @@ const CALL_COUNT_MAX = 1024 * 1024;
 
 const REPLICA_COUNT_MAX = 16;
 
-/** The end of the key range of the internal records, which precedes all index entries. */
+/**
+ * The end of the key range of the map sequencer's internal records (transaction intents and index
+ * lists). All index entries sort after it.
+ */
 const INDEXED_END = keyAfterPrefix(INDEXED_PREFIX);
 
 const SKEW_MS_MAX = 2 ** 53;

@@ -41,8 +41,9 @@ export class DirectoryListener {
    */
   async listen(): Promise<void> {
     if (this.server !== null && (await this.isFound())) return;
-    // The old server stays open until the new one is listening, because the spare link still leads
-    // to it. A directory that was moved away may also return with the old socket.
+    // The old server stays open until the new one is listening, because the socket's second hard
+    // link still leads to it. A directory that was moved away may also be moved back with the old
+    // socket in it.
     const server = this.createServer();
     try {
       this.socketId = await listenIn(this.directory, server, () => !this.isClosed);

@@ -29,8 +29,8 @@ export interface HostView
 
 export type HostNotification =
   /**
-   * The client's rank in the failover order: the number of successors that opened the directory
-   * later and go first.
+   * The client's rank in the failover order: the number of other client processes that opened the
+   * directory later, and may therefore try to become the host first.
    */
   | { readonly type: 'heirs'; readonly count: number }
   /**
@@ -40,8 +40,8 @@ export type HostNotification =
   | {
       readonly type: 'leaving';
       /**
-       * How long successors wait for a replacement process that has yet to start. Earlier builds
-       * omit it.
+       * How long the client processes wait for the host's replacement process to start before one
+       * of them takes over. Earlier builds omit it.
        */
       readonly replacementMs?: number;
     }

@@ -30,8 +30,8 @@ interface Opening {
 const scope = new AsyncLocalStorage<TraceRecorder>();
 
 /**
- * Tells the map sequencer which trace a request belongs to. `disable` does nothing, because other
- * users still need the scope after one has closed its cluster.
+ * Tells the map sequencer which trace a request belongs to. `disable` does nothing, because the
+ * other cluster objects in this process still need the scope after one has closed.
  */
 export const traceScope: TraceScope = {
   run: (recorder, work) => scope.run(recorder, work),
@@ -51,13 +51,19 @@ interface IdleUser {
 export class InProcessHost {
   /** True if this process became the host by failover. */
   isTakenOver = false;
-  /** The shutdown of the host, which starts when its last user leaves. */
+  /**
+   * The shutdown of the host, which starts when the last cluster object in this process stops using
+   * it.
+   */
   closing: Promise<void> | null = null;
   private readonly idleUsers = new Set<IdleUser>();
   private endIdleWatch: (() => void) | null = null;
   readonly host: ThreadHost;
   readonly started: StartedHost;
-  /** The map sequencer. It has its own client, so that it can outlive any one user of the host. */
+  /**
+   * The map sequencer. It has its own client, so that it can outlive any one of the cluster objects
+   * that share the host.
+   */
   readonly items: OwnItems;
   private readonly client: ClientEndpoint['client'];
   /**
@@ -107,8 +113,8 @@ export class InProcessHost {
       opening = { own: InProcessHost.start(directory, opened, options, users), users };
       openings.set(directory, opening);
     }
-    // The user is counted before the host is ready, because the first user may leave before this
-    // one has entered.
+    // The opening cluster object is counted before the host is ready. Otherwise the first one could
+    // close, and shut the host down, before this one has attached its client.
     opening.users.count++;
     return opening.own;
   }
@@ -195,8 +201,9 @@ export class InProcessHost {
   }
 
   /**
-   * Opens a client for a user of this host. @param former The user's existing client, if it is
-   * failing over from another host.
+   * Opens a client for a cluster object that uses this host.
+   *
+   * @param former The object's existing client, if it is failing over from another host.
    */
   async enter(former: ClientEndpoint | null): Promise<ClientEndpoint> {
     const endpoint = await this.host.openClient(former);
@@ -205,10 +212,10 @@ export class InProcessHost {
   }
 
   /**
-   * Registers a user to be notified when the process is idle. All users are notified together,
-   * because any one that stayed would keep the process alive.
+   * Registers a cluster object to be notified when the process is idle. All of them are notified
+   * together, because any one that kept using the host would keep the process alive.
    *
-   * @returns a function that unregisters the user
+   * @returns a function that unregisters the object
    */
   whenIdle(user: IdleUser, intervalMs: number): () => void {
     const { idleUsers } = this;
@@ -228,15 +235,16 @@ export class InProcessHost {
   }
 
   /**
-   * Removes a user, and shuts down the host if it was the last one.
+   * Detaches a cluster object from the host, and shuts down the host if it was the last one.
    *
-   * @param endpoint The user's client to close, or `null` if it has none or is moving it to another
-   * host.
+   * @param endpoint The object's client to close, or `null` if it has none or is moving it to
+   * another host.
    */
   async leave(endpoint: ClientEndpoint | null): Promise<void> {
     if (endpoint !== null) this.host.clients.end(endpoint);
     if (--this.users.count > 0) return;
-    // From now on, a new user must wait for the lock instead of joining this host.
+    // From now on, a cluster object that opens the directory must wait for its lock instead of
+    // joining this host, which is shutting down.
     if (openings.get(this.directory)?.users === this.users) openings.delete(this.directory);
     this.closing = this.close();
     await this.closing;

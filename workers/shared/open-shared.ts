@@ -75,12 +75,15 @@ interface Backend {
    * process.
    */
   readonly openEvents: readonly HostEvent[];
-  /** Resolves when this backend is no longer usable, which triggers a failover. */
+  /**
+   * Resolves when this host, or the connection to it, is no longer usable, which triggers a
+   * failover.
+   */
   readonly ended: Promise<void>;
   close(): Promise<void>;
   /**
-   * Returns how long this process lets higher-ranked successors take over first, after this backend
-   * has ended.
+   * Returns how long this process waits after losing this host, so that processes that precede it
+   * in the failover order can take over first.
    */
   readonly yieldMs: () => number;
 }
@@ -115,7 +118,8 @@ const LISTEN_MS_MAX = 1000;
 const NAME_MS_MAX = 10_000;
 
 /**
- * The time that a process gives each higher-ranked successor to take over before it tries itself.
+ * The time that a process gives each process before it in the failover order to become the host,
+ * before it tries itself.
  */
 const SUCCESSOR_DELAY_MS = 250;
 
@@ -131,8 +135,9 @@ const HOST_MS_MAX = 5000;
 const IDLE_MS = 250;
 
 /**
- * The factor by which the idleness interval grows after each handover. A process that keeps running
- * afterward has work that the check cannot see.
+ * The factor by which the interval between idleness checks grows each time this process gives up
+ * the host role because it seemed idle. If it keeps running afterward, it has work that the check
+ * cannot see.
  */
 const IDLE_GROWTH = 8;
 const IDLE_MS_MAX = 120_000;
@@ -247,15 +252,24 @@ class SharedDirectory implements ItemSource {
    */
   private clusterId: string | null = null;
   private backend: Backend | null = null;
-  /** The most recent backend, which serves synchronous getters during a failover. */
+  /**
+   * The most recent host or connection to a host, which serves synchronous getters during a
+   * failover.
+   */
   private latest: Backend | null = null;
-  /** Callbacks that end the pending waits when a backend is available again, or on close. */
+  /**
+   * The callbacks that wake the callers who are waiting for a host. They run when a host is
+   * available again, or on close.
+   */
   private readonly waiting = new Set<() => void>();
   private readonly ringListeners = new Set<() => void>();
   private outage: Outage = { problem: 'no host process has started yet', advice: AWAIT_FAILOVER };
   private failoverLoop: Promise<void> = Promise.resolve();
   private readonly openedMs = hostTime.nowMs;
-  /** How long this process lets other successors take over first in the current failover. */
+  /**
+   * How long this process lets other client processes try to become the host first in the current
+   * failover.
+   */
   private yieldMs = 0;
   /**
    * The time since which no host has been listening, or `null` while the last host may still be
@@ -264,7 +278,7 @@ class SharedDirectory implements ItemSource {
   private vacantMs: number | null = null;
   /**
    * The time at which the most urgent waiting request has used half of its timeout. This process
-   * then stops yielding to other successors.
+   * then stops waiting for other processes to become the host, and tries itself.
    */
   private urgentMs = Number.POSITIVE_INFINITY;
   private idleMs = IDLE_MS;
@@ -296,7 +310,8 @@ class SharedDirectory implements ItemSource {
   }
 
   /**
-   * Waits for the current backend to end and fails over to a new one, until the cluster is closed.
+   * Waits until the current host is gone and fails over to a new one, repeatedly until the cluster
+   * is closed.
    */
   private async runFailoverLoop(first: Backend): Promise<void> {
     for (let backend = first; ; ) {
@@ -410,7 +425,8 @@ class SharedDirectory implements ItemSource {
   private mayHostNow(endMs: number): boolean {
     const { host = true } = this.options;
     this.vacantMs ??= hostTime.nowMs;
-    // The restriction to the last host's user applies only to a failover, not to the initial open.
+    // Only a failover requires this process to run as the same operating system user as the last
+    // host. The initial open does not.
     if (this.clusterId === null ? host : this.mayTakeOver) {
       return hostTime.nowMs >= Math.min(this.vacantMs + this.yieldMs, this.urgentMs);
     }
@@ -602,7 +618,8 @@ class SharedDirectory implements ItemSource {
   }
 
   private readonly onEvent = (event: HostEvent): void => {
-    // A node with a new store may have joined in a new directory, which a failover needs to know.
+    // A node with a new store may have joined in a new data directory, so the list of directories
+    // in which a failover looks for the host is refreshed.
     if (event.type === 'up' && event.reason === 'created') this.refreshDirectories();
     for (const listener of [...this.listeners]) listener(event);
   };
@@ -612,8 +629,8 @@ class SharedDirectory implements ItemSource {
   }
 
   get items(): ItemAccess | null {
-    // A closed cluster object must not use the sequencer, even if that keeps running for other
-    // users in this process.
+    // A closed cluster object must not use the map sequencer, even if the sequencer keeps running
+    // for other cluster objects in this process.
     return this.isClosed ? null : (this.backend?.items ?? null);
   }
 
@@ -651,8 +668,8 @@ class SharedDirectory implements ItemSource {
   }
 
   /**
-   * Waits until a backend is available, the cluster is closed, or the timeout expires. With
-   * `isIdle`, the wait does not keep the process alive.
+   * Waits until a host is available, the cluster is closed, or the timeout expires. With `isIdle`,
+   * the wait does not keep the process alive.
    */
   private wait(
     timeoutMs: number,

@@ -73,7 +73,10 @@ export class ProcessClient implements CurrentHost {
   private takeNotice: ((notice: ClientNotice) => void) | null = null;
   /** The number of processes that precede this one in the failover order. */
   successorRank = 0;
-  /** How long all successors wait for the host's replacement process before they take over. */
+  /**
+   * How long all client processes wait for the exiting host's replacement process before one of
+   * them takes over.
+   */
   replacementMs = 0;
   onNotification: (notification: HostNotification) => void = () => {};
   /**
@@ -187,7 +190,7 @@ export class ProcessClient implements CurrentHost {
     this.wire.unref();
   }
 
-  // -------------------------------------------------------------------------------- the host
+  // ------------------------------------------------- Host methods, as a proxy for the host process
 
   isUp(address: ActorAddress): boolean {
     return this.up.includes(address);

@@ -127,8 +127,8 @@ export class ProcessServer {
   }
 
   private rankSuccessors(): void {
-    // Ranks are frozen during shutdown. Otherwise each client would move up to first place as the
-    // others disconnect.
+    // The clients' ranks in the failover order are frozen during shutdown. Otherwise each client
+    // would move up to first place as the others disconnect.
     if (this.isLeaving) return;
     for (const [count, successor] of this.successors.ranked().entries()) {
       this.notificationLinks
@@ -211,8 +211,8 @@ export class ProcessServer {
     this.started = Promise.withResolvers();
     this.started.promise.catch(() => {});
     const { nowMs } = hostTime;
-    // Only a `node:cluster` worker expects a replacement. PM2 also runs a server's processes as
-    // such workers.
+    // Only a host that is a `node:cluster` worker expects a new process to replace it after it
+    // exits. PM2 also runs a server's processes as such workers.
     const { isWorker } = process.getBuiltinModule('node:cluster') as unknown as Cluster;
     const own = { nowMs, openedMs: OPENED_MS, requestTimeoutMs };
     this.broadcast({

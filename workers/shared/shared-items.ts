@@ -76,8 +76,8 @@ export class SharedItems implements ClusterItems {
         .finally(() => this.inFlightCount--);
     }
     let index = firstIndex;
-    // Each part is retried separately. A part that was stored must not be written again, because
-    // other writers may have changed its items since.
+    // Each batch of writes is retried separately after a failover. A batch that was stored must not
+    // be written again, because other writers may have changed its items since.
     for (const part of partsOf(writes)) {
       await this.withFailover('setMany', settings, (items, left) =>
         items.setMany(part, left, index),
@@ -184,7 +184,10 @@ export class SharedItems implements ClusterItems {
     };
   };
 
-  /** Closes the watches of this cluster object. The sequencer keeps running for other users. */
+  /**
+   * Closes the watches of this cluster object. The sequencer keeps running for other cluster
+   * objects.
+   */
   close(): null {
     for (const close of [...this.watches]) close();
     return null;

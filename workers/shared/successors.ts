@@ -5,8 +5,8 @@
  */
 
 /**
- * A process counts as new if it opened the directory within this time, and at least this long after
- * the host did.
+ * A client process counts as newly started, and thus as the host's replacement, if it opened the
+ * directory within this time and at least this long after the host did.
  */
 const NEW_MS = 30_000;
 
@@ -32,8 +32,8 @@ interface LeavingHost {
 
 export class Successors<Successor> {
   /**
-   * The time at which each successor opened the directory. Connection order cannot be used, because
-   * it changes with each failover.
+   * The time at which each client process that may become the host opened the directory. The order
+   * of their connections cannot rank them, because it changes with each failover.
    */
   private readonly openedMs = new Map<Successor, number>();
 
@@ -45,7 +45,10 @@ export class Successors<Successor> {
     return this.openedMs.delete(successor);
   }
 
-  /** Returns the successors in failover order, with the newest process first. */
+  /**
+   * Returns the client processes that may become the host, in failover order: the newest process
+   * first.
+   */
   ranked(): Successor[] {
     return [...this.openedMs]
       .sort(([, one], [, other]) => other - one)

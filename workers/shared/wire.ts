@@ -51,7 +51,7 @@ export class Wire {
   private neededBytes = HEAD_BYTES;
   /** The frames of the current event loop iteration, which are sent in one write. */
   private readonly round = new ByteWriter();
-  /** True if the peer can decode packed values. */
+  /** True if the peer can decode the compact binary encoding of `packed-values.ts`. */
   mayPack = false;
   /** The maximum size of an incoming frame. A larger frame closes the connection. */
   frameBytesMax = FRAME_BYTES_MAX;

@@ -46,8 +46,8 @@ const WAL_HARD_FACTOR = 4;
 const WAL_PAGES_MIN = 8;
 
 /**
- * The number of records per flushed slice when the flush cannot wait for later turns: on close, or
- * after the buffer limits were lowered.
+ * The number of records that each transaction flushes when the flush cannot wait for later turns:
+ * on close, or after the buffer limits were lowered.
  */
 const BIG_SLICE_COUNT = 4096;
 
@@ -67,23 +67,23 @@ const RUN_DISCOUNT = 4;
 const WRITTEN_AT = 1 / 2;
 
 /**
- * The number of records by which a flush to a run may get ahead of its pace, at one step per
- * commit.
+ * A flush to a sorted run is paced by how fast the active write buffer fills. This is the number of
+ * records by which the flush may get ahead of that pace, taking one step per commit.
  */
 const AHEAD_COUNT = 4 * RUN_SLICE_COUNT;
 
 /**
- * The factor by which background work slows down while the store is busy.
- * {@link BackgroundWriter.keepUp} does the rest at the pace of the puts, and gets need none of it.
- * At full speed, every turn wrote a slice for each node of the thread for several seconds, and
- * requests queued up.
+ * The factor by which background work slows down while the store is busy. Commits then do the
+ * remaining flushing at the pace of the puts ({@link BackgroundWriter.keepUp}), and gets do not
+ * depend on it. At full speed, every turn wrote a batch of records for each node of the thread for
+ * several seconds, and requests queued up.
  */
 const BUSY_FACTOR = 16;
 
 /**
- * The amount that `busyCount` grows if there were gets or commits since the last call of
- * {@link BackgroundWriter.work}. Other calls subtract one. The store is busy from `BUSY_MIN`, and
- * the count stops at `BUSY_MAX`.
+ * The amount by which the store's activity score (`busyCount`) rises if there were gets or commits
+ * since the last call of {@link BackgroundWriter.work}. Otherwise it falls by one. The store counts
+ * as busy from a score of `BUSY_MIN`, and the score is capped at `BUSY_MAX`.
  */
 const BUSY_STEP = 4;
 const BUSY_MIN = 32;
@@ -137,8 +137,8 @@ export class BackgroundWriter {
   /** The session's total of gets and commits at the last call of {@link work}. */
   private seenUseCount = 0;
   /**
-   * The fraction of the active buffer that was filled when the flush could start, or `null` before
-   * that.
+   * The fraction of the active write buffer that was filled when the frozen buffer became ready to
+   * be flushed, or `null` until then. The flush is paced from this point.
    */
   private usedAtStart: number | null = null;
   private readonly log: WriteAheadLog;
@@ -165,8 +165,8 @@ export class BackgroundWriter {
     this.checkpointedNumber = this.session.meta.writtenNumber;
     this.tables.begin();
     this.compactions.plan(true);
-    // A checkpoint frees the pages that the last session retired. A short session would otherwise
-    // grow the block file instead of reusing them.
+    // A checkpoint frees the block file's pages of the runs that the last session replaced. A short
+    // session would otherwise grow the file instead of reusing them.
     if (this.tables.runs.allocator.isReleasable) this.checkpoint(0);
     this.hasWork = true;
   }
@@ -240,8 +240,8 @@ export class BackgroundWriter {
   }
 
   /**
-   * Takes the next step that a flush needs: a checkpoint, a due compaction, sorting keys or writing
-   * a slice.
+   * Takes the next step that a flush needs: a checkpoint, a compaction step that is due, sorting
+   * keys or writing a batch of records.
    */
   private step(frozen: FrozenBuffer): void {
     const { due } = this.compactions;
@@ -327,8 +327,8 @@ export class BackgroundWriter {
   }
 
   /**
-   * Accumulates small allowances of background work, and returns true once they are worth a whole
-   * slice of a run.
+   * Accumulates the small record budgets of successive background steps, and returns true once they
+   * cover a whole batch of rows for a sorted run (`RUN_SLICE_COUNT`).
    */
   private mayWriteRun(recordCountMax: number): boolean {
     this.creditCount += (recordCountMax * RUN_DISCOUNT) / (this.isBusy ? BUSY_FACTOR : 1);
@@ -356,7 +356,10 @@ export class BackgroundWriter {
     return count <= BIG_SLICE_COUNT && bytes <= SLICE_BYTES_MAX;
   }
 
-  /** Runs compaction steps until no compaction has enough budget left. */
+  /**
+   * Runs compaction steps until every compaction has used up the budget of rows that flushes have
+   * earned for it.
+   */
   private runDueCompactions(): void {
     while (!this.hitDiskFull) {
       const { due } = this.compactions;
@@ -381,8 +384,8 @@ export class BackgroundWriter {
   }
 
   /**
-   * Flushes one slice of the frozen buffer in a transaction, and returns the number of records
-   * written.
+   * Flushes one batch of the frozen write buffer's records in a transaction, and returns the number
+   * of records written.
    */
   private flushSlice(frozen: FrozenBuffer, recordCountMax: number): number {
     const { run, tables } = this;
@@ -434,8 +437,9 @@ export class BackgroundWriter {
       this.database.connection.name,
     );
     if (this.hitDiskFull) {
-      // The metadata is restored, or the next probe of the disk would store a `writtenNumber` whose
-      // records were not flushed.
+      // The in-memory metadata is rolled back with the transaction. Otherwise the next write that
+      // probes the full disk would record a commit as flushed (`writtenNumber`) although its
+      // records were not.
       this.session.meta = meta;
       return false;
     }
@@ -451,15 +455,16 @@ export class BackgroundWriter {
   }
 
   /**
-   * Returns true if a follower's copy needs SQLite's WAL to be retained. Retired pages of the block
-   * file count toward the limit, because they cannot be freed meanwhile either.
+   * Returns true if SQLite's WAL must be retained because a continuous backup is copying the
+   * database file. The block file's pages of replaced runs count toward the size limit for that,
+   * because they cannot be freed meanwhile either.
    */
   private readonly isFileCopied = (walPages: number): boolean =>
     this.log.isFileCopied(walPages * PAGE_SIZE + this.tables.runs.allocator.retiredBytes);
 
   /**
-   * Checkpoints SQLite's WAL if it has at least `pageCountMin` pages, and then frees the retired
-   * pages of the block file.
+   * Checkpoints SQLite's WAL if it has at least `pageCountMin` pages, and then frees the block
+   * file's pages that belonged to replaced runs.
    */
   private checkpoint(pageCountMin: number): void {
     this.hitDiskFull = !tryWrite(() => {

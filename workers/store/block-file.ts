@@ -25,7 +25,10 @@ import { CorruptBlockError, diskFullError } from './store-errors.ts';
 /** The page size of the block file. A block is one page, unless a single row needs more. */
 export const BLOCK_BYTES = 8192;
 
-/** The size of the random stamp at the start of the block file. */
+/**
+ * The size of the stamp at the start of the block file: a random number that changes before pages
+ * are reused, so that a process that copies the file notices.
+ */
 export const STAMP_BYTES = 4;
 
 export class BlockFile {
@@ -103,7 +106,9 @@ export class BlockFile {
   }
 
   /**
-   * Writes a new random stamp. The stamp needs no fsync, because only running processes compare it.
+   * Writes a new random number (the stamp) at the start of the file, which tells a process that is
+   * copying it that pages may change. No fsync is needed, because only running processes compare
+   * it.
    */
   stamp(): void {
     const bytes = Buffer.alloc(STAMP_BYTES);

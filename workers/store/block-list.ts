@@ -47,7 +47,7 @@ export class BlockList {
   }
 
   /**
-   * Decodes the result of {@link seal}.
+   * Decodes a stored block list, as encoded by {@link seal}.
    *
    * @throws {CorruptBlockError} if the list is missing or corrupt
    */

@@ -26,7 +26,10 @@ export class BloomFilter {
     );
   }
 
-  /** Decodes the result of {@link seal}, or returns `null` if the bytes are corrupt. */
+  /**
+   * Decodes a stored filter, as encoded by {@link seal}, or returns `null` if the bytes are
+   * corrupt.
+   */
   static read(bytes: unknown): BloomFilter | null {
     if (!(bytes instanceof Uint8Array) || bytes.length <= CHECKSUM_BYTES) return null;
     const filter = new BloomFilter(bytes);

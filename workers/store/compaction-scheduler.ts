@@ -37,8 +37,9 @@ export class CompactionScheduler {
    * writable, and after each new run.
    */
   plan(isOnOpen = false): void {
-    // The disk has space again only because a compaction was aborted, so the retry waits for the
-    // next run.
+    // If the store has become writable again only because a compaction was aborted on a full disk,
+    // restarting that compaction would fill the disk again. It waits until the next sorted run is
+    // written.
     if (isOnOpen && this.hitDiskFull) return;
     const isBusy = (run: Run) => this.compactions.some(({ runs }) => runs.includes(run));
     for (;;) {
@@ -48,7 +49,10 @@ export class CompactionScheduler {
     }
   }
 
-  /** A compaction that has enough budget for its next step, or `undefined` if there is none. */
+  /**
+   * A compaction for whose next step the flushes have earned enough budget, or `undefined` if there
+   * is none.
+   */
   get due(): Compaction | undefined {
     return this.compactions.find(({ isDue }) => isDue);
   }
@@ -65,7 +69,10 @@ export class CompactionScheduler {
       : this.compactions.find(({ reclaimsSpace }) => reclaimsSpace);
   }
 
-  /** The overdue compactions that are small enough to be finished when the store closes. */
+  /**
+   * The compactions that earlier sessions left unfinished, and that are small enough to be finished
+   * when the store closes.
+   */
   get dueOnClose(): readonly Compaction[] {
     return this.compactions.filter(
       ({ isOverdue, remainingCount }) => isOverdue && remainingCount <= ON_CLOSE_COUNT_MAX,
@@ -77,8 +84,8 @@ export class CompactionScheduler {
   }
 
   /**
-   * Increases the budget of all compactions in proportion to the number of rows that were just
-   * flushed.
+   * Allows all compactions to read more input rows, in proportion to the number of rows that were
+   * just flushed.
    */
   addBudget(rowCount: number): void {
     for (const compaction of this.compactions) compaction.addBudget(rowCount);

@@ -28,8 +28,8 @@ import { RUN_SLICE_COUNT, RunWriter } from './run-writer.ts';
 import { isRemovalSealed, SEAL_BYTES } from './sealed-record.ts';
 
 /**
- * A compaction of at most this many rows starts with its full budget, so it does not wait for
- * writes.
+ * A compaction of at most this many rows is not throttled. Larger ones advance only in proportion
+ * to the rows that are flushed.
  */
 const UNTHROTTLED_COUNT_MAX = 8 * SMALL_RUN_COUNT;
 
@@ -44,14 +44,14 @@ export class Compaction {
   /** The input runs, newest first. */
   readonly runs: readonly Run[];
   /**
-   * True if earlier sessions flushed enough rows to pay for this compaction, but closed before it
-   * finished. Each session restarts it from the beginning, so short sessions would otherwise never
-   * compact their runs.
+   * True if this compaction is left over from earlier sessions, which flushed enough rows to earn
+   * its whole budget but closed before it finished. Each session restarts it from the beginning, so
+   * short sessions would otherwise never compact their runs.
    */
   readonly isOverdue: boolean;
   /**
-   * True if the compaction would drop half of the rows, so an idle store runs it even without a
-   * budget.
+   * True if the compaction would drop half of the rows, so an idle store runs it without waiting
+   * for flushes to pace it.
    */
   readonly reclaimsSpace: boolean;
   private readonly tables: OrderedTables;
@@ -86,7 +86,8 @@ export class Compaction {
   }
 
   /**
-   * Increases the compaction's budget in proportion to the number of rows that were just flushed.
+   * Allows the compaction to read more input rows, in proportion to the number of rows that were
+   * just flushed.
    */
   addBudget(rowCount: number): void {
     this.budget += rowCount * ROWS_PER_WRITE;
@@ -97,7 +98,7 @@ export class Compaction {
   }
 
   /**
-   * Merges and writes the next slice of rows.
+   * Merges the next batch of rows and writes it to the output run.
    *
    * @param write Runs a transaction, and returns `false` if the disk is full. The compaction must
    * then be aborted.

@@ -14,7 +14,8 @@ import type { Run } from './run.ts';
 import type { RunTables } from './run-tables.ts';
 
 /**
- * The size of a batch as a fraction of the run's pages. A batch covers the last pages of the file.
+ * The number of pages that are moved per rewrite of a run's block list, as a fraction of the run's
+ * pages. Each such batch is taken from the end of the block file.
  */
 const BATCH_FRACTION = 1 / 8;
 
@@ -87,8 +88,8 @@ export class Defragmenter {
     const run = this.lastRun!;
     const { pages } = run.list!;
     const batchPages = Math.max(this.stepPages, Math.ceil(pages.length * BATCH_FRACTION));
-    // There are as many free pages before `allocatedCount` as there are allocated pages from there
-    // on.
+    // Only pages numbered `allocatedCount` or higher are moved. The free pages below that number
+    // are exactly enough to receive them.
     const firstPage = Math.max(allocatedCount, end - batchPages);
     const indexes: number[] = [];
     pages.forEach((page, index) => {

@@ -20,7 +20,10 @@ import { openPrivateFile, syncDirectory } from '../system/sync-files.ts';
 import type { WalCheckpoint } from './sqlite-wal.ts';
 
 const SLOT_SIZE = 32;
-/** The distance between the slots. A torn write can corrupt a whole sector of up to 4 KiB. */
+/**
+ * The distance between the two slots to which the mark is written alternately. A torn write can
+ * corrupt a whole sector of up to 4 KiB, and must not reach both.
+ */
 const SLOT_DISTANCE = 4096;
 /**
  * The offset of the second slot in the first releases. On most disks, that is in the first slot's
@@ -30,7 +33,10 @@ const OLD_SLOT_DISTANCE = 512;
 /** The offset of the `corruptFileState` field in a slot. The first releases wrote 0 there. */
 const CORRUPT_FILE_OFFSET = 24;
 const CONTENT_SIZE = 28;
-/** The offset of the checkpoint record, which has the same size and checksum as a slot. */
+/**
+ * The file offset of the record of SQLite's last WAL checkpoint. That record has the same size and
+ * checksum as a slot of the high-water mark.
+ */
 const WAL_CHECKPOINT_OFFSET = 2 * SLOT_DISTANCE;
 
 /**
@@ -52,7 +58,10 @@ export class HighWaterMarkFile {
   private unsyncedDirectory: string | null;
   /** The mark at the time the file was opened, or `null` if the file was missing or corrupt. */
   readonly stored: HighWaterMark | null = null;
-  /** The mark that preceded {@link stored}, if the other slot still has it. */
+  /**
+   * The high-water mark that was written before {@link stored}, if the file's other slot still has
+   * it.
+   */
   private readonly before: HighWaterMark | null = null;
   private written: HighWaterMark | null;
   /**
@@ -103,8 +112,9 @@ export class HighWaterMarkFile {
   }
 
   /**
-   * Returns true if the store announced a new incarnation, but its file still has the given old
-   * one, to which the previous mark belongs.
+   * Returns true if a change of incarnation was interrupted: the newest slot of the mark file has
+   * the new incarnation, but the store file still has the given old one, which matches the other
+   * slot.
    */
   isRenewalPending(incarnation: number): boolean {
     return this.stored?.incarnation !== incarnation && this.before?.incarnation === incarnation;
@@ -125,8 +135,8 @@ export class HighWaterMarkFile {
   announce(incarnation: number, present: number): void {
     if (incarnation === present || this.written === null) return;
     if (this.written.incarnation === incarnation) return;
-    // If an earlier announcement never completed, its slot is overwritten again, so that the store
-    // file's own mark survives in the other slot.
+    // If an earlier change of incarnation never reached the store file, that change's slot is
+    // overwritten, so that the mark that matches the store file survives in the other slot.
     if (this.isRenewalPending(present) && this.written === this.stored) this.writeCount++;
     this.write({ commitNumber: this.written.commitNumber, incarnation });
     this.sync();

@@ -16,8 +16,8 @@ import type { LogRecord } from '../wal/log-file.ts';
 import { isLarge, sealRecord } from './sealed-record.ts';
 
 /**
- * Creates the table of large records. `place` holds the keyspace ID, and `sealed` the result of
- * `sealRecord`.
+ * Creates the table of large records. The column `place` holds the keyspace ID, and `sealed` holds
+ * the record with its checksum.
  */
 export const createLargeTableSql =
   'CREATE TABLE IF NOT EXISTS large (place INTEGER NOT NULL, key BLOB NOT NULL, sealed BLOB NOT NULL, UNIQUE (place, key)) STRICT';

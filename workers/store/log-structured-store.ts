@@ -63,8 +63,8 @@ import { PAGE_SIZE } from './store-file.ts';
 import type { StoreSession } from './store-session.ts';
 
 /**
- * The interval between probes of a full disk. A probe may wait for the disk, and blocks reads
- * meanwhile.
+ * The interval between test writes that check whether a full disk has space again. Such a write may
+ * wait for the disk, and blocks reads meanwhile.
  */
 const PROBE_INTERVAL_MS = 200;
 
@@ -103,8 +103,8 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
    */
   private current: WriteBuffer;
   /**
-   * Owns and flushes the frozen buffer, which holds the commits between `writtenNumber` and the
-   * active buffer.
+   * The background writer. It owns and flushes the frozen write buffer, which holds the commits
+   * after the last flushed one and before those in the active buffer.
    */
   private readonly writer: BackgroundWriter;
   hasUncommitted = false;
@@ -119,7 +119,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
   private readonly damagedCount: number;
   /** The number of times that a read has found a corrupt record. */
   private corruptCount = 0;
-  /** The earliest time of the next probe of a full disk. */
+  /** The earliest time of the next test write that checks whether a full disk has space again. */
   private probeMs = 0;
   /** True if an error has shown that the store's files are corrupt. */
   private isCorrupt = false;
@@ -135,8 +135,8 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     this.openReport = parts.openReport;
     this.session = parts.session;
     this.log = parts.log;
-    // A store that writes directly rotates its WAL on every commit, so it ignores replication
-    // slots, which it would have to read just as often.
+    // A store that bypasses the write buffer (`writesDirectly`) ignores replication slots. It
+    // rotates its WAL on every commit, and would have to read the slots each time.
     if (options.writesDirectly !== true) this.log.markPath = options.markPath ?? null;
     this.tables = parts.tables;
     this.current = parts.buffer;
@@ -166,7 +166,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     return this.waitsForSyncs ? this.log.syncedNumber : this.log.commitNumber;
   }
 
-  // ---------------------------------------------------------------------------------- writing
+  // ---------------------------------------------------------------- Writing and committing records
 
   /**
    * Adds a record to the next commit, or returns `false` if the disk is full. In the `records`
@@ -230,8 +230,8 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
 
   private onSynced(commitNumber: number): void {
     if (!this.waitsForSyncs) return;
-    // The mark is written only after the fsync. If it were ahead of the WAL after a power loss, an
-    // intact store would appear to have lost commits.
+    // The high-water mark is written only after the fsync. If it were ahead of the WAL after a
+    // power loss, an intact store would appear to have lost commits.
     try {
       this.session.writeMark(commitNumber);
     } catch (error) {
@@ -269,7 +269,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     );
   }
 
-  // ---------------------------------------------------------------------------------- reading
+  // ------------------------------------------------------------------------------- Reading records
 
   get(keyspaceId: KeyspaceId, key: RecordKey): StoredRecord {
     this.getCount++;
@@ -307,8 +307,8 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     const found = this.attempt('read', () =>
       layeredEntries(this.layers(), keyspaceId, after, countMax, order),
     );
-    // Only the merged result counts: a record that a buffer replaces may be half removed from the
-    // tables, which is not corruption.
+    // Corruption is counted only after the layers are merged. A record that a write buffer replaces
+    // may be partly removed from the tables, which is not corruption.
     for (const { record } of found) if (record === CORRUPT) this.corruptCount++;
     return found;
   }
@@ -327,7 +327,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     return this.attempt('check', () => this.tables.order.checkNext(rowCountMax));
   }
 
-  // -------------------------------------------------------------------------- background work
+  // ------------------------------------------------------------- Background flushes and compaction
 
   maintain(recordCountMax: number): boolean {
     this.isStarting = false;
@@ -402,7 +402,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     return new StoreBackup(source, target, slicePages);
   }
 
-  // ---------------------------------------------------------------------- opening and closing
+  // ----------------------------------------------------------------- Opening and closing the store
 
   /**
    * Makes the store writable. On a full disk this fails, and the store is read-only until a retry
@@ -420,8 +420,8 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     }, this.options.path);
     if (this.isReadOnly) {
       this.probeMs = performance.now() + PROBE_INTERVAL_MS;
-      // The records that the store serves are durable even though it is read-only, so the mark may
-      // cover them.
+      // The store is read-only, but the commits that it has recovered are durable, so the
+      // high-water mark may advance to the last one.
       this.session.writeMark(this.log.commitNumber);
     } else {
       this.writer.begin();
@@ -456,8 +456,8 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
       tryWrite(() => this.database.dropFreePages(), this.options.path);
       tryWrite(() => {
         this.session.end(this.log.commitNumber);
-        // Our own checkpoint comes first because it is recorded in the mark file. The pragma then
-        // only truncates SQLite's WAL.
+        // The store runs its own checkpoint first, because that one is recorded in the high-water
+        // mark file. The pragma then only truncates SQLite's WAL.
         this.database.checkpoint(0);
         this.database.connection.pragma('wal_checkpoint(TRUNCATE)');
         this.log.remove();

@@ -15,8 +15,8 @@ export interface NodeStoreOptions {
   /** The path of the SQLite file. The store's other files add a suffix to it. */
   readonly path: string;
   /**
-   * The contents that an in-memory store had when its node was killed. Without an image, such a
-   * store starts empty.
+   * The contents that an in-memory store had when its node was killed, with which it starts again.
+   * By default, such a store starts empty.
    */
   readonly image?: MemoryImage;
   /**
@@ -27,8 +27,8 @@ export interface NodeStoreOptions {
    */
   readonly markPath?: string;
   /**
-   * The state that the cluster has recorded for this store. If there is one, a missing store counts
-   * as lost instead of new.
+   * The start and commits that `cluster.json` records for this store. If there is such a record, a
+   * missing store counts as lost instead of new.
    *
    * @default none
    */
@@ -45,8 +45,8 @@ export interface NodeStoreOptions {
    */
   readonly hasPeers?: boolean;
   /**
-   * True if the store may open even without peers after a power loss took commits, as its
-   * durability setting allows.
+   * True if the store may open, even without peers, after it has lost commits in a power loss that
+   * its durability setting permits.
    *
    * @default false
    */

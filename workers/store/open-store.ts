@@ -127,8 +127,8 @@ function recoverStore(
       buffer.endRow();
       reportProgress();
     });
-    // The mark would record any corruption that an earlier session found. Without a mark, all rows
-    // are checked.
+    // The high-water mark file would record any corruption that an earlier session found. If that
+    // file is missing, all rows are checked instead.
     if (report === null && mark.stored === null) {
       while (tables.order.checkNext(CHECK_COUNT)) reportProgress();
     }
@@ -215,7 +215,8 @@ function createOwnFile(options: NodeStoreOptions): OpenStoreFile {
     nodeId: options.nodeId,
     incarnation: options.createIncarnation(),
     durability: options.durability,
-    // The new file is created as already in use by its first session.
+    // The new file is marked as not cleanly closed from the start, because its first session is
+    // about to use it.
     isClean: false,
     bootId: options.bootId,
     writtenNumber: 0,

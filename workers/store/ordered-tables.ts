@@ -115,7 +115,8 @@ export class OrderedTables implements Layer {
   }
 
   /**
-   * Inspects the tables for the store's write phase. Call this after the file has been migrated.
+   * Prepares the tables for writing, and records which of them are empty. Call this after the file
+   * has been migrated.
    */
   begin(): void {
     this.large.begin();
@@ -138,8 +139,8 @@ export class OrderedTables implements Layer {
     if (this.emptyTables.has(space)) return null;
     const sealed = this.statements[space].select.get(partitionOfKeyspace(keyspaceId), keyBytes);
     if (sealed !== undefined) return this.unseal(keyspaceId, keyBytes, sealed as Buffer);
-    // A miss is reliable in a table whose row order has been verified. Otherwise the neighbors are
-    // checked.
+    // A key that is not found is certainly absent if the table's row order has been verified.
+    // Otherwise the neighboring rows are checked for corruption that could have misled the search.
     return this.order.verified.has(space) ? null : this.absent(keyspaceId, keyBytes);
   }
 

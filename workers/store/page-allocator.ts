@@ -11,7 +11,10 @@
  */
 import { BLOCK_BYTES, type BlockFile } from './block-file.ts';
 
-/** The first page that can hold a block. Page 0 holds the file's stamp. */
+/**
+ * The first page that can hold a block. Page 0 holds the random stamp by which a process that
+ * copies the file detects changes.
+ */
 const FIRST_PAGE = 1;
 
 export class PageAllocator {
@@ -20,7 +23,8 @@ export class PageAllocator {
   /** The number of pages that are not free, including page 0. */
   allocatedCount: number;
   /**
-   * The number of backups that are copying pages. No retired page is released while there is one.
+   * The number of backups that are copying the block file. While there is one, the pages of
+   * replaced runs are not reused.
    */
   pinCount = 0;
   private readonly file: BlockFile;
@@ -32,8 +36,8 @@ export class PageAllocator {
   private retired: number[] = [];
 
   /**
-   * @param used The pages of each run. All other pages of the file start as retired, because they
-   * may have belonged to a run.
+   * @param used The pages of each run. All other pages of the file are retired (not reusable until
+   * the next checkpoint), because they may have belonged to a run.
    */
   constructor(file: BlockFile, used: readonly Uint32Array[]) {
     this.file = file;
@@ -54,7 +58,8 @@ export class PageAllocator {
     const isEmpty = this.end === FIRST_PAGE && pageCount > 0;
     const pages = Array.from({ length: pageCount }, () => this.allocate());
     try {
-      // The first stamp needs disk space, so it is written now: `release` must work on a full disk.
+      // The random stamp in page 0 is first written now, while the file is growing anyway.
+      // `release` must be able to overwrite it on a full disk.
       if (isEmpty) this.file.stamp();
       this.file.write(pages, bytes);
       return pages;
@@ -92,8 +97,8 @@ export class PageAllocator {
   }
 
   /**
-   * Retires the pages that a run no longer uses. Call this after the transaction that removes them
-   * from the run has committed.
+   * Marks the pages that a run no longer uses as retired, so that they become free after the next
+   * checkpoint. Call this after the transaction that removes them from the run has committed.
    */
   retire(pages: Iterable<number>): void {
     for (const page of pages) this.retired.push(page);
@@ -108,12 +113,15 @@ export class PageAllocator {
     return this.retired.length > 0 && this.pinCount === 0;
   }
 
-  /** True if the file has retired pages, or if a backup is copying it. */
+  /** True if pages of replaced runs are waiting to be freed, or if a backup is copying the file. */
   get isReleasePending(): boolean {
     return this.retired.length > 0 || this.pinCount > 0;
   }
 
-  /** Frees the retired pages. Call this after a complete, durable checkpoint of SQLite's WAL. */
+  /**
+   * Frees the pages of replaced runs. Call this after a complete, durable checkpoint of SQLite's
+   * WAL.
+   */
   release(): void {
     if (!this.isReleasable) return;
     this.file.stamp();

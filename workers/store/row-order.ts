@@ -22,8 +22,8 @@ export const tableNames = {
 
 type RowKey = [partition: number, key: Buffer];
 /**
- * A row next to a searched key. `sealed` is `null` if the row is too large to be read for this
- * check.
+ * A row next to a searched key. `sealed` is its record with the checksum, or `null` if the row is
+ * too large to be read for this check.
  */
 type Neighbor = [partition: number, key: Buffer, sealed: Buffer | null];
 
@@ -47,9 +47,9 @@ export class RowOrder {
   }
 
   /**
-   * Checks the next slice of rows, one table after another.
+   * Checks the order of the next batch of rows, going through one table after another.
    *
-   * @returns `false` after the last slice of the last table
+   * @returns `false` after the last batch of the last table
    * @throws {RowOrderError} if rows are out of order
    */
   checkNext(rowCountMax: number): boolean {
@@ -72,8 +72,8 @@ export class RowOrder {
   }
 
   /**
-   * Keeps the check's position valid, and must be called before a row is removed. If that row was
-   * checked last, the next slice starts with its predecessor.
+   * Keeps the position of the incremental order check valid, and must be called before a row is
+   * removed. If that row was checked last, the check resumes from its predecessor.
    */
   onRemove(space: SpaceName, partition: number, key: Buffer): void {
     const { last } = this;

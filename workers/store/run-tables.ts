@@ -73,7 +73,10 @@ export class RunTables {
   runs: readonly Run[] = [];
   readonly blocks: BlockFile;
   readonly allocator: PageAllocator;
-  /** The blocks of format 4, or `null` if the file was opened in a format that predates runs. */
+  /**
+   * The table in which store format 4 kept the blocks of runs, or `null` if the file was opened in
+   * a format that predates runs.
+   */
   readonly legacyBlocks: LegacyBlocks | null;
   private readonly database: Database.Database;
   /**
@@ -143,8 +146,8 @@ export class RunTables {
   }
 
   /**
-   * Returns the sealed record from the newest of these runs that has the key, or `null` if none has
-   * it.
+   * Returns a key's record, with its checksum, from the newest of these runs that has the key, or
+   * `null` if none has it.
    */
   get(
     keyspaceId: KeyspaceId,

@@ -1,7 +1,7 @@
 /**
- * Writes a sorted run slice by slice, for a flush or a compaction. The run becomes visible with the
- * transaction of its last slice. Until then nothing refers to its blocks, and all of their rows
- * also exist elsewhere.
+ * Writes a sorted run for a flush or a compaction, one batch of rows (a slice) at a time. The run
+ * becomes visible with the transaction of its last slice. Until then nothing refers to its blocks,
+ * and all of their rows also exist elsewhere.
  */
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
@@ -32,17 +32,20 @@ interface RowKey {
   readonly key: RecordKey;
 }
 
-/** A slice of rows that has been packed into blocks. */
+/** A batch of rows (a slice) that has been packed into blocks, to be written in one step. */
 interface PackedSlice {
   /**
-   * The number of rows in the blocks. The caller passes the remaining rows again with the next
-   * slice.
+   * The number of rows that were packed into the blocks. The caller passes the remaining rows again
+   * with the next batch.
    */
   readonly rowCount: number;
   readonly blocks: readonly Buffer[];
   /** The key of the first row of each block. */
   readonly starts: readonly RowKey[];
-  /** The number of rows that this slice makes obsolete. See {@link RunWriter.obsoleteCount}. */
+  /**
+   * The estimated number of rows that a compaction with the older runs would drop because of this
+   * batch: overwritten rows and removal markers.
+   */
   readonly obsoleteCount: number;
 }
 
@@ -51,13 +54,13 @@ export class RunWriter {
   private readonly number: number;
   private readonly salt = drawSalt();
   /**
-   * The pages allocated so far. Those after the last entry of {@link ends} belong to a slice whose
-   * transaction may still fail.
+   * The pages allocated for the run so far. Those after the last entry of {@link ends} belong to a
+   * batch of rows whose transaction may still fail.
    */
   private readonly pages: number[] = [];
   /** For each written block, the index in `pages` after its last page. */
   private readonly ends: number[] = [];
-  /** The finished run, or `null` before the last slice or if the run has no rows. */
+  /** The finished run, or `null` until its last rows are written or if it has no rows. */
   private run: Run | null = null;
   private readonly filter: BloomFilter;
   /** The key of the first row of each written block. */
@@ -86,7 +89,7 @@ export class RunWriter {
   /**
    * Packs the next rows into blocks without writing them.
    *
-   * @param seal Returns the sealed record of a row. Its next call may overwrite the result.
+   * @param seal Returns a row's record with its checksum. Its next call may overwrite the result.
    * @param isLast True if no rows follow, so the last block need not be full.
    */
   pack<Row extends RowKey>(
@@ -123,8 +126,8 @@ export class RunWriter {
   }
 
   /**
-   * Writes the blocks of a slice, and registers the run if this slice is the last. Call this in a
-   * transaction. It can be retried if the transaction fails.
+   * Writes the blocks of a batch of rows, and registers the run if this batch is the last. Call
+   * this in a transaction. It can be retried if the transaction fails.
    */
   write(slice: PackedSlice, isLast: boolean): void {
     const { allocator } = this.tables;
@@ -137,7 +140,10 @@ export class RunWriter {
     this.run = run && new Run(run.row, run.list, this.tables);
   }
 
-  /** Moves past a written slice. Call this after the slice's transaction has committed. */
+  /**
+   * Advances the writer's position past a batch of rows. Call this after the transaction that wrote
+   * the batch has committed.
+   */
   advance(slice: PackedSlice, isLast: boolean): void {
     this.rowCount += slice.rowCount;
     this.obsoleteCount += slice.obsoleteCount;
@@ -157,8 +163,8 @@ export class RunWriter {
   }
 
   /**
-   * Returns the metadata of the complete run including its last slice, or `null` if the run has no
-   * rows.
+   * Returns the metadata of the complete run, including its last batch of rows, or `null` if the
+   * run has no rows.
    */
   private finish(last: PackedSlice): { row: RunRow; list: BlockList } | null {
     const starts = [...this.starts, ...last.starts];

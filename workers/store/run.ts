@@ -186,7 +186,7 @@ export class Run implements Layer {
   }
 
   /**
-   * Returns the sealed record of a key, or `null` if the run does not have it.
+   * Returns a key's record with its checksum, or `null` if the run does not have the key.
    *
    * @param hash The hash of the keyspace ID and key, for the Bloom filter.
    */

@@ -63,8 +63,8 @@ export function sealPointer(keyspaceId: KeyspaceId, keyBytes: Uint8Array): Uint8
 }
 
 /**
- * Returns the marker for a removed record in a run. It is empty like the result of
- * {@link sealPointer}, but has a different checksum.
+ * Returns the marker for a removed record in a run. Like the placeholder of a large record
+ * ({@link sealPointer}), it has no content, but its checksum differs.
  */
 export function sealRemoval(keyspaceId: KeyspaceId, keyBytes: Uint8Array): Uint8Array {
   return sealRecord(removalKeyspaceId(keyspaceId), keyBytes, REMOVAL);

@@ -75,7 +75,9 @@ export function readSqliteWalId(storePath: string): SqliteWalId | null {
 
 function idIn(head: Buffer): SqliteWalId {
   const number = head.readUInt32BE(12);
-  // SQLite increments this half of the WAL's salt with each restart, so the difference is constant.
+  // SQLite increments both the restart counter and the first half of the salt whenever it restarts
+  // its WAL. Their difference is therefore constant, and identifies the sequence of WAL
+  // generations.
   return { chain: (head.readUInt32BE(16) - number) >>> 0, number };
 }
 
@@ -111,8 +113,8 @@ function hasPages(read: ReadPart, pageCount: number, pageSize: number, checksum:
   for (let index = 0; index < pageCount; index++) {
     const page = read(HEAD_BYTES + index * size, size);
     if (page === null) return false;
-    // SQLite's checksum skips the salt between these two parts, which repeats the WAL header's
-    // salt.
+    // SQLite's checksum covers the first 8 bytes of the frame header and then the page. It skips
+    // the frame's salt, which repeats that of the WAL header.
     checksum.add(page.subarray(0, 8));
     checksum.add(page.subarray(PAGE_HEAD_BYTES));
     if (!checksum.isAt(page, PAGE_HEAD_BYTES - CHECKSUM_BYTES)) return false;

@@ -105,8 +105,8 @@ export class StoreBackup implements RunningBackup {
     const syncs: Promise<void>[] = [];
     allocator.pinCount++;
     try {
-      // Most blocks are copied first, because the WAL can be retained only up to a size limit
-      // afterwards.
+      // Most blocks are copied before the SQLite file. Once that file is copied, the WAL cannot
+      // rotate until the backup ends, and may grow only up to a size limit.
       await this.copyBlocks();
       const progress = (pages: Database.BackupMetadata) => {
         this.checkEnded();
@@ -115,8 +115,9 @@ export class StoreBackup implements RunningBackup {
         if (this.copiedPages - this.syncedPages >= SYNC_PAGES) {
           this.syncedPages = this.copiedPages;
           const sync = file.datasync();
-          // The error of this fsync is thrown below. The kernel may report it only once, so the
-          // last fsync can succeed.
+          // An error of this fsync is thrown later, when all fsyncs are awaited. It must not be
+          // dropped, because the kernel may report it only once, so that the final fsync would
+          // succeed.
           sync.catch(() => {});
           syncs.push(sync);
         }
@@ -200,7 +201,7 @@ export async function copyClosedStore(source: StoreFiles, target: StoreFiles): P
   try {
     const { mark, fileBytes, walCheckpoint } = await copyStore(source, target);
     removeTruncatedWal(target.storePath, walCheckpoint);
-    // The copied mark is removed, because the backup gets a new one.
+    // The copied high-water mark file is removed, because the backup gets a new one.
     fs.rmSync(target.markPath, { force: true });
     if (fileBytes !== null) await finalizeCopy(target, mark?.commitNumber ?? 0);
   } catch (error) {

@@ -22,8 +22,8 @@ import { readPart, type WalCheckpoint } from './sqlite-wal.ts';
 const COPY_ATTEMPTS = 5;
 
 /**
- * The header sizes of the files that start with a random number, which changes before anything in
- * the file is overwritten.
+ * The size of the header of each file that can be overwritten in place. Each header has a random
+ * number that changes before any overwrite, so comparing headers reveals changes during a copy.
  */
 const headerSizes: readonly (readonly [suffix: string, size: number])[] = [
   ['-wal', 32],
@@ -35,7 +35,7 @@ export interface StoreCopy {
   readonly mark: HighWaterMark | null;
   /** Returns the high-water mark that applies to a store file with this incarnation. */
   readonly markOf: (incarnation: number) => HighWaterMark | null;
-  /** The last checkpoint of SQLite's WAL, as recorded in the mark file. */
+  /** The last checkpoint of SQLite's WAL, as recorded in the high-water mark file. */
   readonly walCheckpoint: WalCheckpoint | null;
   /**
    * The combined size of the SQLite file and the block file, or `null` if the SQLite file is

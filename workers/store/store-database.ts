@@ -177,8 +177,8 @@ export class StoreDatabase {
   }
 
   /**
-   * Records a checkpoint in the mark file. On a full disk the previous record stays, which never
-   * makes an intact WAL look truncated.
+   * Records a checkpoint in the high-water mark file. On a full disk the previous record stays,
+   * which never makes an intact WAL look truncated.
    */
   private recordCheckpoint(checkpoint: WalCheckpoint): void {
     tryWrite(() => this.markFile.writeWalCheckpoint(checkpoint));

@@ -57,8 +57,8 @@ export function isCorruption(error: unknown): boolean {
 const outOfSpaceCodes = ['SQLITE_FULL', 'ENOSPC', 'EDQUOT'];
 
 /**
- * The size of a probe write, which must not fit into the few blocks that a full quota may still
- * allow.
+ * The size of the test write that detects a full quota. It must not fit into the few blocks that
+ * such a quota may still allow.
  */
 const PROBE_BYTES = 256 * 1024;
 

@@ -30,7 +30,7 @@ const APPLICATION_ID = 0x526e676c;
 
 /**
  * The SQLite page size that was fastest in `bench/micro/store.bench.ts`. With larger pages, each
- * flushed slice writes fewer of them.
+ * flushed batch of records writes fewer of them.
  */
 export const PAGE_SIZE = 8192;
 
@@ -185,8 +185,9 @@ export function openStoreFile(
     database.pragma(`cache_size = -${CACHE_KIB}`);
     checkTables(database, file);
     const meta = readMeta(database);
-    // After a power loss, the missing WAL pages may never have reached the disk. That is harmless,
-    // because SQLite fsyncs its WAL before it checkpoints any page.
+    // A truncated SQLite WAL counts as corruption only if the machine has not rebooted. After a
+    // power loss, the missing pages may never have reached the disk. That is harmless, because
+    // SQLite fsyncs its WAL before it checkpoints any page.
     if (lacksPages && isSameBoot(meta.bootId, bootId)) {
       throw new CorruptFileError('the write-ahead log was truncated during a checkpoint');
     }

@@ -46,7 +46,10 @@ export class StoreSession {
    * write.
    */
   private incarnationInFile: number;
-  /** The lowest commit number that this session may write to the mark. See {@link minHighWaterMark}. */
+  /**
+   * The lowest commit number that this session may write to the high-water mark. After a data loss
+   * it is one ahead of the store, so that the loss stays detectable until the node has recorded it.
+   */
   private leastMark = 0;
   /** True if the file was created for this session, and is therefore already marked as in use. */
   private isNew = false;
@@ -133,8 +136,8 @@ export class StoreSession {
       this.hasWritten = true;
       return left;
     } catch (error) {
-      // A suspect store that has acknowledged nothing yet has nothing to lose, so it may retry a
-      // failed fsync.
+      // A store that was reopened after a disk error may retry a failed fsync until its first
+      // successful write, because it has acknowledged nothing that could be lost.
       const isHarmless = isSuspect && !this.hasWritten;
       const hasSyncFailed =
         isSyncFailure(error) || (error instanceof Error && isSyncFailure(error.cause));
@@ -153,11 +156,11 @@ export class StoreSession {
   private claimFile(buffer: WriteBuffer): WriteBuffer {
     const { connection } = this.database;
     const { commitNumber } = this.log;
-    // Only the first claim of a new file skips the transaction. A later one probes a disk that was
-    // full, and by then the tables may have changes that are not durable.
+    // A new file is already marked as in use, so the first call needs no transaction. A later call
+    // tests a disk that was full, and by then the tables may have changes that are not durable.
     if (this.isNew && !this.hasWritten) {
-      // The directory entries of all files must be durable before the mark is, or the mark could
-      // report a lost store.
+      // The directory entries of the store's files must be durable before the high-water mark is.
+      // Otherwise a power loss could leave only the mark, and the store would be reported as lost.
       syncDirectory(dirname(this.options.path));
       this.database.beginLog();
       this.syncMark(commitNumber);
@@ -197,8 +200,8 @@ export class StoreSession {
   renewIncarnation(incarnation: number, commitNumber: number): void {
     this.markFile.announce(incarnation, this.meta.incarnation);
     this.commitMeta({ incarnation });
-    // The mark is fsynced, because a mark of the old incarnation would make the store look rolled
-    // back after a power loss.
+    // The high-water mark is fsynced, because a mark of the old incarnation would make the store
+    // look rolled back after a power loss.
     this.syncMark(commitNumber);
   }
 
@@ -226,8 +229,8 @@ export class StoreSession {
    */
   writeMark(commitNumber: number): void {
     const { incarnation } = this.meta;
-    // Until the new incarnation is in the file, the mark must keep showing that the old one is
-    // retired.
+    // The high-water mark is not advanced until the new incarnation is in the store file, because
+    // it must keep showing that the old incarnation may not be used again.
     if (incarnation !== this.incarnationInFile) return;
     try {
       this.markFile.write({ commitNumber: Math.max(commitNumber, this.leastMark), incarnation });
@@ -252,7 +255,8 @@ export class StoreSession {
     try {
       this.markFile.write(mark, fileStateOf(this.options.path));
     } catch {
-      // The caller is reporting the corruption. Without the mark, the next session has to find it again.
+      // The error is ignored, because the caller is already reporting the corruption. If it is not
+      // recorded in the high-water mark file, the next session has to find it again.
     }
   }
 

@@ -41,8 +41,8 @@ export function setDeadline(callback: () => void, delayMs: number): HostTimer {
 export const timersKeepRunning = !areFakes;
 
 /**
- * The prototype of `performance`, which keeps the real `now` when a fake replaces it on the object.
- * In Bun, only the object has it.
+ * The prototype of `performance`, which keeps the real `now` when a test library installs a fake on
+ * the object. In Bun, `now` exists only on the object itself.
  */
 const ownClass = Object.getPrototypeOf(nodePerformance) as Partial<typeof nodePerformance>;
 const { now = nodePerformance.now } = ownClass;

@@ -1,6 +1,6 @@
 /**
- * Receives a worker thread's task. The task arrives as the first message, because threads start
- * while the host is still reading the data directory.
+ * Receives a worker thread's startup configuration (its task). The task arrives as the first
+ * message, because threads start while the host is still reading the data directory.
  */
 import { parentPort } from 'node:worker_threads';
 import { assert } from '../../lib/core/base/assert.ts';

@@ -76,7 +76,7 @@ export class MailboxRouter {
     });
   }
 
-  // ---------------------------------------------------------------------------------- destinations
+  // ----------------------------------------------------- Connecting mailboxes, threads and clients
 
   /**
    * Connects the local mailboxes, which must happen before the first message. This is a separate step
@@ -136,7 +136,7 @@ export class MailboxRouter {
     for (const port of [...this.threads.values(), ...this.clients.values()]) port.close();
   }
 
-  // -------------------------------------------------------------------------------------- delivery
+  // --------------------------------------------------------------- Routing and delivering messages
 
   /** Routes a message from a local node, either to a client or through the simulated links to a node. */
   readonly route = (source: ActorAddress, target: ActorAddress, message: Message): void => {
@@ -194,7 +194,7 @@ export class MailboxRouter {
     return dueMs;
   }
 
-  // ------------------------------------------------------------------------------- link simulation
+  // ------------------------------------------------------------ Simulating network faults on links
 
   /** Applies a command that adds or removes simulated faults, and forwards any messages that it releases. */
   applyNetwork(command: NetworkCommand): void {

@@ -97,8 +97,8 @@ export class NodeThread {
   private readonly backups = new StoreBackups();
   private readonly fsyncScheduler = new FsyncScheduler();
   /**
-   * The timer that resumes the turns if the host fails to. It is set while a backup has suspended
-   * them.
+   * The timer that resumes message processing if the host fails to do so. It is set while a backup
+   * has suspended the thread's turns for its consistent cut.
    */
   private hold: HostTimer | null = null;
   private isTurnScheduled = false;
@@ -125,8 +125,8 @@ export class NodeThread {
     this.router = new MailboxRouter(task, this.scheduleTurn);
     this.runner = new TurnRunner(config.limits, {
       route: this.router.route,
-      // Frames are sent at the end of a turn, so released messages need a turn even if no node has
-      // input.
+      // Outgoing frames are sent at the end of a turn, so messages that a completed fsync has
+      // released need a turn even if no node has input.
       onReleased: this.scheduleTurn,
       onCellFailed: this.onCellFailed,
     });
@@ -139,7 +139,7 @@ export class NodeThread {
     exposeControl<ThreadApi>(this, task.controlPort);
   }
 
-  // ---------------------------------------------------------------------------------- nodes
+  // ------------------------------------------------------ Starting, stopping and controlling nodes
 
   killNode(address: ActorAddress): void {
     const cell = this.runner.get(address);
@@ -173,8 +173,8 @@ export class NodeThread {
     this.lives.set(address, start.life);
     this.ringNotifier.forget(address);
     this.scheduleTurn();
-    // The node's down peers are omitted: so far it only has the host's list, and those peers may be
-    // starting too.
+    // The report omits the peers that the node considers down. So far the node knows only the list
+    // that the host gave it, and those peers may be starting too.
     const state = { ...stateOf(this.cell(address), start.life), downPeers: [] };
     return { address, open: store.openReport, state, ring: actor.gossip.record.state };
   }
@@ -242,7 +242,7 @@ export class NodeThread {
     });
   }
 
-  // ------------------------------------------------------------- control calls for the router
+  // ---------------------------------------------------------- Control calls for the mailbox router
 
   /** Records in the mailbox router on which thread a node runs. */
   assignNode(address: ActorAddress, threadIndex: number): void {
@@ -265,7 +265,7 @@ export class NodeThread {
     this.router.detachClient(address);
   }
 
-  // ---------------------------------------------------------------------------------- turns
+  // ------------------------------------------- Scheduling turns, which process messages in batches
 
   /**
    * Schedules a turn for after the event loop has read the arrived frames, so that they form one
@@ -293,7 +293,8 @@ export class NodeThread {
       if (this.isLight) this.fsyncScheduler.isBatching = true;
       runner.run(nowMs, hostTime.wallMs);
       router.flush();
-      // A quiet network has no observers, so it has no verdicts to send.
+      // Verdicts (whether each message was delivered, delayed or dropped) are sent to observers
+      // only while the simulated network is in use. If it is bypassed, it has no observers.
       if (!router.network.canBypass) this.verdicts.send(this.notifyVerdicts);
       this.isLight = runner.messageCount - messageCount <= LIGHT_TURN_COUNT;
       if (!this.isLight) break;
@@ -342,7 +343,7 @@ export class NodeThread {
     this.scheduleTurn();
   };
 
-  // ---------------------------------------------------------------------------------- network and statistics
+  // ------------------------------------------------------------- Network simulation and statistics
 
   applyNetwork(command: NetworkCommand): void {
     this.router.applyNetwork(command);
@@ -372,7 +373,7 @@ export class NodeThread {
     return [...this.runner.all()].map((cell) => stateOf(cell, this.lives.get(cell.self)!));
   }
 
-  // ------------------------------------------------------------------------------------------- the ring
+  // ----------------------------------------------------------- Ring changes and replica inspection
 
   ringReports(): NodeRingReport[] {
     return [...this.runner.all()].map((cell) => nodeOf(cell).ringReport);
@@ -416,7 +417,7 @@ export class NodeThread {
     });
   }
 
-  // ------------------------------------------------------------------------------------------- backup
+  // ------------------------------------------------------------------ Backing up the nodes' stores
 
   /** Starts backing up the stores of these nodes to new files. */
   beginBackup(targets: ReadonlyMap<ActorAddress, StoreFiles>): void {
@@ -483,7 +484,7 @@ export class NodeThread {
     this.task.noticePort.postMessage(notice);
   }
 
-  // ---------------------------------------------------------------------------------- shutdown
+  // ---------------------------------------------------------------------- Shutting down the thread
 
   /**
    * Shuts the thread down by closing all stores and ports. If a store fails to close, the others

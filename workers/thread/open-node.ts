@@ -36,7 +36,8 @@ interface NodeEnvironment {
 
 /**
  * Opens a store and creates its node, which loads its metadata and hints. If that read fails, the
- * store is reopened once as suspect, so that it is checked and then quarantined or rejected.
+ * store is reopened once as possibly corrupt (`isSuspect`), so that it is checked and then
+ * quarantined or rejected.
  */
 export function openNode(
   start: NodeStart,
@@ -91,7 +92,7 @@ function openStore(
   });
 }
 
-/** Returns the node actor that a cell runs. */
+/** Returns the node actor inside a cell, which is the runtime's container for one running node. */
 export function nodeOf({ actor }: NodeCell): Node {
   assert(actor instanceof Node, 'threads run nodes');
   return actor;

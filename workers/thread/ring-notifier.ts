@@ -28,7 +28,7 @@ export class RingNotifier {
     isAtRest: boolean,
   ) => void;
   private readonly notified = new Map<ActorAddress, RingNotice>();
-  /** The time at which {@link send} should be called next. */
+  /** The time at which {@link send} should next check the nodes for ring changes. */
   dueMs = 0;
 
   constructor(notify: RingNotifier['notify']) {

@@ -7,8 +7,8 @@ import type { Network } from '../../lib/core/network/network.ts';
 import type { VerdictEvent, VerdictFilter } from '../../lib/core/network/observers.ts';
 
 /**
- * The maximum number of verdicts per turn and observer. Further ones are dropped, so that observing
- * cannot exhaust memory.
+ * The maximum number of verdicts (reports of what the simulated network did with a message) per
+ * turn and observer. Further ones are dropped, so that observing cannot exhaust memory.
  */
 const VERDICT_COUNT_MAX = 10_000;
 
@@ -38,7 +38,10 @@ export class VerdictCollector {
     this.observers.delete(id);
   }
 
-  /** Passes each observer's verdicts since the last call to `notify`. */
+  /**
+   * Calls `notify` for each observer with what the simulated network has done with each message
+   * since the last call.
+   */
   send(notify: (id: number, events: readonly VerdictEvent[]) => void): void {
     for (const [id, { events }] of this.observers) {
       if (events.length > 0) notify(id, events.splice(0));

@@ -34,8 +34,8 @@ export class ClientEndpoint implements ClientLink {
   private threads: number[];
   private readonly ports = new Map<number, FramePort>();
   /**
-   * The members whose status the current host has sent. {@link arrive} skips them, because its own
-   * status is older.
+   * The members for which the current host has already sent a status notice. When a failover
+   * completes, {@link arrive} skips them, because the host's initial list of statuses is older.
    */
   private readonly noticed = new Set<ActorAddress>();
   private isFlushScheduled = false;

@@ -43,7 +43,7 @@ export interface SetRequest extends ItemRequest {
 }
 
 export interface SetManyRequest extends ItemRequest {
-  /** The new value for each of the request's locations. */
+  /** The new value for each item that the request names. */
   readonly next: readonly SentValue[];
   /**
    * The index of this message's first write within the whole `setMany` call, for error messages.
@@ -52,7 +52,10 @@ export interface SetManyRequest extends ItemRequest {
 }
 
 export interface ChangeRequest extends ItemRequest {
-  /** The client's ID for this change, which is passed back to {@link ClientMethods.decide}. */
+  /**
+   * The client's ID for this update. The sequencer passes it back when it asks the client for the
+   * new values ({@link ClientMethods.decide}).
+   */
   readonly change: number;
 }
 

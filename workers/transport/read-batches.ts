@@ -67,8 +67,8 @@ export class ReadBatches {
   private readonly sent = new Map<number, Batch>();
   private lastBatch = 0;
   /**
-   * The number of reads that are queued or in flight, not counting one for each call that carries
-   * them.
+   * The number of reads that are queued or in flight, minus one for each call in flight, because
+   * the sender already counts those calls.
    */
   count = 0;
 

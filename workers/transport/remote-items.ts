@@ -223,8 +223,8 @@ export class RemoteItems implements ItemAccess {
     change: Change | undefined,
     items: readonly Item[],
   ): Promise<readonly (SentValue | null)[]> {
-    // The update was abandoned, and the sequencer receives that cancellation before this empty
-    // result.
+    // The update has already been canceled. The empty result is harmless, because the sequencer
+    // receives the cancellation first.
     if (change === undefined) return [];
     try {
       const decision = await change.decide(items);

@@ -55,8 +55,8 @@ export interface NodeTask extends StoreSettings {
   /** The path of the store's high-water mark. */
   readonly markPath: string;
   /**
-   * The state that the cluster has recorded for the node's store, or `null` if the node has never
-   * started.
+   * The start and commits that `cluster.json` records for the node's store, or `null` if the node
+   * has never started.
    */
   readonly note: RecordedState | null;
 }
@@ -107,8 +107,8 @@ export interface NodeStart {
   /** True if the store's last session ended with a disk error, so its file must be checked. */
   readonly isSuspect: boolean;
   /**
-   * True if writes may have been acknowledged without any node on this node's disk, so it first
-   * runs anti-entropy on all partitions.
+   * True if the cluster may have acknowledged writes that reached no node on this node's disk. The
+   * node then first runs anti-entropy on all partitions to fetch them.
    */
   readonly isBehind: boolean;
   /** True if the cluster is new, so all nodes are starting for the first time. */
@@ -217,7 +217,10 @@ export interface ThreadStats {
  * resumed.
  */
 export interface CutReport {
-  /** True if the turns stayed suspended until they were released, so no store has changed. */
+  /**
+   * True if the thread processed no messages until the host resumed it, so no store has changed
+   * during the consistent cut.
+   */
   readonly wasHeld: boolean;
   readonly commitNumbers: ReadonlyMap<ActorAddress, number>;
 }

@@ -12,12 +12,15 @@ import type { LogRecord } from './log-file.ts';
 import type { WriteBuffer } from './write-buffer.ts';
 
 /**
- * The size at which a flushed slice ends, so that large records do not make the turn that writes it
- * longer.
+ * The maximum size of a batch of records that is flushed in one step, so that large records do not
+ * make that step block the thread for longer.
  */
 export const SLICE_BYTES_MAX = 1024 * 1024;
 
-/** The minimum number of keys that are sorted as one part. Sorting this many takes about 0.3 ms. */
+/**
+ * The keys of a keyspace are sorted in separate parts, which are merged later. This is the minimum
+ * number of keys in a part, and sorting that many takes about 0.3 ms.
+ */
 const PART_COUNT_MIN = 1024;
 
 /**
@@ -45,13 +48,14 @@ export class FrozenBuffer {
   }
 
   /**
-   * Sorts one part of the keys that the next slices need, which {@link slice} would otherwise sort
+   * Sorts one part of the keys that will be flushed next, which {@link slice} would otherwise sort
    * all at once.
    *
    * @returns `false` if those keys were already sorted
    */
   sortNext(): boolean {
-    // A slice may extend into the next keyspace, so that one is sorted too.
+    // The next batch of records to flush may extend into the following keyspace, so the keys of
+    // that keyspace are sorted too.
     for (const index of [this.keyspaceIndex, this.keyspaceIndex + 1]) {
       if (index < this.keyspaceIds.length && this.keysAt(index).sortNext()) return true;
     }
@@ -94,7 +98,7 @@ export class FrozenBuffer {
     return this.slice(Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY);
   }
 
-  /** Advances the position past a slice that has been flushed. */
+  /** Advances the flush position past a batch of records that has been written. */
   advance(slice: readonly LogRecord[]): void {
     assert(this.writtenCount + slice.length <= this.buffer.count, 'more written than held');
     this.writtenCount += slice.length;
@@ -135,7 +139,10 @@ class KeyspaceKeys {
     this.nextEntry = buffer.lastEntryOf(keyspaceId);
   }
 
-  /** Sorts one more part, or returns `false` if all keys are already in sorted parts. */
+  /**
+   * Sorts the next group of keys into a new sorted part, or returns `false` if no unsorted keys
+   * remain.
+   */
   sortNext(): boolean {
     if (this.nextEntry < 0) return false;
     const { keys, nextEntry } = this.buffer.keysFrom(this.nextEntry, this.partCount);

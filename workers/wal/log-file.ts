@@ -239,8 +239,8 @@ export class LogFile {
   /**
    * Starts the file over with a new salt, which invalidates all of its rows.
    *
-   * @param numbers The numbers of the last commit, which is in the other WAL file or has been
-   * flushed.
+   * @param numbers The numbers of the last commit and of the last fsynced commit. The last commit
+   * is in the other WAL file or has been flushed.
    */
   reset(numbers: RowNumbers): void {
     this.salt = drawSalt();
@@ -266,7 +266,8 @@ export class LogFile {
       try {
         this.grow(usual);
       } catch {
-        // A nearly full disk may still have what this row needs.
+        // The usual preallocation has failed, but a nearly full disk may still have room for the
+        // minimum that is needed now.
         this.grow(least);
       }
     }
@@ -336,7 +337,7 @@ function isNext(row: LogRow, before: LogRow): boolean {
 /**
  * Copies the rows of a WAL file up to `lastNumber`, while its store keeps appending to it.
  *
- * @param check Called between slices. It may throw to abort the copy.
+ * @param check Called between the chunks that are copied. It may throw to abort the copy.
  */
 export async function copyRows(
   source: Pick<LogFile, 'path' | 'end'>,
@@ -366,7 +367,9 @@ export async function copyRows(
   }
 }
 
-/** Returns the total size of the complete rows in a slice, up to commit `lastNumber`. */
+/**
+ * Returns the total size of the complete rows in a chunk of a WAL file, up to commit `lastNumber`.
+ */
 function wholeRows(slice: Buffer, lastNumber: number): number {
   let end = 0;
   while (end + ROW_HEAD_BYTES <= slice.length && commitNumberAt(slice, end) <= lastNumber) {

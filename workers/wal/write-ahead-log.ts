@@ -154,8 +154,8 @@ export class WriteAheadLog implements FsyncListener {
       // The first row of a file is a header without records.
       for (const row of rows.slice(1)) {
         if (row.commitNumber > lastNumber + 1 && lastNumber >= neededNumber) return;
-        // Rows up to `after` are kept too, because their records are flushed but may not be durable
-        // yet.
+        // Rows up to commit `after` are not replayed, but they stay in the file, because their
+        // flushed records may not be durable yet.
         file.continueAfter(row);
         this.current = file;
         if (row.commitNumber <= lastNumber) continue;
@@ -186,8 +186,8 @@ export class WriteAheadLog implements FsyncListener {
   }
 
   /**
-   * Makes {@link checkFiles} watch all files that the store has now. It throws if an earlier one is
-   * gone.
+   * Records the identities of the store's current files, so that {@link checkFiles} detects their
+   * deletion. It throws if a file that was tracked before is gone.
    */
   trackFiles(): void {
     this.checkFiles();
@@ -297,7 +297,7 @@ export class WriteAheadLog implements FsyncListener {
    * Copies all rows up to a commit into the WAL files of a backup. {@link isHeldForBackup} must be
    * true.
    *
-   * @param check Called between slices. It may throw to abort the copy.
+   * @param check Called between the chunks that are copied. It may throw to abort the copy.
    */
   async copyTo(storePath: string, lastNumber: number, check: () => void): Promise<void> {
     for (const [index, file] of this.files.entries()) {

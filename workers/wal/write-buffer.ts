@@ -35,8 +35,8 @@ const BLOCK_BYTES_MIN = 16 * 1024;
 const BLOCK_BYTES_MAX = 1024 * 1024;
 
 /**
- * The number of blocks' worth of overwritten records that is tolerated before live records are
- * moved.
+ * Overwritten records may waste this many memory blocks before live records are moved so that old
+ * blocks can be freed.
  */
 const WASTE_BLOCKS = 16;
 
@@ -114,7 +114,10 @@ export class WriteBuffer implements Layer {
    */
   private readonly sorted = new Map<KeyspaceId, { keys: RecordKey[]; unsorted: RecordKey[] }>();
 
-  /** The memory blocks with numbers below this one are being emptied. It is 0 if none are. */
+  /**
+   * The memory blocks with numbers below this one are being emptied of live records, so that they
+   * can be freed. It is 0 if none are.
+   */
   private emptiedEnd = 0;
   /** The number of index entries that have been moved out of the blocks that are being emptied. */
   private movedCount = 0;
@@ -131,7 +134,7 @@ export class WriteBuffer implements Layer {
     this.blockBytesMax = blockBytesMax;
   }
 
-  // ---------------------------------------------------------------------------------------- keys
+  // ------------------------------------------------------------ Reading and writing records by key
 
   get(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
     const { table } = this;
@@ -233,8 +236,8 @@ export class WriteBuffer implements Layer {
     this.bytes += key.length;
     const sorted = this.sorted.get(keyspaceId);
     if (sorted === undefined) return entry;
-    // A partition transfer writes keys in order and scans between its batches, so the sorted keys
-    // are kept up to date.
+    // The keyspace's cached sorted keys are updated instead of discarded, because a partition
+    // transfer writes keys in order and scans between its batches.
     if (sorted.keys.at(-1)! < key) sorted.keys.push(key);
     else if (sorted.unsorted.push(key) > UNSORTED_COUNT_MAX) this.sorted.delete(keyspaceId);
     return entry;
@@ -253,7 +256,7 @@ export class WriteBuffer implements Layer {
     this.slots = slots;
   }
 
-  // ---------------------------------------------------------------------------------------- rows
+  // ----------------------------------------------------------------------------- Building WAL rows
 
   /**
    * Completes the current WAL row and starts a new one. Returns the completed row, whose header is
@@ -287,7 +290,7 @@ export class WriteBuffer implements Layer {
     this.rowEnd = size;
   }
 
-  // -------------------------------------------------------------------------------------- blocks
+  // ------------------------------------------------------- Allocating and reclaiming memory blocks
 
   private addBlock(bytesMin: number): Uint8Array {
     const usual = Math.min(this.blockBytesMax, Math.max(BLOCK_BYTES_MIN, this.blockBytes));
@@ -343,7 +346,7 @@ export class WriteBuffer implements Layer {
     this.emptiedEnd = 0;
   }
 
-  // ------------------------------------------------------------------------------- sorted access
+  // ---------------------------------------------------------------- Accessing keys in sorted order
 
   /** Returns the IDs of the keyspaces that have keys, in ascending order. */
   keyspaceIds(): KeyspaceId[] {
