@@ -58,13 +58,19 @@ interface NodePartsOptions {
   readonly membership: MembershipRecord;
   readonly rings: RingCache;
   readonly store: PartitionStore;
-  /** The read cache and read gate that the node shares with all threads. @default null */
+  /**
+   * The shared-memory read cache, and the gate that tells clients whether they may use it.
+   * @default null
+   */
   readonly memory?: NodeMemory | null;
   /** Returns true if a node runs on another thread. */
   readonly needsOtherThread: (node: ActorAddress) => boolean;
   /** The members that are down when the node starts. */
   readonly down: readonly ActorAddress[];
-  /** True if the cluster is new, so the node can skip the rejoin check for lost commits. */
+  /**
+   * True if the cluster is new, so the node need not ask its peers at startup whether its store has
+   * lost commits.
+   */
   readonly isFounding: boolean;
   /**
    * What the store may have lost since it was last open. A new store in an existing cluster counts
@@ -105,7 +111,7 @@ export class NodeParts {
   protected readonly readRepair: ReadRepair;
   protected readonly server: ReplicaServer;
 
-  // Background tasks.
+  // The background tasks that repair replicas and remove tombstones.
   protected readonly handoff: HintedHandoff;
   protected readonly antiEntropy: AntiEntropy;
   protected readonly scrub: Scrub;
@@ -226,8 +232,8 @@ export class NodeParts {
       peers,
       isDrained: (view) => coordinator.isDrained(view),
       hasAll: () => this.fill.hasAll(),
-      // The Merkle trees know immediately whether there are records. The store would have to scan
-      // all deleted rows that are still in its table.
+      // The Merkle trees show immediately whether the node has any records. Asking the store would
+      // scan all deleted rows that are still in its table.
       isEmpty: () => hints.count === 0 && trees.isEmpty(partitionCount) && coordinator.isIdle,
       onViewChanged: this.onRingChanged,
     });

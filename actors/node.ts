@@ -108,12 +108,12 @@ export class Node extends NodeParts implements Actor {
     context.schedule(0, backgroundTimeout({ task: 'detect' }));
   }
 
-  // ------------------------------------------------------------------------------------- messages
+  // ----------------------------------------------------------------- dispatching incoming messages
 
   receive(context: Context, source: ActorAddress, message: Message): void {
     const isPeer = source !== context.self && !isClientAddress(source);
-    // A MemberStatus message is no sign of life: the host sends it, although its source is the
-    // member.
+    // A MemberStatus message does not show that the peer is alive: the host sends it, although its
+    // source address is the peer's.
     if (isPeer && message.kind !== MessageKind.MemberStatus) {
       const change = this.detector.onMessage(source, context.nowMs);
       if (change !== null) this.monitor.report(context, change);
@@ -271,8 +271,8 @@ export class Node extends NodeParts implements Actor {
   /** Handles a traced request. All messages that the request causes carry its trace ID. */
   private onTracedRequest(context: Context, source: ActorAddress, message: TracedRequest): void {
     const { traceId, request } = message;
-    // A slightly different timeout keeps the read from being coalesced with others, so the trace
-    // shows its own messages.
+    // The timeout is changed slightly, because only reads with equal timeouts are coalesced. The
+    // trace then shows the read's own messages.
     const timeoutMs = request.timeoutMs - traceId / TRACE_ID_COUNT;
     this.ids.withTrace(traceId, () => this.receive(context, source, { ...request, timeoutMs }));
     if (request.kind !== MessageKind.ClientPut) return;
@@ -312,14 +312,15 @@ export class Node extends NodeParts implements Actor {
     return owners.find((owner) => !this.detector.isDown(owner)) ?? address;
   }
 
-  // --------------------------------------------------------------------------------- ring changes
+  // ------------------------------------------------------------ reporting and pausing ring changes
 
   /**
    * True if no ring change is in progress and the node stores no records that belong to other
    * nodes.
    */
   get isRingAtRest(): boolean {
-    // Misplaced records are known only after a scrub, so the scrub must be idle too.
+    // Only the scrub (the background scan of all records) finds records that belong to other nodes,
+    // so it must be idle too.
     return this.gossip.isSettled && this.handover.isIdle && this.scrub.isIdle;
   }
 

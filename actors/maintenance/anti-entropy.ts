@@ -113,21 +113,25 @@ export interface AntiEntropyCounters extends SentCounters {
 }
 
 /**
- * The maximum number of manual sweeps, including the running one. Further requests are rejected.
+ * The maximum number of manual repairs (sweeps that a client requested), including the running one.
+ * Further requests are rejected.
  */
 const REPAIR_COUNT_MAX = 16;
-/** The maximum number of local records that a manual sweep scans for corruption in one step. */
+/** The maximum number of local records that a manual repair scans for corruption in one step. */
 const READ_COUNT_MAX = 512;
 const PENDING_COUNT_MAX = 1024;
 /**
- * The delay after all pending partitions were tried. Without it, a partition that cannot be
- * synchronized would be compared continuously.
+ * The delay before the partitions that are marked for anti-entropy are tried again, after all were
+ * tried. Without it, a partition that cannot be synchronized would be compared continuously.
  */
 const PENDING_RETRY_MS = 1000;
-/** The tick intervals while a comparison is running, and while pending partitions have to wait. */
+/**
+ * The tick interval while a comparison is running. `POLL_MS` applies while partitions that need
+ * anti-entropy wait for their next attempt.
+ */
 const STEP_MS = 20;
 const POLL_MS = 100;
-/** The delay between two steps of a manual sweep's scan for corruption. */
+/** The delay between two steps of a manual repair's scan of the local records for corruption. */
 const READ_MS = 5;
 
 export class AntiEntropy {
@@ -137,18 +141,23 @@ export class AntiEntropy {
   private readonly manualSweeps: Sweep[] = [];
   private pendingSweep: Sweep | null = null;
   private periodicSweep: Sweep | null = null;
-  /** The running comparison, and the sweep that it belongs to. */
+  /**
+   * The running comparison with one peer. It belongs to `sweep`, a pass over several partitions.
+   */
   private comparison: RangeComparison | null = null;
   private sweep: Sweep | null = null;
-  /** When the next periodic sweep starts, or `null` before the first tick. */
+  /** When the next periodic comparison with a peer starts, or `null` before the first tick. */
   private nextPeriodicMs: number | null = null;
   private lastPeer = -1;
   private nextPendingMs = 0;
-  /** The last partition of the previous pending sweep. The next one continues after it. */
+  /**
+   * The last partition of the previous batch of partitions that were marked for anti-entropy. The
+   * next batch continues after it.
+   */
   private lastPending: PartitionId | null = null;
   /**
-   * Pending partitions that are in sync with all replica nodes except those that were down. They
-   * are skipped until these nodes are up.
+   * The partitions that still need anti-entropy only because some of their replica nodes were down.
+   * They are skipped until these nodes are up.
    */
   private readonly blocked = new Set<PartitionId>();
   private readonly counts = {
@@ -172,7 +181,10 @@ export class AntiEntropy {
     return { ...this.counts, ...this.keys.counters };
   }
 
-  /** True if no sweep is running and no pending partition can be compared now. */
+  /**
+   * True if no anti-entropy is running, and none of the partitions that are marked for it can be
+   * compared now.
+   */
   get isIdle(): boolean {
     const hasSweep =
       this.manualSweeps.length > 0 || this.pendingSweep !== null || this.periodicSweep !== null;
@@ -180,13 +192,13 @@ export class AntiEntropy {
   }
 
   /**
-   * Starts and continues sweeps.
+   * Starts the anti-entropy comparisons that are due, and continues the running one.
    * @returns the delay until the next tick, in milliseconds
    */
   tick(context: Context): number {
     const { nowMs } = context;
     const { antiEntropyMs } = this.options.background;
-    // Jitter keeps nodes that start together from sweeping at the same time.
+    // Jitter keeps nodes that start together from running anti-entropy at the same time.
     this.nextPeriodicMs ??= nowMs + context.random.float() * antiEntropyMs;
     this.watchPeer(context);
     this.expireRepairs(context);
@@ -216,9 +228,9 @@ export class AntiEntropy {
   }
 
   /**
-   * Compares a peer's root hash with the local one. The GC epoch is checked first, because equal
-   * roots prove nothing if both nodes have lost a GC round and still store the records that it
-   * removed.
+   * Compares a peer's Merkle tree root with the local one. The epoch of tombstone garbage
+   * collection (GC) is checked first, because equal roots prove nothing if both nodes were rolled
+   * back to before a GC round and still store the records that it removed.
    */
   private stateOf(context: Context, range: RangeRoot): RangeState['state'] {
     const { replica, trees } = this.options;
@@ -262,7 +274,8 @@ export class AntiEntropy {
   onSyncKeys(context: Context, source: ActorAddress, message: SyncKeys): void {
     const { replica, trees } = this.options;
     const { requestId, partition, epoch } = message;
-    // The peer retries later if it gets no reply.
+    // This node does not reply if it does not replicate the range or cannot store the GC epoch. The
+    // peer then retries later.
     if (!trees.isOwner(message) || !replica.observeEpoch(context, partition, epoch)) return;
     const { through, wanted, sentCount } = this.keys.compare(context, source, message);
     const known = replica.epochOf(partition);
@@ -286,7 +299,10 @@ export class AntiEntropy {
     this.advance(context);
   }
 
-  /** Runs comparisons until one has to wait or nothing is left to compare. */
+  /**
+   * Runs comparisons with peers until one must wait for a reply or for admission control, or
+   * nothing is left to compare.
+   */
   private advance(context: Context): void {
     for (;;) {
       if (this.comparison === null && !this.beginComparison(context)) return;
@@ -297,7 +313,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Starts the next comparison of the sweep with the highest priority.
+   * Starts the next comparison with a peer. Manual repairs come first, then partitions that are
+   * marked for anti-entropy, then the periodic sweep.
    * @returns `false` if there is nothing to compare
    */
   private beginComparison(context: Context): boolean {
@@ -338,7 +355,7 @@ export class AntiEntropy {
     sweep.add(comparison);
   }
 
-  // --------------------------------------------------------------------------------------- sweeps
+  // ---------------------------------------------------- creating and ending sweeps over partitions
 
   private createSweep(
     type: SweepPlan['type'],
@@ -353,8 +370,9 @@ export class AntiEntropy {
   }
 
   /**
-   * Completes a sweep after its last peer was compared.
-   * @returns `false` if a manual sweep has more local records to scan at the next tick
+   * Completes a sweep (a pass over a set of partitions) after they were compared with its last
+   * peer.
+   * @returns `false` if a manual repair has more local records to scan at the next tick
    */
   private endSweep(context: Context, sweep: Sweep): boolean {
     switch (sweep.plan.type) {
@@ -373,7 +391,10 @@ export class AntiEntropy {
     }
   }
 
-  /** Returns the running periodic sweep, or starts one with the next peer if a sweep is due. */
+  /**
+   * Returns the running periodic sweep, which compares all stored partitions with one peer, or
+   * starts one with the next peer if it is due.
+   */
   private beginPeriodic(context: Context): Sweep | null {
     if (this.periodicSweep !== null) return this.periodicSweep;
     if (this.nextPeriodicMs === null || context.nowMs < this.nextPeriodicMs) return null;
@@ -400,9 +421,12 @@ export class AntiEntropy {
     return up.find((peer) => peer > this.lastPeer) ?? up[0] ?? null;
   }
 
-  // --------------------------------------------------------------------------- pending partitions
+  // --------------------------------------------------- partitions that are marked for anti-entropy
 
-  /** Returns the running sweep of pending partitions, or starts the next one if it is due. */
+  /**
+   * Returns the running sweep over the partitions that are marked for anti-entropy, or starts the
+   * next one if it is due.
+   */
   private beginPending(context: Context): Sweep | null {
     if (this.pendingSweep !== null) return this.pendingSweep;
     if (context.nowMs < this.nextPendingMs) return null;
@@ -421,7 +445,10 @@ export class AntiEntropy {
     return this.pendingSweep;
   }
 
-  /** Returns the first pending partition after `after` that can be compared now, or `null`. */
+  /**
+   * Returns the first partition after `after` that is marked for anti-entropy and can be compared
+   * now, or `null`.
+   */
   private nextPending(after: PartitionId | null): PartitionId | null {
     const { metadata, peers, transfers } = this.options;
     let next = metadata.nextToSync(after);
@@ -451,9 +478,9 @@ export class AntiEntropy {
     }
   }
 
-  // -------------------------------------------------------------------------------- manual repair
+  // ----------------------------------------------------------- manual repairs that clients request
 
-  /** Starts a manual sweep for a client's repair request. */
+  /** Queues a client's request to compare one partition with all its other replica nodes. */
   repair(context: Context, client: ActorAddress, message: RepairRange): void {
     const { requestId, partition, prefix, isThorough } = message;
     if (this.manualSweeps.length >= REPAIR_COUNT_MAX) {
@@ -521,7 +548,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Returns the sweep's corrupt keys, except those that have since been repaired or overwritten.
+   * Returns the corrupt keys that a manual repair found, except those that have since been repaired
+   * or overwritten.
    */
   private remainingCorruptKeys({ plan, damagedKeys }: Sweep): RecordKey[] {
     const { replica } = this.options;

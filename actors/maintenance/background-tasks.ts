@@ -20,12 +20,15 @@ interface BackgroundPart {
   tick(context: Context): number;
 }
 
-/** The tasks that can be paused. The `detect` task always runs, because it ends the pause. */
+/**
+ * The background tasks that pause while a starting node checks whether it has lost data. The
+ * `detect` task (the periodic poll) always runs, because it ends the pause.
+ */
 type PausableTask = Exclude<BackgroundTask, 'detect'>;
 
 /**
- * A task sleeps only for delays of at least this length, because the next poll could be too late
- * for shorter ones.
+ * An idle task waits for the node's periodic poll instead of its own timer only if its delay is at
+ * least this long. The poll could be too late for shorter delays.
  */
 const SLEEP_MS_MIN = 50;
 
@@ -33,7 +36,10 @@ export class BackgroundTasks {
   private readonly parts: Readonly<Record<PausableTask, BackgroundPart>>;
   private readonly names: readonly PausableTask[];
   private readonly timers = new Map<PausableTask, TimerId>();
-  /** The sleeping tasks, each with the time at which it wakes even without new work. */
+  /**
+   * The tasks that have no timer and are woken by {@link poll}, each with the time at which it is
+   * due even without new work.
+   */
   private readonly sleepers = new Map<PausableTask, number>();
 
   constructor(parts: Readonly<Record<PausableTask, BackgroundPart>>) {

@@ -137,8 +137,8 @@ interface GcRound extends Tombstones {
   readonly partition: PartitionId;
   readonly epoch: CollectionEpoch;
   /**
-   * In `clearing`, members report whether they are clear. In `asking`, they confirm keys. In
-   * `removing`, they remove the confirmed keys.
+   * In `clearing`, members report whether they are free of stale data for the partition (clear). In
+   * `asking`, they confirm the keys to remove. In `removing`, they remove the confirmed keys.
    */
   readonly phase: 'clearing' | 'asking' | 'removing';
   /** The members that have not replied in the current phase. */
@@ -228,11 +228,12 @@ export class Collector {
     return Math.min(WORK_MS, collectMs);
   }
 
-  // --------------------------------------------------------------------------------------- leader
+  // ---------------------------------------------------------------------------- leading a GC round
 
   private sendPrecheck(context: Context, found: FoundKeys): void {
     const { partition, keys } = found;
-    // Skipping the precheck simulates a member that stops being clear between the first two phases.
+    // Skipping the precheck simulates a member that passes it but acquires stale data before the
+    // keys are confirmed.
     if (context.probe.buggify('collector: do not ask whether members are clear')) {
       this.beginRound(context, found);
       return;
@@ -262,7 +263,8 @@ export class Collector {
     const { metadata, ids } = this.options;
     const { partition } = found;
     this.round = null;
-    // Like every other member, the leader rereads the records in the turn that raises the epoch.
+    // Like every other member, the leader reads its tombstones again in the same turn in which it
+    // raises the GC epoch.
     const expiredMs = this.search.expiredByAllMs(context);
     const { keys, digests } = this.participant.listTombstones(partition, found.keys, expiredMs);
     if (keys.length === 0) return;
@@ -306,9 +308,9 @@ export class Collector {
     const { partition, epoch, confirmed, waiting } = round;
     context.probe.sometimes('collector: a member is not clear', !message.isClear);
     if (!message.isClear) {
-      // The leader adopts the member's epoch so that the next attempt uses a higher one. It must
-      // not do so during the precheck, because no member may see a higher epoch before all are
-      // known to be clear.
+      // The leader adopts the member's GC epoch so that the next attempt uses a higher one. It must
+      // not do so during the precheck (epoch 0), because no member may see a higher epoch before
+      // all are known to have no stale data.
       if (epoch > 0 && message.epoch > epoch)
         this.options.replica.observeEpoch(context, partition, message.epoch);
       this.counts.collectNotClearCount++;
@@ -341,8 +343,8 @@ export class Collector {
   }
 
   /**
-   * Starts the removal phase for the confirmed keys, after every member has reported that it is
-   * clear.
+   * Starts the removal phase for the confirmed keys, after every member has reported that it has no
+   * stale data of the partition.
    */
   private removeConfirmed(context: Context, round: GcRound): void {
     const { keys, digests } = confirmedOf(round);
@@ -395,7 +397,7 @@ export class Collector {
     this.search.abortScan(context);
   }
 
-  // ---------------------------------------------------------------------------------- participant
+  // ------------------------------------------------------ participating in another node's GC round
 
   onCollectCheck(context: Context, source: ActorAddress, message: CollectCheck): void {
     this.participant.onCollectCheck(context, source, message);

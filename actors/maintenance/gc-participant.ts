@@ -57,7 +57,10 @@ export interface Tombstones {
 
 export class GcParticipant {
   private readonly options: GcParticipantOptions;
-  /** The last reply to each leader, which is resent if the leader repeats its request. */
+  /**
+   * The last reply to each node that leads GC rounds, which is resent if that node repeats its
+   * request.
+   */
   private readonly lastReplies = new Map<ActorAddress, CollectCheckReply>();
   collectedCount = 0;
   shortenedCount = 0;
@@ -102,7 +105,8 @@ export class GcParticipant {
   private createReply(context: Context, message: CollectCheck): CollectCheckReply {
     const { metadata } = this.options;
     const { requestId, partition, epoch } = message;
-    // Epoch 0 marks a precheck, which starts no GC round and only asks whether the member is clear.
+    // Epoch 0 marks a precheck, which starts no GC round and only asks whether this member may have
+    // stale data of the partition.
     const isSaved = epoch === 0 || this.saveEpoch(context, partition, epoch);
     const isClear = isSaved && this.isClear(partition);
     const confirmed = isClear ? this.confirm(context, message) : NO_BYTES;
@@ -117,8 +121,9 @@ export class GcParticipant {
     const { metadata } = this.options;
     const isNew = epoch > metadata.epochOf(partition);
     context.probe.sometimes('collector: an epoch is known before it is asked for', !isNew);
-    // A partition that is behind must not adopt the epoch here, because its stale records would
-    // then look current. `Replica.observeEpoch` handles epochs for such partitions.
+    // If this node may have lost data of the partition, it must not adopt the epoch here, because
+    // its stale records would then look current. `Replica.observeEpoch` discards those records
+    // first.
     return isNew && !metadata.isBehind(partition) && metadata.raiseEpoch(partition, epoch);
   }
 
@@ -140,8 +145,8 @@ export class GcParticipant {
 
   onCollect(context: Context, source: ActorAddress, message: Collect): void {
     const { requestId, partition, epoch } = message;
-    // A member that confirmed this round has stored its epoch. A member that did not, or has since
-    // lost its metadata, must not remove anything.
+    // A member that confirmed the keys of this GC round has stored the round's epoch. A member that
+    // did not, or has since lost its metadata, must not remove anything.
     if (epoch > this.options.metadata.epochOf(partition)) return;
     const { removedCount, isComplete } = this.remove(context, partition, message);
     // If the leader gets no reply, it keeps its tombstones and retries.

@@ -152,13 +152,16 @@ export class HintedHandoff {
    * Iterates over the hints that the current pass has not read yet. It is `null` between passes.
    */
   private cursor: Iterator<HintId> | null = null;
-  /** The hint that could not be sent yet, at which the pass resumes. */
+  /** The hint that could not be sent yet, at which the scan of the hint table resumes. */
   private next: HintId | null = null;
   /** The number of hints that were skipped because their target had too many in flight. */
   private skippedCount = 0;
-  /** True if the current pass has found, or may have missed, a hint for a target that is up. */
+  /**
+   * True if the current pass over the hint table has found, or may have missed, a hint for a target
+   * node that is up.
+   */
   private hasWork = false;
-  /** True if the last pass found no deliverable hint. */
+  /** True if the last pass over the hint table found no deliverable hint. */
   private isExhausted = false;
   /** The traced writes that left hints on this node. */
   readonly tracedHints = new TracedHints();
@@ -203,8 +206,8 @@ export class HintedHandoff {
   }
 
   /**
-   * Requests another pass, because a hint that the current pass has already read may now be
-   * deliverable.
+   * Requests another pass over the hint table, because a hint that the current pass has already
+   * read may now be deliverable.
    */
   expectWork(): void {
     this.hasWork = true;
@@ -253,9 +256,9 @@ export class HintedHandoff {
   }
 
   /**
-   * Requests anti-entropy for the partitions of dropped hints, because the content and targets of a
-   * corrupt hint are unknown. The first replica node that is notified is responsible for every
-   * replication factor.
+   * Asks the replica nodes to run anti-entropy on the partitions in which hints were dropped,
+   * because the content and targets of a corrupt hint are unknown. The default replication factor
+   * suffices to choose the nodes: the first one replicates the partition's keys of every factor.
    */
   private reportDropped(context: Context): void {
     const { self, ring, metadata, replicationFactor } = this.options;
@@ -288,7 +291,7 @@ export class HintedHandoff {
     }
     const owners = this.options.ring.owners(partition, replicationFactorOf(hint.record));
     if (!hint.targets.every((target) => owners.includes(target))) {
-      // The next pass delivers the hint to its new targets.
+      // The next pass over the hint table delivers the hint to its new targets.
       this.hasWork = true;
       this.hints.retarget(partition, key, owners);
       return true;
@@ -359,7 +362,7 @@ export class HintedHandoff {
     );
   }
 
-  // -------------------------------------------------------------------------------------- replies
+  // ----------------------------------------------------------------- handling the targets' replies
 
   /** Handles the reply to one of the {@link deliveries}. */
   onReplicaPutReply(context: Context, source: ActorAddress, message: ReplicaPutReply): void {
@@ -367,7 +370,8 @@ export class HintedHandoff {
     if (delivery?.target !== source) return;
     this.forget(message.requestId, delivery);
     this.finish(context, delivery, message);
-    // The scan resumes only when half of the window is free, so that a turn sends several hints.
+    // The scan resumes only when at most half of the allowed hints are in flight, so that one turn
+    // sends several hints.
     if (this.deliveries.size <= this.options.limits.handoffCountMax / 2) this.scan(context);
   }
 

@@ -17,13 +17,16 @@ type Periods = Pick<
   'gossipMs' | 'idleProbeMs' | 'antiEntropyMs' | 'collectMs' | 'scrubPeriodMs'
 >;
 
-/** The poll interval of an active node. */
+/** The interval at which an active node checks the ring, its peers and its background tasks. */
 const POLL_MS = 50;
-/** The poll interval of an idle node, unless one of its background periods is shorter. */
+/**
+ * The poll interval of a node that receives only heartbeats, unless one of its configured
+ * background intervals is shorter.
+ */
 const IDLE_POLL_MS = 1000;
 /**
- * A node stays active for this long after a message, which gives the host time to learn the state
- * of the ring.
+ * A node keeps polling at the fast rate for this long after a message other than a heartbeat, which
+ * gives the host time to learn the state of the ring.
  */
 const ACTIVE_MS = 500;
 

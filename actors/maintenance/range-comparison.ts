@@ -57,7 +57,9 @@ export interface ComparisonParts {
 
 interface ComparisonPlan {
   readonly peer: ActorAddress;
-  /** At most {@link RANGE_COUNT_MAX} ranges for which both nodes are replica nodes. */
+  /**
+   * The key ranges to compare, at most {@link RANGE_COUNT_MAX}. Both nodes replicate all of them.
+   */
   readonly ranges: readonly RangeName[];
   readonly isThorough: boolean;
   /** Only keys in this interval are compared. */
@@ -68,8 +70,8 @@ interface LeavesStep {
   readonly type: 'leaves';
   readonly range: RangeName;
   /**
-   * A bitmap of the leaves that differed in every comparison so far, or `null` before the first
-   * one.
+   * A bitmap of the Merkle tree leaves that differed in every comparison so far, or `null` before
+   * the first one.
    */
   readonly suspects: Uint8Array | null;
   /** When to send the request, or 0 to send it immediately. */
@@ -106,7 +108,10 @@ interface PendingRequest {
 const UNKNOWN: RangeState = Object.freeze({ state: 'building', epoch: 0 });
 /** The maximum number of ranges in one message. */
 export const RANGE_COUNT_MAX = 64;
-/** The maximum number of rounds. Ranges that still differ afterward are reported as unsynced. */
+/**
+ * The maximum number of times (rounds) that a comparison checks and repairs a range. Ranges that
+ * still differ afterward are reported as unsynced.
+ */
 const ROUND_COUNT_MAX = 8;
 /** Nearly all writes in flight between two replica nodes arrive within this time. */
 const ARRIVAL_MS = 100;
@@ -127,12 +132,15 @@ export class RangeComparison {
   private different: RangeName[] = [];
   /** Ranges whose leaves will be compared again, in the order in which they are due. */
   private readonly suspected: LeavesStep[] = [];
-  /** The ranges to compare again in the next round. */
+  /** The ranges in which keys differed, and which are compared again to verify the repair. */
   private repeated: RangeName[] = [];
   /** The ranges in {@link repeated} whose only differences were records that no node has intact. */
   private readonly lossy = new Set<RangeName>();
   private roundCount = 1;
-  /** The number of keys that differed in this round and in the previous one. */
+  /**
+   * The number of keys that differed in this round of comparing the ranges. `earlierFoundCount` is
+   * the number for the previous round.
+   */
   private foundCount = 0;
   private earlierFoundCount = Number.POSITIVE_INFINITY;
   /**
@@ -141,7 +149,7 @@ export class RangeComparison {
    * those in {@link damagedKeys}.
    */
   readonly unsynced: RangeName[] = [];
-  /** The number of ranges that differed in the first round. */
+  /** The number of ranges whose Merkle tree roots differed when they were first compared. */
   differentCount = 0;
   /** The number of keys that were sent to the peer for comparison. */
   keyCount = 0;
@@ -153,7 +161,10 @@ export class RangeComparison {
   receivedCount = 0;
   /** The keys whose record is corrupt on either node. Some may have been repaired since. */
   readonly damagedKeys = new Set<RecordKey>();
-  /** True if this node has read all its records in the interval, of every replication factor. */
+  /**
+   * True if this node has read all its records in the compared key interval, whatever their
+   * replication factor.
+   */
   hasReadAll = false;
   /** True if the comparison was aborted, for example because the peer did not respond. */
   hasFailed = false;
@@ -207,7 +218,7 @@ export class RangeComparison {
     this.hasFailed = true;
   }
 
-  // ------------------------------------------------------------------------------------- requests
+  // ------------------------------------------------------------------ sending requests to the peer
 
   private sendStep(context: Context, step: Step): void {
     switch (step.type) {
@@ -285,15 +296,15 @@ export class RangeComparison {
   }
 
   /**
-   * Handles a range for which one of the nodes has no complete Merkle tree. Only a thorough
-   * comparison still compares its keys.
+   * Handles a range for which one of the nodes has no complete Merkle tree. Its keys are still
+   * compared only in a thorough comparison, which reads all records instead of trusting the trees.
    */
   private handleMissingTree(range: RangeName): void {
     if (this.plan.isThorough) this.different.push(range);
     else this.unsynced.push(range);
   }
 
-  // -------------------------------------------------------------------------------------- replies
+  // ------------------------------------------------------------------- handling the peer's replies
 
   onRootsReply(context: Context, { requestId, states }: SyncRootsReply): void {
     const request = this.takeRequest(requestId, 'roots');
@@ -305,8 +316,8 @@ export class RangeComparison {
       const isLater = epoch > replica.epochOf(range.partition);
       const isEpochSaved = replica.observeEpoch(context, range.partition, epoch);
       if (state === 'building' || !isEpochSaved) this.handleMissingTree(range);
-      // On learning of a later GC epoch, this node may have discarded the records whose roots were
-      // equal.
+      // Equal roots do not count if the peer reports a later GC epoch, because adopting that epoch
+      // may have made this node discard records of the range.
       else if (state === 'different' || isLater) this.different.push(range);
       else if (this.plan.isThorough && (state === 'damaged' || !this.isEmpty(range)))
         this.different.push(range);
@@ -401,7 +412,10 @@ export class RangeComparison {
     return { type: 'keys', range, leaves, after, foundCount: 0, lostCount: 0 };
   }
 
-  /** Continues with the next range that differs, or else with the next round, or else finishes. */
+  /**
+   * Continues with the next range that differs. If there is none, it compares the repaired ranges
+   * again, or finishes the comparison.
+   */
   private selectNextStep(context: Context): void {
     this.step = this.nextRange() ?? this.nextRound(context);
   }

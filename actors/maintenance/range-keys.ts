@@ -70,7 +70,7 @@ interface KeyDiff {
 }
 
 const READS_PER_KEY = 2;
-/** A step ends with the record that takes its total size to this limit. */
+/** One step of the key exchange ends once the total size of its records reaches this limit. */
 const STEP_BYTES_MAX = 256 * 1024;
 
 export class RangeKeys {
@@ -218,7 +218,8 @@ export class RangeKeys {
   }
 
   private markCorrupt(context: Context, partition: PartitionId, key: RecordKey): void {
-    // Marking the key makes the scrub rescan the partition and schedule its repair.
+    // Marking the key as corrupt makes the scrub (the background check for corruption) rescan the
+    // partition and schedule its repair.
     const isNew = this.options.trees.markCorrupt(partition, key);
     context.probe.sometimes('anti-entropy: found a damaged record', isNew);
   }

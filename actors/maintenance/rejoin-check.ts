@@ -57,8 +57,8 @@ interface EpochQuery {
   readonly beganMs: number;
   sentMs: number;
   /**
-   * The members that are rejoining too, and the highest GC epoch of each partition that any of them
-   * knows.
+   * The members that have also lost data and are asking for GC epochs. `epochs` is the highest GC
+   * epoch of each partition that any of them knows.
    */
   readonly rejoining: Set<ActorAddress>;
   readonly epochs: CollectionEpoch[];
@@ -71,7 +71,10 @@ interface EpochQuery {
 export const PROGRESS_MS_MAX = 1000;
 /** How long requests wait for the members' GC epochs after a data loss. */
 const WAIT_MS_MAX = 2000;
-/** The resend interval of the epoch query while requests wait, and the slower one afterward. */
+/**
+ * The resend interval of the request for GC epochs while client requests wait for the result.
+ * `SLOW_RESEND_MS` applies after that wait has timed out.
+ */
 const RESEND_MS = 100;
 const SLOW_RESEND_MS = 1000;
 
@@ -105,8 +108,9 @@ export class RejoinCheck {
   }
 
   /**
-   * Updates whether the node is waiting. A waiting node must not rely on its store, and handles
-   * only control messages. The replica also starts a wait when it detects a data loss.
+   * Updates whether the node must wait for the members' replies before it serves requests. Until
+   * then it cannot rely on its store, and handles only control messages. The replica also starts
+   * this wait when it detects a data loss.
    */
   private updateWaiting(context: Context): void {
     context.isWaiting =
@@ -189,7 +193,10 @@ export class RejoinCheck {
     this.applyEpochs(context, epochs);
   }
 
-  /** Adopts GC epochs that include every completed round, and finishes rejoining. */
+  /**
+   * Adopts the members' GC epochs, which cover every completed GC round, and ends the node's
+   * recovery from a data loss (rejoining).
+   */
   private applyEpochs(context: Context, epochs: readonly CollectionEpoch[]): void {
     const { metadata, replica } = this.options;
     const areSaved = epochs.every((epoch, index) =>

@@ -95,9 +95,7 @@ const READS_PER_WRITE = 4;
  */
 const BYTES_PER_READ = 4096;
 const HINT_PAGE_COUNT = 16;
-/**
- * The delay until the next tick after a step, and after a step that admission control postponed.
- */
+/** The delay between two scrub steps. `RETRY_MS` applies if admission control postponed a step. */
 const STEP_MS = 1;
 const RETRY_MS = 25;
 
@@ -106,13 +104,19 @@ export class Scrub {
   private readonly walk: RecordWalk;
   private pass: Pass = { type: 'waiting', untilMs: 0 };
   private hasStarted = false;
-  /** True if the current pass has not yet checked all rows of the store's file. */
+  /**
+   * True if the scrub's current pass has not yet checked all rows of the store's file for
+   * corruption.
+   */
   private hasRowsLeft = false;
-  /** The number of records in the current pass for which this node is not a replica node. */
+  /**
+   * The number of records that the scrub's current pass has found for which this node is not a
+   * replica node.
+   */
   private strayCount = 0;
   /**
-   * True if the current scan is part of the regular pass, and false if it rebuilds invalidated
-   * Merkle trees.
+   * True if the current partition scan is part of the scrub's periodic pass over all data, and
+   * false if it rebuilds invalidated Merkle trees.
    */
   private isPassScan = false;
   readonly counters: ScrubCounters = {
@@ -135,7 +139,10 @@ export class Scrub {
     return this.hasStarted && this.pass.type === 'waiting' && !hasScan;
   }
 
-  /** The completed fraction of the current pass, from 0 to 1, or `null` between passes. */
+  /**
+   * The completed fraction of the scrub's current pass over all data, from 0 to 1, or `null`
+   * between passes.
+   */
   get progress(): number | null {
     if (this.pass.type === 'waiting') return null;
     return this.pass.type === 'hints' ? 1 : this.pass.partition / this.options.partitionCount;
@@ -190,7 +197,10 @@ export class Scrub {
     return this.readRecords(context, countMax);
   }
 
-  /** Returns the next partition of the pass, or `null` once only the hints remain. */
+  /**
+   * Returns the next partition to scrub, or `null` once all partitions are done and only the hints
+   * remain.
+   */
   private nextPartition(): PartitionId | null {
     const { pass } = this;
     if (pass.type !== 'records') return null;

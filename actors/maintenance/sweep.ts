@@ -43,11 +43,11 @@ export interface SweepPlan {
   /** The peers to compare with, or `null` for all other replica nodes that are up. */
   readonly peers: readonly ActorAddress[] | null;
   readonly interval: KeyInterval;
-  /** The client's request for a manual sweep, or `null` for other sweeps. */
+  /** The client's request if this is a manual repair, or `null` for automatic anti-entropy. */
   readonly request: RepairRequest | null;
   /**
-   * The number of anti-entropy requests when the sweep began. The sweep does not resolve later
-   * requests.
+   * The number of times that partitions had been marked for anti-entropy when the sweep began. The
+   * sweep does not clear later marks, because it may miss the writes that caused them.
    */
   readonly syncRequestCount: number;
 }
@@ -66,8 +66,8 @@ export class Sweep {
   sentCount = 0;
   receivedCount = 0;
   /**
-   * The key interval that a thorough sweep still has to scan locally for corruption, or `null` if
-   * nothing is left.
+   * The key interval that a thorough repair (one that reads every record) still has to scan locally
+   * for corruption, or `null` if nothing is left.
    */
   unread: KeyInterval | null;
   /**
@@ -152,9 +152,9 @@ export class Sweep {
   }
 
   /**
-   * Returns the ranges of a partition to compare with the current peer. A periodic sweep covers
-   * only ranges in which this node has records. Other sweeps cover all, because the node may be
-   * missing a whole range.
+   * Returns the key ranges of a partition to compare with the current peer. Periodic anti-entropy
+   * covers only ranges in which this node has records. Targeted repairs cover all, because the node
+   * may be missing a whole range.
    */
   private sharedRanges(partition: PartitionId): RangeName[] {
     const { ring, trees } = this.options;

@@ -44,7 +44,7 @@ interface AdmissionOptions {
   readonly windowMs: number;
 }
 
-/** Counts the decisions of admission control for one type of background work. */
+/** Counts how often admission control allowed or postponed one type of background work. */
 interface WorkCounts {
   /** The number of times that the work was allowed to run. */
   readonly grantedCount: number;
@@ -83,17 +83,20 @@ export const BUCKET_MS = 50;
 const FRACTION_STEP = 0.02;
 const FRACTION_FACTOR = 0.5;
 const CONTROL_MS = 250;
-/** How long a node without client requests uses the rate fraction that a peer reported. */
+/**
+ * How long a node without client requests throttles its background work to the rate that a peer
+ * reported.
+ */
 const FOLLOW_MS = 1000;
 /**
- * The rate fraction grows again if no request has finished for this long. Either there are no
- * requests to protect, or throttling does not help them.
+ * The rate of background work grows again if no client request has finished for this long. Either
+ * there are no requests to protect, or throttling does not help them.
  */
 const QUIET_MS = 5000;
 const SLOT_COUNT = 12;
 /**
- * The latency limit as a multiple of the baseline latency, and the weight of a new sample in the
- * baseline.
+ * The latency limit is at least this multiple of the baseline, which is the p99 at minimal
+ * background work. `BASELINE_GAIN` is the weight of a new sample in the baseline.
  */
 const BASELINE_FACTOR = 1.5;
 const BASELINE_GAIN = 1 / 8;
@@ -123,14 +126,20 @@ export class Admission {
   private slotNumber = 0;
   private lastForegroundMs = 0;
   private nextControlMs = 0;
-  /** {@link advance} has nothing to do before this time, unless the window is empty. */
+  /**
+   * The time of the next rate adjustment or shift of the latency window. Until then,
+   * {@link advance} has nothing to do unless the window is empty.
+   */
   private dueMs = 0;
   private filledMs = 0;
   private currentFraction = 1;
-  /** The last rate fraction that a peer reported, and the time of the report. */
+  /**
+   * The fraction of the maximum background rate that a peer last reported, and the time of the
+   * report.
+   */
   private peerFraction = 1;
   private peerFractionMs = Number.NEGATIVE_INFINITY;
-  /** The rate fraction at which the token buckets were last refilled. */
+  /** The fraction of the maximum background rate at which the token buckets were last refilled. */
   private filledFraction = 1;
   /**
    * The baseline latency: a moving average of the p99 while background work is fully throttled, and
@@ -209,7 +218,7 @@ export class Admission {
     };
   }
 
-  // -------------------------------------------------------------------------------- feedback loop
+  // --------------------------------------------------------- adjusting the rate of background work
 
   private advance(nowMs: number): void {
     this.expireSlots(nowMs);
@@ -217,8 +226,8 @@ export class Admission {
       this.setFraction(nowMs - this.peerFractionMs < FOLLOW_MS ? this.peerFraction : 1, nowMs);
       this.nextControlMs = nowMs + CONTROL_MS;
     }
-    // The loop covers at most the length of the window. After a longer gap, the window is empty and
-    // `nextControlMs` has just been reset.
+    // This loop runs the rate adjustments that are overdue, at most those of one latency window.
+    // After a longer gap, the window is empty and `nextControlMs` has just been reset.
     while (nowMs >= this.nextControlMs) {
       this.control(this.nextControlMs);
       this.nextControlMs += CONTROL_MS;
@@ -250,14 +259,17 @@ export class Admission {
     this.baselineMs += (latencyMs - this.baselineMs) * BASELINE_GAIN;
   }
 
-  /** Sets the rate fraction, after refilling the token buckets at the old rate. */
+  /**
+   * Sets the fraction of the maximum rate at which background work may run, after refilling the
+   * token buckets at the old rate.
+   */
   private setFraction(fraction: number, nowMs: number): void {
     if (fraction === this.currentFraction) return;
     this.fill(nowMs);
     this.currentFraction = fraction;
   }
 
-  // ------------------------------------------------------------------------------- latency window
+  // -------------------------------------------------------- maintaining the sliding latency window
 
   /** Clears the time slots that have left the latency window. */
   private expireSlots(nowMs: number): void {
@@ -271,7 +283,7 @@ export class Admission {
     this.slotNumber = slotNumber;
   }
 
-  // -------------------------------------------------------------------------------- token buckets
+  // ------------------------------------------------------------------- refilling the token buckets
 
   /**
    * Refills the token buckets for the time since the last call. All buckets that are not full get

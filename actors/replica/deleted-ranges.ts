@@ -41,8 +41,9 @@ interface DeletedRange {
 const RANGE_COUNT_MAX = 4096;
 
 /**
- * This many tombstones before a value are never skipped. The last replica receives a write a few
- * milliseconds after the others, so these are the keys on which replicas are likely to differ.
+ * The number of tombstones just before a value that a scan never skips. The slowest replica
+ * receives a delete a few milliseconds after the others, so replicas are most likely to differ on
+ * these keys.
  */
 export const KEPT_COUNT = 16;
 
@@ -53,8 +54,9 @@ export const KEPT_COUNT = 16;
 const DELETED_COUNT_MAX = 96;
 
 /**
- * After a range is split, its upper part is kept only if it covers about this many tombstones.
- * Otherwise, each item that is appended to an empty list would leave a range behind.
+ * When a write splits a deleted range, the upper part is kept only if it covers at least about this
+ * many tombstones. Otherwise, each item that is appended to an empty list would leave a range
+ * behind.
  */
 const REST_COUNT_MIN = 64;
 

@@ -37,16 +37,22 @@ import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-sto
 
 /** The highest counters in the records that were removed from a partition. */
 interface Floor {
-  /** The highest counter of this node's actor. */
+  /**
+   * The highest version vector counter that this store's current incarnation had in a removed
+   * record.
+   */
   readonly count: number;
-  /** The highest counter of any actor. */
+  /**
+   * The highest version vector counter in any removed record, whichever node wrote it.
+   * Last-writer-wins timestamps must exceed it.
+   */
   readonly time: number;
 }
 
 const FLOOR = 'floor' as RecordKey;
 /**
- * The metadata key that marks the incarnation as retired. It is stored under partition 0, and its
- * value is ignored.
+ * The metadata key whose presence means that the store must take a new incarnation (writer ID)
+ * before its next write. It is stored under partition 0, and its value is ignored.
  */
 const RETIRED = 'spent' as RecordKey;
 const NODE = 0 as PartitionId;
@@ -78,8 +84,9 @@ export class DotFloor {
   }
 
   /**
-   * Returns the counter that new dots in the partition must exceed. If the stored floor is corrupt,
-   * this call retires the incarnation.
+   * Returns the counter that new dots in the partition must exceed. If the stored counter is
+   * corrupt, this call retires the store's incarnation, so that the next write takes a new actor
+   * ID.
    */
   of(partition: PartitionId, lastWriterWins: boolean): number {
     const { count, time } = this.floors.get(partition) ?? this.load(partition);
@@ -87,7 +94,8 @@ export class DotFloor {
   }
 
   /**
-   * Raises the floor before this node removes a record that other nodes keep.
+   * Raises the partition's minimum for new dots (the floor) before this node removes a record that
+   * other nodes keep.
    * @returns `false` if the disk is full
    */
   raise(partition: PartitionId, set: VersionSet): boolean {
@@ -97,12 +105,14 @@ export class DotFloor {
   }
 
   /**
-   * Raises the floor before all replica nodes remove a record or prune its version vector.
+   * Raises the partition's minimum for new dots (the floor) before all replica nodes remove a
+   * record or prune its version vector.
    * @returns `false` if the disk is full
    */
   raiseTo(partition: PartitionId, vector: VersionVector): boolean {
-    // The retirement marker may not be durable yet, so it is written again. This call may overwrite
-    // a corrupt floor, which is the only other evidence that the incarnation must be retired.
+    // The marker that retires the store's incarnation may not be stored yet, so it is written
+    // again. The code below may overwrite a corrupt floor, which is the only other evidence that
+    // the store needs a new incarnation.
     if (this.isIncarnationRetired && !this.retireIncarnation()) return false;
     const before = this.floors.get(partition) ?? this.load(partition);
     const count = Math.max(before.count, counterOf(vector, this.actor));
@@ -126,8 +136,8 @@ export class DotFloor {
   }
 
   /**
-   * Retires the incarnation. Call this before removing or replacing a corrupt record, which may
-   * have contained any dot.
+   * Retires the store's incarnation, so that its next write takes a new actor ID. Call this before
+   * removing or replacing a corrupt record, which may have contained any dot.
    * @returns `false` if the disk is full
    */
   retireIncarnation(): boolean {

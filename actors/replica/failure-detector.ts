@@ -182,9 +182,8 @@ const UNRESPONSIVE_SUSPICION = 2;
 const UNRESPONSIVE_MS_MAX = 700;
 
 /**
- * A peer that the host has not reported counts as confirmed down after it has been down for this
- * long. The host asks each node about once a second which peers it considers down, so the host
- * knows by then.
+ * A peer that only this node has detected as down counts as confirmed down after this time. The
+ * host asks each node about once a second which peers it considers down, so the host knows by then.
  */
 export const CONFIRMED_DOWN_MS = 1500;
 
@@ -201,8 +200,8 @@ export class FailureDetector {
   /** The number of times that each peer entered each health state. */
   private readonly changeCounts = new Uint32Array(NODE_COUNT_MAX * healthNames.length);
   /**
-   * For each peer, the send time of the oldest request since its last message, and since its last
-   * reply. The second time is never later than the first.
+   * For each peer, when the oldest request was sent that no message of any kind has followed.
+   * `unansweredSinceMs` is the same for replies only, and is therefore never later.
    */
   private readonly silentSinceMs = new Float64Array(NODE_COUNT_MAX).fill(NOT_SET);
   private readonly unansweredSinceMs = new Float64Array(NODE_COUNT_MAX).fill(NOT_SET);
@@ -229,7 +228,10 @@ export class FailureDetector {
   private lateMs = NOT_SET;
   private nextMedianMs = NEVER;
   private checkedMs = NEVER;
-  /** The last peers that were probed. The next check continues after them in round-robin order. */
+  /**
+   * The last peer that got an urgent probe, and the last idle peer that was probed. The next check
+   * continues after them in round-robin order.
+   */
   private lastUrgent = -1;
   private lastIdle = -1;
   private readonly sorted = new Float64Array(NODE_COUNT_MAX);
@@ -279,7 +281,7 @@ export class FailureDetector {
     );
   }
 
-  // --------------------------------------------------------------------------------------- events
+  // -------------------------------------------------- recording requests, replies and host reports
 
   /** Records that a request that expects a reply was sent to the peer. */
   onSent(peer: ActorAddress, nowMs: number): void {
@@ -364,7 +366,7 @@ export class FailureDetector {
     return { peer, from: healthNames[from]!, to: healthNames[to]! };
   }
 
-  // ------------------------------------------------------------------------------- periodic check
+  // ------------------------------------------------------- the periodic check of all peers' health
 
   /**
    * Updates the health of all peers for the elapsed time, and chooses the peers to probe. Call this
@@ -459,7 +461,7 @@ export class FailureDetector {
     return nowMs - this.lastMessageMs[peer]! >= idleMs;
   }
 
-  // ------------------------------------------------------------------------------------ estimates
+  // ------------------------------------------------------- estimating suspicion and response times
 
   private suspicionOf(peer: ActorAddress, nowMs: number): number {
     const sinceMs = this.silentSinceMs[peer]!;
@@ -509,9 +511,9 @@ export class FailureDetector {
   }
 
   /**
-   * Computes the threshold above which response times count as late. One median serves all peers,
-   * because excluding a peer above the median makes no difference for it. With fewer than two
-   * peers, no reply is late.
+   * Computes the threshold above which response times count as late, from the median of all peers.
+   * A peer is not excluded from the median that it is judged by, because that would not change the
+   * verdict on a slow peer. With fewer than two peers, no reply is late.
    */
   private findLateMs(): number {
     let count = 0;
@@ -524,7 +526,7 @@ export class FailureDetector {
     return Math.max(LATE_MS_MIN, LATE_FACTOR * medianMs);
   }
 
-  // ----------------------------------------------------------------------------------- statistics
+  // -------------------------------------------------------------- reporting statistics about peers
 
   /** Returns the statistics of all peers, in address order. */
   stats(): PeerStats[] {

@@ -267,8 +267,8 @@ export class HintTable {
   }
 
   /**
-   * Drops a corrupt hint. The hint may have contained any dot of this incarnation, so the
-   * incarnation is retired.
+   * Drops a corrupt hint. It may have contained any dot that this store issued, so the store must
+   * take a new incarnation (actor ID) before its next write.
    * @returns `false` if the disk is full
    */
   drop(context: Context, partition: PartitionId, key: RecordKey): boolean {
@@ -298,8 +298,8 @@ export class HintTable {
   }
 
   /**
-   * Removes the hints of a suspect partition, except those that were written after it became
-   * suspect.
+   * Removes a partition's hints that predate a data loss of this store, because they may contain
+   * garbage-collected values. Hints that were written after the loss was detected stay.
    * @returns `false` if the disk is full
    */
   discardSuspect(context: Context, partition: PartitionId): boolean {

@@ -16,14 +16,14 @@ import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { StoreProgress } from '../../lib/core/protocol/messages.ts';
 import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
 
-/** The number of incarnations that are kept for each member. */
+/** The number of each member's store incarnations for which the latest commit is remembered. */
 const INCARNATION_COUNT_MAX = 4;
 
 export class MemberProgress {
   private readonly store: PartitionStore;
   /**
-   * For each member, the latest progress in each incarnation. The most recently seen incarnation
-   * comes first.
+   * For each member, the latest commit seen in each incarnation of its store. The most recently
+   * seen incarnation comes first.
    */
   private readonly observed = new Map<ActorAddress, StoreProgress[]>();
 
@@ -31,16 +31,20 @@ export class MemberProgress {
     this.store = store;
   }
 
-  /** This node's progress. A message that carries it is sent only after the commit is durable. */
+  /**
+   * The incarnation and last commit of this node's store. A message that carries them is sent only
+   * after the commit is durable.
+   */
   get own(): StoreProgress {
     const { incarnation, commitNumber } = this.store;
     return { incarnation, commitNumber };
   }
 
   /**
-   * This node's progress after the current turn's commit, for replicated writes. Those may be sent
-   * before the commit is durable. A power loss can then lose a commit that peers have seen, but the
-   * store always starts a new incarnation in that case (see `lib/core/store/opening.ts`).
+   * The incarnation and last commit of this node's store as they will be after the current turn,
+   * for replicated writes. Those may be sent before the commit is durable. A power loss can then
+   * lose a commit that peers have seen, but the store always starts a new incarnation in that case
+   * (see `lib/core/store/opening.ts`).
    *
    * A turn may commit nothing if the node already has a write that was forwarded to it.
    */
@@ -49,7 +53,7 @@ export class MemberProgress {
     return { incarnation, commitNumber: hasUncommitted ? commitNumber + 1 : commitNumber };
   }
 
-  /** Records the progress that a member reported in a message. */
+  /** Records the store incarnation and commit number that a member reported in a message. */
   observe(member: ActorAddress, progress: StoreProgress): void {
     const known = this.observed.get(member) ?? [];
     // This is the fast path, which every replicated write takes.
@@ -65,8 +69,8 @@ export class MemberProgress {
   }
 
   /**
-   * Returns a member's latest progress in its most recently seen incarnation, or `null` if none is
-   * known.
+   * Returns the most recently seen incarnation of a member's store with its latest commit, or
+   * `null` if none is known.
    */
   of(member: ActorAddress): StoreProgress | null {
     return this.observed.get(member)?.[0] ?? null;

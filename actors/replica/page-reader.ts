@@ -57,7 +57,8 @@ interface PageReaderOptions {
 
 /** A source of records for pages: either the node's own records or its hints. */
 interface PageSource {
-  // The walk is reused, because it adapts its batch size to the size of the records.
+  // The iterator over the source's records. It is reused between pages, because it adapts its batch
+  // size to the size of the records.
   readonly walk: RecordWalk;
   readonly read: (partition: PartitionId, key: RecordKey) => StoredRecord;
 }
@@ -181,8 +182,8 @@ function readPage({ walk, read }: PageSource, wanted: PageRequest, keptCount = 0
     isComplete = isAscending ? key >= to : key < from;
     if (isComplete) return false;
     keys.push(key);
-    // A deleted map item is recognized by its value, so that value is sent even in a keys-only
-    // page.
+    // A map stores a delete as a tagged value, so that value is sent even in a keys-only page. The
+    // receiver could not recognize the delete otherwise.
     const hasValue = record === CORRUPT || !hasNoValue(key, record, 0);
     const sent = record !== CORRUPT && keysOnly && hasValue ? withoutValues(record) : record;
     if (!hasValue && deletedCount === keys.length - 1 && deletedCount < keptCount) deletedCount++;
@@ -195,9 +196,9 @@ function readPage({ walk, read }: PageSource, wanted: PageRequest, keptCount = 0
   };
   let after = to;
   if (isAscending) {
-    // A walk excludes its start key, which therefore needs a separate read. Scans continue after a
-    // key by appending a zero byte. No key lies between the two, so in that case the walk starts at
-    // the original key and saves the read.
+    // The record iterator excludes its start key, which therefore needs a separate read. A scan
+    // continues after a key by appending a zero byte to it. No key lies between the two, so in that
+    // case the iterator starts at the original key, which saves the read.
     const isAfterKey = from.endsWith('\0');
     after = isAfterKey ? (from.slice(0, -1) as RecordKey) : from;
     const first = isAfterKey ? null : read(partition, from);

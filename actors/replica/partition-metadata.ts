@@ -31,8 +31,12 @@ import { upperBound } from '../../lib/core/base/search.ts';
 import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
 import type { CollectionEpoch } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
-import { CORRUPT, type PartitionStore, type RecordSpace } from '../../lib/core/store/partition-store.ts';
 import type { StoreLoss } from '../../lib/core/store/opening.ts';
+import {
+  CORRUPT,
+  type PartitionStore,
+  type RecordSpace,
+} from '../../lib/core/store/partition-store.ts';
 
 /** The reason why a partition needs anti-entropy with its other replica nodes. */
 type SyncReason = 'behind' | 'missed';
@@ -41,8 +45,9 @@ const EPOCH = 'epoch' as RecordKey;
 const MISSED = 'missed' as RecordKey;
 const SUSPECT = 'doubted' as RecordKey;
 /**
- * The prefix of the metadata key that marks a key as written after its partition became suspect.
- * All other metadata keys are words, so they sort later.
+ * The prefix of the metadata key that marks a record as written after a data loss was detected, so
+ * that it is not discarded with older records. All other metadata keys are words, so they sort
+ * later.
  */
 const WRITTEN_PREFIX = '+';
 /** The metadata keys for the node as a whole, which are stored under partition 0. */
@@ -123,14 +128,17 @@ export class PartitionMetadata {
 
   /**
    * True if the store is new or may have lost anything that it acknowledged, including the removal
-   * of a key. A store that is only missing replicated writes is not suspect. Otherwise, all nodes
-   * could become suspect together and discard the only replica that was fsynced.
+   * of a key. This is false if it is only missing replicated writes. Otherwise, all nodes could
+   * distrust their records at once and discard the only replica that was fsynced.
    */
   private get hasAmnesia(): boolean {
     return this.options.loss === 'promises';
   }
 
-  /** Marks the suspect partitions and saves the metadata. Call this in the node's first turn. */
+  /**
+   * Marks all existing data as suspect if the store may have lost commits, and saves the metadata.
+   * Call this in the node's first turn.
+   */
   start(): void {
     if (this.hasAmnesia) this.markAllSuspect();
     this.save();
@@ -163,7 +171,7 @@ export class PartitionMetadata {
     this.isSaved = isSaved;
   }
 
-  // ------------------------------------------------------------------------------------ GC epochs
+  // --------------------------------------------------- epochs of tombstone garbage collection (GC)
 
   /**
    * Returns the epoch of the partition's latest GC round that this node knows of, whether or not it
@@ -201,8 +209,8 @@ export class PartitionMetadata {
   }
 
   /**
-   * Marks partitions as behind, because the node has just become their replica node or has replaced
-   * a corrupt record.
+   * Marks partitions as possibly missing records (behind) until anti-entropy has run, because the
+   * node has just become their replica node or has replaced a corrupt record.
    */
   requireSyncOfNew(partitions: readonly PartitionId[]): void {
     for (const partition of partitions) {
@@ -271,8 +279,8 @@ export class PartitionMetadata {
   }
 
   /**
-   * Clears a partition's marks after it was found to be in sync with all other replica nodes. If
-   * the disk is full, the partition is compared again later.
+   * Records that a partition no longer needs anti-entropy, after it was found to be in sync with
+   * all other replica nodes. If the disk is full, the partition is compared again later.
    * @param countAtStart The value of {@link syncRequestCount} when the comparison began. Later
    * requests remain pending.
    */
@@ -296,7 +304,7 @@ export class PartitionMetadata {
     return this.toSyncInOrder[after === null ? 0 : upperBound(this.toSyncInOrder, after)] ?? null;
   }
 
-  // --------------------------------------------------------------------------- suspect partitions
+  // ------------------------------------- suspect partitions, whose records may predate a data loss
 
   /**
    * Marks a partition as suspect, which means that all its current records and hints predate a data
@@ -320,7 +328,8 @@ export class PartitionMetadata {
   }
 
   /**
-   * Marks a key as written, if its partition is suspect.
+   * Records that a key was written after a data loss, so that it is not discarded with the
+   * partition's older records. It does nothing if the partition has no such records.
    * @returns `false` if the disk is full
    */
   markWritten(partition: PartitionId, key: RecordKey): boolean {
@@ -336,13 +345,17 @@ export class PartitionMetadata {
     if (this.suspects.has(partition)) this.metadata.remove(partition, writtenKey(key));
   }
 
-  /** True if the key was written after its partition became suspect. */
+  /**
+   * True if the partition has records from before a data loss, and this key was written after the
+   * loss was detected.
+   */
   isWrittenSince(partition: PartitionId, key: RecordKey): boolean {
     return this.suspects.has(partition) && this.metadata.get(partition, writtenKey(key)) !== null;
   }
 
   /**
-   * Clears the suspect mark, after the partition's old records were discarded or found to be valid.
+   * Stops treating a partition as suspect, after its records from before a data loss were discarded
+   * or found to be valid.
    * @returns `false` if the disk is full
    */
   clearSuspect(partition: PartitionId): boolean {
@@ -354,8 +367,9 @@ export class PartitionMetadata {
   }
 
   /**
-   * Handles the removal of a partition's last hint. If the partition is not behind, only its hints
-   * were suspect, so the mark is cleared.
+   * Handles the removal of a partition's last hint. Unless the node's own records of the partition
+   * also await repair, nothing from before a data loss remains, so the partition is no longer
+   * suspect.
    */
   onHintsGone(partition: PartitionId): void {
     if (!this.behind.has(partition)) this.clearSuspect(partition);

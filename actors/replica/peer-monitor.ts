@@ -103,8 +103,8 @@ export class PeerMonitor {
   /** Notifies the other components of the node that a peer's health has changed. */
   report(context: Context, { peer, to }: HealthChange): void {
     context.probe.sometimes(`detector: a member is found ${to}`, true);
-    // Requests are not notified of a peer that is detected as down: they have already tried other
-    // nodes, and may still get its reply.
+    // Requests in flight are not notified when a peer is detected as down, because they have
+    // already tried other nodes and may still get its reply.
     if (to !== 'down') this.options.onReachable(context, peer);
   }
 }

@@ -68,7 +68,7 @@ interface TreeScan {
 
 export class RangeTrees {
   private readonly options: RangeTreesOptions;
-  /** The trees of each complete partition. */
+  /** The Merkle trees of each partition whose trees are valid. */
   private readonly partitions = new Map<PartitionId, PartitionTrees>();
   /** The partitions whose trees were invalidated and must be rebuilt. */
   private readonly invalid = new Set<PartitionId>();
@@ -76,8 +76,8 @@ export class RangeTrees {
   /** The highest replication factor of any record so far, or 0 if there was none. */
   factorMax = 0;
   /**
-   * The complete partitions that have corrupt records or a range that this node does not replicate.
-   * Only these can contain misplaced records (strays).
+   * The partitions with valid trees that have corrupt records or a key range that this node does
+   * not replicate. Only these can contain records that belong to other nodes (strays).
    */
   private readonly mixed = new Set<PartitionId>();
   /** A cache for {@link firstFactor}. */
@@ -152,7 +152,10 @@ export class RangeTrees {
     return this.firstFactor(partition) <= Math.max(this.factorMax, replicationFactor);
   }
 
-  /** Returns the complete partitions that contain misplaced records, in ascending order. */
+  /**
+   * Returns the partitions with valid trees that contain records belonging to other nodes, in
+   * ascending order.
+   */
   strayPartitions(): PartitionId[] {
     return [...this.mixed].filter((partition) => this.hasStrays(partition)).sort((a, b) => a - b);
   }
@@ -178,7 +181,7 @@ export class RangeTrees {
     return this.treeOf(range)?.root ?? null;
   }
 
-  /** Returns the complete partitions that have at least one tree, in ascending order. */
+  /** Returns the partitions that have at least one valid Merkle tree, in ascending order. */
   heldPartitions(): PartitionId[] {
     const held = [...this.partitions].filter(([, { factors }]) => factors.length > 0);
     return held.map(([partition]) => partition).sort((a, b) => a - b);
@@ -221,7 +224,7 @@ export class RangeTrees {
     return [...(this.partitions.get(partition)?.factors ?? [])].sort((a, b) => a - b);
   }
 
-  // -------------------------------------------------------------------------------------- updates
+  // -------------------------------------------------------- updating the trees when records change
 
   /**
    * Updates the trees. Call this in the turn that inserts, replaces or removes a record. `null`
@@ -268,7 +271,7 @@ export class RangeTrees {
     this.invalid.add(partition);
   }
 
-  // ---------------------------------------------------------------------------------------- scans
+  // ------------------------------------------------------ scanning partitions to build their trees
 
   /** A partition whose trees must be rebuilt, or `null` if there is none. */
   get invalidPartition(): PartitionId | null {
@@ -323,7 +326,10 @@ export class RangeTrees {
   }
 }
 
-/** False if the two sets of trees may differ in their corrupt records. */
+/**
+ * True if a partition's old and new trees omit the same number of corrupt records, and that number
+ * is below the tracking limit.
+ */
 function hasSameCorruption(before: PartitionTrees, after: PartitionTrees): boolean {
   return before.corruptCount === after.corruptCount && after.corruptCount < CORRUPT_COUNT_MAX;
 }

@@ -11,8 +11,8 @@
  *    opens when the node has no hints and no ring change is in progress.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
-import type { ReadGate } from '../../lib/core/runtime/read-gate.ts';
 import type { ReadCache } from '../../lib/core/runtime/read-cache.ts';
+import type { ReadGate } from '../../lib/core/runtime/read-gate.ts';
 import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
 
 /** The memory that a node shares with all threads: the read gate and its read cache. */
@@ -37,13 +37,19 @@ export class ReadCachePublisher {
     options.copies.clear();
   }
 
-  /** Closes the read gate, because some writes can now be found only by a quorum read. */
+  /**
+   * Stops clients from using the read cache, because some writes can now be found only by a quorum
+   * read.
+   */
   close(): void {
     if (this.isOpen) this.options.gate.close(this.options.self);
     this.isOpen = false;
   }
 
-  /** Opens the read gate, because R cached records are again equivalent to a quorum read. */
+  /**
+   * Allows clients to use the read cache again, because R cached records are again equivalent to a
+   * quorum read.
+   */
   open(ringEpoch: number): void {
     if (!this.isOpen) this.options.gate.open(this.options.self, ringEpoch);
     this.isOpen = true;

@@ -48,8 +48,8 @@ export class RecordRemoval {
   collect({ nowMs }: Context, partition: PartitionId, key: RecordKey): boolean {
     const { store, records, floor, collected } = this.options;
     const stored = store.get(partition, key);
-    // A corrupt record is left for repair, because it may have contained any dot of this
-    // incarnation.
+    // A corrupt record is left for repair, because its dots are unreadable and could be issued
+    // again if it were removed.
     if (!(stored instanceof Uint8Array)) return true;
     if (!floor.raiseTo(partition, contextOf(decodeVersionSet(stored)))) return false;
     if (!records.change(partition, key, stored, null)) return false;

@@ -114,8 +114,8 @@ export type CoordinateResult =
       readonly record: Uint8Array;
       readonly epoch: CollectionEpoch;
       /**
-       * The context of the whole record if the writer has seen all its values. Otherwise it is
-       * empty.
+       * The causal context to return to the writer: the record's version vector if the writer has
+       * seen all its values, and otherwise empty.
        */
       readonly after: VersionVector;
       /** The unique ID of the write. */
@@ -207,7 +207,7 @@ export class Replica {
     if (floor.isIncarnationRetired) floor.renewIncarnation(random);
   }
 
-  // ---------------------------------------------------------------------------------------- reads
+  // --------------------------------------------------------------------- reading records and hints
 
   /** Returns the node's own record of a key, ignoring any hint. */
   read(partition: PartitionId, key: RecordKey): StoredRecord {
@@ -252,9 +252,9 @@ export class Replica {
   coordinate(context: Context, put: ClientPut, hintFor: ActorAddress | null): CoordinateResult {
     const { store, hints, floor } = this.options;
     const { partition, key } = put;
-    // 1. Read the record that the write replaces and, in rare cases, a second one. An existing own
-    //    record is updated in place, even if the write's replication factor is too low for this
-    //    node to be a replica node.
+    // 1. Read the record that the write replaces. In rare cases, the node has both its own record
+    //    and a hint for the key. An existing own record is updated in place, even if the write's
+    //    replication factor is too low for this node to be a replica node.
     const own = store.get(partition, key);
     const hint = hints.count === 0 ? null : hints.read(partition, key);
     if (own instanceof Uint8Array) hintFor = null;
@@ -265,10 +265,10 @@ export class Replica {
     //    have contained any dot of the current incarnation.
     const isCorrupt = own === CORRUPT || hint === CORRUPT;
     if (isCorrupt && !floor.retireIncarnation()) return DISK_FULL;
-    // The floor is read before the check below, because reading a corrupt floor retires the
-    // incarnation.
+    // The minimum counter for new dots is read before the check below, because finding it corrupt
+    // also requires a new incarnation.
     const counterFloor = floor.of(partition, false);
-    // The simulator forces a renewal only rarely, because each incarnation adds an entry to the
+    // The simulator forces a new incarnation only rarely, because each one adds an entry to the
     // version vectors that it writes.
     const isForced =
       context.probe.buggify('replica: renew the incarnation') && context.random.chance(1 / 128);
@@ -303,8 +303,8 @@ export class Replica {
     const { floor } = this.options;
     const { actor } = floor;
     const { partition, key } = put;
-    // The new dot covers all earlier dots of this store, so it must account for those in both
-    // records.
+    // The new dot covers all earlier dots of this store, so it must account for those in both the
+    // node's own record and its hint.
     const held = joinRecords(stored, other);
     const current = forBucket(held, put.lastWriterWins, put.replicationFactor);
     const { lastWriterWins } = current;
@@ -325,9 +325,9 @@ export class Replica {
       return { status: 'unknown-dot' };
     }
 
-    // 2. The values that the write does not replace remain as siblings. A bucket drops expired
-    //    ones, which writes without a context would accumulate. A map keeps them, because they
-    //    suppress older writes that arrive late.
+    // 2. The values that the write does not replace remain as siblings. Expired ones are dropped
+    //    for a bucket's key, because writes without a context would accumulate them. They are kept
+    //    for a map's key, where they suppress older writes that arrive late.
     const left = isBucketKey(key) ? withoutExpired(current, context.wallMs) : current;
     const replaced = put.isReplacing ? joinVectors(put.context, known) : put.context;
     const timestamp = lastWriterWins ? this.clock.now(context.wallMs) : 0;
@@ -401,8 +401,9 @@ export class Replica {
     if (!collected.isEmpty && stored !== CORRUPT) {
       const isCollected = collected.has(partition, key, record, context.nowMs);
       context.probe.sometimes('replica: a copy of what was collected comes late', isCollected);
-      // A live record also counts as collected if its version vector was pruned. If nothing is
-      // stored for its key, the node has lost or discarded the value and needs this record.
+      // A live record whose version vector was pruned also counts as garbage-collected. Such a
+      // record must not be ignored if nothing is stored for its key, because the node has then lost
+      // or discarded the value and needs it.
       const mayIgnore = stored !== null || expiryOf(decodeVersionSet(record)) <= context.wallMs;
       if (isCollected && mayIgnore) return 'stored';
     }
@@ -452,8 +453,8 @@ export class Replica {
   }
 
   /**
-   * Marks an unchanged record as written. The sender relies on it like on a new write, so it must
-   * not be discarded with its suspect partition.
+   * Protects a record that a merge left unchanged from being discarded with the records that
+   * predate a data loss. The sender relies on it as it would on a new write.
    */
   private confirmStored(partition: PartitionId, key: RecordKey): 'stored' | 'disk-full' {
     return this.options.metadata.markWritten(partition, key) ? 'stored' : 'disk-full';
@@ -475,8 +476,8 @@ export class Replica {
   ): 'stored' | 'disk-full' | 'overloaded' {
     const { metadata, hints, records } = this.options;
     const { counters } = this;
-    // 1. Write any metadata that a full disk rejected earlier, and the mark that keeps this record
-    //    from being discarded with a suspect partition.
+    // 1. Write any metadata that a full disk rejected earlier. After a data loss, also mark this
+    //    record as new, so that it is not discarded with the partition's older records.
     if (!metadata.isSaved) metadata.save();
     if (metadata.suspects.size > 0 && !metadata.markWritten(partition, key)) return 'disk-full';
     // 2. Write the record.
@@ -493,7 +494,7 @@ export class Replica {
       context.probe.sometimes('replica: a damaged record is replaced', true);
       counters.replacedCount++;
       // The new record may be older than the corrupt one, and thus older than what this node has
-      // acknowledged.
+      // acknowledged, so the partition needs anti-entropy.
       if (hintFor === null) metadata.requireSyncOfNew([partition]);
     }
     return 'stored';
@@ -522,12 +523,12 @@ export class Replica {
     return this.options.store.stats().isReadOnly;
   }
 
-  // --------------------------------------------------------------------------------------- repair
+  // ------------------------------------------------------------- merging records that repairs send
 
   /**
    * Merges a record whose sender expects no reply. Nobody relies on such a record, so it may still
-   * be discarded with a suspect partition. A hint that was handed off in the meantime is not
-   * recreated.
+   * be discarded with the records that predate a data loss. A hint that was handed off in the
+   * meantime is not recreated.
    */
   repair(
     context: Context,
@@ -581,7 +582,7 @@ export class Replica {
     return !this.isReadOnly;
   }
 
-  // ------------------------------------------------------------------------------------ GC epochs
+  // --------------------------------------------------- epochs of tombstone garbage collection (GC)
 
   /**
    * Returns the epoch of the partition's latest GC round that this node knows of, whether or not it
@@ -592,10 +593,10 @@ export class Replica {
   }
 
   /**
-   * Adopts a GC epoch that another node reported. A round needs every member, so an unknown epoch
-   * means either that this node has not been asked yet, or that it confirmed the round and then
-   * lost data. In the second case, the partition is suspect, so its old records are discarded and
-   * later fetched from the other replica nodes.
+   * Adopts a GC epoch that another node reported. A GC round needs every member, so an unknown
+   * epoch means either that the round has not reached this node yet, or that the node confirmed it
+   * and then lost data. In the second case, the partition's records from before the loss are
+   * discarded and later fetched from the other replica nodes.
    * @returns `false` if the disk is full and the epoch was not stored
    */
   observeEpoch(context: Context, partition: PartitionId, epoch: CollectionEpoch): boolean {
@@ -647,27 +648,27 @@ export class Replica {
   }
 
   /**
-   * Handles the discovery that the store was rolled back or has lost commits: starts a new
-   * incarnation and marks all partitions as suspect.
+   * Handles the discovery that the store was rolled back or has lost commits. It starts a new
+   * incarnation, and marks all existing records as suspect because they may have been
+   * garbage-collected since.
    */
   onAmnesia(context: Context): void {
     const { metadata, floor } = this.options;
     this.counters.amnesiaCount++;
     // If the disk is full, the next write retries the renewal.
     if (!floor.renewIncarnation(context.random)) floor.retireIncarnation();
-    // Requests now wait for the rejoin check. If the node was already rejoining, that check has its
-    // own timeout running.
+    // Requests now wait until the node has learned the GC epochs from its peers (the rejoin check).
+    // If that check is already running, its own timeout applies.
     if (!metadata.isRejoining) context.isWaiting = true;
     metadata.onAmnesia();
   }
 
-  // ----------------------------------------------------------------------------- last writer wins
+  // -------------------------------------------------------- validating last-writer-wins timestamps
 
   /**
-   * True if a last-writer-wins context is not too far in the future. Its counters are timestamps,
-   * so such a write would win forever. A future context is accepted only if the record already has
-   * that timestamp from a node with a fast clock, because only a later write can replace that
-   * record.
+   * True unless a last-writer-wins context has a timestamp too far in the future, which would make
+   * the write win over all later ones. Such a timestamp is accepted if the record already has it
+   * from a node with a fast clock, because the record could not be replaced otherwise.
    */
   private isPlausible(context: Context, claimed: VersionVector, knownMax: number): boolean {
     return claimed.every(

@@ -146,8 +146,9 @@ export class TombstoneSearch {
     const { limits, background } = this.options;
     const set = decodeVersionSet(after);
     if (isCollectable(set, 0, limits)) {
-      // The delay lets a new tombstone reach the other replica nodes. It is at least `collectMs`,
-      // because the collector's last tick is at most that long ago.
+      // The delay lets a new tombstone reach the other replica nodes before it is collected.
+      // `tickedMs` is at most `collectMs` in the past, so at least `collectMs` of the delay
+      // remains.
       const readyMs = this.tickedMs + 2 * background.collectMs;
       this.candidates.set(partition, { readyMs, failureCount: 0 });
     } else this.trackExpiry(partition, set);
@@ -169,7 +170,7 @@ export class TombstoneSearch {
     return Math.max(0, wallMs - this.options.clockSkewMsMax);
   }
 
-  // ------------------------------------------------------------------------------------- scanning
+  // ------------------------------------------------------------ scanning partitions for tombstones
 
   /**
    * Scans the next batch of records, if admission control allows it.
@@ -222,7 +223,8 @@ export class TombstoneSearch {
     const isEarly = context.probe.buggify('collector: begin at once');
     for (const [partition, { readyMs, failureCount }] of this.candidates) {
       if (!isEarly && context.nowMs < readyMs) continue;
-      // A key that is deleted from now on makes the partition a candidate again.
+      // The partition is removed from the candidates before its scan, so that a delete during the
+      // scan adds it again.
       this.candidates.delete(partition);
       const expiring = this.expiring.get(partition);
       if (expiring !== undefined) this.expiring.set(partition, { ...expiring, firstMs: NO_EXPIRY });

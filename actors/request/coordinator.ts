@@ -60,7 +60,7 @@ export class Coordinator {
     this.scans = new ScanCoordinator(shared);
   }
 
-  // ------------------------------------------------------------------------------ client requests
+  // --------------------------------------------------------------------- accepting client requests
 
   onClientGet(context: Context, client: ActorAddress, message: ClientGet): void {
     this.ownLoad.add(context.nowMs, COORDINATOR_WORK);
@@ -86,7 +86,7 @@ export class Coordinator {
     if (this.puts.batches.hasPending) this.puts.batches.flush(context);
   }
 
-  // ------------------------------------------------------------------------------------- timeouts
+  // ---------------------------------------------------- the timer for timeouts and hedged requests
 
   /** Ensures that the timer fires within `delayMs`, unless no request is in flight. */
   private setTimer(context: Context, delayMs: number): void {

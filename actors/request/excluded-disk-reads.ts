@@ -9,10 +9,10 @@ import type { RingDisks } from '../../lib/core/ring/disks.ts';
 import { isReliableQuorum, ReplyState, type Tally } from './quorum.ts';
 
 /**
- * True if the replies may be missing writes from a time when a disk was excluded. That is the case
- * if they are not a reliable quorum, and each disk has a replica node that has not replied or is
- * behind.
- * @param behind The slots of the nodes that reported that they are behind.
+ * True if the replies to a read may be missing writes that only one of the cluster's two disks has.
+ * That is the case if nodes that may have lost data weaken the quorum, and each disk has a replica
+ * node that has not replied or may have lost data.
+ * @param behind The positions in `tally` of the nodes that reported that they may have lost data.
  */
 export function mayMissSoleReplicas(
   disks: RingDisks | null,

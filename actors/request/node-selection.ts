@@ -10,7 +10,7 @@ import type { FailureDetector } from '../replica/failure-detector.ts';
 import { ReplyState, type Tally } from './quorum.ts';
 import type { RequestServices } from './request-services.ts';
 
-/** The nodes of a request, in the order of their slots in its quorum tally. */
+/** The nodes of a request, in the order in which its quorum tally numbers them (their slots). */
 export interface RequestNodes {
   readonly owners: readonly ActorAddress[];
   /** The fallback nodes that were contacted. */

@@ -33,7 +33,7 @@ export interface Tally {
   /** The number of successful replies needed, and how many of them must come from primaries. */
   readonly needed: number;
   readonly primariesNeeded: number;
-  /** The reply state of the node in each slot. */
+  /** The reply state of each node, indexed by slot: replica nodes first, then fallback nodes. */
   readonly states: ReplyState[];
   /** The number of outstanding replies, and how many of them are from primaries. */
   outstanding: number;

@@ -139,7 +139,7 @@ export class ReplicaServer {
     return hasMoved;
   }
 
-  // ---------------------------------------------------------------------------- replicated writes
+  // --------------------------------------------------------------------- storing replicated writes
 
   onReplicaPut(context: Context, source: ActorAddress, message: ReplicaPut): void {
     const { ownLoad, progress, replica, gossip } = this.options;

@@ -93,9 +93,9 @@ interface WaitingRead {
 }
 
 /**
- * True while a queried replica node may still reply. A read waits for it if the quorum includes
- * nodes that have lost records, because it may have the only replica of a write that they
- * acknowledged. The wait ends once a resent request should also have been answered.
+ * True while a queried replica node may still reply. A read waits for that node if its quorum
+ * includes nodes that have lost records, because the node may have the only replica of a write that
+ * they acknowledged. The wait ends after twice the resend delay, which allows for one lost message.
  */
 export function awaitsOwner(
   { peers }: RequestServices,

@@ -219,8 +219,8 @@ export class ScanCoordinator {
       !this.awaitsOwners(context, scan) &&
       !this.restartForValue(context, scan)
     ) {
-      // A scan of a single replica gives no consistency guarantee, so it skips the check of the
-      // disks.
+      // A scan with R=1 gives no consistency guarantee, so it does not check whether it may have
+      // missed writes that only one disk has.
       const { disks } = this.shared.ring;
       const isShort =
         tally.needed > 1 && mayMissSoleReplicas(disks, scan.owners, tally, scan.behind);

@@ -54,8 +54,8 @@ interface GossipOptions {
 }
 
 /**
- * Membership updates are batched for this long. Otherwise, the steward would broadcast to all
- * members each time that one of them reports.
+ * Membership updates are batched for this long. Otherwise, the member that broadcasts them (the
+ * steward) would message all members each time that one of them reports progress in a ring change.
  */
 const BROADCAST_MS = 50;
 
@@ -74,8 +74,8 @@ export class Gossip {
   private readonly membership: Membership;
   private nextMs: number | null = null;
   /**
-   * True if this node has membership updates to send to the steward or, if it is the steward, to
-   * all members.
+   * True if this node has membership updates to send to the member that broadcasts them (the
+   * steward) or, if it is the steward, to all members.
    */
   private hasUpdates = false;
   /** The earliest time at which the next membership updates are sent. */
@@ -93,7 +93,7 @@ export class Gossip {
 
   /**
    * True once all members use a ring without this node, so it can be stopped. Until then, they may
-   * be waiting for it.
+   * need its confirmation to complete the ring change.
    */
   get hasDeparted(): boolean {
     const isMember = this.ring.isMember(this.options.self);
@@ -157,7 +157,7 @@ export class Gossip {
     return gossipDigest({ epoch: this.ring.current.settled.epoch, sum: this.membership.sum });
   }
 
-  // ---------------------------------------------------------------------------- spreading updates
+  // ------------------------------------------------------------------ spreading membership updates
 
   /**
    * The member that this node currently considers the steward, which broadcasts ring changes, or
@@ -229,7 +229,7 @@ export class Gossip {
     if (this.known.isSaved) context.send(member, this.stateMessage(false));
   }
 
-  // --------------------------------------------------------------------------- membership changes
+  // ---------------------------------------------------------- accepting and advancing ring changes
 
   onChangeRing(context: Context, client: ActorAddress, message: ChangeRing): void {
     const { requestId, changes, knownState: heard } = message;

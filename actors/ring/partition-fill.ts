@@ -23,10 +23,13 @@ interface PartitionFillOptions {
 
 export class PartitionFill {
   private readonly options: PartitionFillOptions;
-  /** The view of the ring for which {@link lacking} was computed. */
+  /** The view of the ring for which the partitions to fetch ({@link lacking}) were computed. */
   private view: MembershipView | null = null;
   private lacking: readonly PartitionId[] = [];
-  /** While true, no new partition is started and the node does not become ready. */
+  /**
+   * True while rebalancing is paused. The node then starts fetching no new partition, and does not
+   * report that it is ready for the next ring.
+   */
   isPaused = false;
 
   constructor(options: PartitionFillOptions) {

@@ -93,7 +93,8 @@ interface Offer {
 /** The keys are offered again if a replica node has not replied within this time. */
 const REPLY_TIMEOUT_MS = 2000;
 /**
- * The tick intervals while there is work, while the handover is paused, and after a failed offer.
+ * The tick intervals while there are records to hand over, while the handover is paused, and after
+ * a failed attempt.
  */
 const WORK_MS = 10;
 const PAUSED_POLL_MS = 200;
@@ -115,13 +116,17 @@ export class PartitionHandover {
    * the offer.
    */
   readonly sent = new Map<RequestId, { readonly owner: ActorAddress; readonly index: number }>();
-  /** While true, no new offer is made. */
+  /**
+   * True while rebalancing is paused, so that no further records are offered to their new replica
+   * nodes.
+   */
   isPaused = false;
   /** The position at which the search for misplaced records continues. */
   private position: { readonly partition: PartitionId; readonly after: RecordKey | null } | null =
     null;
   /**
-   * The admission control cost of the last offer, which serves as the estimate for the next one.
+   * The admission control cost of the last batch of offered keys, which serves as the estimate for
+   * the next one.
    */
   private units = 1;
   readonly counters: ReleaseCounters = { releasedCount: 0, releaseSentCount: 0 };
@@ -140,7 +145,10 @@ export class PartitionHandover {
     return this.options.trees.strayPartitions();
   }
 
-  /** Withdraws the current offer, because its records may now have different replica nodes. */
+  /**
+   * Abandons the batch of keys that is being offered to their replica nodes, because they may now
+   * have different ones.
+   */
   onRingChanged(): void {
     this.withdrawOffer();
     this.position = null;
@@ -152,7 +160,8 @@ export class PartitionHandover {
   }
 
   /**
-   * Times out the current offer or makes the next one.
+   * Times out the batch of keys that is being offered to their replica nodes, or offers the next
+   * one.
    * @returns the delay until the next tick, in milliseconds
    */
   tick(context: Context): number {
@@ -176,8 +185,8 @@ export class PartitionHandover {
   }
 
   /**
-   * Returns the first of the {@link strays} after `after`, or the first overall if `after` is
-   * `null`.
+   * Returns the first partition after `after` with records that belong to other nodes. If `after`
+   * is `null`, the search starts at the beginning.
    */
   private nextPartition(after: PartitionId | null): PartitionId | null {
     return this.strays.find((partition) => partition > (after ?? -1)) ?? null;
@@ -199,8 +208,8 @@ export class PartitionHandover {
     const last = this.walk.walk(partition, { after, through: null }, countMax, (entry) => {
       const { key, record } = entry;
       if (record === CORRUPT) {
-        // A replica node keeps the corrupt record for repair. It must be marked, or it would count
-        // as misplaced.
+        // If this node may be a replica node of the corrupt record, it keeps the record for repair.
+        // The record must be marked as corrupt, or it would count as belonging to other nodes.
         if (trees.mayOwnCorrupt(partition)) trees.markCorrupt(partition, key);
         else this.discardCorrupt(context, partition, key);
         return true;
@@ -247,7 +256,7 @@ export class PartitionHandover {
     }
   }
 
-  // ----------------------------------------------------------------------------- receiving offers
+  // ------------------------------------------------------ receiving other nodes' offers of records
 
   /** Replies to an offer with the keys for which this node does not have the offered record. */
   onTransferOffer(context: Context, source: ActorAddress, message: TransferOffer): void {
@@ -270,14 +279,15 @@ export class PartitionHandover {
     );
   }
 
-  // ---------------------------------------------------------------------------- replies to offers
+  // ------------------------------------------------------- handling the replies to offered records
 
   onTransferOfferReply(context: Context, source: ActorAddress, message: TransferOfferReply): void {
     const { offer } = this;
     if (offer === null || offer.unanswered.get(message.requestId) !== source) return;
     const { replica, ids } = this.options;
     const { partition, keys, unanswered } = offer;
-    // A node that could not store the GC epoch must not send records with that epoch.
+    // The reply is ignored if this node cannot store its GC epoch, because the node must not send
+    // records with an epoch that it has not stored.
     if (!replica.observeEpoch(context, partition, message.epoch)) return;
     unanswered.delete(message.requestId);
     for (const [index, key] of keys.entries()) {

@@ -52,7 +52,10 @@ import type { RequestIds } from '../replica/request-ids.ts';
 
 interface TransfersOptions {
   readonly self: ActorAddress;
-  /** The default replication factor, whose replica nodes have most of the records. */
+  /**
+   * The default replication factor. Most records have it, so it determines the nodes that a
+   * partition is fetched from.
+   */
   readonly replicationFactor: number;
   readonly ring: Pick<
     RingView,
@@ -102,7 +105,10 @@ interface Transfer {
   after: RecordKey | null;
   recordCount: number;
   bytes: number;
-  /** The sources that timed out or are behind. They are used only if there is no other. */
+  /**
+   * The source nodes that timed out or are missing data of the partition. They are used only if
+   * there is no other.
+   */
   readonly avoided: Set<ActorAddress>;
   /** The number of consecutive timeouts. Each one halves the next batch and extends its timeout. */
   timeoutCount: number;
@@ -146,7 +152,7 @@ export class Transfers {
   /** The transfers that are waiting for a batch, by request ID. */
   private readonly reads = new Map<RequestId, Transfer>();
   private batches: Batch[] = [];
-  /** The epoch of the settled ring when the transfers began. */
+  /** The epoch of the ring that was in effect when the transfers began. */
   private epoch = 0;
   /**
    * The admission control cost of the last batch, which serves as the estimate for the next one.
@@ -386,8 +392,8 @@ export class Transfers {
   }
 
   /**
-   * Avoids a source that is behind. If no usable source is left, the transfer is canceled so that
-   * anti-entropy can start immediately.
+   * Stops preferring a source node that is itself missing data of the partition. If no usable
+   * source is left, the transfer is canceled so that anti-entropy can start immediately.
    */
   private avoidBehind(context: Context, transfer: Transfer, source: ActorAddress): void {
     transfer.avoided.add(source);
@@ -430,8 +436,9 @@ export class Transfers {
     const isEpochSaved = replica.observeEpoch(context, partition, message.epoch);
     const epoch = replica.epochOf(partition);
     const sharePercent = Math.ceil(100 * admission.fraction(context.nowMs));
-    // This node may replicate the partition only because the replication factor has grown. It is
-    // then missing only keys with the new factor, and can still serve the others.
+    // If this node is missing data only because the next ring assigns it more of the partition's
+    // keys (those with another replication factor), it can still serve the keys that it already
+    // replicated.
     const isBehind = metadata.isBehind(partition) && !ring.isNewOwner(partition, self);
     if (isBehind || !isEpochSaved || !admission.admit('transfer', this.units, context.nowMs)) {
       const status = isBehind ? 'behind' : 'busy';

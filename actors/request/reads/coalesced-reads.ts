@@ -14,7 +14,10 @@ import type { CoordinatedGet } from './coordinated-get.ts';
 const JOINABLE_COUNT = 256;
 
 export class CoalescedReads {
-  /** The latest read for each table index, until it responds. */
+  /**
+   * The reads that identical reads can still join: the latest one for each index of
+   * {@link indexOf}, until it responds.
+   */
   private readonly latest = new Array<CoordinatedGet | null>(JOINABLE_COUNT).fill(null);
 
   /** Allows identical reads to join this read. */
@@ -60,7 +63,8 @@ function indexOf({ partition }: ClientGet): number {
 }
 
 /**
- * True if both reads have the same key, quorums and timeout, and `b` has no session requirement.
+ * True if read `b` can share the result of read `a`: both have the same key, quorums and timeout,
+ * and `b` need not include versions that a session has seen.
  */
 function isEqual(a: ClientGet, b: ClientGet): boolean {
   return (

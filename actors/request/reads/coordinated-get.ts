@@ -63,8 +63,8 @@ export interface CoordinatedGet extends Linked<CoordinatedGet> {
    */
   isSearching: boolean;
   /**
-   * The merged record of the first round, if a session's read is querying all replica nodes a
-   * second time.
+   * The merge of the earlier replies if the read is querying all replica nodes a second time,
+   * because no node had the version that its session has seen. Otherwise it is `null`.
    */
   firstRound: { readonly record: Uint8Array | null } | null;
   /** True if a node that replied has lost data in the partition and has not been repaired yet. */
@@ -82,7 +82,7 @@ export function mayQueryFallback({ message, owners, fallbacks, core }: Coordinat
   if (message.isStrict) return false;
   const { states, needed } = core.tally;
   // After members were removed, there may be fewer replica nodes than the quorum needs until the
-  // ring changes.
+  // ring changes. Fallback nodes may make up the difference.
   let absentCount = Math.max(0, needed - owners.length);
   for (let owner = 0; owner < owners.length; owner++) {
     const isPresent =
@@ -101,7 +101,10 @@ export function mayBeCollected({ core, hasLoss }: CoordinatedGet): boolean {
   return core.epochMax > 0 && !hasLoss;
 }
 
-/** Returns the merge of all records that the read received in both rounds. */
+/**
+ * Returns the merge of all records that the read received, including those from before it queried
+ * the replica nodes a second time.
+ */
 export function mergedOf({ core, firstRound }: CoordinatedGet): Uint8Array | null {
   const merged = mergedRecord(core);
   const earlier = firstRound === null ? null : firstRound.record;

@@ -251,8 +251,8 @@ export class GetCoordinator {
       if (this.restartForGc(context, request)) return;
       const status = this.statusOf(context, request);
       if (status === 'pending') return;
-      // This node will soon receive the newer ring, and {@link onRingChanged} then restarts the
-      // read.
+      // A queried node uses a newer ring, so only a found record is final. This node will soon
+      // receive that ring, and {@link onRingChanged} then restarts the read.
       if (request.awaitsRing && status !== 'found') return;
       this.finish(context, request, status);
     } else if (request.core.tally.outstanding === 0) {
@@ -268,8 +268,8 @@ export class GetCoordinator {
    */
   private restartForGc(context: Context, request: CoordinatedGet): boolean {
     const { message, core, firstRound, epoch } = request;
-    // Only a newer epoch causes a restart, because a node that cannot store an epoch keeps replying
-    // with an older one.
+    // Only a GC epoch that is newer than the read's own causes a restart. A node that cannot store
+    // an epoch keeps replying with an older one, and would restart the read forever.
     if (core.epochMax <= epoch) return false;
     if (!hasOldRecord(core) && (firstRound === null || firstRound.record === null)) return false;
     if (!this.shared.replica.observeEpoch(context, message.partition, core.epochMax)) return false;
@@ -324,7 +324,7 @@ export class GetCoordinator {
     const record = mergedOf(request);
     const isSeen = isMet && descends(vectorOf(record), required);
     if (request.firstRound !== null) {
-      // Both rounds queried all replica nodes, so no node has a newer version unless one of them
+      // All replica nodes were queried twice, so no node has a newer version unless one of them
       // failed to reply.
       if (!isMet || !(isSeen || mayBeCollected(request))) return 'behind';
       return record === null ? 'missing' : 'found';
@@ -355,7 +355,7 @@ export class GetCoordinator {
     return isAwaited;
   }
 
-  // --------------------------------------------------------------------------- session guarantees
+  // --------------------------------------------------- finding the version that a session has seen
 
   /** Queries the remaining nodes one by one for the version that the session has seen. */
   private searchForSession(
@@ -394,12 +394,12 @@ export class GetCoordinator {
     const { length: count } = request.owners;
     request.firstRound = { record: mergedRecord(request.core) };
     this.restart(context, request, createGetCore(count, count, count));
-    // If this node is the only replica node, the second round is already complete.
+    // If this node is the only replica node, the repeated read needs no reply and can finish now.
     this.advance(context, request);
     return 'pending';
   }
 
-  // ------------------------------------------------------------------------------------ responses
+  // ------------------------------------------------------------------------- responding to clients
 
   /** Responds to the client. The read then waits for any outstanding replies, for read repair. */
   private finish(context: Context, request: CoordinatedGet, status: GetStatus): void {
@@ -435,8 +435,8 @@ export class GetCoordinator {
 
   /**
    * False if a strict read found its record on only one disk, although a replica node on another
-   * disk is not confirmed down. If the cluster then continued without the first disk, later reads
-   * would return an older value.
+   * disk is not confirmed down. If the first disk then failed, later reads would return an older
+   * value, so the record must not be reported as stored on a quorum.
    */
   private isOnTwoDisks(
     { nowMs }: Context,
@@ -527,7 +527,7 @@ export class GetCoordinator {
     }
     for (const request of this.unanswered.all()) {
       // A read that has its quorum may be waiting for a replica node that has since become
-      // unresponsive.
+      // unresponsive, so its outcome is evaluated again.
       if (quorumOutcome(request.core.tally) === 'met') this.advance(context, request);
       if (request.state !== 'unanswered') continue;
       if (context.nowMs < request.deadlineMs) {

@@ -135,8 +135,8 @@ export function getStatus(core: GetCore): GetStatus | 'pending' {
       if (records.some((record) => record instanceof Uint8Array)) return 'found';
       return corruptCount > 0 ? 'corrupt' : 'missing';
     case 'short':
-      // With fewer corrupt replicas, the read can still succeed once the other replica nodes
-      // respond.
+      // The read fails as `corrupt` only if too few intact replicas remain for a quorum. Otherwise,
+      // it could succeed once the other replica nodes respond.
       if (corruptCount > tally.primaryCount - tally.needed) return 'corrupt';
       return overloadedCount > 0 && overloadedCount === tally.failed
         ? 'overloaded'
@@ -166,7 +166,8 @@ export function mergedRecord(core: GetCore): Uint8Array | null {
 }
 
 /**
- * True if the replies form a quorum that no data loss has weakened. See {@link isReliableQuorum}.
+ * True if the replies are sure to include every write that a quorum acknowledged, even if some
+ * nodes have lost data. See {@link isReliableQuorum}.
  */
 export function isReliable({ tally, behind }: GetCore): boolean {
   return isReliableQuorum(tally, behind.length);

@@ -34,8 +34,9 @@ export class ReadRepair {
     const { id, message, owners, fallbacks, core } = read;
     const { partition, key, replicationFactor } = message;
     if (core.tally.succeeded + core.corruptCount < 2) return;
-    // Nodes that know of a GC round reject records from before it. Such a record may also appear
-    // concurrent with the version that replaced it.
+    // The repair is skipped if a record was read before a GC round, because nodes that know of the
+    // round would reject it. Such a record may also appear concurrent with the version that
+    // replaced it.
     const isOld = hasOldRecord(core);
     context.probe.sometimes('read repair: a collection came between the answers', isOld);
     if (isOld) return;
@@ -74,8 +75,8 @@ export class ReadRepair {
 }
 
 /**
- * Returns the target to add to a repaired hint, preferably a replica node that did not reply
- * successfully.
+ * Returns the replica node that a fallback node's repaired hint is held for, preferably one that
+ * did not reply successfully.
  */
 function absentOwner({ owners, core }: CoordinatedGet): ActorAddress {
   const { states } = core.tally;

@@ -34,7 +34,8 @@ export interface CoordinatedPut extends Linked<CoordinatedPut> {
   readonly fallbacks: ActorAddress[];
   readonly core: PutCore;
   /**
-   * The context after the write, which is empty if siblings remain that the writer has not seen.
+   * The causal context to return to the writer, which is empty if siblings remain that the writer
+   * has not seen.
    */
   readonly after: VersionVector;
   readonly dot: VersionVectorEntry;
@@ -48,8 +49,8 @@ export interface CoordinatedPut extends Linked<CoordinatedPut> {
   deadlineMs: number;
   state: 'unanswered' | 'answered' | 'ended';
   /**
-   * When unacknowledged replicas are also sent to fallback nodes, and the current delay between
-   * such attempts.
+   * When the record is next sent to fallback nodes in place of the replica nodes that have not
+   * acknowledged it, and the current delay between such attempts.
    */
   handOffMs: number;
   handOffDelayMs: number;

@@ -27,8 +27,9 @@ export function adoptForwardedWrite(
   if (status !== 'stored' && status !== 'stale') return { status };
   const held = replica.readWithHint(partition, key);
   if (!(held instanceof Uint8Array)) return { status: 'unavailable' };
-  // Only the original sender could reread a record from before a GC round. However, this node may
-  // have received the write from the first coordinator before that round.
+  // A record from before a GC round is rejected as stale, and only its first coordinator could read
+  // it again. The write can still continue if this node received it from that coordinator before
+  // the round.
   const isKnown = counterOf(contextOf(decodeVersionSet(held)), dot.actor) >= dot.counter;
   if (status === 'stale' && !isKnown) return { status: 'unavailable' };
   return { status: 'stored', record: held, epoch: replica.epochOf(partition), after, dot };

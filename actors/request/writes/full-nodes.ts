@@ -1,6 +1,7 @@
 /**
- * Detects nodes whose disk stays full. A write may stop waiting for a second disk only once the
- * host must know of the problem (see `second-disk.ts`), so a brief rejection is retried instead.
+ * Detects nodes whose disk stays full. A write normally waits for a replica on a second disk. It
+ * may stop waiting only once the host must know that this disk is full (see `second-disk.ts`), so a
+ * brief rejection is retried instead.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import type { ReplicaWriteStatus } from '../../../lib/core/protocol/messages.ts';

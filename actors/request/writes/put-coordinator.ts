@@ -77,11 +77,14 @@ const HANDOFF_FACTOR = 4;
 const HANDOFF_MS_MIN = 20;
 const HANDOFF_MS_MAX = 1000;
 /**
- * A write that follows a gap of this length defers no replica, because there may be no further
- * writes to batch it with.
+ * After this long without writes, the next write is sent to all replica nodes without delay,
+ * because there may be no further writes to batch it with.
  */
 const IDLE_GAP_MS = 20;
-/** The additional time that a deferred replica may take to be acknowledged. */
+/**
+ * The additional time that a replica node gets to acknowledge a write that was delayed for
+ * batching.
+ */
 const DEFERRED_WRITE_MS = 15;
 /** How long a write waits for outstanding replicas after responding to the client. */
 const LATE_PUT_MS = 3000;
@@ -182,15 +185,15 @@ export class PutCoordinator {
   ): void {
     const { partition, key, owners, core } = request;
     const { record, epoch } = own;
-    // This many replicas may be acknowledged before their fsync, such as one with W=3 and DW=2. Any
-    // W acknowledgments then include DW durable ones. With DW=1, the coordinator's own replica is
-    // enough.
+    // This many nodes (W - DW) may acknowledge the write before their fsync, for example one with
+    // W=3 and DW=2. Any W acknowledgments then include DW durable ones. With DW=1, all others may,
+    // because the coordinator's own replica is durable.
     const earlyCount = writeQuorum - durableQuorum;
     let earlyLeft = earlyCount > 0 && durableQuorum === 1 ? owners.length : earlyCount;
     const mayDefer = earlyCount === 0 && this.mayDefer(context, request);
     if (mayDefer) request.handOffMs += DEFERRED_WRITE_MS;
-    // The write has to wait for a replica node on another disk anyway, so one more of the others
-    // can be deferred.
+    // The write has to wait for a replica node on another disk anyway. That node counts toward W,
+    // so one more of the other replicas can be delayed for batching.
     const { peers, ring } = this.shared;
     const secondDiskOwner = mayDefer && ring.disks !== null ? this.secondDiskOwnerOf(owners) : null;
     let awaitedLeft = core.quorum.needed - (secondDiskOwner === null ? 1 : 2);
@@ -217,10 +220,10 @@ export class PutCoordinator {
   }
 
   /**
-   * True if the replicas on other threads may be deferred, so that they are sent and fsynced in
-   * batches. That requires a steady stream of writes and a quorum of replica nodes on this thread.
-   * In-memory nodes never defer, because only the replicas on other threads survive a crash of this
-   * thread.
+   * True if the write's replicas on other threads may be delayed, so that they are sent and fsynced
+   * in batches. That requires a steady stream of writes and a quorum of replica nodes on this
+   * thread. In-memory nodes never delay replicas, because only those on other threads survive a
+   * crash of this thread.
    */
   private mayDefer(context: Context, { owners, core }: CoordinatedPut): boolean {
     const gapMs = context.nowMs - this.lastMs;
@@ -281,7 +284,8 @@ export class PutCoordinator {
       const { request, slot } = waiters[index]!;
       if (request.state === 'ended') continue;
       const { status, epoch } = statusOfWrite(reply, index);
-      // If a GC round has begun since the record was read, the node is sent the current record.
+      // If the node rejected the record because a GC round has begun since it was read, the node is
+      // sent the current record.
       if (status === 'stale' && this.targets.resendInNewEpoch(context, request, slot, epoch))
         continue;
       if (disks !== null && this.retriesRejection(context, disks, request, slot, status)) continue;
@@ -296,9 +300,10 @@ export class PutCoordinator {
   }
 
   /**
-   * Decides whether to retry a rejection in a cluster on several disks. While the write needs a
-   * second disk, a rejection from a replica node there is treated like a lost reply, because the
-   * host would not learn of a transient rejection.
+   * Decides whether to resend a write that a replica node on another disk has rejected. While the
+   * write still needs a replica on a second disk, the rejection is treated like a lost reply.
+   * Giving up would leave the write on one disk without the host's knowledge, since it does not
+   * learn of transient rejections.
    * @returns `true` if the record will be resent to the node
    */
   private retriesRejection(
@@ -331,8 +336,8 @@ export class PutCoordinator {
   }
 
   /**
-   * Responds to the client once the acknowledgments decide the write. Ends the write once all
-   * replicas are safe or no reply is outstanding.
+   * Responds to the client once the acknowledgments decide the write. Ends the write once every
+   * replica node, or a fallback for it, has the record, or no reply is outstanding.
    */
   private advance(context: Context, request: CoordinatedPut): void {
     const { core } = request;
@@ -378,7 +383,10 @@ export class PutCoordinator {
     admission.onForeground(context.nowMs - request.startedMs, context.nowMs);
   }
 
-  /** Ends a write, and schedules a repair for any replica that is not safe yet. */
+  /**
+   * Ends a write, and schedules a repair if some replica node has neither the record nor a hint
+   * waiting for it.
+   */
   private end(context: Context, request: CoordinatedPut): void {
     if (request.state === 'ended') return;
     request.state = 'ended';
@@ -502,7 +510,7 @@ export class PutCoordinator {
       if (this.shared.ring.disks !== null) this.advance(context, request);
       if (request.state !== 'unanswered') continue;
       this.handOffUnacknowledged(context, request);
-      // The handoff step may have completed the write.
+      // Sending the record to fallback nodes may have completed the write.
       if (request.state !== 'unanswered') continue;
       this.reportIfStalled(context, request);
       if (context.nowMs < request.resendMs) continue;
@@ -515,8 +523,8 @@ export class PutCoordinator {
   }
 
   /**
-   * Sends overdue replicas to fallback nodes as well. If those do not reply either, the next
-   * fallbacks are tried after a backoff.
+   * Sends the record to a fallback node for each replica node whose acknowledgment is overdue. If
+   * the fallbacks do not reply either, the next ones are tried after a backoff.
    */
   private handOffUnacknowledged(context: Context, request: CoordinatedPut): void {
     if (request.isStrict) return;

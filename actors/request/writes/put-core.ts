@@ -26,7 +26,11 @@ import {
 export interface PutQuorum {
   readonly needed: number;
   readonly primariesNeeded: number;
-  /** The lower quorums that are sufficient if no further reply arrives. */
+  /**
+   * The minimum numbers of acknowledgments, in total and from replica nodes, that the write settles
+   * for if no further reply arrives. They are lower than the usual quorums only for a sloppy write
+   * during a ring change.
+   */
   readonly leastNeeded: number;
   readonly leastPrimaries: number;
 }
@@ -129,8 +133,8 @@ export function putStatus(core: PutCore, hasUnresponsive: boolean): PutStatus | 
 }
 
 /**
- * True if the write would meet its lower quorums with `more` further acknowledgments, of which
- * `morePrimaries` come from replica nodes.
+ * True if the write would reach its minimum numbers of acknowledgments with `more` further ones, of
+ * which `morePrimaries` come from replica nodes.
  */
 function hasEnough({ quorum, tally }: PutCore, more: number, morePrimaries: number): boolean {
   const { succeeded, primariesSucceeded } = tally;

@@ -57,7 +57,8 @@ export class PutTargets {
       const node = nextFallback(this.shared.peers, this.fallbacksOf(request), fallbacks);
       if (node === null) return;
       context.probe.sometimes('coordinator: a fallback stands in for a removed member', true);
-      // A removed member has no slot, but a hint needs a target, so the first replica node is used.
+      // A hint needs a target, and the removed member is no longer a replica node, so the hint is
+      // held for the first replica node.
       this.send(context, request, addFallbackFor(request, node, 0), sent);
     }
   }
@@ -76,8 +77,9 @@ export class PutTargets {
   }
 
   /**
-   * Sends a hint for a replica node on another disk to a fallback node that is also on another
-   * disk, even if a fallback on this node's disk already has one.
+   * Gets the write onto a second disk: sends a fallback node on another disk a hint for a replica
+   * node that is not on this node's disk either. It does so even if a fallback on this node's disk
+   * already has a hint.
    * @returns `false` if there is no such replica node or fallback
    */
   handOffToOtherDisk(context: Context, request: CoordinatedPut, disks: RingDisks): boolean {
@@ -168,8 +170,8 @@ export class PutTargets {
   }
 
   /**
-   * Hands off a replica that a node did not store to the next fallback node, unless another
-   * fallback already has it or was sent it.
+   * Sends the record to the next fallback node in place of a node that did not store it, unless
+   * another fallback for the same replica node already has it or was sent it.
    */
   replace(context: Context, request: CoordinatedPut, slot: number): boolean {
     const owner = ownerOf(request.core, slot);
@@ -177,9 +179,10 @@ export class PutTargets {
   }
 
   /**
-   * Sends the record to the next fallback node, as a hint for the replica node in slot `owner`.
+   * Sends the record to the next fallback node, as a hint for the replica node at index `owner`.
    * @param known The record, if it was already read in this turn.
-   * @returns `false` if no fallback can be used or the replica is already safe
+   * @returns `false` if no fallback can be used, or if that replica node or a fallback for it
+   * already has the record
    */
   handOff(
     context: Context,

@@ -30,8 +30,8 @@ export function secondDiskOf(
   request: CoordinatedPut,
 ): SecondDisk {
   const { states } = request.core.tally;
-  // The write must reach each disk under both the old and the new ring. Ring changes are rare, so
-  // it simply waits for all replica nodes.
+  // During a ring change, the write must reach a second disk under both the old and the new ring.
+  // Ring changes are rare, so it simply waits for all replica nodes.
   if (request.view.planned !== null) {
     const isAwaited = (owner: ActorAddress, slot: number) =>
       states[slot] === ReplyState.inFlight && !peers.isConfirmedDown(owner, nowMs);
@@ -40,8 +40,8 @@ export function secondDiskOf(
   let found: SecondDisk = 'none';
   for (let slot = 0; slot < states.length; slot++) {
     const node = nodeAt(request, slot);
-    // A fallback node later hands its hint to the replica node that it replaces, which may be on
-    // this node's disk.
+    // A fallback node later hands its hint to the replica node that it replaces. It therefore
+    // counts as a second disk only if that replica node is not on this node's disk either.
     const owner = request.owners[ownerOf(request.core, slot)]!;
     if (!disks.areApart(self, node) || !disks.areApart(self, owner)) continue;
     if (states[slot] === ReplyState.succeeded) return 'stored';

@@ -90,8 +90,8 @@ export function recordAfter(
   writer.uint8(FORMAT);
   writer.uint8(replicationFactor);
   writeVector(writer, vector);
-  // Write the sibling count (1), the actor's index in the vector, and the offset (0) from the
-  // vector's counter.
+  // The record has one sibling. Its dot is encoded as the actor's index in the vector and an offset
+  // of 0 from that entry's counter.
   writer.varint(1);
   writer.varint(ownIndex);
   writer.varint(0);
@@ -130,8 +130,9 @@ export function vectorCountOf(record: Uint8Array): number {
 }
 
 /**
- * Reads a version vector. Returns 0 if its only entry belongs to an actor other than `self`, and -1
- * otherwise.
+ * Reads the version vector of a record that may be a key's first write.
+ * @returns 0 (the entry's index) if the only entry belongs to an actor other than `self`, and -1
+ * otherwise
  */
 function indexOfFirst(after: ByteReader, self: ActorId): number {
   if (after.varint() !== 1 || after.varint() === self) return -1;

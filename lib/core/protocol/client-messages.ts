@@ -450,7 +450,7 @@ export const requestStalled = message('coordinator', 'client', 'data', (from) =>
   versioned: from.read(optionalVersionedWrite),
 }));
 
-// --------------------------------------------------------------------------------------------- traces
+// --------------------------------------------------------- wrappers for traced and routed requests
 
 const traceId: FieldType<number> = {
   read: (reader) => {

@@ -19,7 +19,7 @@ import { type ByteReader, type ByteWriter, MalformedError } from '../base/bytes.
 import { readVector, type VersionVector, writeVector } from '../clock/version-vector.ts';
 import { type FieldType, structOf, type TypeOf } from './layout.ts';
 
-// ---------------------------------------------------------------------------------------------- numbers
+// ------------------------------------------------------------------------- field types for numbers
 
 /** An unsigned 8-bit integer. */
 export const uint8: FieldType<number> = {
@@ -58,7 +58,7 @@ export const timeLimit: FieldType<number> = {
   write: (writer, value) => writer.varint(Math.max(1, Math.ceil(value))),
 };
 
-// ------------------------------------------------------------------------------------ identifiers
+// ------------------------------------------------- field types for IDs, addresses and enumerations
 
 export const idOfRequest: FieldType<RequestId> = requestIdFrom(0);
 
@@ -124,7 +124,7 @@ export function oneOf<const T extends string>(...words: readonly T[]): FieldType
   };
 }
 
-// ------------------------------------------------------------------------------------------------ bytes
+// ------------------------------------------------------- field types for bytes and version vectors
 
 export const bytes: FieldType<Uint8Array> = {
   read: (reader) => reader.blob(),
@@ -158,7 +158,7 @@ export const writeDot: FieldType<VersionVector[number]> = {
   size: () => VECTOR_ENTRY_BYTES,
 };
 
-// -------------------------------------------------------------------------------- composite types
+// ------------------------------------------------------- field types for optional values and lists
 
 /** Returns the field type of a nullable value, which is encoded with a leading presence byte. */
 export function optional<T>(type: FieldType<T>): FieldType<T | null> {
@@ -218,12 +218,12 @@ function readFlag(reader: ByteReader): boolean {
   return value === 1;
 }
 
-// ----------------------------------------------------------------------------------------------- stores
+// --------------------------------------------------- field types for GC epochs and store positions
 
 /**
- * The tombstone GC epoch, which counts the GC rounds of a partition. A replica that lacks a key
- * rejects a record that was read in an earlier epoch than its own, so that a deleted key cannot be
- * resurrected (see `actors/maintenance/collector.ts`).
+ * The epoch of tombstone garbage collection (GC), which counts the GC rounds of a partition. A
+ * replica rejects a record that was read in an earlier epoch than its own, so that a deleted key
+ * cannot be resurrected (see `actors/maintenance/collector.ts`).
  */
 export type CollectionEpoch = number;
 
@@ -252,7 +252,7 @@ export const optionalProgress: FieldType<StoreProgress | null> = {
   },
 };
 
-// -------------------------------------------------------------------------------------- keys and records
+// ------------------------------------------------------- field types for keys and pages of records
 
 /** An array of record keys. Each key's estimated size includes its length prefix. */
 export const recordKeys = listOf(recordKey, 1, 2);

@@ -56,7 +56,7 @@ export function messageBytes(message: Message): number {
   return FIXED_BYTES + messageCodecs[message.kind]!.size(message);
 }
 
-// ------------------------------------------------------------------------------------------- frames
+// --------------------------------------------------------- building and reading frames of messages
 
 const FRAME_VERSION = 2;
 const HEADER_SIZE = 20;

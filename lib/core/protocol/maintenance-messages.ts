@@ -22,7 +22,7 @@ import {
 import { type FieldSource, type MessageOf, message, structOf, type TypeOf } from './layout.ts';
 import { MessageKind } from './message-kind.ts';
 
-// ------------------------------------------------------------------------- anti-entropy (Dynamo §4.7)
+// ---------------------------------------------------------------------- anti-entropy (Dynamo §4.7)
 
 /**
  * Identifies a range: the keys of one partition that have the same replication factor. They share
@@ -159,8 +159,8 @@ const namedRecords = (from: FieldSource) =>
 
 /**
  * The first phase of tombstone GC, which asks every member whether these deleted keys may be
- * removed in this epoch. With epoch 0, it lists no keys and only asks for the member's `isClear`
- * flag. The reply is {@link CollectCheckReply}.
+ * removed in this epoch. With epoch 0, it lists no keys and only asks whether the member may have
+ * stale data of the partition (`isClear`). The reply is {@link CollectCheckReply}.
  */
 export type CollectCheck = MessageOf<typeof collectCheck>;
 export const collectCheck = message('replica', 'node', 'data', (from) => ({
@@ -173,7 +173,11 @@ export const collectCheckReply = message('node', 'replica', 'data', (from) => ({
   kind: MessageKind.CollectCheckReply,
   requestId: from.read(idOfRequest),
   epoch: from.read(collectionEpoch),
-  /** True if no hint or in-flight write on this node could resurrect the keys. */
+  /**
+   * True if this node has no stale data that could resurrect the keys: no hints for the partition,
+   * and no records left from an earlier ring or from before a data loss. It is also false during a
+   * ring change, or if the node already knew the request's epoch.
+   */
   isClear: from.read(flag),
   /**
    * A bitmap in which bit i is set if this node has no record of key i, or exactly the listed one.

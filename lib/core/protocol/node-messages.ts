@@ -42,8 +42,8 @@ export const pingReply = message('any', 'any', 'control', (from) => ({
   /** The incarnation and last commit of the replying node's store. */
   progress: from.read(storeProgress),
   /**
-   * The furthest position of the requester's store that the replying node has seen, or `null`. The
-   * requester uses it to detect that it has lost commits.
+   * The latest incarnation and commit of the requester's store that the replying node has seen, or
+   * `null`. The requester uses them to detect that it has lost commits.
    */
   lastSeen: from.read(optionalProgress),
 }));
@@ -109,9 +109,11 @@ export const recallEpochsReply = message('node', 'node', 'control', (from) => ({
 export type GossipDigest = MessageOf<typeof gossipDigest>;
 export const gossipDigest = message('node', 'node', 'control', (from) => ({
   kind: MessageKind.GossipDigest,
-  /** The epoch of the settled ring. */
+  /** The epoch of the ring that is in effect at the sender, without pending changes. */
   epoch: from.read(varint),
-  /** A checksum of the pending ring changes and of each member's progress. */
+  /**
+   * A checksum of the pending ring changes and of the stage that each member has reached in them.
+   */
   sum: from.read(varint),
 }));
 

@@ -296,8 +296,8 @@ export const replicaPut = fastMessage('coordinator', 'replica', 'data', {
 });
 
 /**
- * The outcome of one write at a replica node. `stale` means that the node lacks the key and knows a
- * later tombstone GC epoch, so the record could resurrect a deleted key.
+ * The outcome of one write at a replica node. `stale` means that the node knows a later tombstone
+ * GC epoch than the one in which the record was read, so the record could resurrect a deleted key.
  */
 export type ReplicaWriteStatus = TypeOf<typeof replicaWriteStatus>;
 const replicaWriteStatus = oneOf('stored', 'disk-full', 'stale', 'overloaded');

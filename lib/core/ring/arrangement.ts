@@ -44,16 +44,20 @@ const ROUND_COUNT_MAX = 24;
 /** The maximum number of partitions that are tried as the partner of one swap. */
 const CANDIDATE_COUNT_MAX = 1024;
 /**
- * The maximum number of rotations of a fresh layout that are tried, and the total work budget for
- * them.
+ * The maximum number of rotations of a new partition layout that are tried to match it to the
+ * previous ring, and the total work budget for them.
  */
 const ROTATION_COUNT_MAX = 32;
 const ROTATION_STEP_COUNT_MAX = 2 ** 21;
-/** The number of best-matching rotations that are then improved by swaps. */
+/**
+ * The number of rotations of a new layout that best match the previous ring and are then improved
+ * by swaps.
+ */
 const ROTATION_KEPT_COUNT = 4;
 
 /**
- * Returns the owner of each partition, or {@link UNASSIGNED} for partitions that are not seats.
+ * Returns the owner of each partition, or {@link UNASSIGNED} for those that are not in
+ * `seats.partitions`.
  *
  * @param before The previous owners, or `null` for a new ring.
  */
@@ -73,7 +77,7 @@ export function arrange(seats: Seats, before: Uint16Array | null): Uint16Array {
   return countAllNear(renewed, seats) < nearCount ? renewed : adjusted;
 }
 
-// ------------------------------------------------------------------------------------- a new layout
+// --------------------------------------------------------------------------- creating a new layout
 
 /**
  * Creates a fresh, spaced layout. It splits the seats into as many rows as the largest quota, and
@@ -136,7 +140,8 @@ function mixNeighbors(owners: Uint16Array, seats: Seats, random: Prng): void {
     for (let seat = 0; seat < seatCount; seat++) {
       const partition = partitions[seat]!;
       exchangeIfSpaced(owners, partition, partitions[random.int(seatCount)]!, distance);
-      // With few owners, only swaps between nearby partitions preserve the spacing.
+      // With few owners, only swaps between nearby partitions keep each owner's partitions far
+      // enough apart, so a nearby partition is tried too.
       const near = (seat + 1 + random.int(seatDistance)) % seatCount;
       exchangeIfSpaced(owners, partition, partitions[near]!, distance);
     }
@@ -195,8 +200,8 @@ function handOver(seats: Seats, before: Uint16Array, random: Prng): Uint16Array 
 }
 
 /**
- * Fixes spacing violations by swapping each offending partition with the partner that costs the
- * fewest moves.
+ * Separates partitions of one owner that are too close together, by swapping each with the partner
+ * that causes the fewest partitions to move.
  */
 function separate(owners: Uint16Array, before: Uint16Array, seats: Seats, random: Prng): void {
   const { partitions, distance } = seats;
@@ -248,7 +253,9 @@ function bestExchange(
   return best;
 }
 
-/** The cost of one spacing violation, measured in partition moves. */
+/**
+ * The cost of two partitions of one owner being too close together, measured in partition moves.
+ */
 const NEAR_COST = 4;
 
 /** Returns the number of partition moves that are saved if two partitions swap their owners. */
@@ -372,8 +379,8 @@ function restore(owners: Uint16Array, before: Uint16Array, seats: Seats, random:
 }
 
 /**
- * Returns `seat` modulo `count`, for a `seat` below twice the count. A real division would dominate
- * the run time of the calling loops.
+ * Returns the index `seat` modulo `count`, for an index below twice the count. A real division
+ * would dominate the run time of the calling loops.
  */
 function wrap(seat: number, count: number): number {
   return seat < count ? seat : seat - count;

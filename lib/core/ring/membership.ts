@@ -45,11 +45,11 @@ export type Stage = (typeof Stage)[keyof typeof Stage];
 
 /** A member's progress through the stages of a ring change. */
 export interface Progress {
-  /** The epoch of the member's settled ring. */
+  /** The epoch of the ring that is in effect at the member, without pending changes. */
   readonly epoch: number;
   /**
-   * The number of changes in the member's plan. `changeSum` is the sum of their {@link changeHash}
-   * values modulo 2^52.
+   * The number of pending changes that the member is applying (its plan). `changeSum` is the sum of
+   * their {@link changeHash} values modulo 2^52.
    */
   readonly changeCount: number;
   readonly changeSum: number;
@@ -74,7 +74,7 @@ export interface MembershipState {
  */
 export interface MembershipRecord {
   readonly state: MembershipState;
-  /** The {@link changeHash} of each change in the member's plan. */
+  /** The {@link changeHash} of each pending change that the member is applying. */
   readonly plan: readonly number[];
 }
 
@@ -97,7 +97,10 @@ export interface LocalState {
 /** The rings that a node currently uses to route requests. */
 export interface MembershipView {
   readonly settled: Ring;
-  /** The ring that results from the pending changes, or `null` if there is no plan. */
+  /**
+   * The ring that results from the pending changes that the node is applying, or `null` if there
+   * are none.
+   */
   readonly planned: Ring | null;
   /** True if reads go to the replica nodes of the planned ring. */
   readonly isReading: boolean;
@@ -112,8 +115,8 @@ export const CHANGE_COUNT_MAX = 256;
 
 const ID_RANGE = 2 ** 52;
 /**
- * The issuer occupies the upper 10 of a change hash's 52 bits. The other 42 bits are enough for
- * timestamps until the year 2100.
+ * The address of the member that accepted a change occupies the upper 10 of the 52 bits of the
+ * change's hash. The other 42 bits are enough for timestamps until the year 2100.
  */
 const ISSUER_RANGE = 2 ** 10;
 
@@ -126,12 +129,15 @@ export class Membership {
   /** The cached {@link sum}, or `null` if the changes or the progress have been modified since. */
   private knownSum: number | null = null;
   /**
-   * The changes in this member's plan. These are all known pending changes, or fewer while the
-   * member is committed to an earlier plan.
+   * The pending changes that this member is applying (its plan). These are all that it knows, or
+   * only the earlier ones once it has reported that it is ready for those.
    */
   private plan: readonly RingChange[];
   private stage: Stage = Stage.writing;
-  /** True if this member may have announced its current stage, so that others may rely on it. */
+  /**
+   * True if this member may have gossiped its current stage of the ring change, so that others may
+   * rely on it.
+   */
   private isAnnounced = false;
   private currentView: MembershipView;
   /** The cached result of {@link electorate}, which each node calls several times per second. */
@@ -209,7 +215,10 @@ export class Membership {
     return state.ring.epoch === this.ring.epoch && sumOfState(state) === this.sum;
   }
 
-  /** The members that have not reached the current stage yet, possibly including this one. */
+  /**
+   * The members that have not reached the current stage of the ring change yet, possibly including
+   * this one.
+   */
   get awaited(): ActorAddress[] {
     return this.electorate().filter((member) => !this.hasReached(member, this.stage));
   }
@@ -221,7 +230,7 @@ export class Membership {
     return { settled, planned, isReading: stage === Stage.reading, removed };
   }
 
-  // ------------------------------------------------------------------------------------------- changes
+  // ------------------------------------------------------ accepting and merging membership changes
 
   /**
    * Accepts a change, unless this member already knows it. Returns `false` if too many changes are
@@ -275,7 +284,7 @@ export class Membership {
     return true;
   }
 
-  // ------------------------------------------------------------------------------------------ agreement
+  // --------------------------------------------------------------------- agreeing on the next ring
 
   /**
    * Advances through as many stages as the other members' progress allows. Returns `true` if there
@@ -290,7 +299,10 @@ export class Membership {
     }
   }
 
-  /** Adopts a larger plan, unless this member is committed to its current one. */
+  /**
+   * Adds newly learned changes to the ones that this member is applying (its plan). A member that
+   * is past the `writing` stage keeps its plan, unless another member can no longer complete it.
+   */
   private followOthers(): void {
     if (this.changes.length === this.plan.length) return;
     if (this.stage !== Stage.writing && !this.isPlanSuperseded()) return;
@@ -299,8 +311,8 @@ export class Membership {
   }
 
   /**
-   * Returns true if another member can no longer become ready for this plan, because its own plan
-   * has different changes.
+   * Returns true if another member can no longer complete the changes that this member is applying,
+   * because it is applying more or different ones.
    */
   private isPlanSuperseded(): boolean {
     const { epoch } = this.ring;
@@ -315,8 +327,9 @@ export class Membership {
   }
 
   /**
-   * Records this member's current stage as its progress, once all requests from earlier views have
-   * completed. Returns `true` if the progress is new to the other members.
+   * Records this member's current stage of the ring change for gossip, once all requests that began
+   * under earlier views of the ring have completed. Returns `true` if the stage is new to the other
+   * members.
    */
   private announce({ isDrained }: LocalState): boolean {
     if (this.isAnnounced || !isDrained(this.currentView)) return false;
@@ -331,8 +344,8 @@ export class Membership {
     const said = this.progress.get(this.self);
     // A node that is not a member announces nothing, because the others do not wait for it.
     if (!this.isKnown(this.self)) return false;
-    // After a data loss, the others may know later progress of this member, and progress must not
-    // go backward.
+    // After this member has lost data, the others may remember a later stage of it than it has now.
+    // Its announced stage must never go backward.
     if (said !== undefined && compareProgress(own, said) <= 0) return false;
     this.recordProgress(this.self, own);
     return true;
@@ -371,7 +384,8 @@ export class Membership {
   private enter(stage: Stage): void {
     this.stage = stage;
     this.isAnnounced = false;
-    // The view stays the same in `ready`, because requests go to the same nodes as in `writing`.
+    // The view of the ring stays the same in the `ready` stage, because requests go to the same
+    // nodes as in `writing`.
     if (stage !== Stage.ready) this.currentView = this.createView();
     this.isDeparting = this.computeIsDeparting();
   }

@@ -67,8 +67,8 @@ export function placePartitions(options: PlacementOptions): Uint16Array {
   const nodeDistance = Math.min(replicationFactor, nodeCount, partitionCount);
   const owners = placeInRacks(options, racks, nodeDistance);
   if (racks.length === nodeCount) return owners;
-  // Nodes of one large rack may have to be adjacent, but spacing each node's own partitions takes
-  // priority over racks.
+  // Keeping racks apart can put one node's partitions too close together. Replicas on distinct
+  // nodes matter more than distinct racks, so racks are ignored in that case.
   const crowdedCount = crowdedCountMin(nodeCount, partitionCount, nodeDistance);
   if (countCrowded(owners, nodeDistance) <= crowdedCount) return owners;
   const { racks: _, ...rackless } = options;

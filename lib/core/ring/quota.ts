@@ -12,23 +12,24 @@
  */
 import { assert } from '../base/assert.ts';
 
-/** One owner's weight and caps in the division of a total. */
+/** The weight and the limits of one node or rack when partitions are divided among them. */
 interface Claim {
   readonly weight: number;
   /**
-   * The successive caps on the owner's share, in non-decreasing order. The next cap applies only if
-   * something remains after all owners have reached the previous one.
+   * The successive caps on the number of partitions of this node or rack, in non-decreasing order.
+   * The next cap applies only if partitions remain after everyone has reached the previous one.
    */
   readonly maxima: readonly number[];
   /**
-   * The number of nodes that this claim represents. Any remainder after all caps is divided evenly
-   * among all nodes.
+   * The number of nodes that this entry represents, such as those of a rack. Partitions that remain
+   * after all caps are divided evenly among all nodes.
    */
   readonly size: number;
 }
 
 /**
- * Divides `total` by weight, subject to the caps, and returns the unrounded share of each claim.
+ * Divides `total` partitions among nodes or racks by weight, subject to their caps, and returns the
+ * unrounded share of each.
  */
 export function divide(total: number, claims: readonly Claim[]): number[] {
   const shares = new Array<number>(claims.length).fill(0);
@@ -48,13 +49,13 @@ export function divide(total: number, claims: readonly Claim[]): number[] {
   return shares.map((share, index) => share + (left * claims[index]!.size) / size);
 }
 
-/** Divides as much of `total` by weight as one level of caps allows. */
+/** Divides `total` by weight without exceeding any entry's `max`, so part of it may remain. */
 function divideWithin(
   total: number,
   claims: readonly { readonly weight: number; readonly max: number }[],
 ): number[] {
   const shares = new Array<number>(claims.length).fill(0);
-  // Claims are processed in the order in which they reach their cap. The first claim that stays
+  // The entries are processed in the order in which they reach their cap. The first one that stays
   // below its cap determines the share per unit of weight for all later ones.
   const ratios = claims.map(({ weight, max }) => max / weight);
   const order = [...claims.keys()].sort((a, b) => ratios[a]! - ratios[b]! || a - b);

@@ -46,8 +46,8 @@ export class RingView {
   private settled!: PreferenceLists;
   private planned!: PreferenceLists | null;
   /**
-   * True if there is no planned ring and no removed member, so the settled ring's lists can be used
-   * unchanged.
+   * True if no ring change is in progress and no member was removed, so the current ring's
+   * preference lists can be used unchanged.
    */
   private isPlain!: boolean;
   /**
@@ -131,16 +131,16 @@ export class RingView {
   }
 
   /**
-   * Returns the lowest replication factor at which a node replicates the partition in the settled
-   * ring.
+   * Returns the lowest replication factor at which a node replicates the partition in the ring that
+   * is in effect, ignoring pending changes.
    */
   settledFactor(partition: PartitionId, node: ActorAddress): number {
     return firstFactorIn(this.settled, partition, node);
   }
 
   /**
-   * Returns true if the planned ring assigns a node more of a partition's records than the settled
-   * ring does.
+   * Returns true if the pending ring change assigns a node more of a partition's records than it
+   * replicates now.
    */
   isNewOwner(partition: PartitionId, node: ActorAddress): boolean {
     if (this.planned === null) return false;

@@ -44,8 +44,9 @@ export interface NodeCondition {
 }
 
 /**
- * All nodes must be healthy for this long before their counters reflect every missing replica. A
- * write schedules a repair only when it ends, which can be this long after its response.
+ * All nodes must be healthy for this long before their counters of pending repairs are trusted. A
+ * write schedules the repair of a missing replica only when it ends, which can be this long after
+ * its response.
  */
 export const HEALTHY_MS_MIN = 3000;
 
@@ -53,13 +54,13 @@ export class DiskRedundancy {
   private current: RedundancyState;
   private nodes: readonly NodeCondition[] = [];
   /**
-   * Since when all nodes have accepted writes, not been behind and reached each other, or `null` if
-   * that is not the case.
+   * Since when all nodes have accepted writes, had no lost data to repair and reached each other,
+   * or `null` if that is not the case.
    */
   private healthySinceMs: number | null = null;
   /**
-   * The nodes that were behind when they were last seen up, each with the wall-clock time since
-   * when.
+   * The nodes that were missing data when they were last seen up, each with the wall-clock time at
+   * which that was first observed.
    */
   private readonly behind = new Map<ActorAddress, number>();
 
@@ -92,7 +93,7 @@ export class DiskRedundancy {
       this.healthySinceMs = null;
       return;
     }
-    // The minimum guards against a wall clock that was set back.
+    // `Math.min` keeps the start time from lying in the future after the wall clock was set back.
     this.healthySinceMs = Math.min(this.healthySinceMs ?? wallMs, wallMs);
     const isRedundant =
       wallMs - this.healthySinceMs >= HEALTHY_MS_MIN && nodes.every(hasNoPendingRepair);
@@ -110,9 +111,10 @@ export class DiskRedundancy {
   }
 
   /**
-   * With three or more disks, the node that has been catching up the longest, or `null`. No disk is
-   * listed as holding sole replicas then, yet a write that the node lost may be on only one other
-   * disk. If that disk fails too, the node cannot finish anti-entropy, and map operations wait.
+   * The node that has been recovering lost data the longest, or `null` if there is none or the
+   * cluster has fewer than three disks. With three or more, no disk is listed as holding sole
+   * replicas, yet a write that the node lost may be on only one other disk. If that disk fails too,
+   * the node cannot finish anti-entropy, and map operations wait.
    */
   get catchingUp(): { readonly address: ActorAddress; readonly sinceMs: number } | null {
     const [first] = [...this.behind].sort(([, a], [, b]) => a - b);
@@ -140,8 +142,8 @@ export class DiskRedundancy {
   }
 
   /**
-   * True if a node that starts on this disk must start as behind, because another disk may hold
-   * sole replicas.
+   * True if a node that starts on this disk must assume that it is missing writes, because another
+   * disk may hold their only replicas.
    */
   mustCatchUp(disk: string): boolean {
     return this.current.alone.some((other) => other.disk !== disk);
@@ -164,8 +166,9 @@ function mayHoldSoleReplicas(
   const wasWriting = before.some((node) => node.disk === disk && acceptsWrites(node));
   const mayLack = (node: NodeCondition): boolean => {
     if (isWriting) return !isHealthy(node, own);
-    // The host learns immediately that a node has stopped, but learns that a node rejects writes
-    // only in this update.
+    // This disk has no writable node. The host learns immediately that a node has stopped, but
+    // learns that a node is read-only only in this update. Such a node may have missed the last
+    // writes that this disk acknowledged.
     return isBehind(node) || (wasWriting && node.stats?.isReadOnly === true);
   };
   return disksOf(nodes).every(

@@ -130,11 +130,16 @@ export interface HostNode {
 /** The progress of one running node in a ring change. */
 export interface NodeRingReport {
   readonly address: ActorAddress;
-  /** True if the node knows the planned ring and writes to the replica nodes of both rings. */
+  /**
+   * True if the node knows the pending ring change and writes to the replica nodes of both the old
+   * and the new ring.
+   */
   readonly hasPlan: boolean;
-  /** True if the node reads from the replica nodes of the planned ring. */
+  /** True if the node reads from the replica nodes of the new ring. */
   readonly isReading: boolean;
-  /** The members that the node is waiting for before it can enter the next stage. */
+  /**
+   * The members that the node is waiting for before it can enter the next stage of the ring change.
+   */
   readonly awaited: readonly ActorAddress[];
   /**
    * The partitions that the node will replicate and may not have fully received yet. It is `null`

@@ -125,8 +125,8 @@ export class LoadEstimates {
   private readonly capacity = new Float64Array(NODE_COUNT_MAX).fill(1);
 
   /**
-   * Records a node's weight in the ring. A leaving node has weight 0, and keeps its previous
-   * capacity.
+   * Records a node's weight in the ring as its capacity. The weight 0 of a leaving node is ignored,
+   * because loads are divided by the capacity.
    */
   onWeight(node: ActorAddress, weight: number): void {
     if (weight > 0) this.capacity[node] = weight;

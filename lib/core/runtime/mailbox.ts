@@ -117,8 +117,9 @@ export class Mailbox {
    */
   readonly readsAndReplies = new Lane();
   /**
-   * The lane for all other messages from nodes. They must stay in order, because a node is first
-   * sent records and then asked which records it has.
+   * The queue for all messages from nodes that are not control messages, reads or replies. They
+   * must stay in order, because a repair first sends a node records and then asks which records it
+   * has.
    */
   readonly data = new Lane();
   /** The lane for requests from clients. */

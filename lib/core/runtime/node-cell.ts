@@ -19,7 +19,8 @@ import { Timers } from './timers.ts';
  * The run state of a node.
  *
  * - `running`: The node processes messages.
- * - `paused`: Its messages and timers are suspended, as in a long GC pause.
+ * - `paused`: Its messages and timers are suspended, as in a long pause of the JavaScript garbage
+ *   collector.
  * - `stopped`: The node and its store have shut down, on request or after a failure.
  */
 export type CellState = 'running' | 'paused' | 'stopped';
@@ -101,8 +102,8 @@ export class NodeCell implements Context {
   }
 
   /**
-   * Records the commit that the last handler's messages depend on. They depend on everything that
-   * the store contains now, but not on later changes in the turn.
+   * Records which commit must be durable before the messages of the handler that just ran are sent.
+   * They depend on everything that the store contains now, but not on later changes in the turn.
    */
   endHandler(): void {
     const { store, outboxMessages, outboxCommits } = this;

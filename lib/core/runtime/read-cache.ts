@@ -27,8 +27,9 @@ const END = 0;
 const IS_USED = 1;
 
 /**
- * The size of an index set, which fills one CPU cache line. It has a hash and a position for each
- * of seven slots, followed by the store's commit number at the last write to one of its keys.
+ * The size in words of one set of the cache's index, which fills one CPU cache line. It has a hash
+ * and a position for each of seven slots, followed by the store's commit number at the last write
+ * to one of its keys.
  */
 const SET_WORDS = 16;
 const SLOT_WORDS = 2;
@@ -88,13 +89,12 @@ export class ReadCache {
     this.readableWords = logWords - logWords / 8;
   }
 
-  // ------------------------------------------------------------------------------------- the
-  // writer
+  // --------------------------------------------------- writing the cache, which only its node does
 
   /** Removes the entries that the node cached before it restarted. */
   clear(): void {
-    // An unused cache is not cleared, because the operating system allocates pages only when they
-    // are written.
+    // A cache that was never used is not zeroed, because writing to it would make the operating
+    // system allocate its pages.
     if (this.words[IS_USED] === 1) this.words.fill(0, HEAD_WORDS, this.logStart);
     this.words[IS_USED] = 1;
   }
@@ -191,7 +191,7 @@ export class ReadCache {
     }
   }
 
-  // --------------------------------------------------------------------------------------- readers
+  // ------------------------------------------------------------- reading the cache from any thread
 
   /**
    * Returns the position of a key's entry in the ring buffer, or 0 on a cache miss.

@@ -13,15 +13,15 @@ import { type ActorAddress, NODE_COUNT_MAX } from '../base/address.ts';
 import { shareMemory } from '../base/bytes.ts';
 
 /**
- * The gate state of a node that has never run or was removed. An open node's state is its ring
- * epoch plus 1.
+ * The state of a node that has never run or was removed. The state of a node that allows cached
+ * reads is its ring epoch plus 1.
  */
 const ABSENT = 0;
 const CLOSED = -1;
 
 /**
- * The pseudo-address of the host's own gate state. The host keeps the gate closed while network
- * faults or message observers are active.
+ * The pseudo-address under which the host blocks cached reads. It does so while network faults or
+ * message observers are active.
  */
 export const HOST = NODE_COUNT_MAX as ActorAddress;
 
@@ -46,7 +46,7 @@ export class ReadGate {
     return Atomics.load(this.words, 0) === 0;
   }
 
-  /** Returns true if the node's gate state is open and the node uses the ring with this epoch. */
+  /** Returns true if the node allows cached reads and uses the ring with this epoch. */
   isAt(node: ActorAddress, ringEpoch: number): boolean {
     return Atomics.load(this.words, 1 + node) === 1 + ringEpoch;
   }
@@ -59,7 +59,10 @@ export class ReadGate {
     Atomics.store(this.words, PAUSES + node, Number(isPaused));
   }
 
-  /** Closes the gate for a node, because it knows of a write that only a coordinator would find. */
+  /**
+   * Blocks cached reads on behalf of a node, because it knows of a write that only a coordinator
+   * would find.
+   */
   close(node: ActorAddress): void {
     this.set(node, CLOSED);
   }

@@ -103,7 +103,9 @@ export class TurnRunner {
     this.releaseAfter(() => this.cells.delete(address));
   }
 
-  /** Suspends a node's messages and timers, like a long GC pause. */
+  /**
+   * Suspends a node's messages and timers, like a long pause of the JavaScript garbage collector.
+   */
   pause(address: ActorAddress): void {
     const cell = this.cellAt(address);
     this.releaseAfter(() => {
