@@ -1,9 +1,9 @@
 /**
- * Supervises the running attempts of one worker. It aborts an attempt when it times out, when its
- * job is revoked, or when the grace period of a shutdown ends.
+ * Supervises the running job attempts of one worker. It aborts an attempt when it times out, when
+ * its job is canceled, removed or reassigned, or when the grace period of a shutdown ends.
  *
- * All deadlines are in awake time, so a suspended machine or a blocked thread does not cause
- * timeouts.
+ * All deadlines are in awake time, which is monotonic time without long gaps. A suspended machine
+ * or a blocked thread therefore does not cause timeouts.
  */
 import type { HostTime } from '../core/base/time.ts';
 import { ABORT_GRACE_MS, Attempt, type AttemptOptions, type RunningJob } from './attempt.ts';
@@ -21,14 +21,17 @@ export class AttemptSupervisor<Task> {
   private readonly running = new Map<string, Attempt<Task>>();
   /**
    * The attempts whose handlers have neither returned nor timed out. Unlike `running`, this
-   * includes abandoned attempts.
+   * includes attempts that the worker abandoned because the handler ignored an abort.
    */
   private readonly unfinished = new Set<Attempt<Task>>();
-  /** A lower bound on the deadlines of all attempts, in awake time (see {@link awakeMs}). */
+  /**
+   * A lower bound on the deadlines of all attempts, on a monotonic clock that skips suspensions
+   * (see {@link awakeMs}).
+   */
   private deadlineMs = Number.POSITIVE_INFINITY;
   /**
-   * The awake time at which the shutdown's grace period ends and running jobs are released. It is
-   * `null` until {@link stop}.
+   * The time at which the shutdown's grace period ends and running jobs return to the queue, on a
+   * monotonic clock that skips suspensions. It is `null` until {@link stop}.
    */
   private graceEndMs: number | null = null;
   private sampledMs: number;

@@ -60,7 +60,10 @@ export interface AttemptOptions<Task> {
   readonly awakeMs: () => number;
   readonly timeoutMs: number;
   readonly saveProgress: (progress: unknown) => Promise<void>;
-  /** Called if the handler succeeds after its attempt was abandoned. */
+  /**
+   * Called if the handler succeeds after the worker has stopped waiting for it and decided the
+   * attempt's outcome.
+   */
   readonly onLateSuccess: (outcome: Outcome) => void;
   /**
    * Called once the attempt has ended and its handler has returned or timed out. It may be called
@@ -97,11 +100,14 @@ export interface HandlerContext {
 }
 
 export class Attempt<Task> {
-  /** The awake time at which {@link onDeadline} must be called next. */
+  /**
+   * The time at which {@link onDeadline} must be called next, on a monotonic clock that skips
+   * suspensions.
+   */
   deadlineMs: number;
   /**
-   * The awake time at which `timeoutMs` expires. It still applies to a handler that ignores an
-   * abort.
+   * The time at which `timeoutMs` expires, on a monotonic clock that skips suspensions. It still
+   * applies to a handler that ignores an abort.
    */
   private timeoutAtMs: number;
   private readonly options: AttemptOptions<Task>;
@@ -128,8 +134,8 @@ export class Attempt<Task> {
   }
 
   /**
-   * Calls the handler. The promise resolves when the handler finishes or is abandoned, and never
-   * rejects.
+   * Calls the handler. The promise resolves when the handler finishes, or when it fails to return
+   * in time after an abort. It never rejects.
    */
   run(handle: (task: Task, job: RunningJob) => unknown): Promise<Outcome> {
     const { queue, id, job } = this.options;
@@ -164,7 +170,7 @@ export class Attempt<Task> {
   }
 
   /**
-   * Aborts the handler's signal and starts the grace period.
+   * Aborts the handler's signal, and starts the grace period within which the handler must return.
    * @param outcome The outcome of the attempt, unless the handler succeeds without having read its
    * signal.
    */

@@ -33,8 +33,8 @@ export class Controls<Task> {
   }
 
   /**
-   * Requeues a dead job, unless another job now has its id. If that other job is the next run of
-   * the same schedule, it becomes due now instead.
+   * Moves a job from the dead-letter queue back to the queue, unless another job now has its id. If
+   * that other job is the next run of the same schedule, it becomes due now instead.
    */
   async revive(id: string): Promise<boolean> {
     let isRevived = false;
@@ -95,8 +95,9 @@ export class Controls<Task> {
 }
 
 /**
- * Returns the barrier for a job's id after the job is canceled or removed. A running job is added
- * as a holder, so that the id cannot run again until its handler has returned.
+ * Returns the barrier, a record that blocks claims of an id, to store when its job is canceled or
+ * removed. A running job is added to the barrier, so that the id cannot run again until its handler
+ * has returned.
  */
 function revoked(
   id: string,

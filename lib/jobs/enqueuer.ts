@@ -102,8 +102,8 @@ export class Enqueuer<Task> {
   }
 
   /**
-   * Combines a draft with its task. The result is a deep copy, so later mutations of the task do
-   * not affect it.
+   * Builds the job to store from its validated options and its task. The result is a deep copy, so
+   * later mutations of the task do not affect it.
    * @throws {RingletError} if the id is invalid, or the task is too large or cannot be encoded
    */
   complete({ id, fields }: Draft, task: Task): { job: Job<Task>; byteCount: number } {
@@ -127,7 +127,8 @@ export class Enqueuer<Task> {
     if (present === undefined) return job;
     if (!isReplacing || !isJob(present) || present.repeat !== undefined) return present;
     if (present.state === 'running') return this.withNext(id, present, job);
-    // The job keeps its identity, so that result() continues to wait for it.
+    // The replacement keeps the old job's sort key, which identifies the job, so that `result()`
+    // continues to wait for it.
     const sortKey = sortKeyOf(id, present) ?? job.place!;
     const replaced = { ...job, place: sortKey, replacedCount: (present.replacedCount ?? 0) + 1 };
     const { wallMs } = this.store;
@@ -139,7 +140,8 @@ export class Enqueuer<Task> {
   }
 
   /**
-   * Returns the running job `present` with `next` attached as its successor.
+   * Returns the running job `present` with `next` attached as the job to run after it under the
+   * same id.
    * @throws {RingletError} RINGLET_VALUE_TOO_LARGE
    */
   private withNext(id: string, present: Job<Task>, next: Job<Task>): Job<Task> {
@@ -148,7 +150,8 @@ export class Enqueuer<Task> {
     try {
       return fit({ ...present, next });
     } catch (error) {
-      // Progress is only advisory, so it is dropped to make room for the successor.
+      // The job's reported progress is only advisory, so it is dropped to make room for the
+      // follow-up job.
       if (progress === undefined) throw error;
       return fit({ ...rest, next });
     }
@@ -194,7 +197,7 @@ export class Enqueuer<Task> {
             settlers[index] = () => resolve(merged !== present[index]);
             return merged;
           } catch (error) {
-            // The other jobs of the batch are still added.
+            // Only this job is rejected. The other jobs of the batch are still added.
             settlers[index] = () => reject(error);
             return present[index];
           }
@@ -229,8 +232,8 @@ export class Enqueuer<Task> {
       if (job === undefined || !keepsSchedule) return fresh;
       const { key: _, keepMs: __, attemptsMax: ___, ...rest } = job;
       const updated = { place: times.place, ...rest, ...wanted, task: fresh.task };
-      // Release 0.4.0 could store a retry time after the next scheduled run. Such a retry is moved
-      // forward.
+      // Release 0.4.0 could store a retry time that is later than the job's next scheduled run.
+      // Such a retry is rescheduled to an earlier time.
       const isLate =
         job.state === 'waiting' &&
         job.attempts > 0 &&

@@ -63,7 +63,10 @@ const RECONNECT_MS = 5000;
 export class WorkerRegistry<Task> {
   /** This worker's id, which is stored in the jobs that it claims. */
   readonly worker: string;
-  /** The number of changes of the `held` map that the registry has received. */
+  /**
+   * The number of changes to leases, limiters and other records of the `held` map that the registry
+   * has received.
+   */
   changeCount = 0;
   private readonly store: JobStore<Task>;
   private readonly onRecordChanged: (name: string) => void;
@@ -71,14 +74,18 @@ export class WorkerRegistry<Task> {
   private readonly workers = new Map<string, Peer>();
   private readonly limiters = new Map<string, Limiter>();
   private readonly waiter: Waiter;
-  /** The epoch of the map sequencer that this worker reached with its last heartbeat. */
+  /**
+   * The epoch of the map sequencer (the process that orders all map writes) at this worker's last
+   * heartbeat. It increases with each failover or restart.
+   */
   private term = 0;
   /** The monotonic time at which this worker's next heartbeat is due. */
   private renewMs = 0;
   private renewedMs = 0;
 
   /**
-   * @param onRecordChanged Called with the name of each lease, limiter or barrier that changes.
+   * @param onRecordChanged Called with the name of each record of the `held` map that changes, such
+   * as a lease or a limiter.
    * @param isRunning Returns whether a handler of this worker may be running for a job.
    */
   constructor(
@@ -102,7 +109,8 @@ export class WorkerRegistry<Task> {
   }
 
   /**
-   * This worker's index among the registered workers, and their number. They determine its shard.
+   * This worker's index among the registered workers, and their number. They determine which subset
+   * of the jobs the worker prefers when workers compete for the same jobs.
    */
   get position(): { readonly index: number; readonly count: number } {
     const own = leaseName(this.worker);
@@ -119,16 +127,17 @@ export class WorkerRegistry<Task> {
   }
 
   /**
-   * Wakes the heartbeat loop if a job has a barrier to lift. Call this whenever `isRunning` may
-   * have become false for the job.
+   * Wakes the heartbeat loop if the job was canceled or removed while it ran, so that the loop
+   * removes the barrier that blocks its id. Call this whenever `isRunning` may have become false
+   * for the job.
    */
   onJobEnded(id: string): void {
     if (this.limiters.has(revokedBarrierName(id))) this.waiter.wake();
   }
 
   /**
-   * Watches the `held` map and sends heartbeats until the signal is aborted or the cluster closes.
-   * It then deletes this worker's lease.
+   * Watches the queue's leases and limiters (the `held` map) and sends heartbeats until the signal
+   * is aborted or the cluster closes. It then deletes this worker's lease.
    */
   async run(signal: AbortSignal): Promise<void> {
     const { held } = this.store;
@@ -144,7 +153,7 @@ export class WorkerRegistry<Task> {
     });
     await Promise.all([watching, this.heartbeatLoop(() => isStopped)]);
     const key = heldKey(leaseName(this.worker));
-    // If the delete fails, the peers expire the lease later.
+    // A failure to delete the lease is ignored, because the other workers expire the lease later.
     await held
       .delete(key)
       .then(() => setEphemeral(held, key, false))
@@ -192,8 +201,8 @@ export class WorkerRegistry<Task> {
     const leases = records.map(({ leaseMs }) => leaseMs);
     const heartbeatMs = Math.min(this.store.settings.leaseMs, ...leases) / RENEWAL_COUNT;
     const isAnyMissed = records.some(({ term }) => term < this.term);
-    // The new sequencer cannot notice the exit of a worker that has not reconnected since the
-    // failover, so its peers check more often.
+    // After a failover, the new map sequencer cannot notice the exit of a worker that has not
+    // reconnected to it. The other workers therefore check that worker's lease more often.
     return isAnyMissed ? Math.min(heartbeatMs, RETRY_DELAY_MS) : heartbeatMs;
   }
 
@@ -213,7 +222,8 @@ export class WorkerRegistry<Task> {
       } catch (error) {
         if (isFatal(error)) throw error;
         if (isClosed(error)) return;
-        // The outage may also block the peers' heartbeats, so their silence so far does not count.
+        // The outage may also block the other workers' heartbeats, so the time that their leases
+        // have gone without renewal is reset.
         for (const peer of this.workers.values()) peer.silentMs = 0;
         const delayMs = Math.min(RETRY_DELAY_MS, this.store.settings.leaseMs / RENEWAL_COUNT);
         this.renewMs = time.nowMs + delayMs;
@@ -226,7 +236,8 @@ export class WorkerRegistry<Task> {
   private async renewLease(): Promise<void> {
     const { held, settings, environment } = this.store;
     const key = heldKey(leaseName(this.worker));
-    // A change that arrives during the write may schedule an earlier heartbeat again.
+    // The next heartbeat time is cleared before the write, so that a change that arrives during the
+    // write can still schedule an early heartbeat.
     this.renewMs = Number.POSITIVE_INFINITY;
     this.renewedMs = environment.time.nowMs;
     const epoch = await setEphemeral(held, key, true);
@@ -242,8 +253,9 @@ export class WorkerRegistry<Task> {
   }
 
   /**
-   * Deletes the expired leases of peers, releases the permits of workers that have no lease, and
-   * lifts the barriers of this worker's finished handlers.
+   * Deletes the expired leases of other workers, and releases the concurrency permits of workers
+   * that have no lease. It also unblocks the ids of canceled or removed jobs whose handlers have
+   * finished on this worker.
    */
   private async reapDeadWorkers(): Promise<void> {
     const { store } = this;
@@ -277,7 +289,7 @@ export class WorkerRegistry<Task> {
     } catch (error) {
       if (!isRingletError(error, 'RINGLET_CONTEXT_STALE')) throw error;
       // After a crash, the lease may get a new version that no watch reports. That is
-      // indistinguishable from a renewal, so the peer's silence is counted from zero again.
+      // indistinguishable from a renewal, so the time until the lease expires starts over.
       const { value, version } = await held.entry(key);
       const isUnreported = value !== undefined && this.workers.get(name) === peer;
       if (isUnreported) this.onChange({ key, value, version });

@@ -18,7 +18,7 @@ export interface JobPageOptions extends PageOptions {
   readonly state?: JobState | undefined;
 }
 
-/** The records that one id has in the queue's three maps. */
+/** The records that one id has in the queue's maps of unfinished, dead and completed jobs. */
 interface JobRecords<Task> {
   job?: Job<Task> | undefined;
   dead?: Job<Task> | undefined;
@@ -97,7 +97,11 @@ async function* jobsIn<Task>(
   }
 }
 
-/** Merges the first `limit` records of each map. Only the first `limit` ids of the result are complete. */
+/**
+ * Merges the first `limit` records of the maps of unfinished, dead and completed jobs. Only the
+ * first `limit` ids of the result are reliable, because a later id may have records that were not
+ * read.
+ */
 async function* allJobs<Task>(
   store: JobStore<Task>,
   after: string | null,

@@ -6,7 +6,9 @@
  * Invariants:
  * 1. A job leaves `jobs` only when it succeeds, moves to the dead-letter queue, or is removed.
  * 2. A running job is reassigned only by a transaction that finds its worker's lease deleted.
- * 3. A job is not claimed if one of its barriers existed before the claim began.
+ * 3. A job is not claimed if one of its barriers existed before the claim began. A barrier is a
+ *    record that blocks claims while the queue is paused, or while a canceled job with the same id
+ *    is still running.
  */
 
 import {
@@ -64,14 +66,17 @@ export type ClaimResult<Task> =
    */
   | { readonly type: 'changed'; readonly job: Job<Task> | undefined }
   /**
-   * The named record blocks the claim: a full limiter, a barrier, or the lease of the job's current
+   * The named record blocks the claim: an exhausted concurrency or rate limit, a barrier (for a
+   * paused queue, or a canceled job that is still running), or the lease of the job's current
    * worker.
    */
   | { readonly type: 'blocked'; readonly name: string };
 
 export type Outcome =
   | { readonly type: 'done'; readonly result: unknown }
-  /** `isFinal`: the job is not retried, even if it has attempts left. */
+  /**
+   * The attempt failed. If `isFinal` is true, the job is not retried, even if it has attempts left.
+   */
   | ({ readonly type: 'failed'; readonly isFinal?: boolean } & Failure)
   /** The job returns to the queue, and the attempt does not count toward `attemptsMax`. */
   | { readonly type: 'released' };
@@ -161,10 +166,11 @@ export class JobStore<Task> {
     return random.uint32().toString(36) + random.uint32().toString(36);
   }
 
-  // --------------------------------------------------------------------------- state transitions
+  // ------------------------------------------------------------------- Changing the state of a job
 
   /**
-   * Claims a job for a worker, and acquires the permits of its limiters in the same transaction.
+   * Claims a job for a worker, and acquires its permits under the concurrency and rate limits in
+   * the same transaction.
    * @param isRetry True if an earlier call failed, and may have claimed the job anyway.
    */
   async claim(ref: JobRef, worker: string, isRetry: boolean): Promise<ClaimResult<Task>> {
@@ -179,7 +185,8 @@ export class JobStore<Task> {
       result = { type: 'changed', job };
       if (job === undefined || sortKeyOf(id, job) !== ref.sortKey) return null;
       if (isRetry && job.worker === worker) {
-        // The earlier call succeeded. It set `sinceMs` only if the job had attempts left.
+        // An earlier call claimed the job although it reported an error. That call set `sinceMs`
+        // only if the job had attempts left.
         result = { type: 'claimed', job, isExhausted: job.sinceMs === undefined };
         return null;
       }
@@ -213,9 +220,10 @@ export class JobStore<Task> {
   }
 
   /**
-   * Returns the name of a barrier that blocks the job. Barriers are read outside the claim's
-   * transaction, so that claims do not contend for them. That is safe because the job was seen
-   * before this read: if it is revoked afterwards, the claim finds it changed.
+   * Returns the name of a barrier that blocks the job, because the queue is paused or a canceled
+   * job with its id is still running. Barriers are read outside the claim's transaction, so that
+   * claims do not contend for them. That is safe because the job was seen before this read: if it
+   * is canceled or removed afterward, the claim finds it changed.
    */
   private async findBarrier(ref: JobRef): Promise<string | undefined> {
     const names = barriersOf(ref);
@@ -228,11 +236,11 @@ export class JobStore<Task> {
   }
 
   /**
-   * Stores the outcome of an attempt and releases its permits. A success counts even if the job has
-   * since been reassigned.
+   * Stores the outcome of an attempt and releases its concurrency permits. A success counts even if
+   * the job has since been reassigned.
    * @param claimed The job as {@link claim} returned it.
-   * @param isLate True if the attempt was already finished as abandoned. No permits are released
-   * then, because the worker may hold them for the next attempt.
+   * @param isLate True if the worker stopped waiting for the handler and already finished the
+   * attempt. No permits are released then, because the worker may hold them for the next attempt.
    */
   async finish(id: string, claimed: Job<Task>, outcome: Outcome, isLate = false): Promise<void> {
     const hasPermits = (name: string) =>
@@ -341,8 +349,8 @@ export class JobStore<Task> {
   }
 
   /**
-   * Returns the failure, or only the start of its message if the full failure would leave the job
-   * no room to grow.
+   * Returns the failure to store with a job. It keeps only the start of the error message if the
+   * full failure would bring the job too close to the size limit.
    */
   private fitFailure(id: string, job: Job<Task>, failure: Failure): Failure {
     try {
@@ -362,8 +370,8 @@ export class JobStore<Task> {
   }
 
   /**
-   * Releases all permits that a worker holds in a limiter or barrier, provided that the worker's
-   * lease is gone.
+   * Removes all of a worker's jobs from a concurrency limiter or from a record that blocks a job
+   * id, provided that the worker's lease is gone.
    */
   async releaseAllPermits(name: string, worker: string): Promise<void> {
     const items = [name, leaseName(worker)].map((one) => [this.held, heldKey(one)] as const);
@@ -375,7 +383,10 @@ export class JobStore<Task> {
     ]);
   }
 
-  /** Removes a job from its barrier, unless `isRunning` says that its handler has not returned. */
+  /**
+   * Removes a canceled or removed job from the barrier record that blocks its id, unless
+   * `isRunning` says that its handler has not returned.
+   */
   async liftBarrier(
     name: string,
     id: string,
@@ -416,10 +427,10 @@ export class JobStore<Task> {
     return isAdded;
   }
 
-  // --------------------------------------------------------------------------- transaction helpers
+  // --------------------------------------------------------- Helpers for the transactions on a job
 
   /**
-   * Atomically updates a job, the named records of the `held` map, and other items.
+   * Atomically updates a job, the named leases and limiters in the `held` map, and other items.
    * @param decide Returns the new values of all of them in that order, or `null` to change nothing.
    */
   async change(
@@ -475,7 +486,10 @@ export class JobStore<Task> {
   }
 }
 
-/** True if the stored job is still in the attempt that returned `claimed`. */
+/**
+ * True if the stored job is still running the same attempt, on the same worker, as when it was
+ * `claimed`.
+ */
 export function isAttempt<Task>(
   id: string,
   job: Job<Task> | undefined,
@@ -515,8 +529,8 @@ function withoutWorker<Task>({ worker: _, progress: __, ...rest }: Job<Task>): J
 export function movedTo<Task>(id: string, job: Job<Task>, dueMs: number): Job<Task> {
   const sortKey = sortKeyOf(id, job);
   const everyMs = job.repeat?.everyMs;
-  // The intervals count from the previous scheduled time, because that is already past when the job
-  // runs.
+  // `scheduledMs` anchors the schedule one interval before the original due time. The anchor must
+  // already be in the past when the job runs, even if the job runs early.
   const moved =
     everyMs === undefined ? { ...job, dueMs } : { scheduledMs: job.dueMs - everyMs, ...job, dueMs };
   return sortKey === null ? moved : { priority: 0, ...moved, place: movedSortKey(sortKey, dueMs) };

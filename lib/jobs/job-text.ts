@@ -53,8 +53,8 @@ const units = [
 ] as const;
 
 /**
- * Formats a duration, such as `3 min`. A unit is used only from two upward, because `1 h` could
- * mean 89 minutes.
+ * Formats a duration, such as `3 min`. It uses a larger unit only for at least two of that unit,
+ * because `1 h` could mean 89 minutes.
  */
 export function formatSpan(ms: number): string {
   const [unit, unitMs] = units.find(([, one]) => ms >= 2 * one) ?? units.at(-1)!;

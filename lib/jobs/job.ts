@@ -92,7 +92,8 @@ export const jobStates: readonly JobState[] = [
 ];
 
 /**
- * The prefix of all generated job ids. The next letter distinguishes plain jobs from indexed ones.
+ * The prefix of all generated job ids. The next letter shows whether the job is ordered by its id
+ * alone or through the index.
  */
 export const GENERATED_PREFIX = 'j_';
 export const PLAIN_PREFIX = `${GENERATED_PREFIX}p`;
@@ -100,7 +101,10 @@ export const INDEXED_PREFIX = `${GENERATED_PREFIX}x`;
 /** The smallest string that sorts after all generated ids. */
 export const GENERATED_END = 'j`';
 
-/** The lengths of a sort key's parts, in base-36 digits. The times last until the year 5188. */
+/**
+ * The lengths of a sort key's parts, in base-36 digits. The time fields are long enough for dates
+ * until the year 5188.
+ */
 const TIME_LENGTH = 9;
 const STAMP_LENGTH = 11;
 const TAG_LENGTH = 6;

@@ -29,8 +29,9 @@ export async function findPriorities<Task>({ jobs }: JobStore<Task>): Promise<nu
 }
 
 /**
- * Reads up to `limit` jobs of a lane after a sort key, without their tasks.
- * @param priority The lane's priority, or `null` for the lane of plain (unindexed) jobs.
+ * Reads up to `limit` jobs of one priority in order, after a sort key and without their tasks.
+ * @param priority The priority, or `null` for the plain jobs, which are ordered by id and have no
+ * index entry.
  */
 export async function listLane<Task>(
   { jobs }: JobStore<Task>,
@@ -45,7 +46,8 @@ export async function listLane<Task>(
   const page: PageItem[] = [];
   for await (const { key, value } of jobs.items(wanted)) {
     const id = String(key);
-    // A plain job that was rescheduled keeps its id, but now belongs to an indexed lane.
+    // A job that was ordered by its id alone keeps that id when it is rescheduled, but is then
+    // ordered through the index, so the scan by id must skip it.
     const isInLane = isJob(value) && (value.priority ?? null) === priority;
     const sortKey = priority === null ? id.slice(PLAIN_PREFIX.length) : value.place!;
     page.push({ id, sortKey, job: isInLane ? { ...value, task: null } : undefined });
@@ -54,7 +56,7 @@ export async function listLane<Task>(
 }
 
 /**
- * Assigns sort keys to the jobs that have none. Workers cannot find such a job until then.
+ * Assigns sort keys to the jobs that have none. Workers cannot find such a job until it has one.
  * @param isFullScan True to also scan the range of generated ids.
  */
 export async function backfillSortKeys<Task>(

@@ -22,8 +22,8 @@ import type { QueueSettings } from './options.ts';
 export interface WorkerLease {
   readonly leaseMs: number;
   /**
-   * The epoch of the map sequencer that the worker last reached. It increases with each failover or
-   * restart.
+   * The epoch of the map sequencer (the process that orders all map writes) that the worker last
+   * reached. It increases with each failover or restart.
    */
   readonly term: number;
   readonly isBeside: boolean;
@@ -43,15 +43,16 @@ export interface Limiter {
 export type LeaseOrLimiter = WorkerLease | Limiter;
 
 /**
- * All records of the `held` map share this group, and so the same replica nodes. A worker that can
- * renew its own lease therefore knows that its peers could too.
+ * All leases and limiters of a queue share this key group, so they are stored on the same replica
+ * nodes. A worker that can renew its own lease therefore knows that the other workers could renew
+ * theirs.
  */
 export const HELD_GROUP = 'all';
 
 /** The name of the queue-wide limiter, which enforces `runningMax` and `rateMax`. */
 export const QUEUE_LIMITER = 'queue';
 
-/** The name of the barrier that exists while the queue is paused. */
+/** The name of the record that exists, and blocks all claims, while the queue is paused. */
 export const PAUSE_BARRIER = 'paused';
 
 const REVOKED_PREFIX = 'revoked ';
@@ -73,9 +74,10 @@ export function keyLimiterName(key: string): string {
 }
 
 /**
- * Returns the name of the barrier for a job that was canceled or removed while it was running. The
- * barrier lasts until the handler returns or times out, or its worker is gone. The id is hashed
- * because it may already be as long as a key can be. A collision would only delay a job.
+ * Returns the name of the barrier, a record that blocks claims of an id, for a job that was
+ * canceled or removed while it was running. The barrier lasts until the handler returns or times
+ * out, or its worker is gone. The id is hashed because it may already be as long as a key can be. A
+ * collision would only delay a job.
  */
 export function revokedBarrierName(id: string): string {
   return `${REVOKED_PREFIX}${hashString(id, 0).toString(36)}.${hashString(id, 1).toString(36)}`;
@@ -85,10 +87,13 @@ export function isRevokedBarrier(name: string): boolean {
   return name.startsWith(REVOKED_PREFIX);
 }
 
-/** Returns the names of the barriers that can block a job. */
+/**
+ * Returns the names of the records whose existence blocks the claim of a job: one for a paused
+ * queue, and one for a canceled job with the same id that is still running.
+ */
 export function barriersOf({ id, sortKey }: { id: string; sortKey: string }): string[] {
-  // An id that was generated from the job's sort key is unique, so no earlier job with that id can
-  // have been revoked.
+  // An id that was generated from the job's sort key is unique, so no canceled or removed job with
+  // that id can still be running.
   return id.endsWith(sortKey) ? [PAUSE_BARRIER] : [PAUSE_BARRIER, revokedBarrierName(id)];
 }
 

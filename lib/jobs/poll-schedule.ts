@@ -8,7 +8,10 @@ import type { Clocks } from '../core/base/time.ts';
 const PAUSE_FACTOR = 4;
 const PAUSE_MS_MAX = 30_000;
 
-/** The interval of the search for jobs that were written to the map directly. It scans all jobs with custom ids. */
+/**
+ * The interval between scans for jobs that the application wrote directly to the map, which lack a
+ * sort key. Each scan reads all jobs with custom ids.
+ */
 const BACKFILL_MS = 600_000;
 
 export class PollSchedule {
@@ -40,7 +43,7 @@ export class PollSchedule {
     this.pollDueMs = nowMs + Math.max(this.pollMs, delayMs);
   }
 
-  /** Returns true if a backfill of sort keys is due, and then schedules the next one. */
+  /** Returns true if a scan for jobs without a sort key is due, and then schedules the next one. */
   consumeBackfill(): boolean {
     if (this.time.nowMs < this.backfillDueMs) return false;
     this.backfillDueMs = this.time.nowMs + BACKFILL_MS;

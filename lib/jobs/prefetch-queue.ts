@@ -33,23 +33,34 @@ export interface Entry extends JobRef {
 }
 
 export interface Lane {
-  /** The lane's priority, or `null` for the lane of plain (unindexed) jobs. */
+  /**
+   * The priority of the jobs in this lane, or `null` for the plain jobs, which are ordered by id
+   * and have no index entry.
+   */
   readonly priority: number | null;
   readonly entries: EntryList;
-  /** The sort key up to which all jobs of the lane are cached. */
+  /** The sort key up to which all jobs of this lane (one priority's jobs, in order) are cached. */
   readUpTo: string;
-  /** A lower bound on the due times of the lane's unread jobs. */
+  /**
+   * A lower bound on the due times of this lane's jobs that have not been read into the cache yet.
+   */
   unreadDueMs: number;
   /**
-   * The number of jobs to read in the lane's next page. It starts small so that the first job
-   * starts sooner, and grows because large pages cost less per job.
+   * The number of jobs to fetch in the next page read. It starts small so that the first job starts
+   * sooner, and grows because large pages cost less per job.
    */
   pageSize: number;
-  /** The maximum number of cached entries in the lane. Beyond it, the last entries are evicted. */
+  /**
+   * The maximum number of jobs that are cached for this lane (one priority's jobs). Beyond it, the
+   * last ones are evicted.
+   */
   countMax: number;
 }
 
-/** What the worker should do next: read a page of a lane, claim a job, or wait until `dueMs`. */
+/**
+ * What the worker should do next: read more jobs of one priority (a lane), claim a job, or wait
+ * until `dueMs`.
+ */
 export type NextAction =
   | { readonly lane: Lane }
   | { readonly entry: Entry }
@@ -62,7 +73,7 @@ export type NextAction =
 export interface Shard {
   readonly index: number;
   readonly count: number;
-  /** The number of ready jobs that are searched for one that belongs to the shard. */
+  /** The number of ready jobs that the worker searches for one that hashes to its own subset. */
   readonly lookahead: number;
 }
 
@@ -70,19 +81,25 @@ export interface PrefetchLimits {
   /** The maximum number of jobs in one page read. */
   readonly pageSize: number;
   /**
-   * With this many cached jobs, such as ones blocked by a concurrency key or a lease, only nearly
-   * empty lanes are read further.
+   * Once this many jobs are cached, for example because they are blocked by a concurrency key or a
+   * lease, more are read only for priorities that have almost none cached.
    */
   readonly countMax: number;
 }
 
 export const prefetchLimits: PrefetchLimits = { pageSize: 1024, countMax: 100_000 };
 
-/** The number of full pages by which a lane may grow between two reads before it evicts entries. */
+/**
+ * The number of full pages by which one priority's cached jobs may grow between two reads before
+ * some are evicted.
+ */
 const SPARE_PAGE_COUNT = 2;
 const FIRST_PAGE_SIZE = 32;
 
-/** A sort key greater than all others. As `readUpTo`, it means that the whole lane is cached. */
+/**
+ * A sort key greater than all others. As `readUpTo`, it means that all jobs of that priority are
+ * cached.
+ */
 const END_OF_LANE = '\uffff';
 
 /**
@@ -135,8 +152,8 @@ function ranksBefore(
 }
 
 /**
- * This prefix plus a job's id names the blocker of a job whose earlier attempt is still in flight
- * on this worker.
+ * A job cannot be claimed while its earlier attempt is still in flight on this worker. This prefix
+ * plus the job's id is the key under which it waits in `blocked`.
  */
 export const RUN_PREFIX = 'job ';
 
@@ -153,11 +170,14 @@ export class PrefetchQueue {
   private readonly ready = new EntryList(ranksBefore);
   private readonly delayed = new EntryList((one, other) => one.dueMs < other.dueMs);
   /**
-   * Due jobs that cannot be claimed yet, keyed by the name of the lease, limiter, barrier or
-   * attempt that blocks them.
+   * Due jobs that cannot be claimed yet, keyed by the name of what blocks them, such as another
+   * worker's lease, a concurrency limit or an earlier attempt.
    */
   private readonly blocked = new Map<string, EntryList>();
-  /** The keys of `blocked` whose blockers may have cleared, and must be checked again. */
+  /**
+   * The keys of `blocked` whose lease, limit or other obstacle has changed, so that their jobs must
+   * be checked again.
+   */
   private readonly unblocked = new Set<string>();
   /** The jobs that other workers are running, keyed by the names of their limiters. */
   private readonly running = new Map<string, Set<Entry>>();
@@ -180,8 +200,9 @@ export class PrefetchQueue {
   }
 
   /**
-   * Marks a lane as unread, because the queue may have stored jobs in it. A lane that is never
-   * marked contains only jobs that the watch has reported.
+   * Records that the store may have uncached jobs of this priority, so that they are read from the
+   * start. Without this call, the cache has only the jobs of that priority that the watch has
+   * reported.
    */
   markUnread(priority: number | null): void {
     this.truncate(this.laneOf(priority), '', 0);
@@ -212,14 +233,17 @@ export class PrefetchQueue {
     return [...(this.running.get(limiter) ?? [])].map(({ worker }) => worker!);
   }
 
-  /** Records that a blocker has changed, so that the jobs that it blocks are checked again. */
+  /**
+   * Records that the named lease, limiter or other obstacle has changed, so that the jobs that it
+   * blocks are checked again.
+   */
   unblock(name: string): void {
     if (this.blocked.has(name)) this.unblocked.add(name);
   }
 
   /**
-   * Reinserts an entry whose claim failed, unless the cache has a newer entry or does not own the
-   * entry's lane.
+   * Puts a job back into the cache after its claim failed, unless the cache has a newer entry for
+   * it or the entry came from another prefetch queue.
    */
   putBack(entry: Entry, dueMs: number): void {
     if (this.entries.has(entry.id) || this.lanes.get(entry.lane.priority) !== entry.lane) return;
@@ -256,8 +280,9 @@ export class PrefetchQueue {
   }
 
   /**
-   * Returns the first claimable job of a shard within its lookahead. The search stops at a job with
-   * another priority, a concurrency key or a worker, because those must not be reordered.
+   * Returns the first claimable job that hashes to this worker's subset (its shard), among the
+   * first `lookahead` ready jobs. The search stops at a job with another priority, a concurrency
+   * key or a worker, because those must not be reordered.
    */
   private firstInShard(
     shard: Shard,
@@ -291,8 +316,8 @@ export class PrefetchQueue {
   }
 
   /**
-   * Reads the next page of a lane into the cache. The caller must not call {@link next} until it
-   * has finished.
+   * Reads the next page of one priority's jobs (a lane) into the cache. The caller must not call
+   * {@link next} until it has finished.
    * @param list Returns up to `count` items after a sort key, each with the sort key by which it is
    * listed.
    */
@@ -305,8 +330,8 @@ export class PrefetchQueue {
     lane.pageSize = Math.min(4 * pageSize, this.limits.pageSize);
     const changedIds = new Set<string>();
     this.changedIds = changedIds;
-    // The page may miss a job that is added during the read, so the lane accepts all changes from
-    // the watch until then.
+    // The page may miss a job that is added during the read, so until the read ends, the cache
+    // accepts changes from the watch regardless of their sort keys.
     lane.readUpTo = END_OF_LANE;
     lane.countMax = lane.entries.size + SPARE_PAGE_COUNT * this.limits.pageSize;
     try {
@@ -354,12 +379,14 @@ export class PrefetchQueue {
     this.truncate(lane, lane.entries.last!.sortKey, lane.entries.last!.dueMs);
   }
 
-  /** Evicts a lane's entries after a sort key, and marks that part of the lane as unread. */
+  /**
+   * Evicts one priority's cached jobs after a sort key, and records that they must be read again.
+   */
   private truncate(lane: Lane, sortKey: string, dueMs: number): void {
     if (sortKey >= lane.readUpTo) return;
     lane.readUpTo = sortKey;
-    // The sort keys of plain jobs do not bound their due times, so the next one may be due
-    // immediately.
+    // For jobs that are ordered by id alone, the sort key does not bound the due time, so the next
+    // unread one may be due immediately.
     lane.unreadDueMs = lane.priority === null ? 0 : dueMs;
     while ((lane.entries.last?.sortKey ?? '') > sortKey) this.remove(lane.entries.last!);
   }
@@ -400,8 +427,8 @@ export class PrefetchQueue {
 }
 
 /**
- * One item in a page of a lane. If `job` is `undefined`, the item is not claimable and only
- * advances the read position.
+ * One item in a page of jobs that was read from the store. If `job` is `undefined`, the item is not
+ * claimable and only advances the read position.
  */
 export interface PageItem {
   readonly id: string;

@@ -33,9 +33,10 @@ export const DELAY_MS_MAX = 20 * 365 * 86_400_000;
 const CRON_LENGTH_MAX = 500;
 
 const cronOptions = {
-  // Accepts steps with a start value, such as `0/15`.
+  // The cron parser accepts steps with a start value, such as `0/15`.
   sloppyRanges: true,
-  // Lists and ranges of hours also run exactly once when daylight saving time starts or ends.
+  // With this rule, an expression that has a list or range of hours also runs exactly once per
+  // scheduled time when daylight saving time starts or ends.
   fixedTimeRule: 'no-wildcard',
 } as const;
 

@@ -21,8 +21,9 @@ import { watchWithRetry } from './watch-with-retry.ts';
 const AWAITED_COUNT = 1000;
 
 /**
- * A scan can miss both a job that ends and the job that it has added. A store that polls does not
- * report these changes, so it takes this many empty scans in a row to consider a queue empty.
+ * A scan can miss both a job that finishes and the job that its handler has added. A DynamoDB table
+ * does not report such changes by other processes, so the queue counts as empty only after this
+ * many empty scans in a row.
  */
 const EMPTY_SCAN_COUNT = 3;
 
@@ -69,8 +70,8 @@ async function waitFor<Task>(
       checkAborted(wait.name, given);
       if (hasEnded) break;
       try {
-        // This request takes the same route as the watch, so its response proves that the watch has
-        // started.
+        // This request takes the same route as the subscription to the map's changes (the watch),
+        // so its response proves that the subscription has started.
         if (queues === undefined) await store.jobs.indexNames();
         if (await wait.check()) return;
       } catch (error) {
@@ -109,20 +110,22 @@ export function waitUntilEmpty<Task>(store: JobStore<Task>, options: WaitOptions
     }
   };
   const check = async () => {
-    // A scan can miss both a job that finishes and a job that it has added. The watch then reports
-    // a change, and the scan is repeated.
+    // A scan can miss both a job that finishes and a job that its handler has added. The watch on
+    // the map then reports a change, and the scan is repeated.
     do {
       isChanged = false;
       await list();
       if (awaited.size > 0) return false;
-      // Changes are delivered in order with responses, so any request flushes the changes so far.
+      // Change notifications are delivered in order with responses, so all earlier changes have
+      // arrived once this request returns.
       await store.jobs.indexNames();
     } while (isChanged);
     return true;
   };
   let emptyCount = 0;
   const poll = async () => {
-    // One job that still exists is enough, and costs less to read than a scan.
+    // One job that still exists proves that the queue is not empty, and reading it costs less than
+    // a scan.
     const known = [...awaited].at(-1);
     const job = known === undefined ? undefined : await store.jobs.get(known);
     if (isJob(job) && job.repeat === undefined) return false;
@@ -154,7 +157,10 @@ export async function waitForResult<Task>(
   const { source, jobs, dead, done } = store;
   /** The job that had the id when it was first checked, which is the job to wait for. */
   let first: Job<Task> | undefined;
-  /** The records that earlier jobs with the id had left when `first` was found. */
+  /**
+   * The dead and completed records that earlier jobs with the same id had left when the awaited job
+   * was first read.
+   */
   let earlier: (Pick<Job<Task>, 'place'> | undefined)[] = [];
   let result: unknown;
   const failure = (problem: string, advice: string, cause?: Error) =>
@@ -164,7 +170,8 @@ export async function waitForResult<Task>(
     });
   const check = async () => {
     if (first !== undefined && store.environment.queues !== undefined) {
-      // Most polls find the job unfinished, and a plain read costs a sixth of the transaction.
+      // Most polls find the job unfinished, so a single read comes first. It costs a sixth as much
+      // as the transaction below.
       const current = await jobs.get(id);
       if (current !== undefined && isSameJob(id, current, first)) return false;
     }

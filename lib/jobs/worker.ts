@@ -64,20 +64,24 @@ export interface WorkerOptions<Task> {
 interface Run<Task> {
   /** The claimed job while its handler is running, and `null` before and after. */
   claimed: Job<Task> | null;
-  /** True if a change or a gap in the watch suggests that this worker may no longer own the job. */
+  /**
+   * True if this worker may no longer own the job, because a change to the job was reported or
+   * changes may have been missed.
+   */
   mayBeRevoked: boolean;
 }
 
 /** The backoff between retries of a store operation that failed with a transient error. */
 const RETRY_BACKOFF: Backoff = { firstMs: 20, maxMs: RETRY_DELAY_MS };
 /**
- * After losing a claim to a peer, a worker prefers its own shard for this long. A lost claim costs
- * as much as a successful one, which justifies briefly skipping jobs.
+ * After losing a claim to another worker, a worker prefers its own hash-based subset of the jobs
+ * for this long. A lost claim costs as much as a successful one, which justifies briefly skipping
+ * jobs.
  */
 const CONTENTION_MS = 200;
 /**
- * The extra jobs per worker that are searched for one in the worker's own shard, because shards are
- * uneven.
+ * The number of extra ready jobs per worker that are searched for one in this worker's hash-based
+ * subset, because the hash spreads jobs unevenly.
  */
 const EXTRA_LOOKAHEAD = 4;
 /** A job that cannot be read or written is skipped for this long before it is tried again. */
@@ -91,7 +95,10 @@ export class Worker<Task> {
   private readonly waiter: Waiter;
   private readonly polls: PollSchedule;
   private prefetch: PrefetchQueue;
-  /** True if a poll has come due since the prefetch queue was last loaded. */
+  /**
+   * True if the prefetch queue must be reloaded, because a poll for other processes' changes has
+   * come due since it was last loaded.
+   */
   private isOutdated = false;
   /** True once the prefetch queue knows which priorities have stored jobs. */
   private areLanesKnown = false;
@@ -105,7 +112,8 @@ export class Worker<Task> {
   /** For each limiter, the number of jobs whose handlers this worker is running. */
   private readonly holding = new Map<string, number>();
   /**
-   * Limiters, barriers and leases that rejected a claim although the cached registry allowed it.
+   * The names of the leases, limiters and other records that blocked a claim although this worker's
+   * cached copies of them allowed it.
    */
   private readonly unexpectedBlockers = new Set<string>();
   /** Aborted at the end of the shutdown, which stops all watches and retries. */
@@ -116,7 +124,10 @@ export class Worker<Task> {
    */
   private lastStart = Promise.resolve();
   private blockedMs = 0;
-  /** After losing a claim, the worker prefers its own shard until this monotonic time. */
+  /**
+   * After losing a claim to another worker, this worker prefers its own hash-based subset of the
+   * jobs until this monotonic time.
+   */
   private contendedUntilMs = 0;
   private failure: { readonly error: unknown } | null = null;
   /**
@@ -173,7 +184,7 @@ export class Worker<Task> {
     this.stop();
   };
 
-  // --------------------------------------------------------------------------- prefetching
+  // ------------------------------------------------------- Loading and updating the prefetch queue
 
   private resetPrefetch(): void {
     this.prefetch = new PrefetchQueue(this.options.limits);
@@ -200,11 +211,12 @@ export class Worker<Task> {
 
   private async initPrefetch(prefetch: PrefetchQueue): Promise<void> {
     const { store } = this;
-    // This request takes the same route as the watch, so its response also proves that the watch
-    // has started.
+    // This request takes the same route as the subscription to the map's changes (the watch), so
+    // its response also proves that the subscription has started.
     if ((await store.jobs.indexNames()).includes(LEGACY_INDEX)) {
       await backfillSortKeys(store, this.shutdown.signal, true);
-      // Jobs do not wait for this cleanup. If it fails, the next worker that starts retries it.
+      // Jobs do not wait for the removal of the old index. If it fails, the next worker that starts
+      // retries it.
       store.jobs.removeIndex(LEGACY_INDEX).catch(() => {});
     } else this.requestBackfill();
     await this.findLanes(prefetch);
@@ -226,7 +238,7 @@ export class Worker<Task> {
       this.isOutdated = true;
       polls.onPolled(startMs);
     }
-    // A busy worker reads the queue only when it can take a job again.
+    // A busy worker postpones reloading its prefetch queue until it can take a job again.
     if (!this.isOutdated || !this.areLanesKnown || !this.hasCapacity) return this.claimDue();
     this.isOutdated = false;
     this.areLanesKnown = false;
@@ -264,7 +276,7 @@ export class Worker<Task> {
     return prefetch.read(lane, list, this.store);
   }
 
-  // --------------------------------------------------------------------------- claiming jobs
+  // --------------------------------------------------------------------- Claiming and running jobs
 
   private get hasCapacity(): boolean {
     const { concurrency } = this.options;
@@ -273,7 +285,10 @@ export class Worker<Task> {
     return this.busyCount < concurrency && this.runs.size < 2 * concurrency;
   }
 
-  /** This worker's shard if it has recently lost a claim to a peer, and otherwise `null`. */
+  /**
+   * The hash-based subset of the jobs that this worker prefers if it has recently lost a claim to
+   * another worker, and otherwise `null`.
+   */
   private get shard(): Shard | null {
     if (this.store.environment.time.nowMs >= this.contendedUntilMs) return null;
     const { index, count } = this.workerRegistry.position;
@@ -300,8 +315,8 @@ export class Worker<Task> {
   }
 
   /**
-   * Claims as many due jobs as possible, and returns the wall-clock time at which the next job may
-   * become claimable without any change.
+   * Claims as many due jobs as possible. It returns the wall-clock time at which another job may
+   * become claimable through the passage of time alone.
    */
   private async claimDue(): Promise<number> {
     this.checkClock();
@@ -313,8 +328,9 @@ export class Worker<Task> {
       }
       if (!this.hasCapacity || !workerRegistry.isRegistered || this.isBlocked(PAUSE_BARRIER)) break;
       const isLimited = limitersOf(undefined, store.settings).length > 0;
-      // The refill time is read first. If a slot expired after the check but before this read,
-      // there would be no time to wait for.
+      // The time at which the rate limit next frees permits is read before the limit is checked.
+      // Otherwise the permits could be freed between the two, and the worker would have no wake-up
+      // time.
       const refillMs = isLimited
         ? store.rules.nextRefillMs(workerRegistry.limiter(QUEUE_LIMITER))
         : 0;
@@ -328,8 +344,8 @@ export class Worker<Task> {
   }
 
   /**
-   * Reloads the prefetch queue if the clock was set back, and periodically retries the blockers
-   * that rejected a claim unexpectedly.
+   * Reloads the prefetch queue if the clock was set back, and periodically retries the jobs whose
+   * claims were blocked by a record that this worker's cache did not show.
    */
   private checkClock(): void {
     const { nowMs, wallMs } = this.store.environment.time;
@@ -347,9 +363,9 @@ export class Worker<Task> {
       return this.workerRegistry.limiter(name) !== undefined;
     const [acquiring, holding] = [this.acquiring.get(name) ?? 0, this.holding.get(name) ?? 0];
     if (name === SUSPECT_LIMITER) return acquiring + holding > 0;
-    // The limiter's record can undercount: it lacks the jobs of a worker that regained an expired
-    // lease, and its change can arrive before the job's. Running jobs are therefore also counted
-    // locally.
+    // The concurrency limiter's record can undercount running jobs: it lacks the jobs of a worker
+    // that regained an expired lease, and a change to it can arrive before the change to the job.
+    // Running jobs are therefore also counted locally.
     const others = this.prefetch
       .workersIn(name)
       .filter((worker) => this.workerRegistry.has(leaseName(worker)));

@@ -21,7 +21,10 @@ interface RandomFaultsOptions {
   readonly onModelExceeded: (partition: PartitionId) => void;
   /** Called if a node opens another node's store or wrongly rejects its own. */
   readonly onWrongOpen: (message: string) => void;
-  /** Called once the world and its fault model have been created. */
+  /**
+   * Called once the simulation engine and its fault model (which tracks how much data faults may
+   * destroy) have been created.
+   */
   readonly onWorld: (world: World, model: FaultModel) => void;
 }
 

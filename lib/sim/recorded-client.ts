@@ -1,12 +1,13 @@
 /**
- * A promise-based client of a simulated cluster that records its requests, so that forks can replay
- * them. The recording contains only bytes and numbers, so a replay never runs application code.
+ * A promise-based client of a simulated cluster that records its requests, so that forks (copies of
+ * the cluster) can replay them. The recording contains only bytes and numbers, so a replay never
+ * runs application code.
  *
  * Invariants:
- * 1. A caller receives a result only from the world in which it made the request. A fork replays
+ * 1. A caller receives a result only from the cluster in which it made the request. A fork replays
  *    the request and discards the result.
- * 2. Callers resume only between two steps of the world, because a fork could not replay an action
- *    in the middle of a step.
+ * 2. Callers resume only between two simulation steps, because a fork could not replay an action in
+ *    the middle of a step.
  */
 
 import type {
@@ -31,12 +32,14 @@ type Start<Result> = (
   onFailed: (error: RingletError) => void,
 ) => void;
 
-/** Starts a request in the given world, which is either the original or a fork. */
+/**
+ * Starts a request in the given simulation, which is either the original or a copy that replays it.
+ */
 type StartAt = (target: ActionTarget, signal: AbortSignal | null, onEnd: () => void) => void;
 
 interface RecordedClientOptions {
   readonly recorded: RecordedWorld;
-  /** The zero-based index of the world's client that sends the requests. */
+  /** The zero-based index of the simulated client that sends the requests. */
   readonly index: number;
   /** True if the bucket that makes the requests uses last-writer-wins. */
   readonly lastWriterWins: boolean;
@@ -144,8 +147,8 @@ export class RecordedClient {
   }
 
   /**
-   * Starts a request that can be aborted. A fork must replay the abort at the same instant, so the
-   * abort is recorded as an action, and each world gets its own signal.
+   * Starts a request that can be aborted. A copy (fork) of the cluster must replay the abort at the
+   * same instant, so the abort is recorded too, and each copy gets its own signal.
    */
   private startWithSignal(signal: AbortSignal, startAt: StartAt): void {
     const { recorded } = this;

@@ -12,11 +12,20 @@ import { RingletError } from '../core/errors.ts';
 import type { DiskImage } from './disk/disk.ts';
 import type { World, WorldObserver } from './world/world.ts';
 
-/** A source of automatically injected faults. Each world, including each fork, has its own. */
+/**
+ * A source of automatically injected faults. Each simulated cluster, including each copy (fork) of
+ * one, has its own.
+ */
 export interface FaultSource {
-  /** The observer that must be registered with the world. */
+  /**
+   * The observer that must be registered with the simulation, so that the fault source receives its
+   * events.
+   */
   readonly observer: WorldObserver;
-  /** Connects the source to its world. It is called once, after the world is created. */
+  /**
+   * Connects the fault source to its simulation. It is called once, after the simulation is
+   * created.
+   */
   attach(world: World): void;
   start(): void;
   /** Stops injecting faults and heals those that are active. */
@@ -24,28 +33,29 @@ export interface FaultSource {
 }
 
 /**
- * A world, plus the state that recorded actions share, such as a disk snapshot that a later action
- * restores.
+ * What a recorded action operates on: a simulation, plus the state that actions share, such as a
+ * disk snapshot that a later action restores.
  */
 export interface ActionTarget {
   readonly world: World;
   /** The source of random choices in actions, such as which record to corrupt. */
   readonly random: Prng;
   /**
-   * The disk snapshots of this world. A world and its forks use the same handle objects as keys.
+   * The disk snapshots of this simulation. The keys are handle objects that it shares with its
+   * copies (forks).
    */
   readonly images: Map<object, DiskImage>;
   /**
-   * The abort controllers of this world's requests. A world and its forks use the same handle
-   * objects as keys.
+   * The abort controllers of this simulation's requests. The keys are handle objects that it shares
+   * with its copies (forks).
    */
   readonly aborts: Map<object, AbortController>;
   readonly faults: FaultSource | null;
 }
 
 /**
- * An external change to a world. It is replayed in each fork, so it must access all world state
- * through its target.
+ * A change that a caller makes to a simulation, such as a request or a fault. It is replayed in
+ * each copy (fork) of the simulation, so it must access all state through its `target` argument.
  */
 type Action<Result> = (target: ActionTarget) => Result;
 
@@ -53,7 +63,7 @@ type Action<Result> = (target: ActionTarget) => Result;
 interface Instant {
   readonly step: number;
   readonly timeMs: number;
-  /** True if the world had no more work due at that virtual time. */
+  /** True if the simulation had no more work due at that virtual time. */
   readonly isComplete: boolean;
 }
 
@@ -63,8 +73,8 @@ interface LoggedAction {
 }
 
 /**
- * The maximum number of recorded actions, which bounds memory use. A world that exceeds it cannot
- * be forked.
+ * The maximum number of recorded actions, which bounds memory use. A simulation that exceeds it
+ * cannot be copied by replay (forked).
  */
 const ENTRY_COUNT_MAX = 1_000_000;
 
@@ -81,8 +91,9 @@ export class RecordedWorld {
   private actionCount = 0;
 
   /**
-   * @param onActed Called after each action.
-   * @param isEndless If true, actions are not recorded, and the world cannot be forked.
+   * @param onActed Called after each external change to the simulation.
+   * @param isEndless If true, changes are not recorded, so the simulation cannot be copied by
+   * replay (forked).
    */
   constructor(world: World, faults: FaultSource | null, onActed: () => void, isEndless = false) {
     this.entryCountMax = isEndless ? 0 : ENTRY_COUNT_MAX;

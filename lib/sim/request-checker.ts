@@ -78,7 +78,10 @@ const CONTEXT_COUNT_MAX = 10_000;
 export class RequestChecker {
   /** The violations that the oracle found, in order. */
   readonly violations: RequestViolation[] = [];
-  /** The observer that must be registered with the world. */
+  /**
+   * The observer that must be registered with the simulation, so that the checker receives its
+   * events.
+   */
   readonly observer: WorldObserver;
   private readonly oracle: Oracle;
   private readonly dots: DotBinder;
@@ -105,8 +108,8 @@ export class RequestChecker {
   }
 
   /**
-   * Connects the checker to a world. Call it before the first request.
-   * @param model The fault model, which tracks the degraded replicas.
+   * Connects the checker to a simulation. Call it before the first request.
+   * @param model The fault model, which tracks the replicas that may have lost data.
    */
   attach(world: World, model: FaultModel): void {
     this.world = world;
@@ -139,7 +142,8 @@ export class RequestChecker {
     const read = this.oracle.beginRead(key, isRegular, this.nowMs, session);
     return {
       onDone: ({ record }) => {
-        // A read loses its quorum guarantee if a replica was degraded while it was in flight.
+        // A read is no longer guaranteed to see all acknowledged writes if a replica may have lost
+        // data while the read was in flight.
         const isStill = isRegular && this.isRegular(tracked, replication);
         const checked = isStill ? read : this.oracle.beginRead(key, false, read.beganMs, session);
         const set = record === null ? null : decodeVersionSet(record);

@@ -325,8 +325,9 @@ class SeedRun<Result> {
   }
 
   /**
-   * Creates the fault source for a world. The first call is for the run itself. Later calls are for
-   * the workload's forks, whose faults are neither counted nor checked.
+   * Creates the fault source for a simulated cluster. The first call is for the run itself. Later
+   * calls are for copies that the workload makes with `fork()`, whose faults are neither counted
+   * nor checked.
    */
   private createFaults(plan: Plan): RandomFaults {
     const { links = defaultLinks } = this.options;

@@ -98,10 +98,14 @@ export interface SimulatedClusterOptions
  */
 interface SimulatedClusterCompany {
   /**
-   * Creates the source of automatic faults. It is called once for the cluster and once per fork.
+   * Creates the source of automatic faults. It is called once for the cluster, and once for each
+   * copy that `fork()` makes.
    */
   readonly createFaults: () => FaultSource | null;
-  /** Checks the results of requests against Ringlet's guarantees. Forks are not checked. */
+  /**
+   * Checks the results of requests against Ringlet's guarantees. Copies that `fork()` makes are not
+   * checked.
+   */
   readonly watch: RequestChecker | null;
   /**
    * Turns off recording, so that memory use stays constant but the cluster cannot be forked.
@@ -158,8 +162,9 @@ export class SimulatedCluster extends MapAccess {
   private readonly names: NodeNames;
   private readonly tracing: SimulatedTracing;
   /**
-   * The state that all maps share. All clients use one sequencer, like the clients of one process.
-   * A fork gets a new sequencer, which is unaware of the requests that were in flight.
+   * The state that all maps share. All clients use one sequencer to order their writes, like the
+   * clients of one process. A copy from `fork()` gets a new sequencer, which is unaware of the
+   * requests that were in flight.
    */
   protected readonly mapEnvironment: MapEnvironment;
   private readonly time: VirtualTime;
@@ -234,8 +239,8 @@ export class SimulatedCluster extends MapAccess {
     if (origin !== null) origin.replayInto(this.recorded);
     else if (links !== undefined) this.applyNetwork({ type: 'set-default', settings: links });
     isPresent = true;
-    // The stream depends on the step, so a fork does not repeat random numbers that its origin may
-    // have stored.
+    // The generator's seed includes the current step, so that a copy from `fork()` does not repeat
+    // random numbers that the original cluster may have stored.
     this.random = new Prng(seed).split(`callers from step ${this.step}`);
     const shared = this.environmentOf(this.createClient(0, false, null));
     const items = openItems(shared);
@@ -256,7 +261,7 @@ export class SimulatedCluster extends MapAccess {
     };
   }
 
-  // ------------------------------------------------------------------------------- requests
+  // --------------------------------------------------------- Opening buckets, sessions and clients
 
   /**
    * Opens a bucket, as `cluster.bucket` does on a real cluster. Its requests complete only while
@@ -311,7 +316,7 @@ export class SimulatedCluster extends MapAccess {
     });
   }
 
-  // ------------------------------------------------------------------------------- time
+  // ------------------------------------------------------------ Reading and advancing virtual time
 
   /** The virtual time since the cluster was opened, in milliseconds. */
   get nowMs(): number {
@@ -401,7 +406,7 @@ export class SimulatedCluster extends MapAccess {
     });
   }
 
-  // ------------------------------------------------------------------------------- faults
+  // ------------------------------------------------------------------ Injecting and healing faults
 
   /**
    * Starts the random fault injection that `simulate` configured. It does nothing on a cluster from
@@ -511,7 +516,7 @@ export class SimulatedCluster extends MapAccess {
     };
   }
 
-  // ------------------------------------------------------------------------------- inspecting
+  // ------------------------------------------------------ Inspecting replicas and tracing requests
 
   /**
    * Returns what each node stores for a key, in the order of {@link nodeIds}. It inspects the
@@ -573,7 +578,7 @@ export class SimulatedCluster extends MapAccess {
     return new BucketFormat(bucket.name, { ring: this.world.ring, limits }).locate(key);
   }
 
-  // ------------------------------------------------------------------------------- forks
+  // -------------------------------------------------- Copying the cluster by replaying its history
 
   /**
    * Creates an independent copy of the cluster in its current state, so that a test can try two
@@ -598,11 +603,11 @@ export class SimulatedCluster extends MapAccess {
     return new SimulatedCluster({ ...options, ...hooks }, this.recorded, company);
   }
 
-  // ------------------------------------------------------------------------------- events
+  // ---------------------------------------------------------------- Delivering events to listeners
 
   /**
-   * Delivers pending events to listeners and gives callers time to react. It runs after each action
-   * and whenever the world pauses.
+   * Delivers pending events to listeners and gives callers time to react. It runs after each
+   * request or fault that a caller starts, and whenever the simulation pauses.
    */
   private onActed(): void {
     this.time.restartRounds();

@@ -104,7 +104,7 @@ export class SimulatedNode {
     };
   }
 
-  // ------------------------------------------------------------------------------- lifecycle
+  // ----------------------------------------------------- Crashing, restarting and pausing the node
 
   /**
    * Crashes the node as if its process had died. Committed data survives, and all other state is
@@ -151,7 +151,7 @@ export class SimulatedNode {
     this.act((world) => world.resume(this.address));
   }
 
-  // ------------------------------------------------------------------------------- clock faults
+  // ------------------------------------------------------------------------ Injecting clock faults
 
   /**
    * Sets the node's wall clock ahead by `skewMs` milliseconds, or back if it is negative. Clock
@@ -167,7 +167,7 @@ export class SimulatedNode {
     this.act((world) => world.setClock(this.address, clock));
   }
 
-  // ------------------------------------------------------------------------------- disk faults
+  // ------------------------------------------------------------------------- Injecting disk faults
 
   /**
    * Adds an average of `syncMs` milliseconds to each fsync of the node. Pass 0 to remove the delay.

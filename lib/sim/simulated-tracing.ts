@@ -21,8 +21,8 @@ interface SimulatedTracingOptions extends Pick<TracingOptions, 'host' | 'time' |
 }
 
 /**
- * The tracer for replays in forks. It adds the same trace IDs as the original, but records no
- * spans.
+ * The tracer that is used when a copy (fork) of the cluster replays traced requests. It adds the
+ * same trace IDs as the original, but records no spans.
  */
 const silentTracer: ClientTracer = {
   onAsked: () => {},

@@ -17,14 +17,15 @@ import { RingletError } from '../core/errors.ts';
 import type { World } from './world/world.ts';
 
 /**
- * The rounds of microtasks that callers get after a request completes. If a promise chain is
- * longer, its next request starts slightly later in virtual time, but still deterministically.
+ * How many times the simulation yields to the microtask queue after a request completes, so that
+ * callers can react. If a promise chain is longer, its next request starts slightly later in
+ * virtual time, but still deterministically.
  */
 const CALLER_ROUNDS = 64;
 
 /**
- * The rounds of microtasks after which {@link VirtualTime.settle} gives up on a promise when the
- * cluster is idle or the time limit is reached.
+ * How many times {@link VirtualTime.settle} yields to the microtask queue before it gives up on a
+ * promise, once the cluster is idle or the time limit is reached.
  */
 const LAST_ROUNDS = 10_000;
 
@@ -35,7 +36,8 @@ const SETTLE_MS = 600_000;
 
 /**
  * The clusters that are advancing time, with one entry for each waiting caller. The most recently
- * opened cluster runs first, because a cluster must stay paused while its workload advances a fork.
+ * opened cluster runs first, because a cluster must stay paused while its workload advances a copy
+ * that it made with `fork()`.
  */
 const advancing: VirtualTime[] = [];
 
@@ -50,7 +52,10 @@ export class VirtualTime {
   private readonly openingNumber = ++openedCount;
   /** True if a request or sleep has completed since callers last ran. */
   private hasCompletion = false;
-  /** The rounds of microtasks that callers have had since the last action or completion. */
+  /**
+   * How many times the simulation has yielded to the microtask queue since a caller last acted or a
+   * request last completed.
+   */
   private roundCount = 0;
 
   /**
@@ -70,7 +75,10 @@ export class VirtualTime {
     this.hasCompletion = true;
   }
 
-  /** Gives callers a full set of microtask rounds again, so that they can react to a new event. */
+  /**
+   * Resets the count of yields to the microtask queue, so that callers get their full allowance to
+   * react to a new event.
+   */
   restartRounds(): void {
     this.roundCount = 0;
   }
@@ -97,7 +105,8 @@ export class VirtualTime {
     const isOver = () => state.hasEnded || isLate() || world.isAtRest;
     do {
       await this.advance(endMs, isOver, () => this.hasCompletion || world.isAtRest);
-      // A caller with a long promise chain may need more rounds before it starts its next request.
+      // A caller with a long promise chain may need more yields to the microtask queue before it
+      // starts its next request.
       for (let round = 0; round < LAST_ROUNDS && !state.hasEnded; round++) {
         if (!(world.isAtRest || isLate())) break;
         await null;

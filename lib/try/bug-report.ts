@@ -1,4 +1,7 @@
-/** Writes a finding as a Markdown bug report, for a maintainer who does not know Ringlet. */
+/**
+ * Writes a finding (a fault that is confirmed to make tests fail) as a Markdown bug report, for a
+ * maintainer who does not know Ringlet.
+ */
 import fs from 'node:fs';
 import path from 'node:path';
 import { shorten } from '../core/base/check.ts';
@@ -31,7 +34,7 @@ const REPORT_FILE = new RegExp(`^\\d+-(?:${planNames.join('|')})(?:-\\d+)?\\.md$
 export interface BugReportOptions {
   readonly directory: string;
   readonly number: number;
-  /** The command that reproduces the finding. */
+  /** The command that reproduces the test failure. */
   readonly repeat: string;
 }
 
@@ -41,7 +44,7 @@ export function removeBugReports(directory: string): void {
   for (const name of names) fs.rmSync(path.join(directory, name));
 }
 
-/** Writes the bug report for a finding, and returns its path. */
+/** Writes the bug report for a fault that is confirmed to make tests fail, and returns its path. */
 export function writeBugReport(
   finding: Finding,
   { directory, number, repeat }: BugReportOptions,

@@ -36,7 +36,10 @@ export interface Round {
   readonly tests: readonly string[];
 }
 
-/** The suspects that are injected for one case in each of the two runs of a search step. */
+/**
+ * The candidate faults that are injected for one failed test in each of the two runs of a search
+ * step.
+ */
 type Probes = readonly [readonly Suspect[], readonly Suspect[]];
 
 /**
@@ -46,18 +49,20 @@ type Probes = readonly [readonly Suspect[], readonly Suspect[]];
 interface Case {
   readonly tests: readonly string[];
   /**
-   * The test names under which the case's requests were recorded, or {@link EVERY_TEST} if they
-   * have none.
+   * The test names under which the requests of these failed tests were recorded, or
+   * {@link EVERY_TEST} if they have none.
    */
   readonly recordedAs: readonly string[];
   /**
-   * The suspects that have not been ruled in or out, in groups that are injected together. The
-   * likeliest group is first.
+   * The candidate faults that have not been confirmed or ruled out, in groups that are injected
+   * together. The likeliest group is first.
    */
   candidates: readonly (readonly Suspect[])[];
-  /** The causes that were first found through this case. */
+  /** The faults that were first found to be causes by rerunning these tests. */
   readonly causes: Cause[];
-  /** The results of the runs in which none of the case's causes was injected. */
+  /**
+   * The results of the runs in which none of the faults that make these tests fail was injected.
+   */
   readonly without: Tally;
 }
 
@@ -71,7 +76,10 @@ export function isConfirmed({ withFault, without }: Cause): boolean {
 export class CauseSearch {
   readonly causes: Cause[] = [];
   private readonly cases: readonly Case[];
-  /** The keys of the suspects that were injected in the run in which the tests first failed. */
+  /**
+   * The keys of the faults, each with its call site, that were injected in the run in which the
+   * tests first failed.
+   */
   private readonly injectedFirst: ReadonlySet<string>;
   private currentProbes = new Map<Case, Probes>();
 
@@ -134,8 +142,8 @@ export class CauseSearch {
       const probes = this.probesOf(one);
       return probes === null ? [] : [[one, probes] as const];
     });
-    // The case of unidentified tests goes last, because its faults affect every test and would
-    // disturb the other cases.
+    // Failed tests whose requests could not be identified are searched last, because their faults
+    // are injected into every test and would disturb the other searches.
     const named = probed.filter(([{ recordedAs }]) => recordedAs !== EVERY_TEST);
     this.currentProbes = new Map(named.length > 0 ? named : probed);
     if (this.currentProbes.size === 0) return null;
@@ -171,13 +179,15 @@ export class CauseSearch {
   }
 
   /**
-   * Narrows a case down after a run in which only this group of suspects was injected.
-   * @param tests The case's tests that failed in that run.
+   * Narrows down the candidate faults of a failed test, after a run in which only the group
+   * `suspects` was injected.
+   * @param tests Those of the tests under investigation that failed in that run.
    */
   private evaluate(one: Case, suspects: readonly Suspect[], tests: readonly string[]): void {
     one.candidates = one.candidates.filter((group) => group !== suspects);
     if (tests.length === 0) {
-      // No suspect in the group is a cause, so the run counts as a passing run without the cause.
+      // No fault in the group makes the test fail, so the run counts as a passing run without the
+      // fault that does.
       one.without.runs++;
       return;
     }
@@ -199,8 +209,8 @@ export class CauseSearch {
   }
 
   /**
-   * Splits a group of suspects in half. Suspects that already explain another test are the
-   * likeliest, so they are tried individually instead.
+   * Splits a group of candidate faults in half. Faults that already explain another test's failure
+   * are the likeliest, so they are tried individually instead.
    */
   private split(suspects: readonly Suspect[]): readonly (readonly Suspect[])[] {
     const known = suspects.filter((suspect) => this.causeOf(suspect) !== undefined);
@@ -238,7 +248,10 @@ function suspectsOf(recorded: readonly RecordedRequest[]): Suspect[] {
   return found.filter((suspect) => suspect.place !== '' || !isKnown(suspect));
 }
 
-/** True if the cause's fault was the only one that was injected into its first test. */
+/**
+ * True if the given fault was the only one that was injected into the first of the tests that it
+ * makes fail.
+ */
 export function wasOnlyFault(
   recorded: readonly RecordedRequest[],
   { suspect, tests: [first = WHOLE_RUN] }: Pick<Cause, 'suspect' | 'tests'>,
@@ -249,9 +262,9 @@ export function wasOnlyFault(
 }
 
 /**
- * True if a request that was recorded under one name belongs to the printed test, or to a suite
- * that contains it. The match is fuzzy because runners join suite and test names in different ways,
- * and some omit the suites.
+ * True if a request that was recorded under the test name `recordedAs` belongs to the test that the
+ * runner `printed`, or to a suite that contains it. The match is fuzzy because runners join suite
+ * and test names in different ways, and some omit the suites.
  */
 export function isPartOf(recordedAs: string, printed: string): boolean {
   // A request that was sent outside of any test may affect every test.

@@ -6,7 +6,10 @@ import type { FaultName } from '../serve/fault-options.ts';
 import { MIXED, type Plan } from './plans.ts';
 
 export interface Explanation {
-  /** A noun phrase that completes "mishandles ..." and "fails on ...". */
+  /**
+   * A noun phrase for the fault, which completes the bug report's sentences "mishandles ..." and
+   * "fails on ...".
+   */
   readonly condition: string;
   readonly what: string;
   /** The URL of the service's documentation for this behavior. */

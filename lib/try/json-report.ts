@@ -10,8 +10,8 @@ import type { Run } from './run.ts';
 
 /**
  * Returns the JSON entries for all requested faults.
- * @param wanted All requested plans, including those that were skipped because their faults applied
- * to no request.
+ * @param wanted All requested plans (sets of faults that share a run), including those that were
+ * skipped because their faults applied to no request.
  */
 export function describeRuns(
   wanted: readonly Plan[],

@@ -1,7 +1,7 @@
 /**
  * Orchestrates the runs of `ringlet try`. A baseline run without faults records which faults apply
- * to which requests. Each plan then runs once with all of its faults. If tests fail, further runs
- * isolate the causes (`cause-search.ts`).
+ * to which requests. The tests then run once for each plan (a set of faults that are injected
+ * together). If tests fail, further runs isolate the causes (`cause-search.ts`).
  */
 import type { FaultName, FaultsMet } from '../serve/fault-options.ts';
 import {
@@ -32,7 +32,7 @@ export interface Finding extends Cause {
   readonly text: string;
 }
 
-/** The result of running one plan and analyzing its failures. */
+/** The result of running the tests with one plan (a set of faults) and analyzing their failures. */
 export interface PlanResult {
   readonly plan: Plan;
   /** The plan's first run, in which its faults were injected wherever possible. */
@@ -55,18 +55,21 @@ export interface PlanResult {
  */
 const SEARCHED_COUNT_MAX = 200;
 
-/** The maximum number of steps in a search. Only flaky tests make a search this long. */
+/**
+ * The maximum number of bisection steps in the search for the causes of test failures. Only flaky
+ * tests make a search this long.
+ */
 const STEP_COUNT_MAX = 40;
 
 export class PlanRunner {
   private readonly suite: SuiteRunner;
   private readonly onFinding: (finding: Finding) => void;
   private baseline: Run | null = null;
-  /** The findings of the plan that is currently running. */
+  /** The confirmed causes of test failures for the set of faults that is currently being tested. */
   private findings: Finding[] = [];
   private injectedCounts: Partial<Record<FaultName, number>> = {};
 
-  /** @param onFinding Called as soon as a cause is confirmed. */
+  /** @param onFinding Called as soon as a fault is confirmed as the cause of a test failure. */
   constructor(options: SuiteOptions, onFinding: (finding: Finding) => void) {
     this.suite = new SuiteRunner(options);
     this.onFinding = onFinding;
@@ -113,8 +116,8 @@ export class PlanRunner {
       !(await this.search(plan, run, searched)) &&
       this.suite.canSelect
     ) {
-      // The tests seem to depend on setup in other test files, so the plan is repeated with all
-      // files.
+      // The failed tests seem to depend on setup in other test files, so the faults are tested
+      // again with all files.
       this.suite.canSelect = false;
       return this.run(plan);
     }
@@ -153,8 +156,8 @@ export class PlanRunner {
   }
 
   /**
-   * Adds a finding, or merges it into one with the same fault, call site and operation. A line that
-   * accesses several tables has only one bug.
+   * Adds a confirmed cause of failure, or merges it into one with the same fault, call site and
+   * operation. A source line that accesses several tables counts as one bug.
    */
   private add(next: Finding): void {
     const { findings } = this;
@@ -193,8 +196,8 @@ export class PlanRunner {
       const known = [...failedIn(first), ...failedIn(this.baseline!)];
       const isDisturbed = ended.some((run) => failedIn(run).some((test) => !known.includes(test)));
       if (!isDisturbed) return ended;
-      // The concurrent runs may have competed for a port or a file, so runs are sequential from now
-      // on.
+      // A new test failed, perhaps because the two concurrent runs competed for a port or a file,
+      // so runs are sequential from now on.
       suite.canRunInParallel = false;
     }
     const ended: Run[] = [];

@@ -33,8 +33,8 @@ export interface Plan {
 const THROTTLED_RATE = 0.2;
 
 /**
- * All fault kinds. Their rates are as high as a correct application must tolerate: retries succeed,
- * so one that retries always finishes.
+ * All fault kinds. Their rates are high, but a retry eventually succeeds, so an application that
+ * retries correctly always finishes.
  */
 const kinds: readonly FaultKind[] = [
   { name: 'partial-batches', fault: 'partialBatches', options: { partialBatches: 1 } },

@@ -26,7 +26,7 @@ const staleReadFaults: Readonly<Record<string, RegExp>> = {
 /** The console shows at most this many characters of an error. The bug report has the full text. */
 const ERROR_LENGTH_MAX = 100;
 
-/** Returns the command-line name of a finding's fault, such as `stale-reads`. */
+/** Returns the command-line name of the fault that made tests fail, such as `stale-reads`. */
 export function nameOfFault({ plan, suspect }: Finding): string {
   if (plan.name.startsWith(MIXED)) return plan.name;
   return plan.kinds.find(({ fault }) => fault === suspect.fault)?.name ?? plan.name;
@@ -56,9 +56,10 @@ export function lineOfFinding(finding: Finding): string {
 
 /**
  * Returns the summary that is printed after all runs.
- * @param wanted All requested plans, including those that were skipped because their faults applied
- * to no request.
- * @param missesEarlierCalls See `TrialOptions`.
+ * @param wanted All requested plans (sets of faults that share a run), including those that were
+ * skipped because their faults applied to no request.
+ * @param missesEarlierCalls True if stale reads could also miss the writes of earlier calls into
+ * the application.
  * @param recorded The requests of the baseline run.
  */
 export function linesOfEnd(

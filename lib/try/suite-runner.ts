@@ -85,8 +85,8 @@ export class SuiteRunner {
     };
     let run = await start();
     if (run.outcome === 'failed' && PORT_IN_USE.test(run.output)) {
-      // The tests probably start their own server on the port, so the run is repeated without
-      // occupying it.
+      // The tests probably start their own server on the DynamoDB port, so the run is repeated with
+      // that port left free.
       const settings = { ...this.options.settings, ports: [] };
       this.options = { ...this.options, port: this.options.port ?? 0, settings };
       run = await start();
@@ -105,8 +105,8 @@ export class SuiteRunner {
    */
   async run(plan: Plan, { name, only, files }: RunScope, hasPorts = true): Promise<Run> {
     const { options } = this;
-    // Cluster-wide faults cannot be vetoed per request, so a run without them must omit their
-    // options.
+    // Cluster-wide faults cannot be turned off per request, so a run without them must leave them
+    // out of the server's options.
     const isWithout = !plan.isByRequest && only?.length === 0;
     const faults = plan.kinds.map(({ fault }) => fault);
     const given = {
@@ -152,14 +152,14 @@ export class SuiteRunner {
 
 /**
  * Returns the wrappers: source lines that send several different requests, such as a shared
- * database helper. A finding names their callers instead.
+ * database helper. A bug report blames their callers instead.
  */
 function wrappersIn(recorded: readonly RecordedRequest[]): string[] {
   const requests = new Map<string, Set<string>>();
   for (const { places, request } of recorded) {
     const lines = places.map(lineOf);
-    // A line that a test calls directly is never a wrapper, because it has no caller in the
-    // application to blame.
+    // A line that a test calls directly never counts as a shared helper, because it has no caller
+    // in the application to blame instead.
     for (const [index, line] of lines.entries()) {
       const next = lines[index + 1];
       if (next === undefined || isInTest(next)) continue;

@@ -18,18 +18,22 @@ export interface SharedRun {
   /** Reports an invariant violation. The first violation ends the run. */
   readonly report: (checker: string, message: string) => void;
   /**
-   * Counts a rare state for test coverage if `condition` is true. See `lib/sim/swarm/sometimes.ts`.
+   * Increments the coverage counter `id` if `condition` is true, to show that the simulation
+   * reaches a rare state.
    */
   readonly sometimes: (id: string, condition: boolean) => void;
   /** Returns true once a violation has been reported or the caller has asked to stop the run. */
   readonly isOver: () => boolean;
 }
 
-/** The shared state of a run, plus the nemesis operations that the invariant checkers need. */
+/**
+ * The shared state of a run, plus the operations of the fault injector (the nemesis) that the
+ * invariant checkers need.
+ */
 export interface CheckedRun extends SharedRun {
   /**
-   * Restarts nodes that stopped after all faults were healed. This happens if an fsync starts
-   * before the healing and fails after it.
+   * Restarts nodes that stopped after all faults were healed. A node stops this late if an fsync
+   * starts before the faults are healed and fails afterward.
    * @returns `false` if every node was already running
    */
   readonly restartStopped: () => boolean;

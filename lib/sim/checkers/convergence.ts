@@ -43,8 +43,8 @@ export class Convergence {
   }
 
   /**
-   * Records for test coverage whether diverged replicas, hints or tombstones remained when the
-   * faults were healed.
+   * Updates the coverage counters that show whether diverged replicas, hints or tombstones remained
+   * when the faults were healed.
    */
   countDivergence(): void {
     const { keys, sometimes } = this.run;
@@ -54,7 +54,10 @@ export class Convergence {
     sometimes('invariants: a deleted key was left at rest', hasDeleted);
   }
 
-  /** Waits until all replicas have converged and all hints are delivered. Reports I4 on timeout. */
+  /**
+   * Waits until all replicas have converged and all hints are delivered. On timeout, it reports a
+   * convergence violation (I4).
+   */
   awaitConvergence(): void {
     const { run } = this;
     const { world, keys, plan, isOver, report } = run;
@@ -74,7 +77,10 @@ export class Convergence {
     report('I4 convergence', text);
   }
 
-  /** Waits until all tombstones are garbage collected. Reports I17 on timeout. */
+  /**
+   * Waits until all tombstones are garbage collected. On timeout, it reports a liveness violation
+   * (I17).
+   */
   awaitTombstoneGc(): void {
     const { run } = this;
     const { keys, plan, isOver, report } = run;

@@ -15,7 +15,10 @@ const REQUEST_MS_MAX = 120_000;
  */
 const COORDINATOR_CLEANUP_MS = 3_500;
 
-/** Advances virtual time until the world is idle, for at most {@link COORDINATOR_CLEANUP_MS}. */
+/**
+ * Advances virtual time until the simulated cluster is idle, for at most
+ * {@link COORDINATOR_CLEANUP_MS}, so that coordinators can finish their work after responding.
+ */
 export function awaitCoordinatorCleanup(run: CheckedRun): void {
   waitFor(run, COORDINATOR_CLEANUP_MS, () => run.world.isAtRest);
 }
@@ -34,8 +37,9 @@ export function pendingCount(world: World): number {
 }
 
 /**
- * Waits until all requests have completed, and reports I13 on timeout. It does not wait for the
- * world to become idle, because some node of a large cluster is always running anti-entropy.
+ * Waits until all requests have completed, and reports a deadline violation (I13) on timeout. It
+ * does not wait for the simulated cluster to become idle, because some node of a large cluster is
+ * always running anti-entropy.
  */
 export function awaitRequests(run: CheckedRun): void {
   const { world, isOver, report } = run;

@@ -1,12 +1,13 @@
 /**
- * Tells the oracle which dot the coordinator assigned to each write. A dot identifies one write
- * permanently: even if a power loss discards the commit, another node may already have a replica.
+ * Tells the test oracle which dot (the version ID, made of an actor and a counter) the coordinator
+ * assigned to each write. A dot identifies one write permanently: even if a power loss discards the
+ * commit, another node may already have a replica.
  *
  * The writing client does not always learn the dot, so the binder observes the coordinator's commit
- * instead. Within a turn, each accepted client write becomes one put with one new dot of that node.
- * The put goes to the node's records, or to its hints if it acts as a fallback node. Values are
- * unique, so their bytes identify the write. Tombstones are indistinguishable, so they are matched
- * to the turn's deletes in arrival order.
+ * instead. Within a turn (one batch of messages), each accepted client write becomes one put with
+ * one new dot of that node. The put goes to the node's records, or to its hints if it acts as a
+ * fallback node. Values are unique, so their bytes identify the write. Tombstones are
+ * indistinguishable, so they are matched to the turn's deletes in arrival order.
  *
  * Invariant: the oracle knows the dot of a write before any message carries that dot.
  */
@@ -42,14 +43,17 @@ const rejectedStatuses: ReadonlySet<PutStatus> = new Set([
 
 export class DotBinder {
   private readonly oracle: Oracle;
-  /** The oracle's write for each request, by client address and then by request ID. */
+  /** The test oracle's record of each write request, by client address and then by request ID. */
   private readonly requests = new Map<ActorAddress, Map<RequestId, Write>>();
 
   constructor(oracle: Oracle) {
     this.oracle = oracle;
   }
 
-  /** Associates a request that a client has just sent with the oracle's write. */
+  /**
+   * Associates a write request that a client has just sent with the test oracle's record of that
+   * write.
+   */
   recordRequest(client: ActorAddress, requestId: RequestId, write: Write): void {
     let requests = this.requests.get(client);
     if (requests === undefined) {
@@ -60,8 +64,8 @@ export class DotBinder {
   }
 
   /**
-   * Binds the dots of the writes in a commit. Call it after the node commits and before it sends
-   * any message.
+   * Tells the test oracle which dot (version ID) each write in a commit received. Call it after the
+   * node commits and before it sends any message.
    */
   onCommitted(world: World, node: ActorAddress, puts: readonly CommittedPut[]): void {
     for (const put of puts) if (put.record === null) this.recordRemoval(put);
@@ -92,7 +96,10 @@ export class DotBinder {
     this.oracle.recordRemoval(key, decodeVersionSet(previous));
   }
 
-  /** Returns the client writes that the node accepted in the current turn, in arrival order. */
+  /**
+   * Returns the client writes that the node accepted in its current batch of messages, in arrival
+   * order.
+   */
   private writesOf(cell: NodeCell): Write[] {
     const writes: Write[] = [];
     const { takenMessages, takenSources } = cell;
@@ -117,8 +124,8 @@ function writesBefore(put: CommittedPut, write: Write): Write[] {
 }
 
 /**
- * Returns the node's other record of the key: its hint if the put wrote the replica, and vice
- * versa.
+ * A node can store a key both as a replica and as a hint. This returns whichever of the two records
+ * the put did not write.
  */
 function otherRecord(world: World, node: ActorAddress, put: CommittedPut): Uint8Array | null {
   const store = world.store(node);
@@ -165,8 +172,8 @@ function findWrite(
   const { history } = waiting[0]!;
   const own = siblings.filter(({ actor }) => nodeOfActor(actor) === node);
   const free = own.filter((sibling) => history.writeOf(sibling) === undefined);
-  // A known dot with a different value means that the node assigned the dot twice. Binding it again
-  // makes the oracle report the reuse.
+  // If a known dot (version ID) appears with a different value, the node has assigned it to two
+  // writes. Passing it to the test oracle again makes the oracle report the reuse.
   const reused = own.filter(
     (sibling) => history.writeOf(sibling)?.hasWritten(sibling.value) === false,
   );

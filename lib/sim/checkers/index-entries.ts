@@ -20,8 +20,8 @@ const [first, second]: readonly WantedIndex[] = ['by value', 'also by value'].ma
 });
 
 /**
- * The number of distinct indexed values. It is small so that items often return to an earlier
- * entry.
+ * The number of distinct indexed values. It is small so that an item often changes back to a value
+ * for which it had an index entry before.
  */
 const VALUE_COUNT = 2;
 
@@ -58,7 +58,7 @@ export function* defineIndexes(
 }
 
 /**
- * Looks up the item's entry in every complete index.
+ * Looks up the item's entry in every index whose backfill is complete.
  * @returns a description of the first missing entry, or `null` if none is missing
  */
 export function missingEntry(

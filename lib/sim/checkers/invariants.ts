@@ -72,10 +72,14 @@ export class Invariants {
     this.redundantWrites = new RedundantWriteChecker(run);
   }
 
-  /** Checks a sample of the records that are sent to replica nodes (I3, I5 and I6). */
+  /**
+   * Checks a sample of the records that are sent to replica nodes: their values must come from real
+   * writes (I3), their siblings must be concurrent (I5), and no version ID may be reused (I6).
+   */
   onMessage({ source, target, message }: ObservedEnvelope): void {
     if (message.kind !== MessageKind.ReplicaPut) return;
-    // The oracle covers only buckets. Map items have their own checker.
+    // The test oracle checks only the keys of buckets. Map items are checked for linearizability
+    // separately.
     if (message.writes.some(({ key }) => !isBucketKey(key))) return;
     this.redundantWrites.onReplicaPut(source, target, message);
     for (const { key, record } of message.writes) {
@@ -89,7 +93,7 @@ export class Invariants {
     this.redundantWrites.onCommitted(puts);
   }
 
-  /** Checks the world's initial ring. */
+  /** Checks the replica placement of the simulated cluster's initial ring. */
   checkStart(): void {
     this.ring.checkReplicas();
   }
@@ -106,8 +110,8 @@ export class Invariants {
   }
 
   /**
-   * Waits for a healed world to recover, and checks the invariants that must hold afterward. It
-   * stops at the first violation.
+   * Waits for the simulated cluster to recover after all faults are healed, and checks the
+   * invariants that must hold afterward. It stops at the first violation.
    */
   checkAtRest(): void {
     const { run, ring, convergence, redundantWrites } = this;
@@ -136,7 +140,10 @@ export class Invariants {
     awaitRequests(this.run);
   }
 
-  /** Has the oracle check the merged replicas of a key (I1, I2 and I18). */
+  /**
+   * Checks the merged replicas of a key for lost writes (I1), resurrected values (I2), and writes
+   * that were applied despite a definite error (I18).
+   */
   private checkKey({ key, partition, bucket }: LocatedKey): void {
     const { world, oracle } = this.run;
     const owners = world.preferenceLists.of(partition, bucket.replication.n);

@@ -35,7 +35,8 @@ export class ItemOperation {
   readonly keys: readonly RecordKey[];
   readonly beganMs: number;
   /**
-   * The index of the process that ran the operation. It starts at 0 and increases with each crash.
+   * The index of the simulated process that ran the operation. It starts at 0 and increases each
+   * time that process crashes and is replaced.
    */
   readonly processIndex: number;
   /** The values that the operation read, in the order of its keys, or `null` if it read nothing. */
@@ -98,8 +99,8 @@ export class ItemOperation {
       return true;
     if (this.found === null || this.foundAt(key) >= known) return false;
     if (this.foundAt(key) > 0) return true;
-    // The item may have been deleted and garbage collected, even while this operation was in
-    // flight.
+    // This operation found no item, which is not a stale read if the item may have been deleted and
+    // garbage collected, even while the operation was in flight.
     return !other.leavesNothingAt(key) && !all.some((one) => this.mayFollowDelete(one, key, known));
   }
 
@@ -143,14 +144,15 @@ export interface ItemProblem {
 export class ItemHistory {
   private operations: ItemOperation[] = [];
   /**
-   * For each key, the completed operation with the newest result. It carries over between checks.
+   * For each key, the completed operation with the newest result. It is kept from one check to the
+   * next, so that later operations are compared with it.
    */
   private readonly newest = new Map<RecordKey, ItemOperation>();
   private count = 0;
 
   /**
    * Records the start of an operation.
-   * @param processIndex See {@link ItemOperation.processIndex}.
+   * @param processIndex The index of the simulated process that runs the operation.
    */
   begin(keys: readonly RecordKey[], nowMs: number, processIndex = 0): ItemOperation {
     const operation = new ItemOperation(this.count++, keys, nowMs, processIndex);
@@ -159,9 +161,10 @@ export class ItemHistory {
   }
 
   /**
-   * Checks all operations since the last call, and discards those that have completed.
+   * Checks all operations since the last call for linearizability (I19), and discards those that
+   * have completed.
    * @param isChecked Returns false for keys that are skipped because they have lost replicas.
-   * @param checksStableReads If true, I20 is checked as well as I19.
+   * @param checksStableReads If true, it also checks that values change only through writes (I20).
    * @param earlierMaxima For each process, the highest sequence number of all earlier processes.
    * @returns the first violation, or `null` if there is none
    */
@@ -214,8 +217,8 @@ export class ItemHistory {
     const end = (beforeMs: number) => {
       for (; next < ended.length && ended[next]!.endedMs < beforeMs; next++) {
         const one = ended[next]!;
-        // Real-time order takes precedence, because a garbage-collected item has no sequence
-        // number.
+        // An operation that began after another had ended is newer regardless of sequence numbers,
+        // because a garbage-collected item has lost its sequence number.
         const isLater = newest !== null && one.beganMs > newest.endedMs;
         if (newest === null || isLater || one.resultAt(key) > newest.resultAt(key)) newest = one;
       }
@@ -347,8 +350,8 @@ function findFracturedRead(
     if (found === null || keys.length < 2) continue;
     for (const [index, older] of keys.entries()) {
       const after = found[index]!.sequenceNumber;
-      // An item without a sequence number may have been deleted by the transaction or before it, so
-      // it proves nothing.
+      // An item that was read without a sequence number may have been deleted by the transaction or
+      // before it, so it cannot show that the read saw only part of the transaction.
       if (after === 0) continue;
       for (const [newerIndex, newer] of keys.entries()) {
         const last = found[newerIndex]!.sequenceNumber;

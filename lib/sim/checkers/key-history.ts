@@ -48,7 +48,7 @@ export const NEVER = 2 ** 30 - 1;
 export class Write {
   // The fields that most checks read come first, so that they share a CPU cache line. See
   // `bench/micro/oracle.bench.ts`.
-  /** The write's dot, or `null` until its coordinator commits it. */
+  /** The write's dot (its unique version ID), or `null` until its coordinator commits it. */
   dot: Dot | null = null;
   outcome: WriteOutcome = 'pending';
   readonly isDelete: boolean;
@@ -62,12 +62,13 @@ export class Write {
   /** The position of this write among the acknowledged writes of its key, or `NEVER`. */
   acknowledgedAt = NEVER;
   /**
-   * The acknowledgment number of the first acknowledged write that supersedes this one, or `NEVER`.
+   * The position, among the key's acknowledged writes, of the first one that supersedes this write,
+   * or `NEVER`.
    */
   supersededAt = NEVER;
   /**
-   * Marks for graph traversals: the last traversal that visited this write, and the last one that
-   * searched for it without finding it.
+   * The numbers of the last traversal of the causal graph that visited this write, and of the last
+   * one that searched for it without finding it.
    */
   visitedIn = 0;
   wantedIn = 0;
@@ -83,8 +84,8 @@ export class Write {
   /** True if the write replaces all siblings that its coordinator stores, as `bucket.set` does. */
   isReplacing = false;
   /**
-   * The tombstones that were this write's siblings when it was committed. The context in the
-   * response covers them although the client never read them, because they have no value.
+   * The tombstones that were this write's siblings when it was committed. The causal context in the
+   * write's response covers them although the client never read them, because they have no value.
    */
   siblingTombstones: readonly Write[] = none;
   readonly history: KeyHistory;
@@ -118,7 +119,10 @@ export class Write {
     return this.history.key;
   }
 
-  /** The writes covered by the context in this write's response, if the response has a context. */
+  /**
+   * The writes that the causal context in this write's response covers, which a later write with
+   * that context may replace.
+   */
   get coveredWrites(): readonly Write[] {
     return this.siblingTombstones.length === 0 ? [this] : [this, ...this.siblingTombstones];
   }
@@ -148,9 +152,9 @@ export interface Read {
    */
   readonly isToken: boolean;
   readonly beganMs: number;
-  /** The key's latest acknowledgment number when the read began. */
+  /** The number of acknowledged writes that the key had when the read began. */
   readonly beganAt: number;
-  /** The key's {@link KeyHistory.frontier} when the read began. */
+  /** The key's newest acknowledged writes when the read began. See {@link KeyHistory.frontier}. */
   readonly frontier: readonly Write[];
   /** The newest writes that the read's session had seen when the read began. */
   readonly floor: readonly Write[];
@@ -183,10 +187,10 @@ export class KeyHistory {
   readonly key: string;
   readonly lastWriterWins: boolean;
   /**
-   * The writes that every future regular read must return, unless it returns writes that supersede
-   * them. Normally, these are the acknowledged writes that no acknowledged write supersedes. With
-   * last-writer-wins, it is the acknowledged write with the greatest dot. The array is immutable,
-   * because each read keeps the one that it began with.
+   * The writes that every future read with an overlapping quorum must return, unless it returns
+   * writes that supersede them. Normally, these are the acknowledged writes that no acknowledged
+   * write supersedes. With last-writer-wins, it is the acknowledged write with the greatest dot
+   * (version ID). The array is immutable, because each read keeps the one that it began with.
    */
   frontier: readonly Write[] = none;
   /**
@@ -195,13 +199,13 @@ export class KeyHistory {
    */
   private readonly collected: Write[] = [];
   /**
-   * The writes of the last version set that passed the checks, in sibling order. They are cached
-   * because the next set is usually identical.
+   * The writes of the last set of siblings that passed the oracle's checks, in sibling order. They
+   * are cached because the next set is usually identical.
    */
   lastVerified: readonly Write[] = none;
   /**
-   * Writes that failed with a definite error but were assigned a dot. They are candidates for I18
-   * violations.
+   * Writes that failed with a definite error although a coordinator committed them. They violate
+   * I18 unless the commit is rolled back.
    */
   readonly failedWithDot = new Set<Write>();
   /**
@@ -253,8 +257,9 @@ export class KeyHistory {
   }
 
   /**
-   * Returns the writes of the read's frontier that the read neither returned nor saw superseded.
-   * For a regular read, the result must be empty.
+   * Returns the newest writes that were acknowledged before the read began, and that the read
+   * neither returned nor saw superseded. If the read's quorum overlaps all write quorums, the
+   * result must be empty.
    */
   missedBy(read: Read): readonly Write[] {
     return this.expected(this.uncovered(read.seen, read.frontier));
@@ -295,13 +300,13 @@ export class KeyHistory {
 
   private setFloor(session: number, newest: readonly Write[], older: readonly Write[]): void {
     if (older.length === 0) this.floors[session] = newest;
-    // With last-writer-wins there is only one winner. It is an older write if the newest writes do
-    // not cover that write.
+    // With last-writer-wins, a session remembers only the winning write. `older` holds an earlier
+    // write that `newest` does not beat, so that write remains the winner.
     else if (this.lastWriterWins) this.floors[session] = older;
     else this.floors[session] = [...newest, ...older].slice(0, FLOOR_COUNT_MAX);
   }
 
-  // --------------------------------------------------------------------------------------- dots
+  // ---------------------------------------------------------- Mapping version IDs (dots) to writes
 
   writeOf({ actor, counter }: Dot): Write | undefined {
     return this.dots.get(actor)?.get(counter);
@@ -326,7 +331,7 @@ export class KeyHistory {
   }
 
   /**
-   * Assigns `dot` to `write`.
+   * Records the dot (version ID) that the coordinator assigned to `write`.
    * @param at The event number of the commit.
    */
   bind(write: Write, dot: Dot, at: number, timeMs: number): void {
@@ -342,7 +347,7 @@ export class KeyHistory {
     write.boundMs = timeMs;
   }
 
-  // -------------------------------------------------------------------------------- causality
+  // --------------------------------------------------------- Tracking which writes supersede which
 
   /** Records that `write` was acknowledged, and marks its causal past as superseded. */
   acknowledge(write: Write): void {
@@ -353,7 +358,8 @@ export class KeyHistory {
     if (this.lastWriterWins) {
       this.advanceLastWriter(write);
     } else if (write.supersededAt === NEVER) {
-      // An already superseded write cannot change the frontier, because its past is superseded too.
+      // Only a write that is not already superseded changes the frontier (the newest acknowledged
+      // writes). The causal past of a superseded write was removed from it earlier.
       const kept = this.frontier.filter(isCurrent);
       this.frontier = kept.length === 0 ? [write] : [...kept, write];
     }
@@ -380,7 +386,8 @@ export class KeyHistory {
   }
 
   /**
-   * Returns the writes that no garbage-collected tombstone covers. Replicas must still hold them.
+   * Returns those of `writes` that replicas must still hold, because no garbage-collected tombstone
+   * has replaced them.
    */
   private expected(writes: readonly Write[]): readonly Write[] {
     if (writes.length === 0 || this.collected.length === 0) return writes;
@@ -441,7 +448,8 @@ export class KeyHistory {
 
   /**
    * Searches the causal past of `writes` for `targets`. The caller must have marked `writes` as
-   * visited. Targets that are not found remain marked as wanted.
+   * visited in the traversal number `walk`. Targets that are not found stay marked with that
+   * number.
    */
   private search(walk: number, writes: readonly Write[], targets: readonly Write[]): void {
     let orderMin = Number.POSITIVE_INFINITY;

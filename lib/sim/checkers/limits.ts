@@ -23,8 +23,8 @@ export function checkLimits({ world, report }: CheckedRun): void {
     check('queued control messages', node, control.count, limits.controlCountMax);
     const { queueDepth, hints } = world.node(node);
     check('requests in flight', node, queueDepth, limits.coordinatorCountMax);
-    // A rolled-back store can exceed the limit, because hints that it had removed reappear
-    // alongside newer ones.
+    // A store that was rolled back to an older state can exceed the hint limit, because hints that
+    // it had removed reappear alongside newer ones.
     const isRolledBack = world.store(node).openReport.status === 'rolled-back';
     if (!isRolledBack) check('hints', node, hints.count, limits.hintCountMax);
   }

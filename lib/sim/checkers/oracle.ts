@@ -87,7 +87,8 @@ interface OracleOptions {
 }
 
 /**
- * Describes where a version set was observed, as a string or as a function that builds it lazily.
+ * Describes, for reports, where a key's set of siblings was observed. It is a string, or a function
+ * that builds the string lazily.
  */
 type Where = string | (() => string);
 
@@ -111,8 +112,8 @@ export class Oracle {
   /** The number of {@link lostWrites} that last-writer-wins discarded by design. */
   lostToLaterWriter = 0;
   /**
-   * The number of reads that missed a write that their session had seen, or that were regular and
-   * missed an acknowledged write.
+   * The number of reads that missed a write that their session had seen, or that missed an
+   * acknowledged write despite overlapping quorums.
    */
   staleReads = 0;
 
@@ -120,7 +121,7 @@ export class Oracle {
     this.options = options;
   }
 
-  // ------------------------------------------------------------------------------------ writes
+  // ------------------------------------------------------------------------------ Recording writes
 
   /**
    * Records that a client is starting a write.
@@ -146,8 +147,8 @@ export class Oracle {
   }
 
   /**
-   * Records that the coordinator has committed the write under this dot. The client may already
-   * have timed out.
+   * Records the dot (the version ID, made of `actor` and `counter`) under which the coordinator has
+   * committed the write. The client may already have timed out.
    */
   bindDot(write: Write, actor: ActorId, counter: number, timeMs: number = this.nowMs): void {
     const { history } = write;
@@ -168,8 +169,8 @@ export class Oracle {
   }
 
   /**
-   * Adds the writes that a replacing write is about to overwrite to its causal past. Call it before
-   * {@link bindDot}.
+   * Adds the siblings that a replacing write (`bucket.set`) is about to overwrite to that write's
+   * causal past. Call it before {@link bindDot}.
    */
   recordReplaced(write: Write, replaced: readonly Write[]): void {
     write.seen = [...new Set([...write.seen, ...replaced])];
@@ -196,7 +197,7 @@ export class Oracle {
     }
   }
 
-  // ------------------------------------------------------------------------------------- reads
+  // ------------------------------------------------------------------ Recording and checking reads
 
   /**
    * Records that a client is starting a read.
@@ -271,11 +272,11 @@ export class Oracle {
     }
   }
 
-  // -------------------------------------------------------------------------------------- sets
+  // ------------------------------------------------ Checking siblings and the final state of a key
 
   /**
-   * Checks the invariants that hold for every version set (I3 and I5), whether it is stored or in a
-   * message.
+   * Checks that a key's siblings come from real writes (I3) and are concurrent (I5). This must hold
+   * wherever they appear, in a store or in a message.
    */
   checkSet(key: string, set: VersionSet, where: Where): void {
     this.checkSiblings(this.historyOf(key), set, where);
@@ -283,8 +284,8 @@ export class Oracle {
 
   /**
    * Checks a key after recovery, when all faults are healed, no request is in flight and the
-   * replicas have converged. It can be called after each round, and reports and counts each lost
-   * write only once.
+   * replicas have converged. It can be called after each round of fault injection, and reports and
+   * counts each lost write only once.
    * @param set The merge of all readable replicas, or `null` if there are none.
    */
   checkFinal(key: string, set: VersionSet | null, timeMs: number): void {
@@ -393,7 +394,7 @@ export class Oracle {
     return redundant === null && !isCrowded;
   }
 
-  // ------------------------------------------------------------------------------- tombstone GC
+  // -------------------------------------------------------- Recording tombstone garbage collection
 
   /**
    * Records that a node has removed a record. If it contained only known tombstones, they count as
@@ -406,11 +407,11 @@ export class Oracle {
     if (isComplete(writes) && writes.every(({ isDelete }) => isDelete)) history.collect(writes);
   }
 
-  // ------------------------------------------------------------------------------- fault model
+  // ------------------------------------------------------ Waiving checks after excessive data loss
 
   /**
-   * Waives I1, I2, I7 and I8, because faults may have destroyed all replicas. From now on, their
-   * violations are counted but not reported.
+   * Waives the durability and consistency checks (I1, I2, I7 and I8), because faults may have
+   * destroyed all replicas. From now on, their violations are counted but not reported.
    * @param key The affected key, or `null` for all keys.
    */
   waive(reason: string, key: string | null = null): void {
@@ -437,7 +438,7 @@ export class Oracle {
     return this.waiver === null && history.waiver === null;
   }
 
-  // ----------------------------------------------------------------------------------- reports
+  // ------------------------------------------------- Looking up histories and reporting violations
 
   private historyOf(key: string): KeyHistory {
     let history = this.histories.get(key);

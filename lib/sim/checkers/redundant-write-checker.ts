@@ -53,8 +53,9 @@ export class RedundantWriteChecker {
   /** The number of records and hints that nodes have stored, excluding tombstones. */
   private changeCount = 0;
   /**
-   * Like {@link changeCount}, but excluding hints. A delayed write can legitimately become a hint
-   * if its target is no longer a replica node.
+   * The number of records that nodes have stored, excluding tombstones and hints. Hints are
+   * excluded because a delayed write can legitimately become one if its target is no longer a
+   * replica node.
    */
   private recordChangeCount = 0;
 
@@ -113,8 +114,9 @@ export class RedundantWriteChecker {
   }
 
   /**
-   * Returns false if partitions may have moved since `epoch`. This can happen without a request,
-   * because a leaving member removes itself from the ring.
+   * Returns false if partitions may have moved to other nodes since the ring version `epoch`. This
+   * can happen without an administrator's request, because a leaving member removes itself from the
+   * ring.
    */
   private isRingAtRest(epoch: number): boolean {
     const { world } = this.run;
@@ -122,9 +124,9 @@ export class RedundantWriteChecker {
   }
 
   /**
-   * Redelivers the sampled writes and checks that they change nothing (I10). Partitions with a
-   * degraded replica are skipped, because a node that has lost the write is right to store it
-   * again.
+   * Redelivers the sampled writes and checks that they change nothing (I10). Partitions in which a
+   * replica may have lost data are skipped, because a node that has lost the write is right to
+   * store it again.
    */
   checkRedelivery(): void {
     const { world, model, sometimes, report } = this.run;

@@ -17,7 +17,7 @@ const CHANGE_MS_MAX = 120_000;
 const COMPARISON_COUNT_MAX = 64;
 /**
  * The number of fsyncs per node that a membership change is allowed to take. It assumes the worst
- * case of one message per turn.
+ * case, in which a node fsyncs after every message.
  */
 const SYNC_COUNT_MAX = 200;
 
@@ -31,9 +31,10 @@ export class RingAgreement {
   }
 
   /**
-   * Checks that all nodes have the same ring for the same epoch. Two kinds of plans are skipped. If
-   * a member is forcibly removed, two halves of the cluster can each continue without the other. If
-   * faults exceed the fault model, all nodes can forget a ring.
+   * Checks that all nodes have the same ring for the same epoch. The check is skipped in two kinds
+   * of runs, where rings can legitimately differ. If a member is forcibly removed, two halves of
+   * the cluster can each continue without the other. If faults destroy more data than the quorums
+   * tolerate, all nodes can forget a ring.
    */
   checkEpochs(): void {
     const { world, plan, report } = this.run;

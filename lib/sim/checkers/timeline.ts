@@ -8,7 +8,10 @@
 import { describeDot } from '../../core/protocol/describe.ts';
 import type { KeyHistory, Read, Write } from './key-history.ts';
 
-/** A timeline event that is neither a write nor a read, such as the waiver of a key's checks. */
+/**
+ * A timeline event that is neither a write nor a read, such as a note that the key's durability is
+ * no longer checked.
+ */
 interface Annotation {
   readonly id: number;
   readonly history: KeyHistory;

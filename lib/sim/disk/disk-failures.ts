@@ -4,7 +4,10 @@ import { RingletError } from '../../core/errors.ts';
 /** The way in which an injected commit failure happens. See `SimulatedNode.failCommit`. */
 export type CommitFailure = 'io-error' | 'lost-send' | 'sync-error';
 
-/** Simulates a process crash after a commit but before the turn's messages are sent. */
+/**
+ * The error that simulates a process crash after a node has committed a batch of writes, but before
+ * it has sent the resulting messages.
+ */
 export class SimulatedCrash extends Error {
   override readonly name = 'SimulatedCrash';
 
@@ -24,7 +27,7 @@ export class PlannedFailure {
   }
 
   /**
-   * Counts one commit.
+   * Counts one commit toward the planned failure.
    * @returns how that commit must fail, or `null` if it succeeds
    */
   take(): CommitFailure | null {

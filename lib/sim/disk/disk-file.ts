@@ -57,7 +57,8 @@ const LOG_COUNT_MAX = 256;
 const LOG_COUNT_KEPT = 64;
 
 /**
- * The simulated file of one store. Its tables can contain the uncommitted puts of the current turn.
+ * The simulated file of one store. Its tables can also contain puts that the node has not committed
+ * yet.
  */
 export class DiskFile {
   readonly nodeId: string;
@@ -190,8 +191,8 @@ export class DiskFile {
   }
 
   /**
-   * Truncates the log at the first corrupt commit that is not known to have been fsynced, as crash
-   * recovery does. Call it when the file is opened. See `knownDurableNumber`.
+   * Truncates the write-ahead log at the first corrupt commit that is not known to have been
+   * fsynced, as crash recovery does. Call it when the file is opened. See `knownDurableNumber`.
    */
   endAtUnsynced(knownNumber: number): void {
     const intact = this.log.filter(({ isCorrupt }) => !isCorrupt);
@@ -240,7 +241,10 @@ export class DiskFile {
   }
 }
 
-/** The contents of a simulated disk: the store's file and its high-water mark. */
+/**
+ * The contents of a simulated disk: the store's file, and the high-water mark file that holds the
+ * number of the store's last commit.
+ */
 export interface DiskFiles {
   file: DiskFile | null;
   mark: SimulatedMarkFile;

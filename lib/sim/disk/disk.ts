@@ -50,8 +50,8 @@ interface DiskOptions {
 
 export interface OpenDiskOptions {
   /**
-   * Returns a random integer below 2^37 as the new incarnation of a store that may have forgotten
-   * some of its dots.
+   * Returns a random integer below 2^37 as a store's new incarnation number. A store that may have
+   * lost writes needs one, so that it does not reuse their version IDs.
    */
   readonly createIncarnation: () => number;
   /** True if other nodes hold replicas. Without peers, a store that has lost data fails to open. */
@@ -174,7 +174,7 @@ export class SimulatedDisk {
     return files.file;
   }
 
-  // ------------------------------------------------------------------------------- faults while a store is in use
+  // -------------------------------------------------------- Injecting faults while a store is open
 
   /**
    * Whether the disk is full. While it is, commits throw, and background work or opening the store
@@ -216,11 +216,11 @@ export class SimulatedDisk {
     return this.files.file?.rotRecord(random, space) ?? null;
   }
 
-  // ------------------------------------------------------------------------------- faults while no store is open
+  // ------------------------------------------------------- Injecting faults while no store is open
 
   /**
-   * Discards some or all commits that were not fsynced, newest first. The high-water mark may also
-   * revert to an older value.
+   * Discards some or all commits that were not fsynced, newest first. The high-water mark (the
+   * separately stored number of the last commit) may also revert to an older value.
    *
    * @returns the number of commits lost
    */
@@ -250,7 +250,10 @@ export class SimulatedDisk {
     if (this.files.file !== null) this.files.file.isCorrupt = true;
   }
 
-  /** Deletes the store file and its high-water mark, or only one of the two. */
+  /**
+   * Deletes the store file and the high-water mark file that records its last commit, or only one
+   * of the two.
+   */
   wipe(what: 'directory' | 'file' | 'mark' = 'directory'): void {
     this.assertClosed();
     if (what !== 'mark') this.files.file = null;
@@ -264,8 +267,9 @@ export class SimulatedDisk {
   }
 
   /**
-   * Restores the disk from a snapshot of this disk or of another node's. With `'file'`, the current
-   * high-water mark is kept.
+   * Restores the disk from a snapshot of this disk or of another node's. With `'file'`, only the
+   * store file is restored, and the high-water mark (the separately stored number of the last
+   * commit) keeps its current value.
    */
   putBack(image: DiskImage, what: 'directory' | 'file' = 'directory'): void {
     this.assertClosed();

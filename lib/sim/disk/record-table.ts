@@ -1,9 +1,10 @@
 /**
- * A copy-on-write table of records by partition and key, for simulated disks. A fork shares all
- * partitions with its origin, and either table copies a partition when it first writes to it. Disk
- * snapshots are therefore almost free.
+ * A copy-on-write table of records by partition and key, for simulated disks. A fork (a copy of the
+ * table) shares all partitions with the original, and either table copies a partition when it first
+ * writes to it. Disk snapshots are therefore almost free.
  *
- * Invariant: a write to a table is not visible in its forks or in its origin.
+ * Invariant: a write to a table is not visible in its forks or in the table that it was forked
+ * from.
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';

@@ -8,7 +8,10 @@
 import type { Prng } from '../../core/base/prng.ts';
 import type { HighWaterMark } from '../../core/store/opening.ts';
 
-/** A range of high-water marks that were written consecutively in one incarnation. */
+/**
+ * A range of consecutive commit numbers that one incarnation of the store wrote to the high-water
+ * mark file.
+ */
 interface MarkRun {
   readonly incarnation: number;
   readonly firstNumber: number;
@@ -17,8 +20,8 @@ interface MarkRun {
 
 export class SimulatedMarkFile {
   /**
-   * Every value that a power loss could leave on the disk. The first value of the first range was
-   * fsynced.
+   * Every value that a power loss could leave in the high-water mark file, as ranges of commit
+   * numbers. The first value of the first range was fsynced.
    */
   private runs: MarkRun[] = [];
 

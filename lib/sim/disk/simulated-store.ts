@@ -63,7 +63,7 @@ interface SimulatedStoreOptions {
   readonly file: DiskFile;
   readonly failures: PlannedFailure;
   readonly report: OpenReport;
-  /** The metadata to write to the file for the session that is starting. */
+  /** The metadata to write to the store's file when the store is opened. */
   readonly meta: SessionMeta;
   readonly startSync: StartSync | null;
 }
@@ -163,7 +163,7 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     return this.startSync === null ? this.file.commitNumber : this.syncedNumber;
   }
 
-  // ------------------------------------------------------------------------------- reading
+  // --------------------------------------------------------------------- Reading records and hints
 
   get(keyspaceId: KeyspaceId, key: RecordKey): StoredRecord {
     this.assertOpen();
@@ -209,7 +209,7 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     return this.file.tables.hints.all();
   }
 
-  // ------------------------------------------------------------------------------- writing
+  // -------------------------------------------------------------- Writing, committing and fsyncing
 
   put(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array): boolean {
     this.assertOpen();
@@ -322,7 +322,7 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     return false;
   }
 
-  // ------------------------------------------------------------------------------- closing
+  // ---------------------------------------------------- Closing the store and reporting statistics
 
   close(): void {
     this.assertOpen();

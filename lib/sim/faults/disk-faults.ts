@@ -18,8 +18,9 @@ export class DiskFaults {
   private readonly armed = new Map<ActorAddress, CommitFailure>();
   /**
    * The nodes that are down and have lost commits, which they can detect only from their high-water
-   * mark. The mark is not fsynced, so a power loss could revert it and make the loss undetectable.
-   * That case is outside the fault model, so no power loss is injected while this set has members.
+   * mark (the separately stored number of the last commit). The mark is not fsynced, so a power
+   * loss could revert it and make the loss undetectable. Ringlet does not claim to tolerate that,
+   * so no power loss is injected while this set has members.
    */
   private readonly rolledBack = new Set<ActorAddress>();
 
@@ -27,13 +28,17 @@ export class DiskFaults {
     this.scope = scope;
   }
 
-  /** Forgets the pending commit failures, which healing the world has canceled. */
+  /**
+   * Forgets the injected commit failures that have not triggered yet, because healing all faults
+   * cancels them.
+   */
   onHealed(): void {
     this.armed.clear();
   }
 
   /**
-   * Handles a node's start or stop. It runs inside a world observer, so it must not call the world.
+   * Handles a node's start or stop. It runs inside an observer callback, so it must not call back
+   * into the simulation.
    */
   onNode(event: NodeEvent): void {
     if (event.type === 'started') this.rolledBack.delete(event.node);
@@ -57,8 +62,8 @@ export class DiskFaults {
     const node = this.scope.pickDegradable();
     if (node === null) return;
     const { world, random } = this.scope;
-    // The node may already have replicated writes that are not fsynced yet. As in `restore`, losing
-    // them could cause dot reuse.
+    // The log is not corrupted while the node may have writes that it has replicated but not
+    // fsynced. If it lost them, it could reuse their version IDs (dots).
     if (kind === 'rot-journal' && (!world.isUp(node) || world.cell(node).awaitsFsync)) return;
     this.scope.stopIfUp(node, kind);
     const disk = world.disk(node);
@@ -77,14 +82,14 @@ export class DiskFaults {
 
   /**
    * Replaces a node's store with an older snapshot, like an administrator who restores a backup.
-   * The high-water mark keeps its current value.
+   * The high-water mark (the separately stored number of the last commit) keeps its current value.
    */
   restore(): void {
     const { world } = this.scope;
     const { model } = this.scope;
     const node = this.scope.pickUp();
-    // The node may already have replicated writes that are not fsynced yet, and the snapshot would
-    // include them. If a power loss then discarded them, their dots could be reused.
+    // No snapshot is taken while the node may have writes that it has replicated but not fsynced.
+    // If a power loss then discarded those writes, the node could reuse their version IDs (dots).
     if (node === null || world.cell(node).awaitsFsync) return;
     const disk = world.disk(node);
     const image = disk.takeImage();

@@ -78,8 +78,8 @@ interface FaultModelOptions {
   /** The partitions that the workload writes to. */
   readonly partitions: ReadonlyMap<PartitionId, PartitionReplicas>;
   /**
-   * Called when a partition has more degraded replicas than the model allows, at most once per
-   * partition.
+   * Called, at most once per partition, when more of its replicas may have lost data than its
+   * quorums tolerate.
    */
   readonly onModelExceeded: (partition: PartitionId) => void;
   /**
@@ -179,7 +179,8 @@ export class FaultModel {
   }
 
   /**
-   * Records that the replicas of all keys are identical and no hint remains, so none is degraded.
+   * Records that the replicas of all keys are identical and no hint remains, so earlier data loss
+   * no longer limits new faults.
    */
   recordRepair(): void {
     this.hasLostDisk = false;
@@ -189,7 +190,10 @@ export class FaultModel {
     }
   }
 
-  /** Returns true if no replica of the partition is degraded. */
+  /**
+   * Returns true if no replica of the partition may have lost data since all replicas last
+   * converged.
+   */
   isIntact(partition: PartitionId): boolean {
     const state = this.partitions.get(partition);
     return state !== undefined && state.degraded.size === 0 && !state.hasLostUnsynced;

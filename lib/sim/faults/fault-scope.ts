@@ -40,7 +40,7 @@ export class FaultScope {
   readonly onWrongOpen: (message: string) => void;
   /** The number of faults of each kind that were actually injected. */
   readonly counts = new Map<FaultKind, number>();
-  /** For each node that is down, the virtual time at which the nemesis may restart it. */
+  /** For each node that is down, the virtual time at which the fault injector may restart it. */
   readonly downUntilMs = new Map<ActorAddress, number>();
   private round = 0;
   private endMs = 0;
@@ -65,8 +65,8 @@ export class FaultScope {
   }
 
   /**
-   * Runs `action` after a delay. The action is dropped if the round ends first, because all faults
-   * are healed then.
+   * Runs `action` after a delay. The action is dropped if the current round of fault injection ends
+   * first, because all faults are healed then.
    */
   schedule(delayMs: number, action: () => void): void {
     const { round } = this;
@@ -87,8 +87,8 @@ export class FaultScope {
   }
 
   /**
-   * Records why a node failed to open its store. It runs inside a world observer, so it must not
-   * call the world.
+   * Records why a node failed to open its store. It runs inside an observer callback, so it must
+   * not call back into the simulation.
    */
   onNode(event: NodeEvent): void {
     if (event.type === 'refused') this.openError = event.error;
@@ -141,8 +141,8 @@ export class FaultScope {
   }
 
   /**
-   * Picks a random node that the fault model allows to lose data, or returns `null` if there is
-   * none.
+   * Picks a random node whose data may be destroyed without exceeding the run's limit on lost
+   * replicas, or returns `null` if there is none.
    */
   pickDegradable(): ActorAddress | null {
     const nodes = this.world.nodes.filter((node) => this.model.mayDegrade(node));

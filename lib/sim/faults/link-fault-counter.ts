@@ -5,8 +5,8 @@ import type { Plan } from '../plan/plan.ts';
 import type { LinkKind } from './link-faults.ts';
 
 /**
- * Counts the faults that link settings actually cause, by observing the network's verdicts. A
- * message counts as reordered if it arrives before an earlier message on the same link.
+ * Counts the faults that link settings actually cause, by observing what the network does with each
+ * message. A message counts as reordered if it arrives before an earlier message on the same link.
  */
 export class LinkFaultCounter {
   private readonly plan: Plan;

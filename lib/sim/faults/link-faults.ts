@@ -19,8 +19,9 @@ export function isLinkKind(kind: FaultKind): kind is LinkKind {
 }
 
 /**
- * The maximum number of node pairs that are clogged at once. The network allows 256 rules: two for
- * each of these pairs, and two for each of up to 64 swizzled nodes.
+ * The maximum number of node pairs whose messages are held (clogged) at once. The network allows
+ * 256 fault rules: two for each of these pairs, and two for each of up to 64 nodes that `swizzle`
+ * clogs.
  */
 const CLOG_COUNT_MAX = 32;
 /**
@@ -69,8 +70,8 @@ export class LinkFaults {
   }
 
   /**
-   * Clogs half of the nodes one by one, and unclogs them in a different order. FoundationDB calls
-   * this swizzle-clogging.
+   * Holds (clogs) the messages of half of the nodes, one node after another, and releases them in a
+   * different order. FoundationDB calls this swizzle-clogging.
    */
   swizzle(): void {
     const { random, world } = this.scope;

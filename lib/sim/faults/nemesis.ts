@@ -28,7 +28,8 @@ import { isRingKind, RingFaults } from './ring-faults.ts';
 type EventKind = Exclude<FaultKind, LinkKind>;
 
 /**
- * The interval at which the nemesis looks for nodes to restart, in milliseconds of virtual time.
+ * The interval at which the fault injector looks for nodes to restart, in milliseconds of virtual
+ * time.
  */
 const SUPERVISE_MS = 40;
 /** The maximum downtime of a stopped node, unless a fault specifies a longer one. */
@@ -132,7 +133,8 @@ export class Nemesis {
   }
 
   /**
-   * Handles a node's start or stop. It runs inside a world observer, so it must not call the world.
+   * Handles a node's start or stop. It runs inside an observer callback, so it must not call back
+   * into the simulation.
    */
   onNode(event: NodeEvent): void {
     this.scope.onNode(event);

@@ -8,7 +8,10 @@ import type { FaultScope } from './fault-scope.ts';
 
 /** The maximum uptime of a node between two crashes in a crash loop. */
 const BOUNCE_MS_MAX = 200;
-/** The maximum duration of an `absence` fault, in periods of anti-entropy or tombstone GC. */
+/**
+ * The maximum time that an `absence` fault keeps a node down, in periods of anti-entropy or
+ * tombstone GC.
+ */
 const ABSENCE_PERIOD_COUNT_MAX = 8;
 /** The maximum clock skew in either direction, which is one hour. */
 const SKEW_MS_MAX = 3_600_000;

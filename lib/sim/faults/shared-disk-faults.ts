@@ -34,7 +34,7 @@ export class SharedDiskFaults {
     this.sometimes = sometimes;
   }
 
-  /** Injects whole-disk faults at random times until the round ends. */
+  /** Injects whole-disk faults at random times until the current round of fault injection ends. */
   start(): void {
     const { scope, random } = this;
     const { diskFaultsPerSecond = 0 } = scope.plan;
@@ -93,8 +93,8 @@ export class SharedDiskFaults {
 
   /**
    * Restores all files on a disk from an older snapshot. A real host detects this from metadata on
-   * the other disks, and opens the stores as rolled back. Here, deleting their high-water marks has
-   * the same effect.
+   * the other disks, and opens the stores as rolled back. The simulator gets the same effect by
+   * deleting each store's high-water mark, the file that records its last commit.
    */
   private older(disk: string, durationMs: number): void {
     const { scope } = this;

@@ -49,8 +49,8 @@ export interface PlannedKey {
  */
 const LAST_WRITER_RATE = 0.2;
 /**
- * The probability that an overriding request redraws each quorum setting instead of using its
- * bucket's.
+ * For requests that pass their own quorum options, the probability that each option gets a random
+ * value instead of the bucket's.
  */
 const OVERRIDE_RATE = 0.5;
 const STRICT_RATE = 1 / 3;

@@ -138,8 +138,8 @@ function drawReplication(random: Prng, nodes: number): Pick<Plan, 'n' | 'r' | 'w
 /** The fraction of quorums that require replies from primary replica nodes (PR or PW above 0). */
 const PRIMARY_RATE = 0.25;
 /**
- * The fraction of write quorums that get a random DW, so that replicas can count before their
- * fsync.
+ * The fraction of write quorums that get a random durable write quorum (DW), so that a replica can
+ * count toward W before it has fsynced.
  */
 const UNSYNCED_RATE = 0.2;
 

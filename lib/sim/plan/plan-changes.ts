@@ -13,9 +13,9 @@ import { type FaultKind, faultKinds, type Plan } from './plan.ts';
 /** Overrides for the plan that a seed generates. */
 export interface PlanChanges {
   readonly fields: Partial<Plan>;
-  /** Faults to remove. */
+  /** The kinds of faults to disable in the plan. */
   readonly off: readonly FaultKind[];
-  /** Faults to add, unless they are in `off`. */
+  /** The kinds of faults to enable in the plan, unless they are also in `off`. */
   readonly on: readonly FaultKind[];
 }
 

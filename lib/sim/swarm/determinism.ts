@@ -30,7 +30,7 @@ export function runSeedTwice(plan: Plan, onWorld?: (world: World) => void): Seed
 }
 
 /**
- * Records the fingerprint of a run at each step, to find the first step at which a second run
+ * Records a hash of the run's history at each step, to find the first step at which a second run
  * diverges.
  */
 class StepLog {

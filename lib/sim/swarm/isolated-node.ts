@@ -38,8 +38,8 @@ const KEY_COUNT_MAX = 4;
  */
 export function checkIsolatedNode(options: FinalPhase): void {
   const { world, keys, random, log, isOver } = options;
-  // A real host also sends the ring to its clients. All nodes that a client knows may have left, so
-  // it could not learn the ring otherwise.
+  // The clients are sent the current ring, as a real host would do. All nodes that a client knows
+  // may have left the cluster, so it could not learn the ring from them.
   world.tellClients();
   const isolated = random.pick(world.nodes);
   const others = world.nodes.filter((node) => node !== isolated);
@@ -79,8 +79,8 @@ function isServable(
 }
 
 /**
- * Reads a key, writes it with the isolated node as the preferred coordinator, and reports I21
- * unless both succeed in time.
+ * Reads a key, writes it with the isolated node as the preferred coordinator, and reports an
+ * availability violation (I21) unless both succeed in time.
  */
 function checkUpdate(
   { world, workload, report, isOver }: FinalPhase,

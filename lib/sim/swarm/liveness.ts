@@ -20,7 +20,10 @@ import type { FinalPhase } from './isolated-node.ts';
 /** The virtual time within which a key must be read and written successfully. */
 const BOUND_MS = 10_000;
 const TIMEOUT_MS = 1_000;
-/** No run exceeds these hint limits. With lower limits, fallback nodes may reject writes. */
+/**
+ * No run stores more hints than this count and size. If the configured limits are lower, fallback
+ * nodes may reject writes, so they do not count toward a quorum.
+ */
 const HINT_COUNT = 1_000;
 const HINT_BYTES = 1_000_000;
 /** The delay before a failed request is retried. */
@@ -28,8 +31,8 @@ const RETRY_MS = 50;
 
 export interface LivenessOptions extends FinalPhase {
   /**
-   * Restarts core nodes that have stopped, because an fsync that started before the healing can
-   * still fail.
+   * Restarts any of the surviving nodes that have stopped, because an fsync that started before the
+   * faults were healed can still fail.
    */
   readonly restartStopped: () => void;
   /** True if a membership change was submitted and no member has confirmed it yet. */
@@ -39,13 +42,13 @@ export interface LivenessOptions extends FinalPhase {
 }
 
 /**
- * Kills all nodes except a random core, and then reads and writes every key that the core can
- * serve.
+ * Kills all nodes except a random few (the core), and then reads and writes every key for which the
+ * core forms a quorum.
  */
 export function checkLiveness(options: LivenessOptions): void {
   const { world, keys, random, kill, log, isOver, sometimes, hasPendingRingChange } = options;
-  // During a membership change, strict writes need quorums in both rings, which takes more nodes
-  // than the core has.
+  // During a membership change, strict writes need quorums in both the old and the new ring, which
+  // takes more nodes than are left running.
   const isChanging = hasPendingRingChange || !world.isRingSettled;
   const open = keys.filter(({ bucket }) => !isChanging || !bucket.replication.strict);
   const served = (nodes: readonly ActorAddress[]) =>
@@ -58,8 +61,8 @@ export function checkLiveness(options: LivenessOptions): void {
   const dead = world.nodes.filter((node) => !core.has(node));
   log(`liveness: only ${[...core].map(describeAddress).join(' ')} stay up`);
   kill(dead);
-  // A client may have learned a newer ring from the nodes that were just killed. The core cannot
-  // switch to that ring without them, so the check is skipped.
+  // A client may have learned a newer ring from the nodes that were just killed. The surviving
+  // nodes cannot switch to that ring without them, so the check is skipped.
   if (world.clients.some(({ ring }) => ring.epoch > world.ring.epoch)) return;
   world.tellClients();
   const servedKeys = served([...core]);
@@ -89,15 +92,15 @@ export function isServable(
   const { count, primaryCount } = needOf(world, located);
   const healthy = healthyNodes(world, located).filter((node) => nodes.includes(node));
   const primaries = primariesOf(world, located).filter((node) => healthy.includes(node));
-  // A corrupt record may be the newest version. Nodes without a record cannot replace it, so a read
-  // succeeds only if enough primaries have one.
+  // A corrupt replica may have held the newest version. Replies from nodes without a record cannot
+  // make up for it, so a read succeeds only if enough primaries have a record.
   const hasCorrupt = primariesOf(world, located).some(
     (node) => nodes.includes(node) && world.isUp(node) && !isHealthy(world, located, node),
   );
   const holdsNothing = (node: ActorAddress) =>
     world.store(node).get(located.partition, located.key) === null;
   if (hasCorrupt && (primaries.length < count || primaries.some(holdsNothing))) return false;
-  // A request contacts at most N nodes.
+  // A request contacts at most N nodes, so further healthy nodes do not help it reach a quorum.
   return (
     Math.min(healthy.length, located.bucket.replication.n) >= count &&
     primaries.length >= primaryCount

@@ -21,8 +21,8 @@ export function checkLostDisk(options: LivenessOptions, maps: MapSessions): void
   const { cover } = world.diskWatch!;
   const { members } = world.ring;
   const disks = [...new Set(members.flatMap(({ rack, weight }) => (weight > 0 ? [rack!] : [])))];
-  // If faults exceed the model, all replicas of a record may be corrupt, and its partition never
-  // regains redundancy.
+  // The check is skipped if faults may exceed what the quorums tolerate, because all replicas of a
+  // record may then be corrupt, and its partition never regains redundancy.
   if (disks.length < 2 || !plan.isWithinModel) return;
   const isRedundant = () => {
     restartStopped();

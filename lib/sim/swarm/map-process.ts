@@ -97,8 +97,8 @@ export class MapProcess {
 
   /** Watches all items of the map, and checks the changes that are delivered (I22). */
   watch({ model, plan, report }: Pick<SharedRun, 'model' | 'plan' | 'report'>): void {
-    // If faults exceed the model, an item can lose all of its replicas while its partition still
-    // converges and counts as intact.
+    // If faults exceed what the quorums tolerate, an item can lose all of its replicas while its
+    // partition still converges and counts as intact.
     const isIntact = (partition: PartitionId) => plan.isWithinModel && model.isIntact(partition);
     const watchChecker = new WatchChecker(report, isIntact);
     const prefix = mapPrefix('m');

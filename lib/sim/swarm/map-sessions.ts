@@ -58,15 +58,16 @@ const FIRST_READ_COUNT = 12;
 /** The startup time of a process after a crash. */
 const START_MS = 5;
 /**
- * If the tombstone GC period is at most this long, the next process leaves its maps unused for
- * several periods. Tombstones can then be garbage collected before it replays any intent.
+ * If the tombstone GC period is at most this long, the process that starts after a crash waits for
+ * several periods before it uses its maps. Tombstones can then be garbage collected before it
+ * replays the intent record of any interrupted transaction.
  */
 const IDLE_COLLECT_MS_MAX = 75;
 const IDLE_PERIOD_COUNT = 8;
 const RETRY_DELAY_MS = 50;
 /**
- * The fraction of nodes that restart immediately after a process crash. The nemesis restarts the
- * rest later.
+ * The fraction of nodes that restart immediately after a process crash. The fault injector restarts
+ * the rest later.
  */
 const RESTART_RATE = 0.8;
 /**
@@ -94,8 +95,8 @@ const TTL_MS = Number.POSITIVE_INFINITY;
 export function mapSessionsOf(plan: Plan): number {
   const { mapSessions = 0, clientSentCountMax, clientHeldCountMax, coordinatorCountMax } = plan;
   const requestCountMax = clientSentCountMax + clientHeldCountMax;
-  // A low coordinator limit is acceptable if the client can queue the requests that the coordinator
-  // rejects.
+  // A low limit on a coordinator's concurrent requests is acceptable if the client can queue the
+  // requests that the coordinator rejects.
   const isEnough = coordinatorCountMax >= KEY_COUNT || clientHeldCountMax >= KEY_COUNT;
   return requestCountMax >= 4 * KEY_COUNT && isEnough ? mapSessions : 0;
 }
@@ -212,8 +213,8 @@ export class MapSessions {
       world.runUntil(endMs, () => isOver() || isIdle());
       if (isIdle() && this.hasReadAll) break;
       if (world.nowMs >= endMs) {
-        // If faults exceed the model, nodes may be lost permanently, or all replicas of an item may
-        // be corrupt.
+        // The items must be readable only if faults stay within what the quorums tolerate.
+        // Otherwise, nodes may be lost permanently, or all replicas of an item may be corrupt.
         if (isAtRest && plan.isWithinModel)
           report('I17 liveness', 'the items of a map cannot be read after recovery');
         break;
@@ -226,8 +227,8 @@ export class MapSessions {
     const partitions = new Map(
       this.locations.map(({ recordKey, partition }) => [recordKey, partition] as const),
     );
-    // Within the fault model, every key is checked, because nodes report lost records and reads
-    // then contact all replica nodes.
+    // If faults stay within what the quorums tolerate, even keys that have lost a replica are
+    // checked, because nodes report lost records and reads then contact all replica nodes.
     const isChecked = (key: RecordKey) =>
       plan.isWithinModel || model.isIntact(partitions.get(key)!);
     const earlierMaxima = this.processes.map(({ sequencer }) => sequencer.earlierMax);
@@ -236,7 +237,8 @@ export class MapSessions {
   }
 
   /**
-   * Writes all items in one transaction, and reports I17 if the running nodes cannot complete it.
+   * Writes all items in one transaction, and reports a liveness violation (I17) if the running
+   * nodes cannot complete it.
    */
   changeAll(): void {
     const { world, plan, report, isOver } = this.options;

@@ -217,8 +217,8 @@ class Run {
 
   private play(): void {
     const world = this.openWorld();
-    // Forbidding the globals once for the whole run is faster than letting the world do it in each
-    // of thousands of calls.
+    // Disabling the nondeterministic globals (clocks, timers and random numbers) once for the whole
+    // run is faster than doing so in each of thousands of calls into the simulation.
     withForbiddenGlobals(() => this.playIn(world));
   }
 
@@ -255,8 +255,8 @@ class Run {
     }
     invariants.checkStart();
     const random = this.split('liveness');
-    // In half of the runs, the liveness phase starts right after the faults are healed, without
-    // waiting for recovery.
+    // In half of the runs, the final liveness check starts right after the faults are healed,
+    // without waiting for the replicas to converge.
     const hasRecovery = random.chance(0.5) || hasDisks(plan);
     for (let round = 1; round <= plan.rounds && !this.isOver; round++) {
       this.playRound(world, nemesis, workload, maps);
@@ -265,8 +265,9 @@ class Run {
       if (!this.isOver) maps.check(true);
     }
     if (this.isOver) return;
-    // Plans with shared disks skip this check. A write waits for a second disk that its coordinator
-    // receives messages from, even if the coordinator's own messages are dropped.
+    // Runs with shared disks skip the isolated-node check, because a one-way partition would stall
+    // writes. A coordinator waits for a replica on a second disk as long as it receives messages
+    // from it, even if its own messages to that disk are dropped.
     if (hasRecovery && !hasDisks(plan)) {
       const log = (line: string) => this.log(line);
       checkIsolatedNode({ ...shared, workload, random: this.split('cut off'), log });
@@ -382,7 +383,7 @@ class Run {
     return mapPartitionsOf(world.ring).map((partition) => ({ partition, bucket }));
   }
 
-  // ------------------------------------------------------------------------------- observing
+  // ---------------------------------------------------- Observing the run and reporting violations
 
   /**
    * Creates the run's own observer. It observes links only if the plan has link faults, because
@@ -465,7 +466,7 @@ function locate({ ring }: World, { key, bucket }: PlannedKey): LocatedKey {
   return { key, bucket, hash, partition: partitionOfHash(ring, hash.high) };
 }
 
-/** The properties of a key that the fault model uses. */
+/** The properties of a key that determine how many of its replicas faults may destroy. */
 interface ModelledKey {
   readonly partition: PartitionId;
   readonly bucket: Pick<

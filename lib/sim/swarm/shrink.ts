@@ -49,7 +49,8 @@ export function* shrinking(
   while (isSmaller) {
     isSmaller = false;
     for (const move of moves) {
-      // A successful move is repeated, because it may shrink the plan further.
+      // A simplification that preserves the failure is repeated, because it may shrink the plan
+      // further.
       for (let isGood = true; isGood; ) {
         const candidate: Plan | null = move(plan, violation);
         if (candidate === null || isKnown(candidate, known)) break;
@@ -143,7 +144,8 @@ function set(fields: Partial<Plan>): Move {
 }
 
 /**
- * Restricts a move to the plans that satisfy `condition`, because it has no effect on other plans.
+ * Restricts a simplification to the plans that satisfy `condition`, because it has no effect on
+ * other plans.
  */
 function when(condition: (plan: Plan) => boolean, move: Move): Move {
   return (plan, violation) => (condition(plan) ? move(plan, violation) : null);
@@ -158,8 +160,8 @@ type NumericField = {
 }[keyof Plan];
 
 /**
- * Returns the moves that lower a field: to its minimum, by half or a quarter of the distance to its
- * minimum, and by one.
+ * Returns the simplifications that lower a field of the plan: to its minimum, by half or a quarter
+ * of the distance to its minimum, and by one.
  */
 function downTo(name: NumericField, least: number): Move[] {
   const step: Move = (plan) =>
@@ -167,7 +169,10 @@ function downTo(name: NumericField, least: number): Move[] {
   return [lower(name, least, 0), lower(name, least, 1 / 2), lower(name, least, 3 / 4), step];
 }
 
-/** Returns a move that lowers a field to the given fraction of its distance from `least`. */
+/**
+ * Returns a simplification that lowers a field of the plan to the given fraction of its distance
+ * from `least`.
+ */
 function lower(name: NumericField, least: number, fraction: number): Move {
   return (plan) => {
     const value = least + Math.floor((plan[name] - least) * fraction);

@@ -13,9 +13,12 @@ const SITE_RATE = 0.25;
 const FIRE_RATE = 0.25;
 
 export class SwarmProbe implements Probe {
-  /** For each ID, the number of `sometimes` calls whose condition was true. */
+  /**
+   * The coverage counters: for each ID of a rare state, the number of times that the run reached
+   * it.
+   */
   readonly counts = new Map<string, number>();
-  /** True if `buggify` may force rare branches. */
+  /** True if `buggify` may force the nodes into code paths that are valid but rarely run. */
   isOn: boolean;
   private readonly random: Prng;
   private readonly sites = new Map<string, boolean>();

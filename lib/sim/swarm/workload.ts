@@ -46,7 +46,10 @@ interface WorkloadOptions extends SharedRun {
   readonly log: ((line: string) => void) | null;
 }
 
-/** A context that a session received, together with the writes in the response that supplied it. */
+/**
+ * A causal context (version vector) that a session received, together with the writes in the
+ * response that supplied it.
+ */
 interface KnownContext {
   readonly located: LocatedKey;
   readonly context: VersionVector;
@@ -54,7 +57,10 @@ interface KnownContext {
   readonly seen: readonly Write[];
 }
 
-/** What a session with a token has seen of one key. */
+/**
+ * What a simulated user with a session token (for read-your-writes and monotonic reads) has seen of
+ * one key.
+ */
 interface SessionState {
   readonly known: SessionKey;
   /** The oracle's writes that correspond to the version vector `known.seen`. */
@@ -69,14 +75,14 @@ const LATE_MS_MAX = 11;
  */
 const FAILURE_BACKOFF_MS = 20;
 /**
- * The number of contexts that are kept for later stale writes, per session and shared by all
- * sessions.
+ * The number of causal contexts that are kept for later writes with an outdated context: per
+ * session, and in a pool that all sessions share.
  */
 const OWN_COUNT_MAX = 4;
 const SHARED_COUNT_MAX = 32;
 /**
- * The fraction of contexts that are round-tripped through a token, and the fraction of reads that
- * query all replicas.
+ * The fraction of causal contexts that are encoded as a token and decoded again, and the fraction
+ * of reads that query all replicas.
  */
 const TOKEN_RATE = 0.25;
 const READ_ALL_RATE = 0.1;
@@ -84,7 +90,7 @@ const READ_ALL_RATE = 0.1;
 /** The bucket workload of a run, which owns all of its sessions. */
 export class Workload {
   readonly options: WorkloadOptions;
-  /** A circular buffer of recent contexts that any session may use. */
+  /** A circular buffer of recent causal contexts that any session may pass with a write. */
   readonly shared: KnownContext[] = [];
   isRunning = false;
   /** The virtual time after which sessions start no more requests. */
@@ -113,8 +119,8 @@ export class Workload {
   }
 
   /**
-   * Sends a write and registers its request ID, so that its dot can be identified when it is
-   * committed.
+   * Sends a write and registers its request ID, so that the version ID (dot) that the coordinator
+   * assigns to it can be identified in the commit.
    */
   send(write: Write, client: Client, start: () => RequestId): void {
     this.options.dots.recordRequest(client.address, start(), write);
@@ -245,7 +251,7 @@ class SwarmSession {
     return state;
   }
 
-  // --------------------------------------------------------------------------------------- reads
+  // --------------------------------------------------------------------- Sending a session's reads
 
   private read(located: LocatedKey, isWriteNext: boolean): void {
     const { oracle, world, model } = this.workload.options;
@@ -287,8 +293,8 @@ class SwarmSession {
     this.remember(located, (state) => {
       const { known } = state;
       known.onRead(context, required);
-      // If the key's history was garbage collected, `onRead` adopts the new context as is, and the
-      // session forgets what it saw before.
+      // If the key's history was garbage collected, `onRead` replaces the session's version vector
+      // instead of merging into it. The writes that the session saw earlier are then dropped too.
       const isBeside = known.required !== context;
       state.seen = isBeside ? [...new Set([...state.seen, ...seen])] : seen;
     });
@@ -304,8 +310,8 @@ class SwarmSession {
   }
 
   /**
-   * Returns the read, or a replacement without the quorum guarantee if a replica was degraded while
-   * it was in flight.
+   * Returns the oracle's record of a read. If a replica may have lost data while the read was in
+   * flight, it returns a replacement that need not see all acknowledged writes.
    */
   private downgradeIfDegraded(located: LocatedKey, read: Read): Read {
     const { oracle, model } = this.workload.options;
@@ -325,7 +331,7 @@ class SwarmSession {
     this.scheduleNext(FAILURE_BACKOFF_MS);
   }
 
-  // -------------------------------------------------------------------------------------- writes
+  // -------------------------------------------------------- Sending a session's writes and deletes
 
   /**
    * Writes or deletes a key.
@@ -375,7 +381,7 @@ class SwarmSession {
     const seen = knownContext?.seen ?? [];
     const state = this.stateOf(located);
     if (state === null) return { context, preferred, seen };
-    // The session's last write left siblings that the session has not read yet.
+    // The session must read first, because its last write left siblings that it has not seen yet.
     if (state.known.hasUnseen) return null;
     const all = [...new Set([...state.seen, ...seen])];
     return { context: sessionContext(state.known, context), preferred, seen: all };
@@ -429,7 +435,7 @@ class SwarmSession {
     this.scheduleNext(FAILURE_BACKOFF_MS);
   }
 
-  // --------------------------------------------------------------------------- shared helpers
+  // ------------------------------------------------------------- Helpers for both reads and writes
 
   /**
    * Returns the settings for a request. A fraction of the requests override their bucket's quorums.
@@ -450,8 +456,9 @@ class SwarmSession {
     const { world, plan, report } = this.workload.options;
     this.workload.inFlightCount--;
     const lateMs = world.nowMs - this.startedMs - plan.timeoutMs;
-    // If the timeout excludes queueing, a request may wait in the client for as long as earlier
-    // requests get responses. The check after recovery verifies that it completes.
+    // If a session's timeout excludes queueing, its request may wait in the client for as long as
+    // earlier requests get responses, so it cannot be late. A check after recovery verifies that it
+    // completes.
     if (lateMs <= LATE_MS_MAX || !this.countsWaiting) return;
     report(
       'I13 deadline',

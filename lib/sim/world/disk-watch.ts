@@ -47,7 +47,10 @@ export class DiskWatch {
     this.options = options;
   }
 
-  /** Checks the disks now, and then once per second of virtual time. */
+  /**
+   * Checks which disks have failed and which are safe to lose, now and then once per second of
+   * virtual time.
+   */
   start(): void {
     const { clock, schedule } = this.options;
     this.look();
@@ -59,13 +62,19 @@ export class DiskWatch {
     return this.nodes.find(({ address }) => address === node)?.disk ?? null;
   }
 
-  /** Returns true if the node's disk has missed writes and must catch up. */
+  /**
+   * Returns true if the node must catch up with the other replicas when it starts, because another
+   * disk may hold the sole replicas of some writes.
+   */
   mustCatchUp(node: ActorAddress): boolean {
     const disk = this.diskOf(node);
     return disk !== null && this.cover.mustCatchUp(disk);
   }
 
-  /** Checks the disks. Call it after nodes stop or start, before clients are notified. */
+  /**
+   * Updates which disks have failed and which are safe to lose. Call it after nodes stop or start,
+   * before clients are notified.
+   */
   look(): void {
     const { clock, ringOf, statsOf, onStatus, schedule } = this.options;
     this.nodes = ringOf().members.flatMap((member) => {
@@ -89,7 +98,8 @@ export class DiskWatch {
     for (const { address, disk } of this.nodes) {
       if (disk !== this.cover.excludableDisk || this.excused.has(address)) continue;
       const stats = statsOf(address);
-      // Stopping the node triggers another check of the disks, which then excludes it from quorums.
+      // A read-only node on the failed disk is stopped first. That triggers another check of the
+      // disks, which then excludes the node from quorums.
       if (stats?.isReadOnly === true) stop(address);
       if (stats !== null) continue;
       this.excused.add(address);

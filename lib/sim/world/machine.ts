@@ -1,6 +1,7 @@
 /**
  * The simulated machine of one node, which consists of its disk and its clock. Both survive a crash
- * of the node. The volatile state is in the node's cell and its open store.
+ * of the node. The volatile state, such as the mailbox, the timers and the open store, is kept
+ * elsewhere.
  */
 
 import type { Prng } from '../../core/base/prng.ts';
@@ -48,7 +49,7 @@ export class Machine {
     this.disk = new SimulatedDisk({ nodeId: options.nodeId, durability: options.durability });
   }
 
-  /** Returns how many milliseconds this machine's clock is ahead of the world's. */
+  /** Returns how many milliseconds this machine's clock is ahead of the simulation's true time. */
   skewAt(wallMs: number): number {
     return this.frozenMs === null ? this.skewMs : this.frozenMs - wallMs;
   }

@@ -120,13 +120,16 @@ export class NodeHost {
     this.diskWatch?.start();
   }
 
-  // ------------------------------------------------------------------------------- accessors
+  // ------------------------------------------------------- Looking up nodes, machines and the ring
 
   isUp(node: ActorAddress): boolean {
     return this.running[node] !== null;
   }
 
-  /** Returns the actor, store and cell of a node, which must be up. */
+  /**
+   * Returns the volatile state of a node, which must be up: its actor, its store, and the cell that
+   * holds its mailbox and timers.
+   */
   runningNode(node: ActorAddress): RunningNode {
     const running = this.running[node];
     assert(running !== null && running !== undefined, 'the node is up');
@@ -170,7 +173,7 @@ export class NodeHost {
     return latest;
   }
 
-  // ------------------------------------------------------------------------------- starting
+  // ------------------------------------------------------------ Adding machines and starting nodes
 
   /**
    * Adds a machine with an empty disk.
@@ -263,13 +266,14 @@ export class NodeHost {
       if (running === null) continue;
       const { state } = running.actor.gossip.record;
       if (state.ring.epoch > this.membership.state.ring.epoch) {
-        // The state is copied, as a message would do, because the node keeps modifying its own.
+        // The membership state is copied, as it would be in a message, because the node keeps
+        // modifying its own.
         this.membership = { state: { ...state, progress: new Map(state.progress) }, plan: [] };
       }
     }
   }
 
-  // ------------------------------------------------------------------------------- stopping
+  // ------------------------------------------------------------------- Stopping and removing nodes
 
   /** Stops a node as if its process had crashed. */
   crash(node: ActorAddress, reason: string, willRestart = false): void {
@@ -315,7 +319,7 @@ export class NodeHost {
     this.announce(node, 'down', willRestart ? 'returning' : 'down');
   }
 
-  // ------------------------------------------------------------------------------- notifications
+  // ------------------------------------------------- Notifying nodes and clients of status changes
 
   /** Notifies all nodes and clients that a node has started or stopped. */
   announce(
@@ -331,7 +335,10 @@ export class NodeHost {
     onStatus(member, statusForClients);
   }
 
-  /** Delivers an announcement that has reached a thread to each of its nodes, as a message. */
+  /**
+   * Delivers the host's notification that a member has started or stopped to each node on a thread,
+   * as a message.
+   */
   notifyNodes(thread: number, { member, status }: Announcement): void {
     const { threads, router } = this.options;
     for (const { self } of threads[thread]!.runner.all()) {

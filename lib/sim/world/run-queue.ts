@@ -1,7 +1,7 @@
 /**
- * The queue of a world's runnable tasks. A task is a thread that has a turn to run, or a channel
- * that has a frame to deliver. The scheduler picks the next task, and running it is one simulation
- * step.
+ * The queue of the simulation's runnable tasks. A task is a thread that has messages or timers to
+ * process, or a channel that has a batch of messages to deliver. The scheduler picks the next task,
+ * and running it is one simulation step.
  *
  * Invariant: a task is in the queue at most once.
  */

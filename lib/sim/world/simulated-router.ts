@@ -45,11 +45,14 @@ export interface Announcement {
   readonly status: 'up' | 'down';
 }
 
-/** All messages that one step sent from one endpoint to another. */
+/**
+ * A batch of all messages that one simulation step sent from one endpoint (a thread, a client or
+ * the host) to another.
+ */
 interface Frame {
   readonly step: number;
   readonly items: (Envelope | Announcement)[];
-  /** The next frame in the same channel, or `null` if this is the newest. */
+  /** The next batch of messages between the same two endpoints, or `null` if this is the newest. */
   next: Frame | null;
 }
 
@@ -57,7 +60,10 @@ interface Channel {
   readonly task: number;
   readonly source: number;
   readonly target: number;
-  /** The head and tail of the channel's linked list of frames. Both are `null` if it is empty. */
+  /**
+   * The head and tail of the channel's linked list of message batches (frames). Both are `null` if
+   * it is empty.
+   */
   first: Frame | null;
   last: Frame | null;
 }
@@ -65,7 +71,10 @@ interface Channel {
 interface SimulatedRouterOptions {
   readonly threadCount: number;
   readonly clientCount: number;
-  /** The task number of the first channel. The other channels are numbered consecutively. */
+  /**
+   * The number by which the scheduler knows the first channel as a task. The other channels are
+   * numbered consecutively.
+   */
   readonly firstTask: number;
   readonly clock: { readonly nowMs: number; readonly stepCount: number };
   readonly network: Network;
@@ -74,7 +83,9 @@ interface SimulatedRouterOptions {
   readonly onMessage: ((envelope: ObservedEnvelope) => void) | undefined;
   /** Called when a message arrives at its node or client. */
   readonly deliver: (envelope: Envelope) => void;
-  /** Called when an announcement arrives at a thread. */
+  /**
+   * Called when the host's notification that a member has started or stopped arrives at a thread.
+   */
   readonly announce: (thread: number, announcement: Announcement) => void;
 }
 
@@ -87,7 +98,7 @@ export class SimulatedRouter {
   private reader = new ByteReader(new Uint8Array(0));
   /**
    * The messages to deliver at the end of the current step: those between nodes on one thread, and
-   * the host's announcements that have reached a thread.
+   * the host's status notifications that have reached a thread.
    */
   private local: Envelope[] = [];
   /** The number of messages that the links have let through. */
@@ -124,7 +135,7 @@ export class SimulatedRouter {
     else this.post(sourceEndpoint, targetEndpoint, envelope);
   };
 
-  /** Sends an announcement to all nodes of a thread. */
+  /** Notifies all nodes of a thread that a member has started or stopped. */
   announce(thread: number, announcement: Announcement): void {
     this.post(this.hostEndpoint, thread, announcement);
   }
@@ -180,7 +191,10 @@ export class SimulatedRouter {
     return this.channels[source * this.endpointCount + target]!;
   }
 
-  /** Runs a channel's task, which delivers its oldest frame. */
+  /**
+   * Delivers the oldest batch of messages in a channel, which the scheduler has picked by its task
+   * number.
+   */
   deliverFrame(task: number): void {
     const { firstTask, runQueue, deliver, announce } = this.options;
     const channel = this.channels[task - firstTask]!;
@@ -208,8 +222,8 @@ export class SimulatedRouter {
   }
 
   /**
-   * Delivers all pending announcements to a thread immediately. Otherwise, a node that starts on
-   * the thread would receive announcements from before its start.
+   * Delivers the host's pending status notifications to a thread immediately. Otherwise, a node
+   * that starts on the thread would receive notifications from before its start.
    */
   deliverAnnouncements(thread: number): void {
     const channel = this.channelOf(this.hostEndpoint, thread);
@@ -220,7 +234,10 @@ export class SimulatedRouter {
     }
   }
 
-  /** Drops all messages in flight to a thread, except the host's announcements. */
+  /**
+   * Drops all messages in flight to a thread, except the host's notifications that a member has
+   * started or stopped.
+   */
   dropSentTo(thread: number): void {
     for (const channel of this.channels) {
       if (channel.target === thread && channel.source !== this.hostEndpoint) this.clear(channel);

@@ -33,15 +33,16 @@ interface TraceClock {
 
 /**
  * Returns true if a trace should include a line.
- * @param noise The keyword that enables the line if it is noise, or `null` for a normal line.
+ * @param noise For a routine line that is hidden by default, such as a heartbeat, the keyword that
+ * enables it. It is `null` for other lines.
  */
 export type TraceFilter = (text: string, noise: string | null) => boolean;
 
 const withoutNoise: TraceFilter = (_, noise) => noise === null;
 
 /**
- * Creates a filter that keeps the lines that contain any of the given substrings, and the noise
- * whose keyword does.
+ * Creates a trace filter that keeps the lines that contain any of the given substrings. A routine
+ * line that is hidden by default (noise) is kept only if its keyword contains one.
  * @param filter Comma-separated, case-insensitive substrings. If it is empty, all lines except
  * noise are kept.
  */
@@ -63,7 +64,7 @@ interface MessageTraceOptions {
   readonly write: (line: string) => void;
   /**
    * Selects the lines to write. It sees them without their step and time. @default all lines except
-   * noise
+   * routine ones, such as heartbeats
    */
   readonly filter?: TraceFilter;
 }
@@ -80,8 +81,8 @@ export class MessageTrace {
    */
   private clock: TraceClock = { stepCount: 0, nowMs: 0 };
   /**
-   * The deferred line for the current turn. It is written only if another line follows in the same
-   * step.
+   * The deferred trace line that announces a thread's turn (one batch of messages and timers). It
+   * is written only if another line follows in the same step.
    */
   private turn: string | null = null;
   private turnStep = 0;
@@ -106,14 +107,14 @@ export class MessageTrace {
     };
   }
 
-  /** Takes the step and time of all later lines from this world. */
+  /** Makes all later trace lines take their step and virtual time from `clock`. */
   follow(clock: TraceClock): void {
     this.clock = clock;
   }
 
   /**
    * Adds a line to the trace, for example for a fault or a request.
-   * @param noise The keyword that enables the line if it is noise.
+   * @param noise For a routine line that is hidden by default, the filter keyword that enables it.
    */
   log(text: string, noise: string | null = null): void {
     if (!this.filter(text, noise)) return;
@@ -138,8 +139,8 @@ export class MessageTrace {
   }
 
   /**
-   * Logs a link's verdict on a message. Immediate deliveries are skipped, because the message has
-   * its own line.
+   * Logs what a link did with a message, such as delaying or dropping it. Immediate deliveries are
+   * skipped, because the message has its own line.
    */
   private logVerdict({ source, target, kind, verdict }: VerdictEvent): void {
     if (verdict.type === 'deliver') return;

@@ -17,7 +17,7 @@ interface VirtualThreadOptions {
   readonly runQueue: RunQueue;
   readonly clock: { readonly nowMs: number };
   readonly environment: Pick<TurnEnvironment, 'route' | 'onCellFailed'>;
-  /** Returns how many milliseconds a node's wall clock is ahead of the world's. */
+  /** Returns how many milliseconds a node's wall clock is ahead of the simulation's true time. */
   readonly skewOf: (node: ActorAddress, wallMs: number) => number;
   /** Runs `action` at the virtual time `timeMs`. */
   readonly at: (timeMs: number, action: () => void) => void;
@@ -25,9 +25,15 @@ interface VirtualThreadOptions {
 
 export class VirtualThread {
   readonly runner: TurnRunner;
-  /** The virtual duration of each turn. The next turn cannot start until it has elapsed. */
+  /**
+   * The virtual duration of each turn (one batch of messages and timers). The next turn cannot
+   * start until it has elapsed.
+   */
   turnMs = 0;
-  /** The virtual time at which the next timer fires, or Infinity if a turn is already due. */
+  /**
+   * The virtual time at which the next timer fires, or Infinity if the thread is already scheduled
+   * to run.
+   */
   timerDueMs = Number.POSITIVE_INFINITY;
   private readonly options: VirtualThreadOptions;
   private isTurnDue = false;
@@ -55,7 +61,10 @@ export class VirtualThread {
     runQueue.add(index);
   }
 
-  /** Runs the thread's task, which is one turn for all of its nodes. */
+  /**
+   * Runs one turn of the thread, in which each of its nodes processes a batch of messages and
+   * timers.
+   */
   runTurn(wallMs: number): void {
     const { clock, skewOf } = this.options;
     this.isQueued = false;

@@ -1,4 +1,6 @@
-/** The clients of a world. Each has its own address, as if it ran in a separate process. */
+/**
+ * The simulated clients of a cluster. Each has its own address, as if it ran in a separate process.
+ */
 
 import { Client } from '../../api/client/client.ts';
 import type { DirectReads } from '../../api/client/direct-reads.ts';

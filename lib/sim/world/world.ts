@@ -233,7 +233,7 @@ export class World {
     this.host.bootstrap();
   }
 
-  // ------------------------------------------------------------------------------- accessors
+  // ------------------------------------------------------ Inspecting nodes, stores and the network
 
   /** A hash of everything that has happened so far, as 16 hexadecimal digits. */
   get fingerprint(): string {
@@ -376,7 +376,7 @@ export class World {
       .map((node) => ({ node, record: this.store(node).get(partition, key) }));
   }
 
-  // ------------------------------------------------------------------------------- time
+  // ------------------------------------------------------------------------ Advancing virtual time
 
   /**
    * Runs everything that is due up to and including the virtual time `endMs`, and advances the
@@ -468,8 +468,8 @@ export class World {
     const task = this.runQueue.take();
     this.hasher.word(task);
     this.hasher.number(this.nowMs);
-    // The lowest task numbers are the turns of threads, and the rest are the deliveries of
-    // channels.
+    // The lowest task numbers stand for threads. The rest stand for channels that have a batch of
+    // messages to deliver.
     const thread = this.threads[task];
     if (thread === undefined) {
       this.router.deliverFrame(task);
@@ -499,7 +499,7 @@ export class World {
     }
   }
 
-  // ------------------------------------------------------------------------------- components
+  // ---------------------------------------------- Creating and connecting the simulated components
 
   private createRouter(clientCount: number): SimulatedRouter {
     const threadCount = threadCountOf(this.config);
@@ -547,7 +547,7 @@ export class World {
     thread.scheduleTurn();
   };
 
-  // ------------------------------------------------------------------------------- faults
+  // ------------------------------------------------------------------ Injecting and healing faults
 
   /**
    * Crashes a node as if its process had died. Committed data survives, and all other state is
@@ -723,9 +723,10 @@ export class World {
     const resolved = resolveCommand(command, this.host.machineCount);
     this.network.apply(resolved, this.nowMs, this.router.forward);
     this.standingFaults = null;
-    // Direct reads bypass the links and would hide their faults from clients, so link faults
-    // disable them. In some runs the probe keeps them enabled, to verify that they are still
-    // correct. An observer does not count as a fault, because tracing must not change the run.
+    // Reads from shared memory bypass the links and would hide their faults from clients, so link
+    // faults disable such reads. Some runs randomly keep them enabled, to verify that they are
+    // still correct. An observer does not count as a fault, because tracing must not change the
+    // run.
     const isOff =
       !this.network.isFaultFree && !this.probe.buggify('host: read directly beside links');
     this.memory.setWatched(isOff);

@@ -27,8 +27,8 @@ export interface Suspect {
 }
 
 /**
- * Returns a string that is the same for equal suspects. The table is ignored if the call site is
- * known, because each test may use its own table.
+ * Returns a string that identifies a fault at one call site and operation. The table is ignored if
+ * the call site is known, because each test may use its own table.
  */
 export function keyOf({ fault, request, place }: Suspect): string {
   return JSON.stringify([fault, place === '' ? request : request.split(' ', 1)[0], place]);
@@ -36,7 +36,7 @@ export function keyOf({ fault, request, place }: Suspect): string {
 
 const ANY_CALL_SITE = '*';
 
-/** A suspect that is injected in only one test. */
+/** A fault at one call site that is injected in only one test. */
 export interface TestSuspect extends Suspect {
   readonly test: string;
 }
@@ -69,7 +69,10 @@ export interface TrialOptions {
    * between the tests and the server.
    */
   readonly meetsTests: boolean;
-  /** The only suspects to inject, or `null` to inject faults wherever possible. */
+  /**
+   * The only faults to inject, each with its call site and test, or `null` to inject faults
+   * wherever possible.
+   */
   readonly only: readonly TestSuspect[] | null;
 }
 
@@ -94,8 +97,8 @@ export interface RecordedRequest extends Omit<Suspect, 'fault'> {
 }
 
 /**
- * One request and its outcome, for the timeline in a bug report. Events are recorded only in runs
- * that inject selected suspects.
+ * One request and its outcome, for the timeline in a bug report. Events are recorded only in reruns
+ * that inject selected faults.
  */
 export interface RequestEvent {
   readonly request: string;
@@ -157,7 +160,7 @@ export class Trial implements FaultSelector {
   readonly options: TrialOptions;
   /** True while a test has set its own faults, in which case the server ignores this selector. */
   isPaused = false;
-  /** The lookup keys of the suspects in `options.only`. */
+  /** The lookup keys of the faults that `options.only` selects. */
   private readonly wanted: ReadonlySet<string>;
   private readonly requests = new Map<string, RecordedRequest>();
   private readonly events: RequestEvent[] = [];
@@ -331,8 +334,8 @@ export class Trial implements FaultSelector {
 }
 
 /**
- * Returns the source line to blame for a request, which is the innermost one that is not a wrapper.
- * It returns an empty string if none is known.
+ * Returns the source line to blame for a request, which is the innermost one that is not a shared
+ * helper (a wrapper). It returns an empty string if none is known.
  * @param places All call sites of the request, innermost first.
  */
 function callSiteOf(
