@@ -5,15 +5,14 @@
 import { fstatSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { shorten } from '../core/base/check.ts';
-import { bytes, string } from '../core/base/codecs.ts';
 import { messageOf } from '../core/errors.ts';
 import { ExitStatus } from '../terminal/exit.ts';
 import { type ClusterArguments, clusterLine, clusterOptionsOf } from '../terminal/options.ts';
 import { openPage } from '../terminal/page.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
+import { replTargetOf } from './repl/cluster-target.ts';
 import type { CollectionRef, ReplTarget } from './repl/command.ts';
 import { LineScreen } from './repl/line-screen.ts';
-import { mapEntries } from './repl/map-entries.ts';
 import { createRepl, type Repl } from './repl/repl.ts';
 import { openScript, type Script } from './text/script.ts';
 
@@ -45,13 +44,8 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
   const options = { ...clusterOptionsOf(given), shared: given.data !== undefined };
   return withCluster(options, terminal, async (cluster) => {
     const { output } = terminal;
-    // Listing with a quorum of R is enough to see the REPL's own writes. Reading all replicas would
-    // fail while a node is down.
+    // A quorum of R is used for the lists, because reading all replicas fails while a node is down.
     const { r } = cluster.config.replication;
-    const open = ({ kind, name }: CollectionRef) =>
-      kind === 'bucket'
-        ? cluster.bucket(name, { codec: string })
-        : mapEntries(cluster.map(name, { codec: bytes }));
     const isInteractive = process.stdin.isTTY === true;
     const [maps, buckets] =
       given.data === undefined
@@ -65,26 +59,7 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
             return [[], []];
           });
     const collection = initialCollection(given, { maps, buckets }, isInteractive);
-    const target: ReplTarget = {
-      entries: open(collection),
-      open,
-      get nodeIds() {
-        return cluster.nodeIds;
-      },
-      buckets: () => cluster.buckets({ r }),
-      maps: () => cluster.maps({ r }),
-      queues: cluster,
-      network: cluster.network,
-      node: (id) => cluster.node(id),
-      plan: () => cluster.plan(),
-      ring: () => cluster.ring(),
-      transition: () => cluster.transition(),
-      stats: () => cluster.stats(),
-      verify: () => cluster.verify(),
-      repair: () => cluster.repair(),
-      trace: (work) => cluster.trace(work),
-      backup: (directory) => cluster.backup(directory),
-    };
+    const target = replTargetOf(cluster, collection);
     await using _page = await openPage(given.page, cluster, output);
     const files = given.data === undefined ? 'temporary data directory' : 'data directory';
     const isAsTyped = collection.kind === initialCollection(given, { maps, buckets }, true).kind;

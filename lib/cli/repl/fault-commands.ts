@@ -1,8 +1,8 @@
 /**
  * The REPL commands for fault injection, which kill nodes, partition the network and degrade links.
  */
-import { InputError } from '../../terminal/exit.ts';
 import { done, type ReplCommand, type ReplCommands, type ReplTarget } from './command.ts';
+import { parseGroups } from './parse.ts';
 import { parseSettings } from './settings.ts';
 
 /**
@@ -36,12 +36,7 @@ export function faultCommands(
       usage: 'a,b|c,d',
       about: 'partition the network into groups of nodes that cannot reach each other',
       async run(text) {
-        const groups = text!.split('|').map((group) => group.split(',').map((id) => id.trim()));
-        if (groups.flat().some((id) => /\s/.test(id))) {
-          throw new InputError(
-            'Separate the nodes of a group with commas and the groups with `|`, as in `partition a,b|c`.',
-          );
-        }
+        const groups = parseGroups(text!);
         await network.partition(groups);
         injected.set('partition', groups.map((ids) => ids.join(',')).join('|'));
         return done('network partitioned', 'links cut');

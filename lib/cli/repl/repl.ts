@@ -2,22 +2,15 @@
  * The command interpreter of the REPL. It looks up the command of an input line, validates the
  * arguments and runs it. Reading from the terminal is left to `lib/cli/start.ts`.
  */
-import { suggestion } from '../../core/base/suggestion.ts';
 import { messageOf } from '../../core/errors.ts';
 import type { RingTransition } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
-import {
-  type CommandOutput,
-  type ReplCommand,
-  type ReplCommands,
-  type ReplTarget,
-  type Screen,
-  usageError,
-} from './command.ts';
+import type { CommandOutput, ReplCommand, ReplCommands, ReplTarget, Screen } from './command.ts';
 import { entryCommands } from './entry-commands.ts';
 import { faultCommands } from './fault-commands.ts';
 import { formatHelp } from './help.ts';
 import { jobCommands } from './job-commands.ts';
+import { NODE_PLACEHOLDERS, type ParsedCommand, parseLine } from './parse.ts';
 import { planCommands } from './plan-commands.ts';
 import { changeCommands, freezeCommands } from './ring-commands.ts';
 import { viewCommands } from './view-commands.ts';
@@ -29,6 +22,11 @@ export interface Repl {
    * @throws {RingletError} if the cluster rejects or fails the operation
    */
   execute(line: string): Promise<CommandOutput>;
+  /**
+   * Parses one input line without running it.
+   * @throws {InputError} if the command is unknown or has the wrong number of arguments
+   */
+  parse(line: string): ParsedCommand;
   /**
    * Completes the last word of a line for readline. Returns the candidates, each with a trailing
    * space, and that word.
@@ -103,66 +101,23 @@ export function createRepl(target: ReplTarget, screen: Screen | null = null): Re
         : wordsFor(usage, words.length, target.nodeIds);
       return [known.filter((word) => word.startsWith(last)).map((word) => `${word} `), last];
     },
+    parse: (line) => parseLine(line, commands),
     async execute(line) {
-      const [, name = '', rest = ''] = /^(\S*)\s*(.*)$/s.exec(line.trim()) ?? [];
-      const command = Object.hasOwn(commands, name) ? commands[name] : undefined;
-      if (command === undefined) {
-        const advice = suggestion(name, names) || 'Type `help` to list the commands.';
-        throw new InputError(`Unknown command \`${name}\`. ${advice}`);
-      }
-      const { usage = '' } = command;
-      const countMax = countWords(usage);
-      const quoted = /^\[?(?:KEY|PREFIX)\b/.test(usage) ? readQuoted(rest) : null;
-      const words =
-        quoted === null
-          ? splitWords(rest, countMax)
-          : [quoted.key, ...splitWords(quoted.rest, countMax - 1)];
-      if (words.length < countWords(usage.replace(/\[.*\]/, '')) || words.length > countMax) {
-        throw usageError(name, usage);
-      }
-      return command.run(...words);
+      const { name, words } = parseLine(line, commands);
+      return commands[name]!.run(...words);
     },
   };
   return repl;
 }
 
 /**
- * Counts the arguments in a usage string. All `name=value` settings together count as the last
- * argument.
+ * Checks the command name and the number of arguments of a line, without a cluster. The caller can
+ * then check the node IDs in the result.
+ * @throws {InputError} if the command is unknown or has the wrong number of arguments
  */
-function countWords(usage: string): number {
-  const words = usage.split(' ').filter((word) => word !== '');
-  const settings = words.findIndex((word) => word.includes('='));
-  return settings === -1 ? words.length : settings + 1;
-}
-
-/**
- * Reads a quoted key that contains whitespace from the start of `text`. Double quotes enclose a
- * JSON string, and single quotes enclose literal text. A key without whitespace keeps its quotes,
- * because a bucket can have such keys and a map parses them as JSON.
- * @returns `null` if the text does not begin with such a key
- * @throws {InputError} if an escape sequence is invalid
- */
-function readQuoted(text: string): { readonly key: string; readonly rest: string } | null {
-  const [, word = '', rest = ''] = /^("(?:[^"\\]|\\.)*"|'[^']*')(?:\s+(.*))?$/s.exec(text) ?? [];
-  if (!/\s/.test(word)) return null;
-  if (word.startsWith("'")) return { key: word.slice(1, -1), rest };
-  try {
-    return { key: JSON.parse(word) as string, rest };
-  } catch {
-    throw new InputError(
-      `The key ${word} is not a valid JSON string. Fix its escapes, or use single quotes to pass it literally.`,
-    );
-  }
-}
-
-/** Splits a text into at most `max` words. The last word takes the rest of the text. */
-function splitWords(text: string, max: number): string[] {
-  const words = text.split(/\s+/).filter((word) => word !== '');
-  if (words.length <= max || max === 0) return words;
-  const pattern = new RegExp(`^((?:\\S+\\s+){${max - 1}})(.*)$`, 's');
-  const last = pattern.exec(text)![2]!;
-  return [...words.slice(0, max - 1), last];
+export function parseCommand(line: string): ParsedCommand {
+  // Commands use their target only when they run, so parsing needs none.
+  return createRepl({} as ReplTarget).parse(line);
 }
 
 /**
@@ -171,6 +126,6 @@ function splitWords(text: string, max: number): string[] {
  */
 function wordsFor(usage: string, position: number, nodeIds: readonly string[]): readonly string[] {
   const word = usage.split(' ')[position - 1]?.replace(/[[\]]/g, '') ?? '';
-  if (['NODE', 'FROM', 'TO', 'OLD'].includes(word)) return nodeIds;
+  if (NODE_PLACEHOLDERS.includes(word)) return nodeIds;
   return /^[a-z]+$/.test(word) ? [word] : [];
 }
