@@ -4,14 +4,16 @@
  * Each worker has one lease, a record in the queue's `held` map that covers all jobs that it has
  * claimed. A heartbeat renews the lease four times per `leaseMs` (the shortest among all workers),
  * so a job can run for any length of time. Once a lease is deleted, other workers may claim its
- * jobs, and they release its limiter permits. The registry watches the `held` map, and caches all
- * leases, limiters and barriers.
+ * jobs, and they release its limiter permits. {@link WorkerRegistry} watches the `held` map, and
+ * caches all leases, limiters and barriers.
  *
  * A lease is deleted in these cases:
  * 1. The worker stops and deletes it, or its thread or process exits. The lease is an ephemeral
  *    item, so the map's sequencer deletes it then.
  * 2. The lease dates from before a failover or restart, and the worker either ran in the old
- *    sequencer's process or its own process no longer exists. A peer deletes it.
+ *    sequencer's process or its own process no longer exists. A peer deletes it. If the peer cannot
+ *    check that process, as in another container, the worker has only {@link RECONNECT_MS} to renew
+ *    the lease.
  * 3. The worker has not renewed it for its `leaseMs`. A peer deletes it with a compare-and-set, so
  *    a concurrent renewal wins.
  *

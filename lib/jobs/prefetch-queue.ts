@@ -6,13 +6,15 @@
  * Jobs are grouped in **lanes**: one for each priority in the index, and one for plain (unindexed)
  * jobs. For each lane, the cache holds all jobs up to the sort key `readUpTo`. The worker extends
  * that prefix by reading pages, and keeps it current with the changes from its watch. A lane that
- * grows too long drops its tail, so a million jobs cost no more time or memory than a thousand.
+ * grows too long drops its tail, so the cache does not grow with the queue. Only blocked jobs can
+ * make it grow, up to `countMax` entries.
  *
  * Each cached job is in one list: `delayed` until it is due, then `ready`, or `blocked` while a
  * lease, limiter, barrier or earlier attempt prevents its claim.
  *
  * Invariant: no job is returned while the unread part of a lane may contain a due job that ranks
- * before it.
+ * before it, unless the cache is full. When workers compete for the same jobs, each also prefers
+ * its own share of the first ready jobs of one priority, which can reorder those.
  */
 import { hashString } from '../core/base/hash.ts';
 import { firstIndexOf } from '../core/base/search.ts';

@@ -11,9 +11,11 @@
  * 1. A directory is deleted only if it records the same cluster ID as the newest backup. A backup
  *    of another cluster may be all that is left of that cluster.
  * 2. A backup that is in use as a data directory is not deleted.
- * 3. A partly deleted backup never looks complete, and a later call finishes the deletion.
+ * 3. A partly deleted backup never looks complete, and a later call finishes the deletion once the
+ *    backup is a day old.
  * 4. Of two overlapping backups, the earlier one never deletes the later one, so they cannot delete
- *    each other.
+ *    each other. This assumes that the clock is not set back, because a backup with a future time
+ *    counts as the oldest.
  */
 import fs from 'node:fs';
 import path from 'node:path';

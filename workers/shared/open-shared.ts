@@ -8,7 +8,9 @@
  * 1. A client detects that the host has exited when its socket closes. A host that shuts down
  *    gracefully announces that first, and responds to the requests in flight.
  * 2. Each client waits for a delay that depends on its rank (`successors.ts`), while it tries to
- *    connect to a new host. After the delay, it tries to take the lock itself.
+ *    connect to a new host. The delay leaves time for a replacement of the host to start, and a
+ *    waiting request shortens it. The client then tries to take the lock itself, unless it has
+ *    `host: false` or runs as another user.
  * 3. The lock decides the election. The winner opens the stores with normal crash recovery and
  *    starts listening, and the others reconnect to it.
  *
@@ -19,7 +21,7 @@
  *
  * Invariants:
  * 1. Only the process that holds the directory's lock modifies its files.
- * 2. An acknowledged write is durable, so the next host finds it.
+ * 2. An acknowledged write survives the exit of the host, so the next host finds it.
  * 3. A process fails over only to the cluster that it originally opened, as identified by the
  *    cluster ID.
  */

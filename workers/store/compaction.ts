@@ -1,17 +1,21 @@
 /**
- * Compaction, which merges consecutive sorted runs into one run that replaces them. Every flush of
- * a write buffer adds a run, so without compaction, reads would check more and more runs, and
- * overwritten or removed records would never free their space.
+ * Compaction, which merges consecutive sorted runs into one run that replaces them. Once a store
+ * has outgrown its ordered tables, every flush of a write buffer adds a run. Without compaction,
+ * reads would check more and more runs, and overwritten or removed records would never free their
+ * space.
  *
- * The policy is size-tiered (`run-tables.ts`): eight consecutive runs of similar size are
- * compacted, or all runs once half of their rows are obsolete. `compaction-scheduler.ts` tracks the
- * compactions in progress, and `background-writer.ts` runs their steps.
+ * The policy is size-tiered (`run-tables.ts`): eight consecutive runs are compacted if they are
+ * small or none is larger than the other seven together, and all runs are compacted once half of
+ * their rows are obsolete. `compaction-scheduler.ts` tracks the compactions in progress, and
+ * `background-writer.ts` runs their steps.
  *
  * A compaction is a k-way merge that keeps only the newest row of each key. Removal markers are
  * kept too, unless the oldest run is among the inputs. In that case they are dropped, and their
  * keys are deleted from the ordered tables below the runs. The merge runs incrementally on the
  * node's thread, one slice per step. It is paced by the writes: each flushed row adds to a budget
- * of rows that the compaction may read, which keeps write stalls short.
+ * of rows that the compaction may read, which keeps write stalls short. Small compactions, those
+ * left from an earlier session, and those that reclaim space in an idle store do not wait for
+ * writes.
  *
  * Invariants:
  * 1. The output replaces the inputs atomically, in the transaction of the last step. Until then,

@@ -2,8 +2,14 @@
  * A store's SQLite connection, with its transactions and checkpoints. A checkpoint copies SQLite's
  * own WAL (the `-wal` file) into the database file.
  *
- * Transactions are not fsynced individually. SQLite fsyncs its WAL before each checkpoint, so a
- * checkpoint makes all earlier transactions durable.
+ * Ordinary transactions are not fsynced individually, unlike
+ * {@link StoreDatabase.syncedTransaction}. SQLite fsyncs its WAL before each checkpoint, so a
+ * checkpoint makes all earlier transactions durable. The store can then reuse the files of its own
+ * write-ahead log, and the pages of compacted runs.
+ *
+ * The background writer runs a checkpoint when SQLite's WAL has grown to its limit, and when it has
+ * no other work after a flush. While a backup or follower is copying the database file, a
+ * checkpoint only fsyncs the WAL. That is equally durable, and leaves the file unchanged.
  */
 import { dirname } from 'node:path';
 import type Database from 'better-sqlite3';

@@ -22,8 +22,9 @@
  *
  * Delivery is best effort, as on a real network. The router never retries. It drops and counts a
  * message if the recipient is down, if the port's backlog is full or if the frame is malformed. The
- * protocol recovers through timeouts, hints and repair. If a mailbox is full, a request gets a
- * rejection as its reply (backpressure), and any other message is dropped.
+ * protocol recovers through timeouts, hints and repair. A full mailbox applies backpressure: a
+ * request gets a rejection as its reply, a read's reply is replaced with a small `overloaded` one,
+ * and any other message is dropped. The mailbox counts those, not the router.
  *
  * Invariants:
  * 1. The router never runs a handler. A message to a node on the same thread is input to a later

@@ -19,8 +19,9 @@
  * 1. A commit is one row of the current file, and rows have consecutive numbers.
  * 2. A file is reused only when all of its rows have been flushed and checkpointed.
  * 3. Any rows that recovery does not accept are truncated before the first new row is written.
- * 4. Rows that a follower has not read yet are retained until the current file exceeds
- *    {@link RETAINED_BYTES_MAX}.
+ * 4. Rows that a backup or follower still needs are retained only until the current file exceeds
+ *    {@link RETAINED_BYTES_MAX}. A follower's rows are also released if its slot is a day old or
+ *    the disk is nearly full. The backup then fails, and the follower copies the store again.
  */
 import fs from 'node:fs';
 import { crc32 } from 'node:zlib';

@@ -13,10 +13,13 @@
  *    skips the read.
  * 4. Assign the write a sequence number that is greater than all earlier ones
  *    (`sequence-numbers.ts`).
- * 5. Store the write on a majority of the replicas (`change-writer.ts`), and release the locks.
+ * 5. Store the write on a majority of the replicas (`change-writer.ts`), and release the locks. A
+ *    change of several keys is first stored as one intent record, which makes it atomic across a
+ *    crash.
  *
- * A read takes no lock, unless the item has an unfinished change or its newest write is not yet on
- * a majority. The first request of a process waits for crash recovery (`recovery.ts`).
+ * A read takes no lock, unless the item has an unfinished change, may have an in-doubt write from
+ * an earlier process, or has a newest write that is not yet on a majority. The first request of a
+ * process waits for crash recovery (`recovery.ts`).
  *
  * Invariants:
  *

@@ -1,6 +1,7 @@
 /**
  * Exponential backoff with a cap and optional jitter. Retry loops compute their delays here, and
- * each defines its own {@link Backoff}.
+ * each defines its own {@link Backoff}. Coordinators do not use it to resend messages: they simply
+ * double a request's delay until its deadline.
  */
 import type { Prng } from './prng.ts';
 
