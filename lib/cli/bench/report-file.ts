@@ -15,7 +15,7 @@ import {
 import { dirname } from 'node:path';
 import { quote } from '../../core/errors.ts';
 import { asInput } from '../../terminal/exit.ts';
-import { REPORT_MARK } from './report.ts';
+import { REPORT_MARK } from './report-page.ts';
 
 /** The number of bytes at the start of a file that are searched for the report's marker. */
 const HEAD_BYTES = 1024;

@@ -57,6 +57,11 @@ figcaption span { display: inline-flex; align-items: center; gap: 0.25rem }
 .range { stroke: var(--ink); stroke-width: 1.5 }
 .link { stroke: var(--accent); stroke-width: 2 }
 .mark { overflow: visible }
+.plot { padding: 0.25rem 1.25rem 0 3.5rem }
+.series { fill: none; stroke-width: 2; stroke-linejoin: round; vector-effect: non-scaling-stroke }
+.marker { stroke: var(--quiet); stroke-dasharray: 4 3 }
+.threshold { stroke: var(--alarm); stroke-width: 1.5; stroke-dasharray: 6 4 }
+.chart .note { font-size: 0.8rem; font-weight: 600 }
 
 .tables { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(100%, 23rem), 1fr)); gap: 1rem }
 .table { overflow-x: auto }

@@ -1,13 +1,7 @@
-/**
- * Renders the report of `ringlet bench --out`. The report is a self-contained HTML file that needs
- * no server or script, so it can be mailed or printed. It does not reveal the machine's paths or
- * host name.
- */
-import { cpus } from 'node:os';
-import { readVersion } from '../../../workers/system/version.ts';
+/** Renders the HTML report of a single run or of a comparison. */
 import type { ClusterConfig } from '../../index.ts';
-import { formatMs, plural } from '../../terminal/output.ts';
-import { Markup, markup } from '../charts/markup.ts';
+import { formatMs } from '../../terminal/output.ts';
+import { type Markup, markup } from '../charts/markup.ts';
 import {
   type Difference,
   describeDifference,
@@ -15,18 +9,11 @@ import {
   percentiles,
   type SettingFigures,
 } from './figures.ts';
-import { type BenchPlan, describeClients, describeRecords, describeWorkload } from './plan.ts';
+import { type BenchPlan, describeClients } from './plan.ts';
 import { drawBars, drawLatencies, drawRange, percentileMarks } from './report-charts.ts';
-import { reportStyle } from './report-style.ts';
-import {
-  type Cell,
-  formats,
-  kindsOf,
-  labelOf,
-  notesOf,
-  percentilesIn,
-  tablesOf,
-} from './tables.ts';
+import { replicationOption, reproducingCommand } from './report-command.ts';
+import { type Condition, drawPage, drawTables } from './report-page.ts';
+import { formats, kindsOf, labelOf, notesOf, percentilesIn, tablesOf } from './tables.ts';
 
 export interface Report {
   readonly plan: BenchPlan;
@@ -37,48 +24,20 @@ export interface Report {
   readonly rounds: string;
 }
 
-/** The tag that identifies a file as a benchmark report, which a later run may overwrite. */
-export const REPORT_MARK = '<meta name="generator" content="ringlet bench">';
-
 export function drawReport(report: Report): string {
-  const { plan, settings, measure } = report;
-  const title = `Ringlet benchmark: ${plan.name}`;
-  return markup`<!doctype html>
-<html lang="en">
-<head>
-<meta charset="utf-8">
-${new Markup(REPORT_MARK)}
-<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<title>${title}</title>
-<style>${new Markup(reportStyle)}</style>
-</head>
-<body>
-<header>
-<p>${title}</p>
-<h1>${headline(report)}</h1>
-</header>
-<main>
-${drawMeasure(report)}
-${drawAllLatencies(settings)}
-<section class="wide">
-<h2>Results</h2>
-<div class="tables">
-${tablesOf(settings, measure).map(drawTable)}</div>
-</section>
-<section>
-<h2>Setup</h2>
-<dl>
-${conditionsOf(report).map(([name, text]) => markup`<div><dt>${name}</dt><dd>${text}</dd></div>\n`)}</dl>
-</section>
-<section>
-<h2>Command to reproduce</h2>
-<pre><code>${commandOf(report).map((word) => markup`<span>${word}</span> `)}</code></pre>
-</section>
-</main>
-</body>
-</html>
-`.text;
+  const { plan, config, settings, measure } = report;
+  return drawPage({
+    plan,
+    config,
+    headline: headline(report),
+    sections: [
+      drawMeasure(report),
+      ...drawAllLatencies(settings),
+      drawTables('Results', tablesOf(settings, measure)),
+    ],
+    conditions: conditionsOf(report),
+    command: commandOf(report),
+  });
 }
 
 /**
@@ -168,34 +127,12 @@ ${drawLatencies(title, rows, all, formatMs)}
   });
 }
 
-function drawTable([head, ...rows]: readonly (readonly Cell[])[]): Markup {
-  const draw = ({ text, remark }: Cell) =>
-    markup`${text}${remark === '' ? '' : markup` <small>${remark}</small>`}`;
-  return markup`<div class="table"><table>
-<thead><tr>${head!.map((cell) => markup`<th scope="col">${draw(cell)}</th>`)}</tr></thead>
-<tbody>
-${rows.map(
-  ([name, ...cells]) =>
-    markup`<tr><th scope="row">${draw(name!)}</th>${cells.map((cell) => markup`<td>${draw(cell)}</td>`)}</tr>\n`,
-)}</tbody>
-</table></div>
-`;
-}
-
-function conditionsOf({ plan, config, settings, rounds }: Report): [name: string, text: string][] {
-  const cores = cpus();
+function conditionsOf({ plan, settings, rounds }: Report): Condition[] {
   const counts = settings.map(({ operations }) => operations);
   const [min, max] = [Math.min(...counts), Math.max(...counts)].map(formats.opsPerSecond);
   return [
-    ['Workload', describeWorkload(plan)],
-    ['Records', describeRecords(plan)],
     ['Operations', `${min === max ? min : `${min} to ${max}`}${rounds}`],
     ['Clients', describeClients(plan)],
-    ['Cluster', `${plural(config.nodes.length, 'node')} on ${plural(config.threads, 'thread')}`],
-    ['Durability', config.durability],
-    ['Machine', `${plural(cores.length, 'core')}, ${cores[0]?.model.trim() ?? 'unknown'}`],
-    ['Software', `Ringlet ${readVersion()}, Node.js ${process.version}`],
-    ['Date', new Date().toISOString().slice(0, 10)],
   ];
 }
 
@@ -205,29 +142,6 @@ export function commandOf({
   config,
   settings,
 }: Omit<Report, 'measure' | 'rounds'>): string[] {
-  const texts = settings.map(({ replication: { n, r, w } }) => `${n},${r},${w}`);
-  const options = {
-    [texts.length > 1 ? '--compare' : '--replication']: texts.join(' '),
-    '--nodes': config.nodes.length,
-    '--threads': config.threads,
-    '--durability': config.durability,
-    '--clients': plan.clients,
-    ...(plan.targetPerSecond !== null && { '--target': plan.targetPerSecond }),
-    '--seed': config.seed,
-  };
-  return [
-    ...['npx', 'ringlet', 'bench'],
-    ...plan.workloadOptions,
-    ...Object.entries(options).flat(),
-    ...(plan.isVersioned ? ['--versioned'] : []),
-    ...['--out', 'report.html'],
-  ].map((word) => quoteWord(String(word)));
-}
-
-/**
- * Quotes a word for a shell if necessary. Spaces get double quotes, which work on every platform.
- */
-function quoteWord(word: string): string {
-  if (/^[\w./:=,@%+-]+$/.test(word)) return word;
-  return /^[\w./:=,@%+ -]+$/.test(word) ? `"${word}"` : `'${word.replaceAll("'", "'\\''")}'`;
+  const texts = settings.map(({ replication }) => replicationOption(replication));
+  return reproducingCommand(plan, config, texts.length > 1 ? ['--compare', texts.join(' ')] : []);
 }

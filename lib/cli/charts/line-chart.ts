@@ -139,10 +139,12 @@ function drawHollowMarks(index: number, positions: readonly Position[]): Markup 
   return markup`${positions.map(([x, y]) => drawMark(outline, x, y, look))}`;
 }
 
-function colorOf(index: number): string {
+/** Returns the color of the series with this index. */
+export function colorOf(index: number): string {
   return colors[index % colors.length]!;
 }
 
-function outlineOf(index: number): (radius: number) => string {
+/** Returns the marker shape of the series with this index. */
+export function outlineOf(index: number): (radius: number) => string {
   return outlines[index % outlines.length]!;
 }

@@ -1,0 +1,47 @@
+/** Builds the command line that repeats a benchmark on any machine. */
+import type { ClusterConfig, Replication } from '../../index.ts';
+import type { BenchPlan } from './plan.ts';
+
+/**
+ * Returns the shell-quoted words of the command.
+ * @param modeOptions The unquoted words that select the mode, such as `['--slo', 'p99<10ms']`.
+ * `--replication` is added unless they include `--compare`.
+ */
+export function reproducingCommand(
+  plan: BenchPlan,
+  config: ClusterConfig,
+  modeOptions: readonly string[] = [],
+): string[] {
+  const options = {
+    ...(!modeOptions.includes('--compare') && {
+      '--replication': replicationOption(config.replication),
+    }),
+    '--nodes': config.nodes.length,
+    '--threads': config.threads,
+    '--durability': config.durability,
+    '--clients': plan.clients,
+    ...(plan.targetPerSecond !== null && { '--target': plan.targetPerSecond }),
+    '--seed': config.seed,
+  };
+  return [
+    ...['npx', 'ringlet', 'bench'],
+    ...plan.workloadOptions,
+    ...modeOptions,
+    ...Object.entries(options).flat(),
+    ...(plan.isVersioned ? ['--versioned'] : []),
+    ...['--out', 'report.html'],
+  ].map((word) => quoteWord(String(word)));
+}
+
+/** Formats a replication setting as `--replication` accepts it. */
+export function replicationOption({ n, r, w }: Replication): string {
+  return `${n},${r},${w}`;
+}
+
+/**
+ * Quotes a word for a shell if necessary. It prefers double quotes, which work on every platform.
+ */
+function quoteWord(word: string): string {
+  if (/^[\w./:=,@%+-]+$/.test(word)) return word;
+  return /^[\w./:=,@%+ <|-]+$/.test(word) ? `"${word}"` : `'${word.replaceAll("'", "'\\''")}'`;
+}
