@@ -4,30 +4,19 @@
  */
 
 import { resolve } from 'node:path';
-import type { Cluster, ClusterConfig } from '../index.ts';
+import type { Cluster } from '../index.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
-import { summaryHead, summaryRow } from '../terminal/latencies.ts';
 import { clusterLine, clusterOptionsOf } from '../terminal/options.ts';
 import { formatTable, type Output, plural } from '../terminal/output.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import { measureInRounds, ROUND_COUNT } from './bench/comparison.ts';
 import { figuresOf, type Measure } from './bench/figures.ts';
-import { type PhaseReport, runLoad, runTransactions } from './bench/phase.ts';
-import {
-  type BenchArguments,
-  type BenchPlan,
-  createPlan,
-  describeClients,
-  describeRecords,
-  describeWorkload,
-  settingsOf,
-} from './bench/plan.ts';
+import { type BenchArguments, type BenchPlan, createPlan, settingsOf } from './bench/plan.ts';
 import { commandOf, drawReport, type Report } from './bench/report.ts';
 import { checkReportFile, writeReportFile } from './bench/report-file.ts';
-import { storeOf } from './bench/store.ts';
+import { runOnce } from './bench/single-run.ts';
+import { announce, hasFailedEntirely } from './bench/summary.ts';
 import { notesOf, tablesOf } from './bench/tables.ts';
-import { CoreWorkload } from './workload/core-workload.ts';
-import { operationKinds } from './workload/settings.ts';
 
 /** The time that a benchmark has after Ctrl-C to print its partial results and write its report. */
 const INTERRUPT_GRACE_MS = 5000;
@@ -51,40 +40,12 @@ async function runMode(given: BenchArguments, terminal: Terminal): Promise<ExitS
       '--no-load needs --data. Pass a data directory that an earlier run has loaded, for example with --load-only.',
     );
   }
-  if (compare !== undefined && plan.workload.operationCount === 0) {
-    throw new InputError(
-      '--compare has nothing to measure with operationcount=0. Set operationcount to 1 or more.',
-    );
-  }
   if (out !== undefined) checkReportFile(out);
   return withCluster(clusterOptionsOf(given), terminal, (cluster) =>
     compare === undefined
       ? runOnce(plan, given, cluster, terminal)
       : runComparison(plan, { ...given, compare }, cluster, terminal),
   );
-}
-
-async function runOnce(
-  plan: BenchPlan,
-  given: BenchArguments,
-  cluster: Cluster,
-  terminal: Terminal,
-): Promise<ExitStatus> {
-  const { config } = cluster;
-  const { workload } = plan;
-  announce(plan, clusterLine(config), terminal.output);
-  const store = storeOf(cluster, plan);
-  const source = new CoreWorkload(workload, config.seed);
-  const load = given.load ? await runLoad(plan, source, store, terminal) : null;
-  const run = given.loadOnly === true ? null : await runTransactions(plan, source, store, terminal);
-  report(plan, config, load, run, terminal.output);
-  if (run !== null && given.out !== undefined) {
-    const measure = measureOf(plan);
-    const settings = figuresOf([config.replication], [[run]], measure);
-    writeReport(given.out, { plan, config, measure, settings, rounds: '' }, terminal.output);
-  }
-  const hasWorked = [load, run].every((phase) => phase === null || !hasFailedEntirely(phase));
-  return hasWorked ? ExitStatus.Ok : ExitStatus.Failed;
 }
 
 async function runComparison(
@@ -139,47 +100,4 @@ function measureOf({ targetPerSecond }: BenchPlan): Measure {
 function writeReport(file: string, report: Report, output: Output): void {
   writeReportFile(file, drawReport(report));
   output.say(`report  ${resolve(file)}`);
-}
-
-function hasFailedEntirely({
-  operations,
-  errors,
-}: Pick<PhaseReport, 'operations' | 'errors'>): boolean {
-  return operations > 0 && errors === operations;
-}
-
-function announce(plan: BenchPlan, cluster: string, output: Output): void {
-  const origin = plan.source === null ? '' : ` (${plan.source})`;
-  output.say(`workload  ${describeWorkload(plan, origin)}`);
-  output.say(`records   ${describeRecords(plan)}`);
-  output.say(`cluster   ${cluster}`);
-  output.say(`clients   ${describeClients(plan)}`);
-  output.say();
-}
-
-function report(
-  plan: BenchPlan,
-  config: ClusterConfig,
-  load: PhaseReport | null,
-  run: PhaseReport | null,
-  output: Output,
-): void {
-  const rows = [summaryHead('')];
-  if (load !== null) rows.push(summaryRow('load', load));
-  if (run !== null) {
-    for (const kind of operationKinds) {
-      const summary = run.byOperation[kind];
-      if (summary !== undefined) rows.push(summaryRow(kind.toLowerCase(), summary));
-    }
-    rows.push(summaryRow('run total', run));
-  }
-  for (const line of formatTable(rows)) output.say(line);
-  for (const phase of [load, run]) {
-    if (phase === null) continue;
-    for (const [code, count] of Object.entries(phase.errorsByCode)) {
-      output.say(`${plural(count, 'operation')} failed with ${code}`);
-    }
-    if (phase.notFound > 0) output.say(`${plural(phase.notFound, 'read')} found no record`);
-  }
-  output.result({ ...run, load, workload: plan.name, settings: settingsOf(plan, config) });
 }

@@ -7,7 +7,7 @@ import { equivalentName, intendedName, suggestion } from '../core/base/suggestio
 import { asSentence } from '../core/errors.ts';
 
 /** Flags with which other benchmark tools limit the duration of a run. */
-const DURATION_FLAGS = ['--duration', '--seconds', '--time'];
+const DURATION_FLAGS = ['--seconds', '--time'];
 
 export class RingletCommand extends Command {
   constructor(name?: string) {
@@ -45,7 +45,7 @@ export class RingletCommand extends Command {
       case 'commander.unknownOption': {
         const given = word.replace(/=.*/, '');
         if (this.name() === 'bench' && DURATION_FLAGS.includes(given)) {
-          return 'To run for a fixed time, use `-p maxexecutiontime=SECONDS` with a large `-p operationcount=COUNT`.';
+          return 'To run for a fixed time, use `--duration`, as in `--duration 30s`.';
         }
         const flags = help.visibleOptions(this).flatMap(({ long }) => long ?? []);
         const flag = intendedFlag(given, flags);

@@ -9,7 +9,7 @@ import { exitStatuses } from '../../terminal/help-format.ts';
 export const benchHelp = {
   summary: 'Measure throughput and latency with a YCSB workload',
   description:
-    'Benchmark a local cluster with a workload of the Yahoo! Cloud Serving Benchmark (YCSB). The command loads the records, runs the operations, and prints the throughput (ops/s) and latency percentiles of each operation type.',
+    'Benchmark a local cluster with a workload of the Yahoo! Cloud Serving Benchmark (YCSB). The command loads the records, warms up, and measures for a fixed time. It prints the throughput (ops/s), latency percentiles and errors of each operation type, and the CPU time per operation.',
   details: `
 Built-in workloads for -P:
   workloada  50% reads, 50% updates
@@ -19,19 +19,23 @@ Built-in workloads for -P:
   workloade  95% short scans, 5% inserts
   workloadf  50% reads, 50% read-modify-writes
 
-Common properties for -p:
-  recordcount       number of records to load (default: 1000)
-  operationcount    number of operations to run (default: 1000; with --compare,
-                    200000 or 8 seconds per setting, whichever comes first)
-  maxexecutiontime  time limit for the run, in seconds (default: none); the run
-                    also ends after operationcount, so increase that too
+Properties that set the size of a run, with -p or in a property file:
+  recordcount       number of records to load
+  operationcount    run this many operations instead of for a fixed time, with
+                    no warm-up unless --warmup is given; 0 means no limit
+  maxexecutiontime  time limit for the run, in seconds
 
-With --data, the benchmark writes its records to the bucket "usertable" in that
-directory (with --compare, to one bucket per setting) and leaves them there. Do
-not use the data directory of an application.
+A flag takes precedence over a property: --records replaces recordcount, and
+--duration replaces both operationcount and maxexecutiontime. The built-in
+workloads set none of these properties. Ctrl-C prints the results so far.
+
+With --data, the benchmark writes its records to the bucket or map "usertable"
+in that directory (with --compare, to one bucket per setting) and leaves them
+there. Do not use the data directory of an application.
 
 Examples:
-  ringlet bench -P workloada -p operationcount=200000
+  ringlet bench
+  ringlet bench -P workloada --api map --records 100000 --duration 1m
   ringlet bench -P workloadb --compare "3,1,1 3,2,2" --out report.html
 
 ${exitStatuses({

@@ -2,8 +2,28 @@
  * The options of `ringlet bench`. Every command loads this file, so it must not import the
  * benchmark's implementation.
  */
-import { type Command, Option } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import { addValue, integer, parseComparison } from '../../terminal/options.ts';
+
+/** The size of a benchmark for which the user sets no counts. */
+export const benchDefaults = { durationSeconds: 10, warmupSeconds: 5, records: 10_000 } as const;
+
+const secondsPerUnit: Readonly<Record<string, number>> = { ms: 0.001, s: 1, m: 60, h: 3600 };
+const SECONDS_MAX = 1000 * 3600;
+
+/** Parses a duration such as `500ms`, `30s`, `5m` or `1h` into seconds. The default unit is `s`. */
+function parseSeconds(text: string): number {
+  const [, count, unit = 's'] = /^(\d+(?:\.\d+)?|\.\d+) ?(ms|s|m|h)?$/.exec(text.trim()) ?? [];
+  const seconds = Math.round(Number(count) * secondsPerUnit[unit]! * 1000) / 1000;
+  if (seconds <= SECONDS_MAX) return seconds;
+  throw new InvalidArgumentError('Expected a duration such as 500ms, 30s or 5m, of at most 1000h.');
+}
+
+function parsePositiveSeconds(text: string): number {
+  const seconds = parseSeconds(text);
+  if (seconds > 0) return seconds;
+  throw new InvalidArgumentError('Expected a duration of at least 1ms, such as 30s.');
+}
 
 /** Adds the options of `ringlet bench`, except for the cluster options. */
 export function addBenchOptions(command: Command): Command {
@@ -15,6 +35,35 @@ export function addBenchOptions(command: Command): Command {
       [],
     )
     .option('-p, --property <name=value>', 'set one workload property; repeatable', addValue, [])
+    .addOption(
+      new Option(
+        '--duration <time>',
+        `how long to measure, such as 30s or 5m (default: ${benchDefaults.durationSeconds}s, unless a property sets the length)`,
+      )
+        .argParser(parsePositiveSeconds)
+        .conflicts('loadOnly'),
+    )
+    .addOption(
+      new Option(
+        '--warmup <time>',
+        `how long to run the workload before measuring (default: ${benchDefaults.warmupSeconds}s, or 0 for a run with an operationcount)`,
+      )
+        .argParser(parseSeconds)
+        .conflicts('loadOnly'),
+    )
+    .option(
+      '--records <count>',
+      `number of records to load (default: the recordcount property, or ${benchDefaults.records})`,
+      integer(1, 2 ** 31),
+    )
+    .addOption(
+      new Option(
+        '--api <kind>',
+        'run the workload on an eventually consistent bucket or on a linearizable map',
+      )
+        .choices(['bucket', 'map'])
+        .default('bucket'),
+    )
     .option(
       '--clients <count>',
       "number of concurrent operations (default: the workload's threadcount, or 64)",

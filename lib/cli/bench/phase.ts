@@ -1,41 +1,47 @@
 /**
  * Runs one phase of a YCSB workload (load, warm-up or run) on a store, and measures throughput and latency.
  */
-import { setImmediate, setTimeout } from 'node:timers/promises';
+import { addAbortListener } from 'node:events';
 import { runOperations } from '../../core/base/runner.ts';
-import type { Timing } from '../../core/base/time.ts';
 import { Latencies, type OperationSummary } from '../../terminal/latencies.ts';
 import { round } from '../../terminal/output.ts';
-import { showProgress } from '../../terminal/progress.ts';
-import type { Terminal } from '../../terminal/with-cluster.ts';
+import { type Terminal, untilInterrupted } from '../../terminal/with-cluster.ts';
 import type { CoreWorkload, Operation } from '../workload/core-workload.ts';
+import { createEventLoopPause, exactClock, timerClock } from './pacing.ts';
+import { type PhaseCounts, showPhaseProgress } from './phase-progress.ts';
 import type { BenchPlan } from './plan.ts';
 import { type BenchStore, StoreError } from './store.ts';
 
-/** The time by which a Node.js timer can fire late. */
-const TIMER_MS = 2;
+/**
+ * The time for which a closed-loop client waits after an error. Without it, operations that fail
+ * immediately would far outnumber the others and would take CPU time from the nodes.
+ */
+const ERROR_DELAY_MS = 10;
 
 /**
- * A clock that polls at the end of each sleep, so that it wakes on time. With timers alone, every
- * latency of an open-loop run would be up to a millisecond too high.
+ * How long after the time limit an open loop still starts operations that were due before it. A
+ * short delay at the very end therefore does not count as falling behind.
  */
-const exactClock: Timing = {
-  get nowMs() {
-    return performance.now();
-  },
-  async sleep(durationMs) {
-    const endMs = performance.now() + durationMs;
-    for (let left = durationMs; left > 0; left = endMs - performance.now()) {
-      await (left > TIMER_MS ? setTimeout(left - TIMER_MS) : setImmediate());
-    }
-  },
-};
+const CATCH_UP_MS = 100;
+
+/** How long an interrupted phase waits for the operations in flight. */
+const DRAIN_MS = 1000;
 
 /** The results of the load phase or the run phase. */
 export interface PhaseReport extends OperationSummary {
   readonly seconds: number;
   /** The number of reads and scans that found no record. */
   readonly notFound: number;
+  /**
+   * The number of operations that an open loop had scheduled but not started when the phase ended.
+   * They are not part of `operations` or of the latencies.
+   */
+  readonly notStarted: number;
+  /**
+   * The user and system CPU time of all threads of this process, including the load generator, in
+   * microseconds per completed operation. It is `null` if no operation completed.
+   */
+  readonly cpuMicrosPerOperation: number | null;
   readonly byOperation: Record<string, OperationSummary>;
   readonly errorsByCode: Record<string, number>;
 }
@@ -67,7 +73,7 @@ export async function runWarmup(
     label: 'warm-up',
     count: Number.POSITIVE_INFINITY,
     secondsMax: plan.warmupSeconds,
-    next: () => source.nextOperation(),
+    next: () => source.drawOperation(),
     onInserted: (operation: Operation) => source.finishInsert(operation),
   };
   return runPhase(plan, phase, store, terminal);
@@ -90,12 +96,11 @@ export function runTransactions(
   observer: PhaseObserver = {},
 ): Promise<PhaseReport> {
   const { operationCount, secondsMax } = plan.workload;
-  let takenCount = 0;
   const phase = {
     label: 'run',
     count: operationCount,
     secondsMax,
-    next: () => (takenCount++ < operationCount ? source.nextOperation() : null),
+    next: () => source.drawOperation(),
     onInserted: (operation: Operation) => source.finishInsert(operation),
     observer,
   };
@@ -104,6 +109,7 @@ export function runTransactions(
 
 interface Phase {
   readonly label: string;
+  /** The maximum number of operations, which may be infinite. */
   readonly count: number;
   readonly secondsMax?: number | null;
   readonly observer?: PhaseObserver;
@@ -111,41 +117,71 @@ interface Phase {
   onInserted?(operation: Operation): void;
 }
 
+/** Runs a phase. If the command is interrupted, it resolves to the results so far. */
 export async function runPhase(
-  plan: Pick<BenchPlan, 'clients' | 'targetPerSecond'>,
+  { clients, targetPerSecond }: Pick<BenchPlan, 'clients' | 'targetPerSecond'>,
   phase: Phase,
   store: BenchStore,
   { signal }: Pick<Terminal, 'signal'>,
 ): Promise<PhaseReport> {
   const latencies = new Latencies();
-  const startMs = performance.now();
-  const endMs = startMs + (phase.secondsMax ?? Number.POSITIVE_INFINITY) * 1000;
-  let doneCount = 0;
+  const counts: PhaseCounts = { succeeded: 0, failed: 0 };
+  const secondsMax = phase.secondsMax ?? Number.POSITIVE_INFINITY;
+  const isOpenLoop = targetPerSecond !== null;
+  const countMax = isOpenLoop
+    ? Math.min(phase.count, Math.ceil(round(secondsMax * targetPerSecond, 6)))
+    : phase.count;
+  let startedCount = 0;
   let notFoundCount = 0;
-  using _progress = showProgress(phase.label, phase.count, () => doneCount);
-  await runOperations<Operation>({
-    clock: exactClock,
-    clients: plan.clients,
-    targetPerSecond: plan.targetPerSecond,
+  let isReported = false;
+  using _progress = showPhaseProgress(phase, counts);
+  const startCpu = process.cpuUsage();
+  const startMs = performance.now();
+  const endMs = startMs + secondsMax * 1000 + (isOpenLoop ? CATCH_UP_MS : 0);
+  let interruptedMs = signal.aborted ? startMs : Number.POSITIVE_INFINITY;
+  using _listener = addAbortListener(signal, () => {
+    interruptedMs = Math.min(interruptedMs, performance.now());
+  });
+  const running = runOperations<Operation>({
+    clock: isOpenLoop ? exactClock : timerClock,
+    clients,
+    targetPerSecond,
+    errorDelayMs: ERROR_DELAY_MS,
+    pause: createEventLoopPause(),
     next: () => phase.next(),
     perform: async (operation) => {
+      startedCount += 1;
       if (!(await perform(store, operation))) notFoundCount += 1;
     },
     finish: (operation, latencyMs, error) => {
-      doneCount += 1;
-      if (error instanceof StoreError)
+      if (isReported) return;
+      counts[error === null ? 'succeeded' : 'failed'] += 1;
+      if (error instanceof StoreError) {
         latencies.recordOutcome(operation.kind, latencyMs, error.code);
-      else latencies.record(operation.kind, latencyMs, error);
+      } else latencies.record(operation.kind, latencyMs, error);
       if (operation.kind === 'INSERT') phase.onInserted?.(operation);
       phase.observer?.onFinished?.(operation, latencyMs, error);
     },
-    isStopped: () => signal.aborted || performance.now() >= endMs,
+    isStopped: () => startedCount >= countMax || signal.aborted || performance.now() >= endMs,
   });
+  await untilInterrupted(running, signal, DRAIN_MS).catch((error: unknown) => {
+    if (!signal.aborted || error !== signal.reason) throw error;
+  });
+  isReported = true;
   const seconds = (performance.now() - startMs) / 1000;
+  const { user, system } = process.cpuUsage(startCpu);
+  const total = latencies.total(seconds);
+  const scheduledSeconds = (interruptedMs - CATCH_UP_MS - startMs) / 1000;
+  const dueCount = isOpenLoop
+    ? Math.min(countMax, Math.floor(scheduledSeconds * targetPerSecond))
+    : 0;
   return {
     seconds: round(seconds, 3),
-    ...latencies.total(seconds),
+    ...total,
     notFound: notFoundCount,
+    notStarted: Math.max(0, dueCount - startedCount),
+    cpuMicrosPerOperation:
+      total.operations === 0 ? null : round((user + system) / total.operations, 1),
     byOperation: latencies.byKind(seconds),
     errorsByCode: latencies.errorsByCode(),
   };

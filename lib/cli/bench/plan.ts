@@ -1,6 +1,6 @@
 /**
- * Builds the plan of `ringlet bench` from its options: the workload, the number of clients and the
- * target rate.
+ * Builds the plan of `ringlet bench` from its options: the workload, the length of the run, the
+ * number of clients and the target rate.
  */
 import { existsSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
@@ -9,7 +9,7 @@ import { quote } from '../../core/errors.ts';
 import type { ClusterConfig, Replication } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { type ClusterArguments, clusterSettings } from '../../terminal/options.ts';
-import { formatCount, type Output, round } from '../../terminal/output.ts';
+import { formatCount, type Output, plural, round } from '../../terminal/output.ts';
 import { readText, type TextFormat } from '../text/text-input.ts';
 import { type Properties, parseOverride, parseProperties } from '../workload/properties.ts';
 import {
@@ -20,6 +20,8 @@ import {
   type WorkloadSettings,
 } from '../workload/settings.ts';
 import { standardWorkloads } from '../workload/standard-workloads.ts';
+import { benchDefaults } from './options.ts';
+import { runLengthOf } from './run-length.ts';
 
 /** The options of `ringlet bench`, as parsed by Commander. */
 export interface BenchArguments extends ClusterArguments {
@@ -27,6 +29,12 @@ export interface BenchArguments extends ClusterArguments {
   readonly properties: readonly string[];
   /** Single properties in the form `name=value`, which override the property files. */
   readonly property: readonly string[];
+  /** The duration of the measured run, in seconds. */
+  readonly duration?: number;
+  /** The duration of the warm-up, in seconds. */
+  readonly warmup?: number;
+  readonly records?: number;
+  readonly api?: BenchPlan['api'];
   readonly clients?: number;
   readonly target?: number;
   /** True if the load phase runs, which is the case unless `--no-load` is given. */
@@ -72,13 +80,6 @@ export interface BenchPlan {
 const CLIENTS_DEFAULT = 64;
 
 /**
- * The default length of a comparison. YCSB's default of 1,000 operations is too short to compare
- * settings.
- */
-const comparedOperations = ['operationcount', '200000'] as const;
-const comparedSeconds = ['maxexecutiontime', '8'] as const;
-
-/**
  * Reads the workload files, applies the overrides and returns the plan.
  * @throws {InputError} or a RingletError if a property or a file is invalid
  */
@@ -91,30 +92,45 @@ export async function createPlan(given: BenchArguments, output: Output): Promise
       `No workload properties were found in ${given.properties.join(', ')}. Pass a YCSB property file to -P, or one of the built-in workloads, workloada to workloadf.`,
     );
   }
+  const { api = 'bucket' } = given;
+  if (api === 'map' && given.versioned === true) {
+    throw new InputError(
+      '--versioned applies only to buckets, because a map has no siblings. Remove --versioned or --api map.',
+    );
+  }
   const properties = mergeProperties(sourced, given.property);
   const files = sourced.filter(({ source }) => source !== BUILT_IN);
   const chosen = mergeProperties(files, given.property);
-  const lengths =
-    given.compare === undefined || chosen.has('operationcount')
-      ? []
-      : [comparedOperations, ...(chosen.has('maxexecutiontime') ? [] : [comparedSeconds])];
-  const workload = resolveWorkload(new Map([...properties, ...lengths]));
+  const records = given.records ?? (chosen.has('recordcount') ? null : benchDefaults.records);
+  const recordProperty = records === null ? [] : [['recordcount', String(records)] as const];
+  const resolved = resolveWorkload(new Map([...properties, ...recordProperty]));
+  const { warmupSeconds, ...length } = runLengthOf(given, resolved, chosen.has('operationcount'));
+  const workload = { ...resolved, ...length };
+  const isTimed = !Number.isFinite(workload.operationCount);
+  // The reproducing command states these properties as flags instead.
+  const replaced = [
+    ...(records === null ? [] : ['recordcount']),
+    ...(isTimed ? ['operationcount', 'maxexecutiontime'] : []),
+  ];
   const names = files.length > 0 ? [] : given.properties;
   return {
     name: given.properties.map((file) => basename(file)).join('+') || 'defaults',
     source: sourced.map(({ source }) => source).join('+') || null,
     workload,
-    api: 'bucket',
-    warmupSeconds: 0,
+    api,
+    warmupSeconds,
     clients: given.clients ?? workload.clients ?? CLIENTS_DEFAULT,
     targetPerSecond: given.target ?? workload.targetPerSecond,
     isVersioned: given.versioned ?? false,
     workloadOptions: [
       ...names.flatMap((name) => ['-P', name]),
-      ...usedProperties(files.length > 0 ? properties : chosen).flatMap((pair) => [
-        '-p',
-        pair.join('='),
-      ]),
+      ...usedProperties(files.length > 0 ? properties : chosen)
+        .filter(([name]) => !replaced.includes(name))
+        .flatMap((pair) => ['-p', pair.join('=')]),
+      ...(records === null ? [] : ['--records', String(records)]),
+      ...(isTimed || warmupSeconds > 0 ? ['--warmup', `${warmupSeconds}s`] : []),
+      ...(isTimed ? ['--duration', `${workload.secondsMax}s`] : []),
+      ...(api === 'map' ? ['--api', api] : []),
     ],
   };
 }
@@ -176,9 +192,19 @@ export function describeWorkload({ name, workload }: BenchPlan, origin = ''): st
   return `${name}${origin}: ${mix.join(', ')}, ${workload.requestDistribution} key distribution`;
 }
 
-export function describeRecords({ workload }: BenchPlan): string {
+export function describeRecords({ workload, api }: BenchPlan): string {
   const size = `${workload.fieldCount} fields of ${workload.fieldLengthMax} bytes`;
-  return `${formatCount(workload.insertCount)}, each with ${size}`;
+  return `${formatCount(workload.insertCount)} in a ${api}, each with ${size}`;
+}
+
+/** Returns a description of the run's length, such as `10 s, after a warm-up of 5 s`. */
+export function describeLength({ workload, warmupSeconds }: BenchPlan): string {
+  const { operationCount, secondsMax } = workload;
+  const limit = secondsMax === null ? '' : ` or at most ${secondsMax} s`;
+  const length = Number.isFinite(operationCount)
+    ? `${plural(operationCount, 'operation')}${limit}`
+    : `${secondsMax} s`;
+  return `${length}, ${warmupSeconds > 0 ? `after a warm-up of ${warmupSeconds} s` : 'without a warm-up'}`;
 }
 
 export function describeClients({ clients, targetPerSecond }: BenchPlan): string {
@@ -198,7 +224,11 @@ export function settingsOf(plan: BenchPlan, config: ClusterConfig) {
     target: plan.targetPerSecond,
     versioned: plan.isVersioned,
     recordcount: workload.recordCount,
-    operationcount: workload.operationCount,
+    // As in YCSB, 0 means that the number of operations has no limit.
+    operationcount: Number.isFinite(workload.operationCount) ? workload.operationCount : 0,
+    durationSeconds: workload.secondsMax,
+    warmupSeconds: plan.warmupSeconds,
+    api: plan.api,
     requestdistribution: workload.requestDistribution,
     proportions: workload.proportions,
     fieldcount: workload.fieldCount,

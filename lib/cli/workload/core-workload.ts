@@ -3,7 +3,7 @@
  *
  * Invariants:
  * 1. The load phase has exactly `insertCount` inserts, and the run phase has exactly
- *    `operationCount` operations.
+ *    `operationCount` operations, which is infinite in a timed run.
  * 2. No operation uses a record before its insert has been reported as finished.
  * 3. The operations depend only on the settings, the seed and the order of calls.
  */
@@ -11,6 +11,7 @@ import { assert } from '../../core/base/assert.ts';
 import { Prng } from '../../core/base/prng.ts';
 import {
   exponential,
+  growingZipfian,
   hotspot,
   latest,
   type NumberGenerator,
@@ -96,6 +97,14 @@ export class CoreWorkload {
   nextOperation(): Operation | null {
     if (this.operationCount === this.settings.operationCount) return null;
     this.operationCount += 1;
+    return this.drawOperation();
+  }
+
+  /**
+   * Returns the next operation without counting it toward `operationCount`. It is for callers that
+   * decide themselves when a phase ends.
+   */
+  drawOperation(): Operation {
     const kind = this.chooseKind();
     return this.operation(kind, kind === 'INSERT' ? this.nextInsert++ : this.chooseRecord());
   }
@@ -172,6 +181,8 @@ function createChooser(
     case 'latest':
       return latest(random, newest);
     case 'zipfian': {
+      if (settings.proportions.INSERT === 0) return scrambledZipfian(random, start, count + 1);
+      if (!Number.isFinite(settings.operationCount)) return growingZipfian(random, start, newest);
       // As in YCSB, the range of record indexes is extended by twice the expected number of
       // inserts. One more is added because YCSB's range includes its upper bound.
       const added = Math.floor(settings.operationCount * settings.proportions.INSERT * 2);

@@ -110,6 +110,26 @@ export function scrambledZipfian(random: Prng, start: number, count: number): Nu
 }
 
 /**
+ * Generates integers like {@link scrambledZipfian}, for a run whose number of inserts is not known
+ * in advance. The range starts at twice the number of items and doubles whenever the items fill it.
+ * The popular items change only when it doubles.
+ * @param newest Returns the index of the newest item, which never decreases.
+ */
+export function growingZipfian(random: Prng, start: number, newest: () => number): NumberGenerator {
+  let count = 2 * (newest() - start + 1);
+  let zipfian = scrambledZipfian(random, start, count);
+  return {
+    next() {
+      while (newest() >= start + count) {
+        count *= 2;
+        zipfian = scrambledZipfian(random, start, count);
+      }
+      return zipfian.next();
+    },
+  };
+}
+
+/**
  * Generates item indexes with Zipfian popularity by age, so the newest item is the most popular.
  * @param newest Returns the index of the newest item, which never decreases.
  */

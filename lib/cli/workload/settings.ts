@@ -114,7 +114,7 @@ export function resolveWorkload(properties: Properties) {
   const scanLengthMax = read.whole('maxscanlength', 1000, 1, SCAN_LENGTH_MAX);
   const fieldLengthMax = read.whole('fieldlength', 100, 1, 2 ** 20);
   return Object.freeze({
-    /** The name of the bucket that holds the records. */
+    /** The name of the bucket or map that holds the records. */
     table: read.text('table', 'usertable'),
     /** The number of records after the load phase. */
     recordCount,

@@ -46,6 +46,11 @@ interface Loop<Operation> extends Work<Operation> {
   next(client: number): Operation | null;
   /** Returns true if the run should start no more operations. */
   isStopped?(): boolean;
+  /**
+   * Called between operations. If it returns a promise, the next operation waits for it. In a closed
+   * loop, that wait is not part of any latency.
+   */
+  pause?(): Promise<void> | null;
 }
 
 /**
@@ -117,6 +122,8 @@ export async function runOperations<Operation>(loop: Loop<Operation>): Promise<v
   const runClient = async (client: number) => {
     for (let operation = take(client); operation !== null; operation = take(client)) {
       if (!(await runner.perform(operation)) && errorDelayMs > 0) await clock.sleep(errorDelayMs);
+      const pause = loop.pause?.() ?? null;
+      if (pause !== null) await pause;
     }
   };
   if (targetPerSecond === null) {
@@ -129,6 +136,8 @@ export async function runOperations<Operation>(loop: Loop<Operation>): Promise<v
       const intendedMs = startMs + (index * 1000) / targetPerSecond;
       await clock.sleep(intendedMs - clock.nowMs);
       if (!(await runner.start(take, intendedMs))) break;
+      const pause = loop.pause?.() ?? null;
+      if (pause !== null) await pause;
     }
   }
   await runner.drain();

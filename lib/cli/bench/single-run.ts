@@ -1,0 +1,52 @@
+/** The default mode of `ringlet bench`, which loads the records, warms up and measures one run. */
+import { resolve } from 'node:path';
+import type { Cluster } from '../../index.ts';
+import { ExitStatus } from '../../terminal/exit.ts';
+import { clusterLine } from '../../terminal/options.ts';
+import type { Terminal } from '../../terminal/with-cluster.ts';
+import { CoreWorkload } from '../workload/core-workload.ts';
+import { figuresOf } from './figures.ts';
+import { noticesOf } from './notices.ts';
+import { runLoad, runTransactions, runWarmup } from './phase.ts';
+import { type BenchArguments, type BenchPlan, describeLength, settingsOf } from './plan.ts';
+import { drawReport } from './report.ts';
+import { writeReportFile } from './report-file.ts';
+import { storeOf } from './store.ts';
+import { announce, describeCpu, hasFailedEntirely, printPhases } from './summary.ts';
+
+export async function runOnce(
+  plan: BenchPlan,
+  given: BenchArguments,
+  cluster: Cluster,
+  terminal: Terminal,
+): Promise<ExitStatus> {
+  const { config } = cluster;
+  const { output, signal } = terminal;
+  const hasRun = given.loadOnly !== true;
+  const store = storeOf(cluster, plan);
+  const source = new CoreWorkload(plan.workload, config.seed);
+  announce(plan, clusterLine(config), output, hasRun ? describeLength(plan) : null);
+  const load = given.load ? await runLoad(plan, source, store, terminal) : null;
+  const warmup = hasRun && !signal.aborted ? await runWarmup(plan, source, store, terminal) : null;
+  const run =
+    hasRun && !signal.aborted ? await runTransactions(plan, source, store, terminal) : null;
+
+  const notices = noticesOf(run, plan.warmupSeconds, signal.aborted);
+  const cpu = run === null ? null : describeCpu(plan, run);
+  printPhases(load, run, output);
+  if (cpu !== null) output.say(`\nCPU time  ${cpu}`);
+  for (const { message } of notices) output.say(`\n${message}`);
+  const settings = settingsOf(plan, config);
+  output.result({ ...run, load, warmup, notices, workload: plan.name, settings });
+  if (run !== null && run.operations > 0 && given.out !== undefined) {
+    const measure = plan.targetPerSecond === null ? 'opsPerSecond' : 'p50';
+    const figures = figuresOf([config.replication], [[run]], measure);
+    writeReportFile(
+      given.out,
+      drawReport({ plan, config, measure, settings: figures, rounds: '' }),
+    );
+    output.say(`report  ${resolve(given.out)}`);
+  }
+  const hasFailed = [load, run].some((phase) => phase !== null && hasFailedEntirely(phase));
+  return hasFailed ? ExitStatus.Failed : ExitStatus.Ok;
+}
