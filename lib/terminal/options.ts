@@ -7,9 +7,16 @@ import { durabilities } from '../core/config/durability.ts';
 import { REPLICATION_FACTOR_MAX } from '../core/config/replication.ts';
 import type { ClusterConfig, ClusterOptions, Durability, Replication } from '../index.ts';
 import { plural } from './output.ts';
+import {
+  addZoneOptions,
+  type ZoneArguments,
+  zoneOptionsOf,
+  zoneSettings,
+  zonesText,
+} from './zones.ts';
 
 /** The options that {@link addClusterOptions} adds, as parsed by Commander. */
-export interface ClusterArguments {
+export interface ClusterArguments extends ZoneArguments {
   readonly nodes?: number;
   readonly threads?: number;
   readonly replication?: Replication;
@@ -25,15 +32,15 @@ const THREADS_DEFAULT = 'one per 8 nodes; at least 2 with --durability memory';
 
 /** Adds `--json` and the cluster options. Call it after the command's own options, so that help lists those first. */
 export function addClusterOptions(command: Command, threadsDefault = THREADS_DEFAULT): Command {
-  return addClusterOptionsWithoutData(command, threadsDefault).option(
+  return addZoneOptions(addClusterOptionsWithoutData(command, threadsDefault)).option(
     '--data <dir>',
     'data directory (default: a temporary directory, deleted on exit)',
   );
 }
 
 /**
- * Adds `--json` and all cluster options except `--data`, for a command that takes the data
- * directory as an argument.
+ * Adds `--json` and all cluster options except `--data` and the zone options, for a command that
+ * takes the data directory as an argument.
  */
 export function addClusterOptionsWithoutData(
   command: Command,
@@ -79,6 +86,7 @@ export function addClusterOptionsWithoutData(
 export function clusterOptionsOf(given: ClusterArguments): ClusterOptions {
   return {
     durability: given.durability,
+    ...zoneOptionsOf(given),
     ...(given.nodes === undefined ? {} : { nodes: given.nodes }),
     ...(given.threads === undefined ? {} : { threads: given.threads }),
     ...(given.replication === undefined ? {} : { replication: given.replication }),
@@ -92,6 +100,7 @@ export function clusterSettings(config: ClusterConfig) {
   return {
     nodes: config.nodes.length,
     threads: config.threads,
+    ...zoneSettings(config),
     replication: config.replication,
     durability: config.durability,
     seed: config.seed,
@@ -106,8 +115,10 @@ export function clusterLine(
   config: ClusterConfig,
   replication: Replication | null = config.replication,
 ): string {
+  const zones = zonesText(config);
   return [
     `${plural(config.nodes.length, 'node')} on ${plural(config.threads, 'thread')}`,
+    ...(zones === null ? [] : [zones]),
     ...(replication === null ? [] : [replicationText(replication)]),
     `durability ${config.durability}`,
     `seed ${config.seed}`,

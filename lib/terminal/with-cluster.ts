@@ -9,6 +9,7 @@ import { Cluster, isRingletError } from '../index.ts';
 import { errorLine } from './exit.ts';
 import { remarkOnLostData } from './lost-data.ts';
 import type { Output } from './output.ts';
+import { remarkOnIgnoredZones } from './zones.ts';
 
 /** The environment of a command: its output, and the signal that interrupts it. */
 export interface Terminal {
@@ -42,6 +43,7 @@ export async function withCluster<T>(
   const isClientProcess = shared && dataDir !== undefined && (await hasHostProcess(dataDir));
   const cluster = await Cluster.open(isClientProcess ? { ...options, host: false } : options);
   remarkOnLostData(cluster, output);
+  remarkOnIgnoredZones(options, cluster.config, output);
   const close = () =>
     cluster.close().catch((error: unknown) => {
       if (!hasInjectedCorruption || !isRingletError(error, 'RINGLET_STORE_FAILED')) throw error;

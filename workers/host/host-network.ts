@@ -1,12 +1,14 @@
 /**
- * Distributes simulated link faults and message observers to all threads, and reapplies both to a
- * thread that restarts.
+ * Distributes simulated link faults, the zones of nodes and message observers to all threads, and
+ * reapplies them to a thread that restarts.
  */
 import type { HostReadCaches } from '../../lib/api/client/host-read-caches.ts';
 import { queueMicrotask } from '../../lib/core/base/time.ts';
-import { Network } from '../../lib/core/network/network.ts';
+import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
+import { Network, type NodeZones } from '../../lib/core/network/network.ts';
 import type { VerdictEvent, VerdictFilter } from '../../lib/core/network/observers.ts';
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
+import type { RingMember } from '../../lib/core/ring/ring.ts';
 import type { ThreadNotice } from '../transport/thread-messages.ts';
 import type { Thread, ThreadFleet } from './thread-fleet.ts';
 
@@ -25,11 +27,29 @@ export class HostNetwork {
   private readonly network: Network;
   private readonly observers = new Map<number, Observer>();
   private nextObserver = 1;
+  private readonly zoneLatencyMs: number;
+  /** The zone of each node. It stays empty if there is no latency between zones. */
+  zones: NodeZones = new Map();
 
-  constructor(seed: number, memory: HostReadCaches, threads: ThreadFleet) {
-    this.network = new Network({ seed, heldCountMax: 1 });
+  constructor(
+    { seed, zoneLatencyMs }: ClusterConfig,
+    memory: HostReadCaches,
+    threads: ThreadFleet,
+  ) {
+    this.network = new Network({ seed, heldCountMax: 1, zoneLatencyMs });
+    this.zoneLatencyMs = zoneLatencyMs;
     this.memory = memory;
     this.threads = threads;
+    this.updateMemory();
+  }
+
+  /** Tells the running threads the zone of each member, which is its rack. */
+  setMembers(members: readonly RingMember[]): void {
+    if (this.zoneLatencyMs === 0) return;
+    this.zones = new Map(
+      members.flatMap(({ address, rack }) => (rack === null ? [] : [[address, rack] as const])),
+    );
+    void this.threads.notifyAll('setZones', this.zones);
   }
 
   /** Returns the commands that reproduce the active faults on a new thread. */
@@ -65,8 +85,8 @@ export class HostNetwork {
   }
 
   /**
-   * Disables direct reads from shared memory while links have faults or observers, because such
-   * reads bypass the links.
+   * Disables direct reads from shared memory while links have faults, zone latency or observers,
+   * because such reads bypass the links.
    */
   private updateMemory(): void {
     this.memory.setWatched(this.observers.size > 0 || !this.network.canBypass);

@@ -26,6 +26,8 @@ interface HostRingOptions extends HostParts {
   readonly supervisor: NodeSupervisor;
   /** Called after a node was added, before it starts. */
   readonly onNode: (address: ActorAddress, threadIndex: number) => void;
+  /** Called with all members, including joining ones, whenever they may have changed. */
+  readonly onMembers: (members: readonly RingMember[]) => void;
   /** Called with each ring that has a higher epoch than the previous one. */
   readonly onRing: (ring: Ring) => void;
 }
@@ -200,7 +202,9 @@ export class HostRing {
   }
 
   private save(joining: readonly RingMember[] = []): void {
-    this.options.directory.saveMembers(this.savedMembers(joining));
+    const saved = this.savedMembers(joining);
+    this.options.onMembers(saved.members);
+    this.options.directory.saveMembers(saved);
   }
 
   private saveIfPossible(): void {

@@ -16,6 +16,7 @@ import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { defaultReplication, resolveReplication } from '../../lib/core/config/replication.ts';
 import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
+import { checkStoredZones } from '../../lib/core/config/zones.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../../lib/core/errors.ts';
 import { initialMembership } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
@@ -275,10 +276,11 @@ function linkError(error: RingletError): RingletError {
  */
 function optionsOf(
   { shape, found, directories }: DataDirectory,
-  { threads, replication = {} }: ClusterOptions,
+  { threads, zones, replication = {} }: ClusterOptions,
 ): ClusterOptions {
   const { seed, partitions } = shape;
   const staying = found.members.filter(({ weight }) => weight > 0);
+  checkStoredZones(staying, zones);
   const nodes = staying.map(({ id, weight, rack }) => {
     return {
       id,

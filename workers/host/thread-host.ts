@@ -160,7 +160,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       restartsThreads: () => phase.current === 'open',
     });
     this.threads = threads;
-    this.network = new HostNetwork(config.seed, this.memory, threads);
+    this.network = new HostNetwork(config, this.memory, threads);
+    this.network.setMembers(members);
     this.clients = new HostClients({
       config,
       memory,
@@ -188,6 +189,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
         this.clients.notify({ type: 'node', address, threadIndex, copies });
         void this.disks.begin();
       },
+      onMembers: (current) => this.network.setMembers(current),
       onRing: (ring) => {
         this.clients.notify({ type: 'ring', ring });
         this.disks.onStatus();
@@ -245,6 +247,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       threadOf: this.hosted.threadOf,
       randomSeed: randomNumber(),
       networkCommands: this.network.activeFaultCommands(),
+      zones: this.network.zones,
     };
   }
 

@@ -14,7 +14,7 @@ import { copyBytes } from '../../lib/core/base/bytes.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { encodeError } from '../../lib/core/error-serialization.ts';
 import { RingletError } from '../../lib/core/errors.ts';
-import type { Network } from '../../lib/core/network/network.ts';
+import type { Network, NodeZones } from '../../lib/core/network/network.ts';
 import type { VerdictEvent, VerdictFilter } from '../../lib/core/network/observers.ts';
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import { messageBytes } from '../../lib/core/protocol/frame.ts';
@@ -135,6 +135,7 @@ export class NodeThread {
     this.ringNotifier = new RingNotifier((address, state, isAtRest) =>
       this.notify({ type: 'ring', address, life: this.lives.get(address)!, state, isAtRest }),
     );
+    this.setZones(task.zones);
     for (const command of task.networkCommands) this.applyNetwork(command);
     exposeControl<ThreadApi>(this, task.controlPort);
   }
@@ -348,6 +349,10 @@ export class NodeThread {
   applyNetwork(command: NetworkCommand): void {
     this.router.applyNetwork(command);
     this.scheduleTurn();
+  }
+
+  setZones(zones: NodeZones): void {
+    this.router.network.setZones(zones);
   }
 
   networkCounters(): ReturnType<Network['counters']> {

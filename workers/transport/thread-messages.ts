@@ -12,6 +12,7 @@ import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { Durability } from '../../lib/core/config/durability.ts';
 import type { ErrorData } from '../../lib/core/error-serialization.ts';
+import type { NodeZones } from '../../lib/core/network/network.ts';
 import type { VerdictEvent } from '../../lib/core/network/observers.ts';
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import type { MembershipRecord, MembershipState } from '../../lib/core/ring/membership.ts';
@@ -78,6 +79,8 @@ export interface ThreadTask {
    * The commands that recreate the simulated network faults that are active when the thread starts.
    */
   readonly networkCommands: readonly NetworkCommand[];
+  /** The zone of each node when the thread starts. */
+  readonly zones: NodeZones;
   readonly controlPort: MessagePort;
   readonly noticePort: MessagePort;
 }

@@ -1,5 +1,6 @@
 /** Builds the command line that repeats a benchmark on any machine. */
 import type { ClusterConfig, Replication } from '../../index.ts';
+import { zoneFlags } from '../../terminal/zones.ts';
 import type { BenchPlan } from './plan.ts';
 
 /**
@@ -28,6 +29,7 @@ export function reproducingCommand(
     ...plan.workloadOptions,
     ...modeOptions,
     ...Object.entries(options).flat(),
+    ...zoneFlags(config),
     ...(plan.isVersioned ? ['--versioned'] : []),
     ...['--out', 'report.html'],
   ].map((word) => quoteWord(String(word)));

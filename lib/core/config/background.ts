@@ -67,7 +67,7 @@ export interface Background {
    * machine, the threshold is instead 1.5 times the latency without background work, if that is
    * higher.
    *
-   * @default 20
+   * @default 20, plus 4 times `zoneLatencyMs`
    */
   readonly latencyMsMax: number;
   /**

@@ -19,6 +19,8 @@ export interface ClusterConfig {
   readonly dataDir: string | null;
   /** The cluster's nodes. There is at least one, and their IDs are unique. */
   readonly nodes: readonly NodeConfig[];
+  /** The simulated one-way latency between nodes in different zones, in milliseconds. */
+  readonly zoneLatencyMs: number;
   /** The number of worker threads, or 0 if the nodes run on the application's thread. */
   readonly threads: number;
   /** The number of ring partitions. */

@@ -33,6 +33,22 @@ export interface ClusterOptions {
    */
   readonly nodes?: number | readonly NodeOptions[] | undefined;
   /**
+   * The number of [zones](fault-injection.md#simulate-zones) to spread the nodes across, at most one
+   * per node. Each zone is a rack named `zone-1`, `zone-2` and so on, so the replicas of a key are
+   * placed in different zones. An existing data directory keeps its zones.
+   *
+   * @default no zones
+   */
+  readonly zones?: number | undefined;
+  /**
+   * The simulated one-way latency between nodes in different zones, from 0 to 250 milliseconds. It
+   * requires at least two `zones`. Injected network faults add to it, and `network.heal()` does not
+   * remove it. Messages to and from clients are not delayed.
+   *
+   * @default 0
+   */
+  readonly zoneLatencyMs?: number | undefined;
+  /**
    * The number of worker threads that run the nodes, from 0 to 64 and at most one per node. With
    * `durability: 'normal'`, two threads give higher write throughput than one, but use more memory,
    * and more CPU time per write at low load. With 0, the nodes run on the application's thread: the
@@ -156,6 +172,8 @@ export interface ClusterOptions {
 export const clusterOptionNames: Record<keyof ClusterOptions, true> = {
   dataDir: true,
   nodes: true,
+  zones: true,
+  zoneLatencyMs: true,
   threads: true,
   partitions: true,
   replication: true,

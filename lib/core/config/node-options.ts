@@ -23,7 +23,8 @@ export interface NodeOptions {
    * same rack to nodes that can fail together, such as those on one disk. The replicas of a key are
    * placed in different racks if there are enough racks (Dynamo §4.6).
    *
-   * @default a separate rack for each node
+   * @default a separate rack for each node, or the smallest zone for a node that joins a cluster
+   * with zones
    */
   readonly rack?: string | null | undefined;
   /**

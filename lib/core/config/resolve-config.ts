@@ -27,6 +27,7 @@ import { defaultLimits, type Limits, limitRanges } from './limits.ts';
 import { type NodeConfig, resolveNodes } from './node-options.ts';
 import { type Given, pathsOf } from './option-group.ts';
 import { defaultReplication, replicationPaths, resolveReplication } from './replication.ts';
+import { checkZoneLatency, spreadOverZones } from './zones.ts';
 
 /**
  * The inputs that some defaults depend on. The caller provides them, so that resolving options
@@ -62,9 +63,10 @@ export function resolveConfig(
     throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice });
   }
   const given = readOptions('option', options, clusterOptionNames, optionPaths);
-  const nodes = resolveNodes(given.nodes);
+  const nodes = spreadOverZones(resolveNodes(given.nodes), given.zones);
   const {
     dataDir = nodes.every(({ folder }) => folder !== undefined) ? nodes[0]!.folder : undefined,
+    zoneLatencyMs = 0,
     partitions = defaultPartitionCount(nodes.length),
     replication = {},
     durability = 'full',
@@ -89,6 +91,7 @@ export function resolveConfig(
   const config: ClusterConfig = {
     dataDir: dataDir ?? null,
     nodes,
+    zoneLatencyMs: checkZoneLatency(zoneLatencyMs, given.zones),
     threads: checkInteger('threads', threads, 0, THREAD_COUNT_MAX),
     partitions: checkPartitionCount('partitions', partitions),
     replication: resolveReplication(replication, defaultReplication(nodes.length)),
@@ -104,7 +107,7 @@ export function resolveConfig(
     readRepairSample: checkNumber('readRepairSample', readRepairSample, 0, 1),
     hedgeAfterMs: resolveHedge(hedgeAfterMs),
     steward: checkOneOf('steward', steward, ['off', 'auto', 'pinned']),
-    background: resolveBackground(background),
+    background: resolveBackground(background, zoneLatencyMs),
     limits: resolveLimits(limits),
   };
   checkNodeDirectories(config, nodes);
@@ -199,8 +202,12 @@ function resolveLimits(limits: Given<Limits>): Limits {
   });
 }
 
-function resolveBackground(background: Given<Background>): Background {
-  return resolveNumbers('background option', background, defaultBackground, (name, value) =>
+function resolveBackground(background: Given<Background>, zoneLatencyMs: number): Background {
+  // Throttling background work cannot shorten the round trips between zones, so the default latency
+  // limit allows for two of them.
+  const latencyMsMax = defaultBackground.latencyMsMax + 4 * zoneLatencyMs;
+  const defaults = { ...defaultBackground, latencyMsMax };
+  return resolveNumbers('background option', background, defaults, (name, value) =>
     checkNumber(`background.${name}`, value, 1, BACKGROUND_MS_MAX),
   );
 }

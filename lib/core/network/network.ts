@@ -12,6 +12,9 @@
  * 3. The first matching message rule determines its verdict.
  * 4. The link's settings, or the default settings, may drop, delay, duplicate or reorder it.
  *
+ * A message between nodes in different zones is also delayed by the zone latency. That latency is
+ * not a fault, so no command changes it.
+ *
  * Invariants:
  * 1. Each message and each duplicate is delivered, dropped or waiting, and is counted as such.
  * 2. The messages on a link arrive in the order in which they were sent, regardless of jitter and
@@ -38,7 +41,12 @@ interface NetworkOptions {
   readonly seed: number;
   /** The maximum number of delayed and held messages, across all links. */
   readonly heldCountMax: number;
+  /** The one-way latency between nodes in different zones. @default 0 */
+  readonly zoneLatencyMs?: number;
 }
+
+/** The zone of each node. A node without an entry is in a zone of its own. */
+export type NodeZones = ReadonlyMap<ActorAddress, string>;
 
 /** The current time and the delivery callback of one call into the network. */
 interface Step {
@@ -66,12 +74,14 @@ interface HeldEnvelope {
  */
 export class Network {
   private readonly heldCountMax: number;
+  private readonly zoneLatencyMs: number;
+  private zones: NodeZones = new Map();
   private readonly faults: NetworkFaults;
   private readonly observers = new VerdictObservers();
   private readonly delayed = new DelayQueue<DelayedEnvelope>();
   /** The held messages, in the order in which they were sent. */
   private held: HeldEnvelope[] = [];
-  /** True if there are no faults, no rules and no waiting messages. */
+  /** True if there are no faults, no rules, no zone latency and no waiting messages. */
   isFaultFree = true;
   /**
    * True if {@link isFaultFree} is true and there are no observers. The caller may then deliver
@@ -79,10 +89,17 @@ export class Network {
    */
   canBypass = true;
 
-  constructor({ seed, heldCountMax }: NetworkOptions) {
+  constructor({ seed, heldCountMax, zoneLatencyMs = 0 }: NetworkOptions) {
     assert(heldCountMax >= 1, 'heldCountMax');
     this.faults = new NetworkFaults(seed);
     this.heldCountMax = heldCountMax;
+    this.zoneLatencyMs = zoneLatencyMs;
+    this.updateFlags();
+  }
+
+  /** Replaces the zones of all nodes, for the messages that are sent from now on. */
+  setZones(zones: NodeZones): void {
+    this.zones = zones;
   }
 
   /**
@@ -268,16 +285,17 @@ export class Network {
   // ------------------------------------------------- Delivering, holding and dropping messages
 
   /**
-   * Delivers a message now, or queues it until it is due. An ordered message also waits for the
-   * earlier ordered messages on its link.
+   * Delivers a message now, or queues it until `readyMs` plus the zone latency. An ordered message
+   * also waits for the earlier ordered messages on its link.
    */
   private forward(
     link: Link,
     message: Message,
-    dueMs: number,
+    readyMs: number,
     isOrdered: boolean,
     step: Step,
   ): void {
+    const dueMs = readyMs + this.zoneLatencyOf(link);
     const isBehind = isOrdered && link.orderedCount > 0;
     if (dueMs <= step.nowMs && !isBehind) {
       link.counters.delivered++;
@@ -299,6 +317,11 @@ export class Network {
     const delayMs = queuedMs - step.nowMs;
     this.observers.report(step.nowMs, link, message, { type: 'delay', delayMs });
     this.delayed.push(queuedMs, { link, message, isOrdered });
+  }
+
+  private zoneLatencyOf({ source, target }: Link): number {
+    const zone = this.zones.get(source);
+    return zone !== undefined && zone === this.zones.get(target) ? 0 : this.zoneLatencyMs;
   }
 
   private hold(link: Link, message: Message, ruleId: string | null, step: Step): void {
@@ -349,7 +372,7 @@ export class Network {
    * the fault that holds them is still active.
    */
   private updateFlags(): void {
-    this.isFaultFree = !this.faults.hasAny && this.delayed.size === 0;
+    this.isFaultFree = !this.faults.hasAny && this.zoneLatencyMs === 0 && this.delayed.size === 0;
     this.canBypass = this.isFaultFree && this.observers.count === 0;
   }
 }

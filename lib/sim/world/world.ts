@@ -40,6 +40,7 @@ import { type ClusterConfig, threadCountOf } from '../../core/config/cluster-con
 import type { ClusterOptions } from '../../core/config/cluster-options.ts';
 import type { Durability } from '../../core/config/durability.ts';
 import { resolveConfig } from '../../core/config/resolve-config.ts';
+import { RingletError } from '../../core/errors.ts';
 import { Network } from '../../core/network/network.ts';
 import type { VerdictEvent, VerdictFilter } from '../../core/network/observers.ts';
 import { resolveCommand } from '../../core/network/resolve-command.ts';
@@ -181,6 +182,11 @@ export class World {
       ...clusterOptions
     } = options;
     const config = resolveConfig(clusterOptions, { coreCount: 1, randomSeed: options.seed });
+    if (config.zoneLatencyMs > 0) {
+      throw new RingletError('RINGLET_OPTION_INVALID', 'The simulator has no `zoneLatencyMs`', {
+        advice: 'Set the latency of each link with `network.link(from, to).set()` instead.',
+      });
+    }
     const { nodes, seed, partitions, replication, limits } = config;
     this.config = config;
     this.observer = observer;

@@ -43,6 +43,7 @@ function openThread(storePath: string) {
     threadOf: [0],
     randomSeed: 1,
     networkCommands: [],
+    zones: new Map(),
     controlPort: control.port2,
     noticePort: notices.port2,
   });

@@ -19,6 +19,7 @@ import {
   type NodeOptions,
   resolveNode,
 } from '../../../core/config/node-options.ts';
+import { smallestZone } from '../../../core/config/zones.ts';
 import { isRingletError, RingletError } from '../../../core/errors.ts';
 import { CHANGE_COUNT_MAX } from '../../../core/ring/membership.ts';
 import type { Ring, RingMember } from '../../../core/ring/ring.ts';
@@ -48,7 +49,7 @@ export interface RingPlanScope {
   /** The commit queue that all plans of the cluster share. */
   readonly queue: CommitQueue;
   readonly host: PlanHost;
-  readonly config: Pick<ClusterConfig, 'replication' | 'requestTimeoutMs'>;
+  readonly config: Pick<ClusterConfig, 'replication' | 'requestTimeoutMs' | 'zoneLatencyMs'>;
   readonly client: Pick<Client, 'changeRing'>;
   /** Returns the statistics of all threads. */
   readonly stats: () => Promise<readonly { readonly nodes: readonly unknown[] }[]>;
@@ -99,7 +100,8 @@ export class RingPlan {
 
   /**
    * Adds a node to the cluster. The node starts with an empty store and receives its share of the
-   * partitions.
+   * partitions. In a cluster with zones, it joins the zone with the fewest nodes unless you set
+   * `rack`.
    *
    * If an earlier commit started the node but failed before any member learned of it, you can add
    * the same node again.
@@ -126,6 +128,13 @@ export class RingPlan {
         { advice: 'Omit `folder`.' },
       );
     }
+    if (node.folder !== undefined && this.scope.config.zoneLatencyMs > 0) {
+      throw new RingletError(
+        'RINGLET_OPTION_INVALID',
+        'join(): `folder` cannot be used with `zoneLatencyMs`, because disks would replace the zones',
+        { advice: 'Omit `folder`.' },
+      );
+    }
     this.joining.push(node);
     return this.add((members, free, disks) => {
       const known = this.scope.host.nodes.find((other) => other.id === id);
@@ -134,7 +143,7 @@ export class RingPlan {
         return isMember ? `node ${id} is already a member` : `node ${id} has not finished leaving`;
       }
       const address = known?.address ?? free.shift()!;
-      const rack = disks?.get(id) ?? node.rack;
+      const rack = disks?.get(id) ?? (given.rack === undefined ? smallestZone(members) : node.rack);
       return { type: 'join', member: { id, weight: node.weight, rack, address } };
     });
   }

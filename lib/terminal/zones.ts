@@ -1,0 +1,99 @@
+/** The options `--zones` and `--zone-latency`, and the descriptions of zones that commands print. */
+import { type Command, InvalidArgumentError } from 'commander';
+import { NODE_COUNT_MAX } from '../core/base/address.ts';
+import { isInteger } from '../core/base/check.ts';
+import { ZONE_LATENCY_MS_MAX, zonesOf } from '../core/config/zones.ts';
+import type { ClusterConfig, ClusterOptions } from '../index.ts';
+import { InputError } from './exit.ts';
+import { type Output, plural } from './output.ts';
+
+/** The options that {@link addZoneOptions} adds, as parsed by Commander. */
+export interface ZoneArguments {
+  readonly zones?: number | undefined;
+  /** The one-way latency between zones, in milliseconds. */
+  readonly zoneLatency?: number | undefined;
+}
+
+type ZoneConfig = Pick<ClusterConfig, 'nodes' | 'zoneLatencyMs'>;
+
+export function addZoneOptions(command: Command): Command {
+  return command
+    .option(
+      '--zones <count>',
+      'spread the nodes, and the replicas of each key, across this many zones (data centers)',
+      parseZoneCount,
+    )
+    .option(
+      '--zone-latency <time>',
+      'one-way delay of messages between nodes in different zones, such as 40ms; clients are not delayed (default: 0ms)',
+      parseZoneLatency,
+    );
+}
+
+function parseZoneCount(text: string): number {
+  if (isInteger(Number(text), 1, NODE_COUNT_MAX)) return Number(text);
+  throw new InvalidArgumentError(`Expected an integer from 1 to ${NODE_COUNT_MAX}.`);
+}
+
+/** Parses a time such as `40ms` or `0.1s` into milliseconds. The unit is required. */
+function parseZoneLatency(text: string): number {
+  const [, count, unit] = /^(\d+(?:\.\d+)?)(ms|s)$/.exec(text === '0' ? '0ms' : text) ?? [];
+  const latencyMs = Number(unit === 's' ? `${count}e3` : count);
+  if (latencyMs <= ZONE_LATENCY_MS_MAX) return latencyMs;
+  throw new InvalidArgumentError(
+    `Expected a time from 0ms to ${ZONE_LATENCY_MS_MAX}ms with its unit, such as 40ms.`,
+  );
+}
+
+/**
+ * Converts the zone options of a command to options for `Cluster.open`.
+ * @throws {InputError} if there is a latency but fewer than two zones
+ */
+export function zoneOptionsOf({ zones, zoneLatency = 0 }: ZoneArguments): ClusterOptions {
+  if (zoneLatency > 0 && (zones ?? 0) < 2) {
+    throw new InputError(
+      '--zone-latency needs at least two zones. Add an option such as --zones 3.',
+    );
+  }
+  return zones === undefined ? {} : { zones, zoneLatencyMs: zoneLatency };
+}
+
+/** Returns the zone settings for JSON reports. The result is empty if the cluster has no zones. */
+export function zoneSettings({ nodes, zoneLatencyMs }: ZoneConfig): {
+  readonly zones?: number;
+  readonly zoneLatencyMs?: number;
+} {
+  const zones = zonesOf(nodes).size;
+  return zones === 0 ? {} : { zones, zoneLatencyMs };
+}
+
+/** Returns the command-line arguments that reproduce a cluster's zones. */
+export function zoneFlags(config: ZoneConfig): string[] {
+  const { zones, zoneLatencyMs } = zoneSettings(config);
+  if (zones === undefined) return [];
+  return [
+    '--zones',
+    `${zones}`,
+    ...(zoneLatencyMs ? ['--zone-latency', `${zoneLatencyMs}ms`] : []),
+  ];
+}
+
+/** Describes a cluster's zones, as in `3 zones 40 ms apart`. Returns `null` if it has none. */
+export function zonesText(config: ZoneConfig): string | null {
+  const { zones, zoneLatencyMs } = zoneSettings(config);
+  if (zones === undefined) return null;
+  return `${plural(zones, 'zone')}${zoneLatencyMs ? ` ${zoneLatencyMs} ms apart` : ''}`;
+}
+
+/** Warns if another process hosts the shared data directory with other zones than the requested ones. */
+export function remarkOnIgnoredZones(
+  { zones, zoneLatencyMs = 0 }: ClusterOptions,
+  config: ZoneConfig,
+  output: Output,
+): void {
+  if (zones === undefined) return;
+  if (zones === zonesOf(config.nodes).size && zoneLatencyMs === config.zoneLatencyMs) return;
+  output.remark(
+    `Warning: --zones and --zone-latency have no effect, because another process runs the nodes of this data directory with ${zonesText(config) ?? 'no zones'}.`,
+  );
+}
