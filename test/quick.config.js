@@ -13,6 +13,7 @@ const featureFiles = filesOf([
   'cli/backup',
   'cli/backup-follow',
   'cli/bench-compare',
+  'cli/bench-run',
   'cli/cli',
   'cli/export-import',
   'cli/import-tables',

@@ -22,6 +22,10 @@ export interface Report {
   readonly settings: readonly SettingFigures[];
   /** A phrase that describes the rounds of a comparison. It is empty for a single run. */
   readonly rounds: string;
+  /** Warnings about the results, such as a notice that the run was too short. */
+  readonly problems?: readonly string[];
+  /** Additional rows of the "Setup" section. */
+  readonly conditions?: readonly Condition[];
 }
 
 export function drawReport(report: Report): string {
@@ -35,7 +39,8 @@ export function drawReport(report: Report): string {
       ...drawAllLatencies(settings),
       drawTables('Results', tablesOf(settings, measure)),
     ],
-    conditions: conditionsOf(report),
+    problems: report.problems ?? [],
+    conditions: [...conditionsOf(report), ...(report.conditions ?? [])],
     command: commandOf(report),
   });
 }

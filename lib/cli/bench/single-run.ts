@@ -40,11 +40,19 @@ export async function runOnce(
   output.result({ ...run, load, warmup, notices, workload: plan.name, settings });
   if (run !== null && run.operations > 0 && given.out !== undefined) {
     const measure = plan.targetPerSecond === null ? 'opsPerSecond' : 'p50';
-    const figures = figuresOf([config.replication], [[run]], measure);
-    writeReportFile(
-      given.out,
-      drawReport({ plan, config, measure, settings: figures, rounds: '' }),
-    );
+    const page = drawReport({
+      plan,
+      config,
+      measure,
+      settings: figuresOf([config.replication], [[run]], measure),
+      rounds: '',
+      problems: notices.map(({ message }) => message),
+      conditions: [
+        ['Run', describeLength(plan)],
+        ['CPU time', cpu ?? 'unknown'],
+      ],
+    });
+    writeReportFile(given.out, page);
     output.say(`report  ${resolve(given.out)}`);
   }
   const hasFailed = [load, run].some((phase) => phase !== null && hasFailedEntirely(phase));
