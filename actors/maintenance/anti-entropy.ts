@@ -121,8 +121,8 @@ const REPAIR_COUNT_MAX = 16;
 const READ_COUNT_MAX = 512;
 const PENDING_COUNT_MAX = 1024;
 /**
- * The delay before the partitions that are marked for anti-entropy are tried again, after all were
- * tried. Without it, a partition that cannot be synchronized would be compared continuously.
+ * The delay between two passes over the partitions that are marked for anti-entropy. Without the
+ * delay, a partition that cannot be synchronized would be compared continuously.
  */
 const PENDING_RETRY_MS = 1000;
 /**
@@ -151,8 +151,8 @@ export class AntiEntropy {
   private lastPeer = -1;
   private nextPendingMs = 0;
   /**
-   * The last partition of the previous batch of partitions that were marked for anti-entropy. The
-   * next batch continues after it.
+   * Where the pass over the partitions that are marked for anti-entropy continues. This is the last
+   * partition of the previous batch, or `null` at the start of a pass.
    */
   private lastPending: PartitionId | null = null;
   /**
@@ -182,8 +182,8 @@ export class AntiEntropy {
   }
 
   /**
-   * True if no anti-entropy is running, and none of the partitions that are marked for it can be
-   * compared now.
+   * True if anti-entropy has nothing to do: no comparison is running, and no partition that needs
+   * one can be compared now.
    */
   get isIdle(): boolean {
     const hasSweep =
@@ -228,9 +228,9 @@ export class AntiEntropy {
   }
 
   /**
-   * Compares a peer's Merkle tree root with the local one. The epoch of tombstone garbage
-   * collection (GC) is checked first, because equal roots prove nothing if both nodes were rolled
-   * back to before a GC round and still store the records that it removed.
+   * Compares a peer's Merkle tree root with the local root, after checking the epoch of tombstone
+   * garbage collection (GC). Equal roots alone prove nothing: both nodes may have been rolled back,
+   * and may both store records that GC has removed.
    */
   private stateOf(context: Context, range: RangeRoot): RangeState['state'] {
     const { replica, trees } = this.options;

@@ -27,8 +27,8 @@ interface BackgroundPart {
 type PausableTask = Exclude<BackgroundTask, 'detect'>;
 
 /**
- * An idle task waits for the node's periodic poll instead of its own timer only if its delay is at
- * least this long. The poll could be too late for shorter delays.
+ * The shortest delay for which an idle task sleeps without a timer. The node's periodic poll wakes
+ * such a task, and the poll could be too late for a shorter delay.
  */
 const SLEEP_MS_MIN = 50;
 
@@ -37,8 +37,8 @@ export class BackgroundTasks {
   private readonly names: readonly PausableTask[];
   private readonly timers = new Map<PausableTask, TimerId>();
   /**
-   * The tasks that have no timer and are woken by {@link poll}, each with the time at which it is
-   * due even without new work.
+   * The sleeping tasks, each with the time at which it is due. They have no timer. {@link poll}
+   * wakes a task at that time, or earlier if the task has new work.
    */
   private readonly sleepers = new Map<PausableTask, number>();
 

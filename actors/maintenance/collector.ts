@@ -137,8 +137,10 @@ interface GcRound extends Tombstones {
   readonly partition: PartitionId;
   readonly epoch: CollectionEpoch;
   /**
-   * In `clearing`, members report whether they are free of stale data for the partition (clear). In
-   * `asking`, they confirm the keys to remove. In `removing`, they remove the confirmed keys.
+   * The current phase of the GC round.
+   * - `clearing`: members report whether they are free of stale data for the partition.
+   * - `asking`: members confirm the keys to remove.
+   * - `removing`: members remove the confirmed keys.
    */
   readonly phase: 'clearing' | 'asking' | 'removing';
   /** The members that have not replied in the current phase. */
@@ -308,9 +310,9 @@ export class Collector {
     const { partition, epoch, confirmed, waiting } = round;
     context.probe.sometimes('collector: a member is not clear', !message.isClear);
     if (!message.isClear) {
-      // The leader adopts the member's GC epoch so that the next attempt uses a higher one. It must
-      // not do so during the precheck (epoch 0), because no member may see a higher epoch before
-      // all are known to have no stale data.
+      // The leader adopts the member's GC epoch, so that the next attempt uses a higher epoch. The
+      // precheck (epoch 0) is an exception. No member may see a higher epoch until all members are
+      // known to have no stale data.
       if (epoch > 0 && message.epoch > epoch)
         this.options.replica.observeEpoch(context, partition, message.epoch);
       this.counts.collectNotClearCount++;

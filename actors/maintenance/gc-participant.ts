@@ -145,8 +145,8 @@ export class GcParticipant {
 
   onCollect(context: Context, source: ActorAddress, message: Collect): void {
     const { requestId, partition, epoch } = message;
-    // A member that confirmed the keys of this GC round has stored the round's epoch. A member that
-    // did not, or has since lost its metadata, must not remove anything.
+    // This node may remove keys only if it confirmed them, which also stored the GC round's epoch.
+    // If the epoch is unknown, the node either never confirmed the keys or has lost its metadata.
     if (epoch > this.options.metadata.epochOf(partition)) return;
     const { removedCount, isComplete } = this.remove(context, partition, message);
     // If the leader gets no reply, it keeps its tombstones and retries.
@@ -154,8 +154,9 @@ export class GcParticipant {
   }
 
   /**
-   * Removes the records that still match their digests, or prunes their version vectors if they
-   * have a live value. A corrupt record stays, because its repair needs the leader's tombstone.
+   * Garbage-collects the records that still match the leader's digests. A record with a live value
+   * only has its version vector pruned. A corrupt record stays, because its repair needs the
+   * leader's tombstone.
    */
   remove(context: Context, partition: PartitionId, named: Tombstones) {
     const { replica, removal } = this.options;

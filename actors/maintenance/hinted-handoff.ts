@@ -157,8 +157,8 @@ export class HintedHandoff {
   /** The number of hints that were skipped because their target had too many in flight. */
   private skippedCount = 0;
   /**
-   * True if the current pass over the hint table has found, or may have missed, a hint for a target
-   * node that is up.
+   * True if the hint table needs another pass. The current pass has found, or may have missed, a
+   * hint whose target node is up.
    */
   private hasWork = false;
   /** True if the last pass over the hint table found no deliverable hint. */
@@ -206,8 +206,8 @@ export class HintedHandoff {
   }
 
   /**
-   * Requests another pass over the hint table, because a hint that the current pass has already
-   * read may now be deliverable.
+   * Requests another pass over the hint table. A hint may have become deliverable after the current
+   * pass read it.
    */
   expectWork(): void {
     this.hasWork = true;
@@ -256,9 +256,10 @@ export class HintedHandoff {
   }
 
   /**
-   * Asks the replica nodes to run anti-entropy on the partitions in which hints were dropped,
-   * because the content and targets of a corrupt hint are unknown. The default replication factor
-   * suffices to choose the nodes: the first one replicates the partition's keys of every factor.
+   * Requests anti-entropy for the partitions in which corrupt hints were dropped, because the
+   * content and targets of those hints are unknown. The request goes to the replica nodes for the
+   * default replication factor. That is enough, because the first replica node stores all keys of
+   * the partition, whatever their factor.
    */
   private reportDropped(context: Context): void {
     const { self, ring, metadata, replicationFactor } = this.options;

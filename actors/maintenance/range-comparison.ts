@@ -134,7 +134,10 @@ export class RangeComparison {
   private readonly suspected: LeavesStep[] = [];
   /** The ranges in which keys differed, and which are compared again to verify the repair. */
   private repeated: RangeName[] = [];
-  /** The ranges in {@link repeated} whose only differences were records that no node has intact. */
+  /**
+   * The ranges in {@link repeated} that differed only in lost records. A lost record is corrupt on
+   * one node and missing on the other.
+   */
   private readonly lossy = new Set<RangeName>();
   private roundCount = 1;
   /**
@@ -296,8 +299,9 @@ export class RangeComparison {
   }
 
   /**
-   * Handles a range for which one of the nodes has no complete Merkle tree. Its keys are still
-   * compared only in a thorough comparison, which reads all records instead of trusting the trees.
+   * Handles a range for which one of the two nodes has no complete Merkle tree. A thorough
+   * comparison needs no trees, so it still compares the range's keys. Any other comparison reports
+   * the range as unsynced.
    */
   private handleMissingTree(range: RangeName): void {
     if (this.plan.isThorough) this.different.push(range);
@@ -316,8 +320,8 @@ export class RangeComparison {
       const isLater = epoch > replica.epochOf(range.partition);
       const isEpochSaved = replica.observeEpoch(context, range.partition, epoch);
       if (state === 'building' || !isEpochSaved) this.handleMissingTree(range);
-      // Equal roots do not count if the peer reports a later GC epoch, because adopting that epoch
-      // may have made this node discard records of the range.
+      // If the peer reports a later GC epoch, the range counts as different even with equal roots.
+      // Adopting that epoch may have made this node discard records of the range.
       else if (state === 'different' || isLater) this.different.push(range);
       else if (this.plan.isThorough && (state === 'damaged' || !this.isEmpty(range)))
         this.different.push(range);
@@ -379,8 +383,8 @@ export class RangeComparison {
   }
 
   /**
-   * Records the keys that are corrupt on the peer, which are those that it requests although they
-   * were not sent to it.
+   * Records the keys that are corrupt on the peer. A key counts as corrupt there if the peer asks
+   * for its record although this node did not list the key.
    * @returns the number of such keys
    */
   private addPeerCorruption(wanted: readonly RecordKey[], sent: Message): number {

@@ -57,8 +57,8 @@ interface EpochQuery {
   readonly beganMs: number;
   sentMs: number;
   /**
-   * The members that have also lost data and are asking for GC epochs. `epochs` is the highest GC
-   * epoch of each partition that any of them knows.
+   * The members that have also lost data and are asking for GC epochs. For each partition, `epochs`
+   * holds the highest GC epoch that these members know.
    */
   readonly rejoining: Set<ActorAddress>;
   readonly epochs: CollectionEpoch[];
@@ -72,8 +72,8 @@ export const PROGRESS_MS_MAX = 1000;
 /** How long requests wait for the members' GC epochs after a data loss. */
 const WAIT_MS_MAX = 2000;
 /**
- * The resend interval of the request for GC epochs while client requests wait for the result.
- * `SLOW_RESEND_MS` applies after that wait has timed out.
+ * How often the request for GC epochs is resent while client requests are blocked on the result.
+ * Once the node stops blocking them, `SLOW_RESEND_MS` applies.
  */
 const RESEND_MS = 100;
 const SLOW_RESEND_MS = 1000;
@@ -108,9 +108,9 @@ export class RejoinCheck {
   }
 
   /**
-   * Updates whether the node must wait for the members' replies before it serves requests. Until
-   * then it cannot rely on its store, and handles only control messages. The replica also starts
-   * this wait when it detects a data loss.
+   * Updates whether requests must wait for the members' replies to the rejoin check. While they
+   * wait, the node cannot rely on its store and handles only control messages. The replica also
+   * starts this wait when it detects a data loss.
    */
   private updateWaiting(context: Context): void {
     context.isWaiting =

@@ -85,8 +85,8 @@ type Pass =
     };
 
 /**
- * A scrub step reads this many times the number of records that other background work may write in
- * a turn, because reads are cheaper.
+ * Scales the size of a scrub step. The base is the number of records that other background work may
+ * write in one turn. The scrub reads this many times as much, because reads are cheaper.
  */
 const READS_PER_WRITE = 4;
 /**
@@ -110,8 +110,8 @@ export class Scrub {
    */
   private hasRowsLeft = false;
   /**
-   * The number of records that the scrub's current pass has found for which this node is not a
-   * replica node.
+   * The number of misplaced records found in the scrub's current pass. A record is misplaced if
+   * this node is not one of its replica nodes.
    */
   private strayCount = 0;
   /**

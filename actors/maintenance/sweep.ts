@@ -46,8 +46,8 @@ export interface SweepPlan {
   /** The client's request if this is a manual repair, or `null` for automatic anti-entropy. */
   readonly request: RepairRequest | null;
   /**
-   * The number of times that partitions had been marked for anti-entropy when the sweep began. The
-   * sweep does not clear later marks, because it may miss the writes that caused them.
+   * The node's count of anti-entropy requests when the sweep began. Later requests stay pending
+   * after the sweep, because the sweep may miss the writes that caused them.
    */
   readonly syncRequestCount: number;
 }
@@ -66,8 +66,8 @@ export class Sweep {
   sentCount = 0;
   receivedCount = 0;
   /**
-   * The key interval that a thorough repair (one that reads every record) still has to scan locally
-   * for corruption, or `null` if nothing is left.
+   * The local keys that still have to be scanned for corruption, or `null` if none are left. Only a
+   * thorough repair, which reads every record, does this scan.
    */
   unread: KeyInterval | null;
   /**

@@ -142,8 +142,9 @@ export class Admission {
   /** The fraction of the maximum background rate at which the token buckets were last refilled. */
   private filledFraction = 1;
   /**
-   * The baseline latency: a moving average of the p99 while background work is fully throttled, and
-   * of any lower p99 at other times.
+   * An estimate of the p99 latency with minimal background work, as a moving average. While
+   * background work is fully throttled, every p99 sample counts. At other times, only samples below
+   * the estimate count.
    */
   private baselineMs = 0;
   private readonly buckets = createBuckets();
@@ -226,8 +227,8 @@ export class Admission {
       this.setFraction(nowMs - this.peerFractionMs < FOLLOW_MS ? this.peerFraction : 1, nowMs);
       this.nextControlMs = nowMs + CONTROL_MS;
     }
-    // This loop runs the rate adjustments that are overdue, at most those of one latency window.
-    // After a longer gap, the window is empty and `nextControlMs` has just been reset.
+    // This loop catches up on overdue rate adjustments. It covers at most one latency window. After
+    // a longer gap, the window is empty and the code above has reset `nextControlMs`.
     while (nowMs >= this.nextControlMs) {
       this.control(this.nextControlMs);
       this.nextControlMs += CONTROL_MS;

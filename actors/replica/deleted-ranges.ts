@@ -41,26 +41,26 @@ interface DeletedRange {
 const RANGE_COUNT_MAX = 4096;
 
 /**
- * The number of tombstones just before a value that a scan never skips. The slowest replica
- * receives a delete a few milliseconds after the others, so replicas are most likely to differ on
- * these keys.
+ * When a scan skips a run of tombstones, it still returns this many from the end of the run. In
+ * scan order, these are the last keys before the first live value. Replicas are most likely to
+ * differ on these keys, because a delete reaches the slowest replica a few milliseconds late.
  */
 export const KEPT_COUNT = 16;
 
 /**
- * A range is extended after this many deletes beyond its end. With a limit of 16, extending took
- * 20% of the nodes' time in a queue workload.
+ * A deleted range is extended once this many keys beyond its end have been deleted. Extending more
+ * often is costly: with a limit of 16, it took 20% of the nodes' time in a queue workload.
  */
 const DELETED_COUNT_MAX = 96;
 
 /**
- * When a write splits a deleted range, the upper part is kept only if it covers at least about this
- * many tombstones. Otherwise, each item that is appended to an empty list would leave a range
- * behind.
+ * A write into a deleted range splits the range in two. The part with the higher keys is kept only
+ * if the range had at least this many tombstones. Otherwise, each item that is appended to an empty
+ * list would leave a range behind.
  */
 const REST_COUNT_MIN = 64;
 
-/** The maximum number of tombstones that one call skips, and the number that it reads at a time. */
+/** The maximum number of tombstones that one call skips. They are read `SLICE_COUNT` at a time. */
 const SKIP_COUNT_MAX = 4096;
 const SLICE_COUNT = 32;
 
@@ -89,11 +89,10 @@ export class DeletedRanges {
   }
 
   /**
-   * Reads past the tombstones at the start of `wanted`, up to the first value or a known deleted
+   * Skips the tombstones at the start of `wanted`. Stops at the first value or at a known deleted
    * range.
-   * @param keptCount The number of tombstones before a value that are not skipped.
-   * @returns the position at which a scan can continue, and the number of tombstones that were
-   * skipped
+   * @param keptCount How many tombstones at the end of the run are left for the scan to return.
+   * @returns the position at which a scan can continue, and the number of skipped tombstones
    */
   readPastDeleted(
     wanted: Pick<PageRequest, 'partition' | 'from' | 'to' | 'order'>,

@@ -38,8 +38,8 @@ import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-sto
 /** The highest counters in the records that were removed from a partition. */
 interface Floor {
   /**
-   * The highest version vector counter that this store's current incarnation had in a removed
-   * record.
+   * The highest version vector counter of this store in any removed record. Only the store's
+   * current incarnation (writer ID) counts.
    */
   readonly count: number;
   /**
@@ -71,8 +71,8 @@ export class DotFloor {
    */
   actor: ActorId;
   /**
-   * True if the current incarnation must not issue more dots, because the next one might already
-   * exist or cover a value that was not replaced.
+   * True if the store needs a new incarnation (writer ID) before its next write. Under the current
+   * one, the next dot might be a duplicate, or might wrongly mark a live value as replaced.
    */
   isIncarnationRetired: boolean;
 
@@ -94,8 +94,8 @@ export class DotFloor {
   }
 
   /**
-   * Raises the partition's minimum for new dots (the floor) before this node removes a record that
-   * other nodes keep.
+   * Raises the floor, the partition's minimum counter for new dots. Call this before removing a
+   * record from this node only, while other nodes keep the record.
    * @returns `false` if the disk is full
    */
   raise(partition: PartitionId, set: VersionSet): boolean {
@@ -105,14 +105,13 @@ export class DotFloor {
   }
 
   /**
-   * Raises the partition's minimum for new dots (the floor) before all replica nodes remove a
-   * record or prune its version vector.
+   * Raises the floor, the partition's minimum counter for new dots. Call this before a record is
+   * removed, or its version vector is pruned, on all replica nodes.
    * @returns `false` if the disk is full
    */
   raiseTo(partition: PartitionId, vector: VersionVector): boolean {
-    // The marker that retires the store's incarnation may not be stored yet, so it is written
-    // again. The code below may overwrite a corrupt floor, which is the only other evidence that
-    // the store needs a new incarnation.
+    // The store may need a new incarnation without having saved that fact, so it is saved again
+    // first. The only other evidence may be a corrupt floor, which the code below overwrites.
     if (this.isIncarnationRetired && !this.retireIncarnation()) return false;
     const before = this.floors.get(partition) ?? this.load(partition);
     const count = Math.max(before.count, counterOf(vector, this.actor));
@@ -127,8 +126,8 @@ export class DotFloor {
   }
 
   /**
-   * True if the record has a sibling that this incarnation wrote. Last-writer-wins records never
-   * count, because their dots cover no other values.
+   * True if this store wrote one of the record's siblings under its current incarnation (writer
+   * ID). Always false for last-writer-wins records, because their dots cover no other values.
    */
   private hasLiveDot(set: VersionSet): boolean {
     if (set.lastWriterWins) return false;

@@ -66,8 +66,9 @@ interface HealthCheck {
   readonly probes: readonly ActorAddress[];
   readonly changes: readonly HealthChange[];
   /**
-   * True if no peer has a reply outstanding from before this check, is slow, or was detected as
-   * down. Peers that the host reported as down are ignored, because they need no checks.
+   * True if the next check can wait. That requires that no peer is slow or down, and that no reply
+   * from before this check is outstanding. Peers that the host reported as down are ignored,
+   * because they need no checks.
    */
   readonly isStable: boolean;
 }
@@ -139,17 +140,21 @@ const MEDIAN_PERIOD_MS = 1000;
  */
 const UNANSWERED_MS_MAX = 2000;
 /**
- * Each check in which a peer has replied casts one vote on whether its mean response time was late.
- * A late vote adds {@link LATE_VOTE} and any other subtracts 1, so the sum grows if more than 25%
- * of the votes are late. A peer becomes slow when the sum reaches {@link VOTE_SUM_MAX}, which takes
- * at least five late votes, and is up again when the sum returns to 0.
+ * The weight of a late vote. Votes decide whether a peer is slow. Each check casts one vote for
+ * each peer that has replied. If the peer's mean response time was late, the vote adds this weight
+ * to the peer's sum. Otherwise it subtracts 1. The sum therefore grows if more than 25% of the
+ * votes are late.
+ *
+ * A peer becomes slow when its sum reaches {@link VOTE_SUM_MAX}, which takes at least five late
+ * votes. It is up again when the sum returns to 0.
  */
 const LATE_VOTE = 3;
 const VOTE_SUM_MAX = 15;
 
 /**
- * The maximum number of probes per check, for peers that are suspected, slow or down, and for idle
- * peers. A busy thread makes many peers suspect at once, and probes add to its load.
+ * The maximum number of urgent probes per check. They go to peers that are suspected, slow or down.
+ * A busy thread makes many peers suspect at once, and probes add to its load.
+ * `IDLE_PROBE_COUNT_MAX` is the limit for idle peers.
  */
 export const URGENT_PROBE_COUNT_MAX = 8;
 export const IDLE_PROBE_COUNT_MAX = 4;
@@ -170,9 +175,9 @@ const NOT_SET = Number.POSITIVE_INFINITY;
 const NEVER = Number.NEGATIVE_INFINITY;
 const NO_REPLY = -1;
 /**
- * A peer counts as unresponsive after this many expected response times without a reply, or after
- * {@link UNRESPONSIVE_MS_MAX} at the latest. From the first expected time on, it is probed at every
- * check, and a peer that is merely busy replies to probes before anything else.
+ * A peer counts as unresponsive after this many expected response times without a reply.
+ * {@link UNRESPONSIVE_MS_MAX} caps the wait. A peer that is merely busy should reply in time: it is
+ * probed at every check once a reply is overdue, and it handles probes first.
  */
 const UNRESPONSIVE_SUSPICION = 2;
 /**
@@ -182,8 +187,8 @@ const UNRESPONSIVE_SUSPICION = 2;
 const UNRESPONSIVE_MS_MAX = 700;
 
 /**
- * A peer that only this node has detected as down counts as confirmed down after this time. The
- * host asks each node about once a second which peers it considers down, so the host knows by then.
+ * After this node has considered a peer down for this long, the peer is "confirmed down". This
+ * means that the host knows the verdict, because it polls each node about once a second.
  */
 export const CONFIRMED_DOWN_MS = 1500;
 
@@ -200,8 +205,9 @@ export class FailureDetector {
   /** The number of times that each peer entered each health state. */
   private readonly changeCounts = new Uint32Array(NODE_COUNT_MAX * healthNames.length);
   /**
-   * For each peer, when the oldest request was sent that no message of any kind has followed.
-   * `unansweredSinceMs` is the same for replies only, and is therefore never later.
+   * When each peer's current silence began. This is the send time of the first request since the
+   * peer's last message. `unansweredSinceMs` is similar, but only a reply resets it, so it is never
+   * later.
    */
   private readonly silentSinceMs = new Float64Array(NODE_COUNT_MAX).fill(NOT_SET);
   private readonly unansweredSinceMs = new Float64Array(NODE_COUNT_MAX).fill(NOT_SET);
@@ -260,7 +266,7 @@ export class FailureDetector {
     return this.health[peer] === DOWN;
   }
 
-  /** True if the peer is down and the host is certain to know that this node considers it down. */
+  /** True if this node considers the peer down, and the host is certain to know that. */
   isConfirmedDown(peer: ActorAddress, nowMs: number): boolean {
     if (!this.isDown(peer)) return false;
     return this.hostDownMs[peer] !== NEVER || nowMs - this.foundDownMs[peer]! >= CONFIRMED_DOWN_MS;
@@ -297,8 +303,9 @@ export class FailureDetector {
   onReply(peer: ActorAddress, nowMs: number, latencyMs: number | null): HealthChange | null {
     if (!this.isPeer(peer)) return null;
     if (this.hostDownMs[peer] !== NEVER) {
-      // Only the reply to a request that was sent after the host's report counts. A request in the
-      // same millisecond is treated as earlier, because the order is unknown.
+      // The host has reported the peer as down, so the reply counts only if its request was sent
+      // after that report. A request from the same millisecond does not count, because the order is
+      // unknown.
       if (latencyMs === null || nowMs - latencyMs <= this.hostDownMs[peer]!) return null;
       this.hostDownMs[peer] = NEVER;
     }
@@ -511,9 +518,9 @@ export class FailureDetector {
   }
 
   /**
-   * Computes the threshold above which response times count as late, from the median of all peers.
-   * A peer is not excluded from the median that it is judged by, because that would not change the
-   * verdict on a slow peer. With fewer than two peers, no reply is late.
+   * Computes the threshold above which a response time counts as late. The threshold is based on
+   * the median response time of the peers. The median includes the peer under test, because leaving
+   * out a slow peer would not change its verdict. With fewer than two peers, no reply is late.
    */
   private findLateMs(): number {
     let count = 0;

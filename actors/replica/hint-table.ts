@@ -186,8 +186,9 @@ export class HintTable {
   }
 
   /**
-   * Stores a hint and adds a target to it. The record replaces the key's existing hint, so it must
-   * include that hint's versions unless the hint is corrupt.
+   * Stores a hint and adds a target to it. The record replaces any existing hint for the key. The
+   * caller must therefore merge the existing hint into the record first, unless that hint is
+   * corrupt.
    */
   put(
     partition: PartitionId,

@@ -41,12 +41,13 @@ export class MemberProgress {
   }
 
   /**
-   * The incarnation and last commit of this node's store as they will be after the current turn,
-   * for replicated writes. Those may be sent before the commit is durable. A power loss can then
-   * lose a commit that peers have seen, but the store always starts a new incarnation in that case
-   * (see `lib/core/store/opening.ts`).
+   * The store's incarnation and last commit number as they will be after the current turn.
+   * Replicated writes carry these values. The number stays the same if the turn commits nothing, as
+   * when the node already has a forwarded write.
    *
-   * A turn may commit nothing if the node already has a write that was forwarded to it.
+   * A replicated write may be sent before its commit is durable, so a power loss can lose a commit
+   * that peers have seen. The store always starts a new incarnation in that case (see
+   * `lib/core/store/opening.ts`).
    */
   get next(): StoreProgress {
     const { incarnation, commitNumber, hasUncommitted } = this.store;

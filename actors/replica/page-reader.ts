@@ -35,7 +35,10 @@ import { type RecordSource, RecordWalk } from './record-walk.ts';
 import type { Replica } from './replica.ts';
 import type { TombstoneSearch } from './tombstone-search.ts';
 
-/** A page ends with the record that takes the bytes read to this limit. */
+/**
+ * The maximum number of bytes to read for one page. The record that reaches the limit is still
+ * included.
+ */
 const READ_BYTES_MAX = 1024 * 1024;
 
 /** The page that one replica node contributes to a scan. */
@@ -147,8 +150,9 @@ export class PageReader {
   }
 
   /**
-   * Returns the first key that has a value on one replica node but was omitted as deleted by
-   * another, or `null` if there is none. The value may be older or newer than the delete.
+   * Finds a conflict between pages: one replica node skipped a key as deleted, but another returned
+   * a value for it. The value may be older or newer than the delete. Returns the first such key, or
+   * `null` if there is none.
    */
   firstOmitted(context: Context, pages: readonly OwnerPage[], order: KeyOrder): RecordKey | null {
     const expiredMs = this.options.search.expiredByAllMs(context);
@@ -196,9 +200,9 @@ function readPage({ walk, read }: PageSource, wanted: PageRequest, keptCount = 0
   };
   let after = to;
   if (isAscending) {
-    // The record iterator excludes its start key, which therefore needs a separate read. A scan
-    // continues after a key by appending a zero byte to it. No key lies between the two, so in that
-    // case the iterator starts at the original key, which saves the read.
+    // The record iterator excludes its start key, so `from` normally needs a separate read. That
+    // read can be saved if `from` ends in a zero byte, which is how a scan continues after a key.
+    // The iterator then starts at `from` without that byte, since no key lies between the two.
     const isAfterKey = from.endsWith('\0');
     after = isAfterKey ? (from.slice(0, -1) as RecordKey) : from;
     const first = isAfterKey ? null : read(partition, from);

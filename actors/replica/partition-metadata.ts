@@ -45,9 +45,9 @@ const EPOCH = 'epoch' as RecordKey;
 const MISSED = 'missed' as RecordKey;
 const SUSPECT = 'doubted' as RecordKey;
 /**
- * The prefix of the metadata key that marks a record as written after a data loss was detected, so
- * that it is not discarded with older records. All other metadata keys are words, so they sort
- * later.
+ * The prefix of the metadata keys that mark records as written after a data loss was detected.
+ * Marked records are kept when the older records are discarded. All other metadata keys are words,
+ * so they sort after this prefix.
  */
 const WRITTEN_PREFIX = '+';
 /** The metadata keys for the node as a whole, which are stored under partition 0. */
@@ -127,9 +127,9 @@ export class PartitionMetadata {
   }
 
   /**
-   * True if the store is new or may have lost anything that it acknowledged, including the removal
-   * of a key. This is false if it is only missing replicated writes. Otherwise, all nodes could
-   * distrust their records at once and discard the only replica that was fsynced.
+   * True if the store is new or may have lost any acknowledged change, including the removal of a
+   * key. A store that is only missing replicated writes does not count. If it did, all nodes could
+   * distrust their records at once and discard the only fsynced replica.
    */
   private get hasAmnesia(): boolean {
     return this.options.loss === 'promises';
@@ -367,9 +367,9 @@ export class PartitionMetadata {
   }
 
   /**
-   * Handles the removal of a partition's last hint. Unless the node's own records of the partition
-   * also await repair, nothing from before a data loss remains, so the partition is no longer
-   * suspect.
+   * Handles the removal of a partition's last hint. The partition stops being suspect, because no
+   * data from before a data loss remains. The exception is a partition whose own records still
+   * await repair.
    */
   onHintsGone(partition: PartitionId): void {
     if (!this.behind.has(partition)) this.clearSuspect(partition);

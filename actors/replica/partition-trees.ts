@@ -6,8 +6,8 @@
  */
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
-import { CORRUPT, type StoredRecord } from '../../lib/core/store/partition-store.ts';
 import { HashTree } from '../../lib/core/store/hash-tree.ts';
+import { CORRUPT, type StoredRecord } from '../../lib/core/store/partition-store.ts';
 
 /**
  * The maximum number of corrupt keys that are tracked per partition. With more, the partition is
@@ -34,8 +34,8 @@ export class PartitionTrees {
 
   /**
    * Updates the trees after a record was inserted, replaced or removed. `null` means no record.
-   * @returns `false` if the old record was corrupt and not known to be, so the trees still include
-   * its original content
+   * @returns `false` if the old record had undetected corruption. The trees then still include its
+   * original content.
    */
   change(key: RecordKey, before: StoredRecord, after: Uint8Array | null): boolean {
     if (before === CORRUPT) {

@@ -76,8 +76,9 @@ export class RangeTrees {
   /** The highest replication factor of any record so far, or 0 if there was none. */
   factorMax = 0;
   /**
-   * The partitions with valid trees that have corrupt records or a key range that this node does
-   * not replicate. Only these can contain records that belong to other nodes (strays).
+   * The partitions that may contain strays, which are records that belong to other nodes. Such a
+   * partition has corrupt records, or a key range that this node does not replicate. Only
+   * partitions with valid trees are listed.
    */
   private readonly mixed = new Set<PartitionId>();
   /** A cache for {@link firstFactor}. */
@@ -327,8 +328,8 @@ export class RangeTrees {
 }
 
 /**
- * True if a partition's old and new trees omit the same number of corrupt records, and that number
- * is below the tracking limit.
+ * True if a scan found as many corrupt records as were known before. The result is false once the
+ * number reaches the tracking limit.
  */
 function hasSameCorruption(before: PartitionTrees, after: PartitionTrees): boolean {
   return before.corruptCount === after.corruptCount && after.corruptCount < CORRUPT_COUNT_MAX;

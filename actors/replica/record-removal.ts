@@ -75,7 +75,8 @@ export class RecordRemoval {
   }
 
   /**
-   * Removes a record that other nodes keep or that is corrupt.
+   * Removes a record from this node only. Use this if the record is corrupt, or if other nodes keep
+   * it.
    * @returns `false` if the disk is full
    */
   release(partition: PartitionId, key: RecordKey): boolean {

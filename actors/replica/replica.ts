@@ -253,8 +253,9 @@ export class Replica {
     const { store, hints, floor } = this.options;
     const { partition, key } = put;
     // 1. Read the record that the write replaces. In rare cases, the node has both its own record
-    //    and a hint for the key. An existing own record is updated in place, even if the write's
-    //    replication factor is too low for this node to be a replica node.
+    //    and a hint for the key. If the node has its own record, the write always updates that
+    //    record. This holds even if a lower replication factor means that the node is no longer a
+    //    replica node.
     const own = store.get(partition, key);
     const hint = hints.count === 0 ? null : hints.read(partition, key);
     if (own instanceof Uint8Array) hintFor = null;
@@ -303,16 +304,16 @@ export class Replica {
     const { floor } = this.options;
     const { actor } = floor;
     const { partition, key } = put;
-    // The new dot covers all earlier dots of this store, so it must account for those in both the
-    // node's own record and its hint.
+    // The node's own record and its hint are merged first. The new dot implies all earlier dots of
+    // this store, and either record may contain some of them.
     const held = joinRecords(stored, other);
     const current = forBucket(held, put.lastWriterWins, put.replicationFactor);
     const { lastWriterWins } = current;
     const known = contextOf(current);
     const counterFloor = floor.of(partition, lastWriterWins);
 
-    // 1. If the context has a dot of this store that the store does not know, the store has lost a
-    //    write.
+    // 1. Detect data loss. The client's context may include a write that this store issued but no
+    //    longer knows.
     if (counterOf(put.context, actor) > Math.max(counterOf(known, actor), counterFloor)) {
       if (this.isReadOnly) return DISK_FULL;
       context.probe.sometimes('replica: finds when coordinating that it forgot a write', true);
@@ -401,9 +402,9 @@ export class Replica {
     if (!collected.isEmpty && stored !== CORRUPT) {
       const isCollected = collected.has(partition, key, record, context.nowMs);
       context.probe.sometimes('replica: a copy of what was collected comes late', isCollected);
-      // A live record whose version vector was pruned also counts as garbage-collected. Such a
-      // record must not be ignored if nothing is stored for its key, because the node has then lost
-      // or discarded the value and needs it.
+      // A recently collected record is ignored, with one exception. GC may only have pruned the
+      // version vector of a live record. If this node now stores nothing for that key, it has lost
+      // or discarded the value and needs the record.
       const mayIgnore = stored !== null || expiryOf(decodeVersionSet(record)) <= context.wallMs;
       if (isCollected && mayIgnore) return 'stored';
     }
@@ -453,8 +454,9 @@ export class Replica {
   }
 
   /**
-   * Protects a record that a merge left unchanged from being discarded with the records that
-   * predate a data loss. The sender relies on it as it would on a new write.
+   * Treats a record as newly written although the merge left it unchanged, because the sender now
+   * relies on it. After a data loss, this keeps the record from being discarded with the older
+   * ones.
    */
   private confirmStored(partition: PartitionId, key: RecordKey): 'stored' | 'disk-full' {
     return this.options.metadata.markWritten(partition, key) ? 'stored' : 'disk-full';
@@ -506,7 +508,8 @@ export class Replica {
 
   /**
    * Starts a batch of replicated writes. Their fsync may be deferred if no request waits for it.
-   * @returns when the reply may be sent, which is `synced` instead of `early` if the disk is full
+   * @returns the acknowledgment mode to use. A full disk turns `early` (reply before the fsync)
+   * into `synced` (reply after the fsync).
    */
   beginReplicaWrites(answer: AckMode): AckMode {
     const { store } = this.options;
@@ -526,9 +529,9 @@ export class Replica {
   // ------------------------------------------------------------- merging records that repairs send
 
   /**
-   * Merges a record whose sender expects no reply. Nobody relies on such a record, so it may still
-   * be discarded with the records that predate a data loss. A hint that was handed off in the
-   * meantime is not recreated.
+   * Merges a record that was sent as a repair, without a request for a reply. No sender relies on
+   * this record, so it is not protected when the records from before a data loss are discarded. If
+   * the repair is for a hint that was already handed off, the hint is not recreated.
    */
   repair(
     context: Context,
@@ -593,10 +596,11 @@ export class Replica {
   }
 
   /**
-   * Adopts a GC epoch that another node reported. A GC round needs every member, so an unknown
-   * epoch means either that the round has not reached this node yet, or that the node confirmed it
-   * and then lost data. In the second case, the partition's records from before the loss are
-   * discarded and later fetched from the other replica nodes.
+   * Adopts a GC epoch that another node reported. A GC round needs every member, so there are two
+   * explanations for an unknown epoch:
+   * - The round has not reached this node yet.
+   * - This node confirmed the round and then lost data. It now discards the partition's records
+   *   from before the loss, and later fetches them from the other replica nodes.
    * @returns `false` if the disk is full and the epoch was not stored
    */
   observeEpoch(context: Context, partition: PartitionId, epoch: CollectionEpoch): boolean {
@@ -616,11 +620,12 @@ export class Replica {
   // ---------------------------------------------------------------- detecting data loss (amnesia)
 
   /**
-   * Checks whether another node's record has a dot of this store that the store does not know,
-   * which shows that it has lost data.
+   * Detects that this node's store has lost data (amnesia). The evidence is an incoming record with
+   * a write that this node once coordinated but no longer knows. The node then starts its recovery,
+   * which has to write to the store.
    * @param current The local record that the incoming one is merged into, or `null` if there is
    * none.
-   * @returns `false` if the disk is full
+   * @returns `false` if data was lost but a full disk prevents the recovery
    */
   private checkForAmnesia(
     context: Context,
@@ -666,9 +671,10 @@ export class Replica {
   // -------------------------------------------------------- validating last-writer-wins timestamps
 
   /**
-   * True unless a last-writer-wins context has a timestamp too far in the future, which would make
-   * the write win over all later ones. Such a timestamp is accepted if the record already has it
-   * from a node with a fast clock, because the record could not be replaced otherwise.
+   * Checks the timestamps in a last-writer-wins context. Returns false if one is too far in the
+   * future, because the write would then win over all later writes. A timestamp that is already
+   * stored is always accepted. Otherwise, a record from a node with a fast clock could not be
+   * replaced.
    */
   private isPlausible(context: Context, claimed: VersionVector, knownMax: number): boolean {
     return claimed.every(

@@ -17,8 +17,8 @@ import { TRACED_MIN, traceIdOf, withTraceId } from '../../lib/core/protocol/trac
 export const NO_REPLY = 0 as RequestId;
 
 /**
- * Returns the ID for a follow-up message of a request that expects no reply. The ID carries the
- * request's trace ID, if there is one.
+ * Returns an ID that means "no reply expected", for a message that follows up on a request. If the
+ * request is traced, the ID also carries its trace ID.
  */
 export function noReplyIdOf(requestId: RequestId): RequestId {
   return traceIdOf(requestId) === null ? NO_REPLY : (-requestId as RequestId);

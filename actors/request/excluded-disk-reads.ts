@@ -9,9 +9,10 @@ import type { RingDisks } from '../../lib/core/ring/disks.ts';
 import { isReliableQuorum, ReplyState, type Tally } from './quorum.ts';
 
 /**
- * True if the replies to a read may be missing writes that only one of the cluster's two disks has.
- * That is the case if nodes that may have lost data weaken the quorum, and each disk has a replica
- * node that has not replied or may have lost data.
+ * True if a read may have missed writes that exist on only one of the cluster's two disks. Two
+ * conditions must both hold:
+ * - The quorum is unreliable, because it includes nodes that may have lost data.
+ * - On each disk, some replica node has not replied or may have lost data.
  * @param behind The positions in `tally` of the nodes that reported that they may have lost data.
  */
 export function mayMissSoleReplicas(

@@ -64,14 +64,17 @@ export function nextFallback(
   return slow;
 }
 
-/** Returns the node in a slot of a request's quorum tally. */
+/**
+ * Returns the node at an index (slot) of a request's quorum tally. Replica nodes come first, then
+ * fallback nodes.
+ */
 export function nodeAt({ owners, fallbacks }: RequestNodes, slot: number): ActorAddress {
   return slot < owners.length ? owners[slot]! : fallbacks[slot - owners.length]!;
 }
 
 /**
- * Returns a node's slot in a request's quorum tally, or -1 if the request does not involve the
- * node.
+ * Returns a node's index (slot) in a request's quorum tally, or -1 if the request does not involve
+ * the node.
  */
 export function slotOf({ owners, fallbacks }: RequestNodes, node: ActorAddress): number {
   const owner = owners.indexOf(node);

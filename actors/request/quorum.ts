@@ -61,12 +61,12 @@ export function createTally(primaryCount: number, needed: number, primariesNeede
   };
 }
 
-/** Adds a fallback node to the tally and returns its slot. */
+/** Adds a fallback node to the tally and returns the node's index (slot) in it. */
 export function addFallback(tally: Tally): number {
   return tally.states.push(ReplyState.unsent) - 1;
 }
 
-/** Records that the request was sent to the node in this slot. */
+/** Records that the request was sent to a node. `slot` is the node's index in the tally. */
 export function markSent(tally: Tally, slot: number): void {
   assert(tally.states[slot] === ReplyState.unsent, 'a node is asked once');
   tally.states[slot] = ReplyState.inFlight;
@@ -126,8 +126,9 @@ export function quorumOutcome(tally: Tally): QuorumOutcome {
 }
 
 /**
- * True if the replies are sure to include every write that an overlapping quorum acknowledged:
- * either enough of them come from nodes that have lost no data, or all primaries have replied.
+ * True if the quorum can be trusted although some nodes may have lost data. Either enough replies
+ * come from nodes without a loss, or all primaries have replied. The replies then include every
+ * write that an overlapping quorum acknowledged.
  * @param behindCount The number of successful replies from nodes that may have lost records.
  */
 export function isReliableQuorum(

@@ -220,8 +220,8 @@ export class ReplicaServer {
 
   /**
    * Makes all replica nodes the targets of a hint. This is needed if the sender uses a different
-   * ring, in which this node is a replica node. A hint for only the first replica node would not be
-   * enough, because that may be the sender, which already has the record.
+   * ring and took this node for a replica node. Targeting only the first replica node is not
+   * enough: that node may be the sender, which already has the record.
    */
   private keepForAll({ partition, key }: ReplicaWrite): void {
     const { hints, ring } = this.options;

@@ -42,7 +42,7 @@ interface Waiting {
 interface Waiter<Request extends Waiting> {
   readonly request: Request;
   readonly core: Request['core'];
-  /** The node's slot in the request's quorum tally. */
+  /** The node's index in the request's quorum tally. */
   readonly slot: number;
 }
 

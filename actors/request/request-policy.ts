@@ -93,9 +93,10 @@ interface WaitingRead {
 }
 
 /**
- * True while a queried replica node may still reply. A read waits for that node if its quorum
- * includes nodes that have lost records, because the node may have the only replica of a write that
- * they acknowledged. The wait ends after twice the resend delay, which allows for one lost message.
+ * True while a read should keep waiting for a replica node's reply. This applies if the read's
+ * quorum includes nodes that have lost records. The awaited node may then have the only replica of
+ * an acknowledged write. The wait ends after twice the resend delay, which allows for one lost
+ * message.
  */
 export function awaitsOwner(
   { peers }: RequestServices,

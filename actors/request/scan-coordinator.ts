@@ -59,8 +59,8 @@ interface ScanRequest {
   /** The ID of the requests to the replica nodes. It changes when the scan restarts. */
   id: RequestId;
   /**
-   * The part of the page that remains to be read. It starts later than the client's request if
-   * there is no value before that point.
+   * The key interval and limits of the page to read. After a restart, the interval may omit leading
+   * keys for which no node has a value.
    */
   wanted: PageRequest;
   /** True if the replica nodes may omit leading tombstones. */
@@ -82,7 +82,7 @@ interface ScanRequest {
   tally: Tally;
   /** The pages that the replica nodes have returned, in any order. */
   pages: OwnerPage[];
-  /** The slots of the nodes that may have lost records. */
+  /** The nodes that may have lost records, as indexes into the quorum tally. */
   behind: number[];
   overloadedCount: number;
   /**
@@ -256,8 +256,9 @@ export class ScanCoordinator {
   }
 
   /**
-   * Restarts the scan if one node has a value for a key that another omitted as deleted. The new
-   * scan starts at that key, before which no node has a value, and omits nothing.
+   * Restarts the scan if one node skipped a key as deleted, but another node has a value for that
+   * key. The new scan starts at that key, because no node has a value before it. This time, no
+   * tombstones are skipped.
    * @returns `false` if the scan was not restarted
    */
   private restartForValue(context: Context, scan: ScanRequest): boolean {

@@ -43,7 +43,7 @@ interface GossipOptions {
   readonly steward: Steward;
   readonly background: Pick<Background, 'gossipMs'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
-  /** Returns true if no client waits for a request that began under an earlier view of the ring. */
+  /** Returns true if all client requests from earlier views of the ring have had their response. */
   readonly isDrained: (view: MembershipView) => boolean;
   /** Returns true if the node has received all records that the planned ring assigns to it. */
   readonly hasAll: (context: Context) => boolean;
@@ -74,8 +74,8 @@ export class Gossip {
   private readonly membership: Membership;
   private nextMs: number | null = null;
   /**
-   * True if this node has membership updates to send to the member that broadcasts them (the
-   * steward) or, if it is the steward, to all members.
+   * True if this node has membership updates to send. They go to the steward, the member that
+   * broadcasts updates. The steward itself sends them to all members.
    */
   private hasUpdates = false;
   /** The earliest time at which the next membership updates are sent. */

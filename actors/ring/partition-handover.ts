@@ -99,7 +99,10 @@ const REPLY_TIMEOUT_MS = 2000;
 const WORK_MS = 10;
 const PAUSED_POLL_MS = 200;
 const RETRY_MS = 500;
-/** The maximum number of records that are read for each key that an offer can list. */
+/**
+ * Limits the search for records to hand over. One step reads at most this many times the number of
+ * keys that fit in an offer.
+ */
 const READS_PER_KEY = 4;
 /**
  * The number of records that count as one unit of background work when they are offered and removed
@@ -160,8 +163,8 @@ export class PartitionHandover {
   }
 
   /**
-   * Times out the batch of keys that is being offered to their replica nodes, or offers the next
-   * one.
+   * Advances the handover. If an offer of keys is in flight, this checks its timeout. Otherwise, it
+   * offers the next batch of keys to their replica nodes.
    * @returns the delay until the next tick, in milliseconds
    */
   tick(context: Context): number {
@@ -286,8 +289,8 @@ export class PartitionHandover {
     if (offer === null || offer.unanswered.get(message.requestId) !== source) return;
     const { replica, ids } = this.options;
     const { partition, keys, unanswered } = offer;
-    // The reply is ignored if this node cannot store its GC epoch, because the node must not send
-    // records with an epoch that it has not stored.
+    // The reply is ignored if this node cannot store the reply's GC epoch. A node must store an
+    // epoch before it sends records with that epoch.
     if (!replica.observeEpoch(context, partition, message.epoch)) return;
     unanswered.delete(message.requestId);
     for (const [index, key] of keys.entries()) {

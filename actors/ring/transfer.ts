@@ -436,9 +436,9 @@ export class Transfers {
     const isEpochSaved = replica.observeEpoch(context, partition, message.epoch);
     const epoch = replica.epochOf(partition);
     const sharePercent = Math.ceil(100 * admission.fraction(context.nowMs));
-    // If this node is missing data only because the next ring assigns it more of the partition's
-    // keys (those with another replication factor), it can still serve the keys that it already
-    // replicated.
+    // A node that is missing data of the partition normally cannot be a source. The exception is a
+    // node that is only waiting for additional keys from the next ring (keys with another
+    // replication factor). It can still serve the keys that it already replicated.
     const isBehind = metadata.isBehind(partition) && !ring.isNewOwner(partition, self);
     if (isBehind || !isEpochSaved || !admission.admit('transfer', this.units, context.nowMs)) {
       const status = isBehind ? 'behind' : 'busy';
@@ -474,8 +474,8 @@ export class Transfers {
     const isWanted = (factor: number) => factorMin <= factor && factor <= factorMax;
     if (trees.isComplete(partition) && !trees.factorsOf(partition).some(isWanted)) return null;
     const bytesLeft = Math.min(bytesMax, this.batchBytes(context));
-    // Records beyond the end of the batch would be read again for the next one, so the count is
-    // limited to about what fits.
+    // The read is limited to about as many records as fit in the batch. Any extra records would
+    // have to be read again for the next batch.
     const countMax = Math.min(BATCH_COUNT_MAX, Math.ceil(bytesLeft / this.entryBytes));
     let bytes = 0;
     const through = this.walk.walk(partition, { after, through: null }, countMax, (entry) => {

@@ -15,8 +15,8 @@ const JOINABLE_COUNT = 256;
 
 export class CoalescedReads {
   /**
-   * The reads that identical reads can still join: the latest one for each index of
-   * {@link indexOf}, until it responds.
+   * A hash table of the reads that identical reads can still join. Each entry holds the latest read
+   * with that {@link indexOf}, until the read responds.
    */
   private readonly latest = new Array<CoordinatedGet | null>(JOINABLE_COUNT).fill(null);
 
@@ -63,8 +63,8 @@ function indexOf({ partition }: ClientGet): number {
 }
 
 /**
- * True if read `b` can share the result of read `a`: both have the same key, quorums and timeout,
- * and `b` need not include versions that a session has seen.
+ * True if read `b` can share the result of read `a`. Both must have the same key, quorums and
+ * timeout. In addition, `b` must not require a minimum version for its session.
  */
 function isEqual(a: ClientGet, b: ClientGet): boolean {
   return (

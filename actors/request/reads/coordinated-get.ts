@@ -34,7 +34,7 @@ export interface CoordinatedGet extends Linked<CoordinatedGet> {
   awaitsRing: boolean;
   /** This node's GC epoch when the read began or last started over. */
   epoch: CollectionEpoch;
-  /** The fallback nodes that were queried, in slot order. */
+  /** The fallback nodes that were queried, in the order in which they were contacted. */
   fallbacks: readonly ActorAddress[];
   /** The replies so far. The object is replaced when the read restarts. */
   core: GetCore;
@@ -58,13 +58,14 @@ export interface CoordinatedGet extends Linked<CoordinatedGet> {
   /** True if the clients were notified that too few nodes respond. */
   isStalled: boolean;
   /**
-   * True if the read has its quorum and is querying more nodes for a version that its session has
-   * seen.
+   * True if the read has its quorum, but the result is older than what the client's session has
+   * already seen. The read then queries more nodes.
    */
   isSearching: boolean;
   /**
-   * The merge of the earlier replies if the read is querying all replica nodes a second time,
-   * because no node had the version that its session has seen. Otherwise it is `null`.
+   * Set while the read queries all replica nodes a second time, and `null` otherwise. It holds the
+   * merged replies of the first attempt. A read is repeated if no node had the version that the
+   * client's session has already seen.
    */
   firstRound: { readonly record: Uint8Array | null } | null;
   /** True if a node that replied has lost data in the partition and has not been repaired yet. */
@@ -93,9 +94,9 @@ export function mayQueryFallback({ message, owners, fallbacks, core }: Coordinat
 }
 
 /**
- * True if the version that the session has seen may have been deleted and garbage-collected since.
- * That is impossible if the partition never had a GC round, and cannot be decided while a node has
- * lost data.
+ * True if garbage collection (GC) may explain why no node has the version that the session has
+ * seen. The partition must have had a GC round. The result is false if a replying node has lost
+ * data, because the loss could also be the cause.
  */
 export function mayBeCollected({ core, hasLoss }: CoordinatedGet): boolean {
   return core.epochMax > 0 && !hasLoss;

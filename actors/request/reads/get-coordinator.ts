@@ -251,8 +251,8 @@ export class GetCoordinator {
       if (this.restartForGc(context, request)) return;
       const status = this.statusOf(context, request);
       if (status === 'pending') return;
-      // A queried node uses a newer ring, so only a found record is final. This node will soon
-      // receive that ring, and {@link onRingChanged} then restarts the read.
+      // A queried node uses a newer ring, so the read may have asked the wrong nodes. Unless it
+      // found a record, the read waits for that ring. {@link onRingChanged} then restarts it.
       if (request.awaitsRing && status !== 'found') return;
       this.finish(context, request, status);
     } else if (request.core.tally.outstanding === 0) {
@@ -261,9 +261,9 @@ export class GetCoordinator {
   }
 
   /**
-   * Restarts the read if a GC round began between its replies. One record may then contain a
-   * version that was deleted and collected, and no other reply shows that it was replaced. After
-   * the restart, all nodes reply in the new epoch unless another round begins.
+   * Restarts the read if a round of tombstone garbage collection (GC) began between its replies. An
+   * early reply may contain a deleted version, while the later replies no longer have its
+   * tombstone. After the restart, all nodes reply in the new GC epoch unless another round begins.
    * @returns `false` if the read was not restarted
    */
   private restartForGc(context: Context, request: CoordinatedGet): boolean {
@@ -385,9 +385,10 @@ export class GetCoordinator {
 
   /**
    * Queries all replica nodes a second time, because no member had the version that the session has
-   * seen. Either the key was deleted and garbage-collected, or the read raced with hinted handoff:
-   * a replica node replied, then a fallback delivered its hint to that node, and then the fallback
-   * replied.
+   * seen. There are two possible causes:
+   * - The key was deleted and garbage-collected.
+   * - The read raced with hinted handoff. A fallback node delivered its hint after the replica node
+   *   had replied, but before its own reply.
    */
   private queryOwnersAgain(context: Context, request: CoordinatedGet): 'pending' {
     context.probe.sometimes('coordinator: a read asks the owners once more', true);
@@ -434,9 +435,9 @@ export class GetCoordinator {
   }
 
   /**
-   * False if a strict read found its record on only one disk, although a replica node on another
-   * disk is not confirmed down. If the first disk then failed, later reads would return an older
-   * value, so the record must not be reported as stored on a quorum.
+   * Checks that a strict read found its record on two disks. A record on only one disk must not be
+   * reported as stored on a quorum: if that disk failed, later reads would return an older value.
+   * One disk is enough if all replica nodes on other disks are confirmed down.
    */
   private isOnTwoDisks(
     { nowMs }: Context,

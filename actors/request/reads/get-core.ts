@@ -27,8 +27,9 @@ import {
 export interface GetCore {
   readonly tally: Tally;
   /**
-   * The record from the node in each slot: `null` if it has none, {@link CORRUPT} if it is corrupt,
-   * or `undefined` if the node has reported neither.
+   * The record from each queried node, in the order of the quorum tally. An entry is `null` if the
+   * node has no record, and {@link CORRUPT} if the record is corrupt. It is `undefined` until the
+   * node reports a result.
    */
   readonly records: (StoredRecord | undefined)[];
   /**
@@ -38,7 +39,7 @@ export interface GetCore {
   epochMax: CollectionEpoch;
   corruptCount: number;
   overloadedCount: number;
-  /** The slots of the nodes that may have lost records of the partition. */
+  /** The nodes that may have lost records of the partition, as indexes into the quorum tally. */
   readonly behind: number[];
 }
 
@@ -54,7 +55,7 @@ export function createGetCore(n: number, r: number, pr: number): GetCore {
   };
 }
 
-/** Adds a fallback node to the read and returns its slot. */
+/** Adds a fallback node to the read and returns the node's index in the quorum tally. */
 export function addReader(core: GetCore): number {
   core.records.push(undefined);
   return addFallback(core.tally);
@@ -93,8 +94,8 @@ export function addRecord(
 }
 
 /**
- * Returns the first record received if it has the same bytes, so that later comparisons need only
- * compare references.
+ * Deduplicates a record, so that later comparisons only need to compare references. If the record
+ * has the same bytes as the first stored reply, that reply's array is returned instead.
  */
 function knownAs({ records }: GetCore, record: Uint8Array): Uint8Array {
   for (const known of records) {
@@ -183,7 +184,10 @@ export function isOnQuorum(core: GetCore, merged: Uint8Array | null): boolean {
   return count >= core.tally.needed;
 }
 
-/** True if the node in this slot stores exactly the merged record and has lost no data. */
+/**
+ * True if a node stores exactly the merged record and has lost no data. `slot` is the node's index
+ * in the quorum tally.
+ */
 export function agrees(
   { records, behind }: GetCore,
   slot: number,
@@ -197,8 +201,9 @@ export function agrees(
 }
 
 /**
- * Returns the slots of the nodes that need read repair: replica nodes whose record is outdated,
- * missing or corrupt, and fallback nodes whose hint is outdated.
+ * Returns the nodes that need read repair, as indexes into the quorum tally. A replica node needs
+ * it if its record is outdated, missing or corrupt. A fallback node needs it if its hint is
+ * outdated.
  */
 export function staleSlots({ tally, records }: GetCore, merged: Uint8Array): number[] {
   const stale: number[] = [];

@@ -75,8 +75,8 @@ export class ReadRepair {
 }
 
 /**
- * Returns the replica node that a fallback node's repaired hint is held for, preferably one that
- * did not reply successfully.
+ * Chooses the target of a hint that read repair updates on a fallback node. It prefers a replica
+ * node that did not reply successfully.
  */
 function absentOwner({ owners, core }: CoordinatedGet): ActorAddress {
   const { states } = core.tally;

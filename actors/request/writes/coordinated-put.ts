@@ -28,8 +28,8 @@ export interface CoordinatedPut extends Linked<CoordinatedPut> {
   /** The view of the ring from which the replica nodes were chosen. */
   readonly view: MembershipView;
   /**
-   * The fallback nodes that were contacted, in slot order. If this node is not a replica node, it
-   * comes first.
+   * The fallback nodes, in the order in which they were contacted. If this node is not a replica
+   * node, it comes first.
    */
   readonly fallbacks: ActorAddress[];
   readonly core: PutCore;
@@ -49,8 +49,8 @@ export interface CoordinatedPut extends Linked<CoordinatedPut> {
   deadlineMs: number;
   state: 'unanswered' | 'answered' | 'ended';
   /**
-   * When the record is next sent to fallback nodes in place of the replica nodes that have not
-   * acknowledged it, and the current delay between such attempts.
+   * When the write next turns to fallback nodes, which stand in for replica nodes that have not
+   * acknowledged it. `handOffDelayMs` is the current delay between such attempts.
    */
   handOffMs: number;
   handOffDelayMs: number;
@@ -70,8 +70,8 @@ export interface CoordinatedPut extends Linked<CoordinatedPut> {
 }
 
 /**
- * Adds a fallback node that replaces the replica node in slot `owner`, and returns the fallback's
- * slot.
+ * Adds a fallback node that stands in for `owners[owner]`. Returns the fallback's index in the
+ * quorum tally.
  */
 export function addFallbackFor(
   { fallbacks, core }: CoordinatedPut,

@@ -27,9 +27,9 @@ export function adoptForwardedWrite(
   if (status !== 'stored' && status !== 'stale') return { status };
   const held = replica.readWithHint(partition, key);
   if (!(held instanceof Uint8Array)) return { status: 'unavailable' };
-  // A record from before a GC round is rejected as stale, and only its first coordinator could read
-  // it again. The write can still continue if this node received it from that coordinator before
-  // the round.
+  // The forwarded record is rejected as stale if it predates a GC round. Only the first coordinator
+  // could read a current version. The write can still continue if this node already stores it,
+  // because it was replicated here before the round.
   const isKnown = counterOf(contextOf(decodeVersionSet(held)), dot.actor) >= dot.counter;
   if (status === 'stale' && !isKnown) return { status: 'unavailable' };
   return { status: 'stored', record: held, epoch: replica.epochOf(partition), after, dot };

@@ -70,8 +70,8 @@ import { PutTargets, type ReplicaBatches } from './put-targets.ts';
 import { secondDiskOf } from './second-disk.ts';
 
 /**
- * If a replica node has not replied within this multiple of the recent p95 response time, clamped
- * to the two limits below, the record also goes to a fallback node.
+ * A write also goes to a fallback node if a replica node is slow to reply. The wait is this
+ * multiple of the recent p95 response time, clamped to the two limits below.
  */
 const HANDOFF_FACTOR = 4;
 const HANDOFF_MS_MIN = 20;
@@ -89,7 +89,8 @@ const DEFERRED_WRITE_MS = 15;
 /** How long a write waits for outstanding replicas after responding to the client. */
 const LATE_PUT_MS = 3000;
 /**
- * The retry delay after a replica node on a second disk has rejected a write that needs that disk.
+ * The delay before a write is resent to a replica node that rejected it. This applies only while
+ * the write needs that node's disk as its second disk.
  */
 const REJECTED_RETRY_MS = 250;
 /** The initial value of {@link CoordinatedPut.resent}. */
@@ -185,9 +186,9 @@ export class PutCoordinator {
   ): void {
     const { partition, key, owners, core } = request;
     const { record, epoch } = own;
-    // This many nodes (W - DW) may acknowledge the write before their fsync, for example one with
-    // W=3 and DW=2. Any W acknowledgments then include DW durable ones. With DW=1, all others may,
-    // because the coordinator's own replica is durable.
+    // Up to W - DW nodes may acknowledge the write before their fsync. Any W acknowledgments then
+    // include DW durable ones. With DW=1, all other nodes may acknowledge early, because the
+    // coordinator's own replica is durable.
     const earlyCount = writeQuorum - durableQuorum;
     let earlyLeft = earlyCount > 0 && durableQuorum === 1 ? owners.length : earlyCount;
     const mayDefer = earlyCount === 0 && this.mayDefer(context, request);
@@ -220,10 +221,10 @@ export class PutCoordinator {
   }
 
   /**
-   * True if the write's replicas on other threads may be delayed, so that they are sent and fsynced
-   * in batches. That requires a steady stream of writes and a quorum of replica nodes on this
-   * thread. In-memory nodes never delay replicas, because only those on other threads survive a
-   * crash of this thread.
+   * True if replication to other threads may be delayed, so that several writes share a message and
+   * an fsync. That requires a steady stream of writes, and enough replica nodes on this thread for
+   * a quorum. In-memory nodes never delay replication, because only the replicas on other threads
+   * survive a crash of this thread.
    */
   private mayDefer(context: Context, { owners, core }: CoordinatedPut): boolean {
     const gapMs = context.nowMs - this.lastMs;
@@ -284,8 +285,8 @@ export class PutCoordinator {
       const { request, slot } = waiters[index]!;
       if (request.state === 'ended') continue;
       const { status, epoch } = statusOfWrite(reply, index);
-      // If the node rejected the record because a GC round has begun since it was read, the node is
-      // sent the current record.
+      // `stale` means that a GC round began after the record was read. The coordinator then sends
+      // the node the current record.
       if (status === 'stale' && this.targets.resendInNewEpoch(context, request, slot, epoch))
         continue;
       if (disks !== null && this.retriesRejection(context, disks, request, slot, status)) continue;
@@ -300,10 +301,10 @@ export class PutCoordinator {
   }
 
   /**
-   * Decides whether to resend a write that a replica node on another disk has rejected. While the
-   * write still needs a replica on a second disk, the rejection is treated like a lost reply.
-   * Giving up would leave the write on one disk without the host's knowledge, since it does not
-   * learn of transient rejections.
+   * Decides whether to resend a write after a replica node on another disk rejected it. While the
+   * write still needs a second disk, the rejection is treated like a lost reply. Giving up would
+   * leave the write on one disk. The host would not know that, because it does not learn of
+   * transient rejections.
    * @returns `true` if the record will be resent to the node
    */
   private retriesRejection(

@@ -27,9 +27,9 @@ export interface PutQuorum {
   readonly needed: number;
   readonly primariesNeeded: number;
   /**
-   * The minimum numbers of acknowledgments, in total and from replica nodes, that the write settles
-   * for if no further reply arrives. They are lower than the usual quorums only for a sloppy write
-   * during a ring change.
+   * The reduced quorums that the write accepts if nodes are unresponsive. `leastNeeded` counts all
+   * acknowledgments, and `leastPrimaries` counts those from replica nodes. They are lower than the
+   * usual quorums only for a sloppy write during a ring change.
    */
   readonly leastNeeded: number;
   readonly leastPrimaries: number;
@@ -38,7 +38,7 @@ export interface PutQuorum {
 export interface PutCore {
   readonly quorum: PutQuorum;
   readonly tally: Tally;
-  /** For each fallback node in slot order, the slot of the replica node that it replaces. */
+  /** Entry i is the index of the replica node that the i-th fallback node stands in for. */
   readonly ownerSlots: number[];
   /**
    * A bitmask in which bit i is set once replica node i, or a fallback for it, has stored the
@@ -74,8 +74,8 @@ export function createPutCore(ownerCount: number, quorum: PutQuorum): PutCore {
 }
 
 /**
- * Adds a fallback node that replaces the replica node in slot `owner`, marks it as contacted, and
- * returns its slot.
+ * Adds a fallback node that stands in for the replica node at index `owner`, and marks the fallback
+ * as contacted. Returns the fallback's index in the quorum tally.
  */
 export function addFallbackSlot(core: PutCore, owner: number): number {
   const slot = addFallback(core.tally);
@@ -84,7 +84,10 @@ export function addFallbackSlot(core: PutCore, owner: number): number {
   return slot;
 }
 
-/** Returns the slot of the replica node on whose behalf the node in `slot` stores the write. */
+/**
+ * Returns the index of the replica node that a node stands in for. `slot` is the node's index in
+ * the quorum tally. A replica node stands for itself.
+ */
 export function ownerOf({ tally, ownerSlots }: PutCore, slot: number): number {
   return slot < tally.primaryCount ? slot : ownerSlots[slot - tally.primaryCount]!;
 }
@@ -133,8 +136,8 @@ export function putStatus(core: PutCore, hasUnresponsive: boolean): PutStatus | 
 }
 
 /**
- * True if the write would reach its minimum numbers of acknowledgments with `more` further ones, of
- * which `morePrimaries` come from replica nodes.
+ * True if the write would reach its minimum quorums with `more` additional acknowledgments.
+ * `morePrimaries` is how many of those come from replica nodes.
  */
 function hasEnough({ quorum, tally }: PutCore, more: number, morePrimaries: number): boolean {
   const { succeeded, primariesSucceeded } = tally;

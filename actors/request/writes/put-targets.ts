@@ -77,9 +77,9 @@ export class PutTargets {
   }
 
   /**
-   * Gets the write onto a second disk: sends a fallback node on another disk a hint for a replica
-   * node that is not on this node's disk either. It does so even if a fallback on this node's disk
-   * already has a hint.
+   * Gets the write onto a second disk by sending a hint to a fallback node there. The hint's target
+   * is a replica node on another disk too. The hint is sent even if a fallback on this node's disk
+   * already has one.
    * @returns `false` if there is no such replica node or fallback
    */
   handOffToOtherDisk(context: Context, request: CoordinatedPut, disks: RingDisks): boolean {
@@ -100,7 +100,10 @@ export class PutTargets {
     return true;
   }
 
-  /** Sends the record to the node in a slot, as a hint if that node is a fallback. */
+  /**
+   * Sends the record to the node at index `slot` of the quorum tally. A fallback node gets it as a
+   * hint.
+   */
   private send(
     context: Context,
     request: CoordinatedPut,
@@ -170,8 +173,8 @@ export class PutTargets {
   }
 
   /**
-   * Sends the record to the next fallback node in place of a node that did not store it, unless
-   * another fallback for the same replica node already has it or was sent it.
+   * Replaces a node that did not store the write with the next fallback node. Does nothing if
+   * another fallback already stands in for the same replica node.
    */
   replace(context: Context, request: CoordinatedPut, slot: number): boolean {
     const owner = ownerOf(request.core, slot);

@@ -18,8 +18,8 @@ import type { CoordinatedPut } from './coordinated-put.ts';
 import { ownerOf } from './put-core.ts';
 
 /**
- * The state of a write's replica on a second disk. `none` means that no node on another disk has it
- * or can still acknowledge it.
+ * Whether a write has reached a second disk. `none` means that no node on another disk has stored
+ * the write, and no such node is expected to.
  */
 type SecondDisk = 'stored' | 'awaited' | 'none';
 
@@ -40,8 +40,8 @@ export function secondDiskOf(
   let found: SecondDisk = 'none';
   for (let slot = 0; slot < states.length; slot++) {
     const node = nodeAt(request, slot);
-    // A fallback node later hands its hint to the replica node that it replaces. It therefore
-    // counts as a second disk only if that replica node is not on this node's disk either.
+    // A fallback node keeps its hint only until it hands the hint to the replica node. It therefore
+    // counts as a second disk only if both nodes are on a different disk than this node.
     const owner = request.owners[ownerOf(request.core, slot)]!;
     if (!disks.areApart(self, node) || !disks.areApart(self, owner)) continue;
     if (states[slot] === ReplyState.succeeded) return 'stored';
