@@ -15,6 +15,7 @@ import { type BenchArguments, type BenchPlan, createPlan, settingsOf } from './b
 import { commandOf, drawReport, type Report } from './bench/report.ts';
 import { checkReportFile, writeReportFile } from './bench/report-file.ts';
 import { runOnce } from './bench/single-run.ts';
+import { runSlo } from './bench/slo/run-slo.ts';
 import { announce, hasFailedEntirely } from './bench/summary.ts';
 import { notesOf, tablesOf } from './bench/tables.ts';
 
@@ -41,6 +42,7 @@ async function runMode(given: BenchArguments, terminal: Terminal): Promise<ExitS
     );
   }
   if (out !== undefined) checkReportFile(out);
+  if (given.slo !== undefined) return runSlo(plan, given, given.slo, terminal);
   return withCluster(clusterOptionsOf(given), terminal, (cluster) =>
     compare === undefined
       ? runOnce(plan, given, cluster, terminal)

@@ -29,6 +29,11 @@ A flag takes precedence over a property: --records replaces recordcount, and
 --duration replaces both operationcount and maxexecutiontime. The built-in
 workloads set none of these properties. Ctrl-C prints the results so far.
 
+With --slo, the benchmark runs about ten open-loop steps at different rates, and
+--duration is the length of each step. A step passes if it meets the objective,
+keeps up with its rate, and at most 0.1% of its operations fail. The operations
+in flight are limited to --clients only if that flag is given.
+
 With --data, the benchmark writes its records to the bucket or map "usertable"
 in that directory (with --compare, to one bucket per setting) and leaves them
 there. Do not use the data directory of an application.
@@ -36,10 +41,11 @@ there. Do not use the data directory of an application.
 Examples:
   ringlet bench
   ringlet bench -P workloada --api map --records 100000 --duration 1m
+  ringlet bench --slo "p99.9<300ms" --out report.html
   ringlet bench -P workloadb --compare "3,1,1 3,2,2" --out report.html
 
 ${exitStatuses({
   0: 'the benchmark finished',
-  1: 'every operation of a phase or of a compared setting failed',
+  1: 'every operation of a phase or of a compared setting failed, or no rate meets the SLO',
 })}`,
 };

@@ -4,6 +4,7 @@
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { addValue, integer, parseComparison } from '../../terminal/options.ts';
+import { parseSlo } from './slo/objective.ts';
 
 /** The size of a benchmark for which the user sets no counts. */
 export const benchDefaults = { durationSeconds: 10, warmupSeconds: 5, records: 10_000 } as const;
@@ -87,6 +88,14 @@ export function addBenchOptions(command: Command): Command {
       )
         .argParser(parseComparison)
         .conflicts('replication'),
+    )
+    .addOption(
+      new Option(
+        '--slo <objective>',
+        'find the highest rate that meets a latency objective, such as "p99.9<300ms" or "p50<2ms,p99<20ms"',
+      )
+        .argParser(parseSlo)
+        .conflicts(['target', 'loadOnly', 'compare', 'against', 'at', 'timeline']),
     )
     .option('--out <file>', 'also write an HTML report with charts');
 }

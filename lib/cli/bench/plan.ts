@@ -22,6 +22,7 @@ import {
 import { standardWorkloads } from '../workload/standard-workloads.ts';
 import { benchDefaults } from './options.ts';
 import { runLengthOf } from './run-length.ts';
+import type { Objective } from './slo/objective.ts';
 
 /** The options of `ringlet bench`, as parsed by Commander. */
 export interface BenchArguments extends ClusterArguments {
@@ -43,6 +44,8 @@ export interface BenchArguments extends ClusterArguments {
   readonly versioned?: boolean;
   /** The replication settings to compare. */
   readonly compare?: readonly Replication[];
+  /** The latency objectives for which to find the highest rate. */
+  readonly slo?: readonly Objective[];
   /** The path of the HTML report. */
   readonly out?: string;
 }

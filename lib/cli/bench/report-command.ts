@@ -9,7 +9,7 @@ import type { BenchPlan } from './plan.ts';
  * `--replication` is added unless they include `--compare`.
  */
 export function reproducingCommand(
-  plan: BenchPlan,
+  plan: Omit<BenchPlan, 'clients'> & { readonly clients: number | null },
   config: ClusterConfig,
   modeOptions: readonly string[] = [],
 ): string[] {
@@ -20,7 +20,7 @@ export function reproducingCommand(
     '--nodes': config.nodes.length,
     '--threads': config.threads,
     '--durability': config.durability,
-    '--clients': plan.clients,
+    ...(plan.clients !== null && { '--clients': plan.clients }),
     ...(plan.targetPerSecond !== null && { '--target': plan.targetPerSecond }),
     '--seed': config.seed,
   };

@@ -20,13 +20,14 @@ export function announce(
   cluster: string,
   output: Output,
   length: string | null = describeLength(plan),
+  clients: string = describeClients(plan),
 ): void {
   const origin = plan.source === null ? '' : ` (${plan.source})`;
   output.say(`workload  ${describeWorkload(plan, origin)}`);
   output.say(`records   ${describeRecords(plan)}`);
   output.say(`cluster   ${cluster}`);
   if (length !== null) output.say(`run       ${length}`);
-  output.say(`clients   ${describeClients(plan)}`);
+  output.say(`clients   ${clients}`);
   output.say();
 }
 
