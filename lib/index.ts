@@ -65,6 +65,7 @@ export type { ClusterNode } from './api/cluster/cluster-node.ts';
 export type { ClusterEvent, ClusterEvents } from './api/cluster/events.ts';
 export type { ExportOptions } from './api/cluster/export.ts';
 export type { ImportOptions, ImportResult } from './api/cluster/import.ts';
+export type { NetworkFault } from './api/cluster/network-faults.ts';
 export type {
   DamagedItem,
   DamagedKey,

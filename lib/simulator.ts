@@ -30,6 +30,7 @@ export type {
   ObservedVerdict,
 } from './api/cluster/cluster-network.ts';
 export type { ClusterEvent, ClusterEvents } from './api/cluster/events.ts';
+export type { NetworkFault } from './api/cluster/network-faults.ts';
 export type { ReplicaView, SiblingView } from './api/cluster/replica-view.ts';
 export type { ClusterRingMember } from './api/cluster/ring/ring-status.ts';
 export type { Trace, TraceSpan, TraceSpanType } from './api/cluster/trace.ts';

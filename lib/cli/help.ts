@@ -374,13 +374,17 @@ ${exitStatuses({
  * Returns the help text of `ringlet sim`.
  * @param reference The lists of faults, fields and exit statuses from `lib/cli/sim/help.ts`.
  */
+/** The number of seeds that `ringlet sim` runs without `--seeds` or `--seed`. */
+export const DEFAULT_SEED_COUNT = 8;
+
 export function simHelp(reference: string): CommandHelp {
   return {
     summary: 'Test Ringlet in a deterministic simulator with random faults',
     description:
-      "Run simulated clusters with random faults, and check that Ringlet's guarantees hold. A seed determines the plan of a run: its cluster, workload and faults. Use --seeds to search many runs for a failure, or --seed to reproduce and debug one run. One of these two options is required.",
+      "Run simulated clusters with random faults, and check that Ringlet's guarantees hold. A seed determines the plan of a run: its cluster, workload and faults. Without options, the command runs a short sweep of seeds. Use --seeds to search more runs for a failure, or --seed to reproduce and debug one run.",
     details: `
 Examples:
+  ringlet sim
   ringlet sim --seeds 100
   ringlet sim --seed 7 --trace get,crash
 ${reference}`,

@@ -404,7 +404,11 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     )
     .option('--json', JSON_DESCRIPTION)
     .optionsGroup('Options for many seeds:')
-    .option('--seeds <count>', 'run this many consecutive seeds', integer(1, SEED_MAX))
+    .option(
+      '--seeds <count>',
+      `run this many consecutive seeds (default: ${help.DEFAULT_SEED_COUNT})`,
+      integer(1, SEED_MAX),
+    )
     .option('--from <seed>', 'first seed (default: 0)', seed)
     .option('--jobs <count>', 'number of threads (default: one per core)', integer(1, 256))
     .option(

@@ -1,12 +1,13 @@
 /**
- * `ringlet sim`: validates the options and runs the deterministic simulator. `--seeds` runs many
- * seeds on all cores (`lib/cli/sim/sweep.ts`), and `--seed` runs one seed in detail
+ * `ringlet sim`: validates the options and runs the deterministic simulator. By default, it runs
+ * many seeds on all cores (`lib/cli/sim/sweep.ts`), and `--seed` runs one seed in detail
  * (`lib/cli/sim/replay.ts`).
  */
 import { availableParallelism } from 'node:os';
 import { parseChanges, planOf } from '../sim/internal.ts';
 import { type ExitStatus, InputError } from '../terminal/exit.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
+import { DEFAULT_SEED_COUNT } from './help.ts';
 
 /** The options of `ringlet sim`, as parsed by Commander. */
 export interface SimArguments {
@@ -44,16 +45,21 @@ export async function sim(given: SimArguments, terminal: Terminal): Promise<Exit
     };
     return replay(options, terminal);
   }
-  if (given.seeds === undefined) {
-    throw new InputError(
-      'Pass --seeds <count> to run many simulations, or --seed <number> to run one.',
-    );
-  }
   rejectOptions(given, replayOptions, '--seed');
-  const { seeds, from = 0, jobs = availableParallelism(), lastWriterWins = false } = given;
+  const {
+    seeds = DEFAULT_SEED_COUNT,
+    from = 0,
+    jobs = availableParallelism(),
+    lastWriterWins = false,
+  } = given;
   if (seeds - 1 > Number.MAX_SAFE_INTEGER - from) {
     throw new InputError(
       `--from ${from} with --seeds ${seeds} goes past the largest seed, ${Number.MAX_SAFE_INTEGER}. Lower one of them.`,
+    );
+  }
+  if (given.seeds === undefined) {
+    terminal.output.say(
+      `Running a short sweep of ${seeds} seeds. Pass --seeds 200 for a thorough search.`,
     );
   }
   const { sweep } = await import('./sim/sweep.ts');

@@ -146,7 +146,6 @@ async function readInteractively(target: ReplTarget, terminal: Terminal): Promis
   const lines = createInterface({
     input: process.stdin,
     output: process.stdout,
-    prompt: 'ringlet> ',
     completer,
   });
   signal.addEventListener('abort', () => lines.close());
@@ -167,7 +166,11 @@ async function readInteractively(target: ReplTarget, terminal: Terminal): Promis
   });
   const repl = createRepl(target, screen);
   const records: CommandRecord[] = [];
-  lines.prompt();
+  const prompt = (): void => {
+    lines.setPrompt(repl.prompt);
+    lines.prompt();
+  };
+  prompt();
   for await (const line of lines) {
     const command = line.trim();
     if (command === 'quit' || command === 'exit') break;
@@ -176,7 +179,7 @@ async function readInteractively(target: ReplTarget, terminal: Terminal): Promis
       if (record.error !== undefined) records.push(record);
     }
     // The user may have closed the input with Ctrl-D while the command was running.
-    if (!closing.signal.aborted) lines.prompt();
+    if (!closing.signal.aborted) prompt();
   }
   lines.close();
   return records;

@@ -507,6 +507,7 @@ export class SimulatedCluster extends MapAccess {
     return {
       applyNetwork: async (command) => this.applyNetwork(command),
       networkCounters: async () => this.world.linkCounters,
+      networkFaults: async () => this.world.linkFaults,
       observeNetwork: async (filter, listener) => {
         const end = this.world.observeNetwork(filter, (event) => {
           this.pendingEvents.push(() => listener(event));

@@ -64,26 +64,26 @@ testWithTerminal('a session at the prompt, Ctrl-C, and `quit`', async (t) => {
     ['help\r', 'close the cluster'],
     ['ring watch\r', 'member'],
   ];
-  await sees('ringlet> ');
+  await sees('map entries> ');
   for (const [keys, text] of steps) {
     type(keys);
     await sees(text);
   }
   // Ctrl-C ends `ring watch`, then clears the typed line, and then closes the cluster.
   type('\x03');
-  await sees('ringlet> ');
+  await sees('map entries> ');
   type('put greeting');
   await sees('put greeting');
   type('\x03');
   type('get greeting\r');
   await sees('hello');
-  await sees('ringlet> ');
+  await sees('map entries> ');
   type('\x03');
   await sees('interrupted');
   t.is(await end(), 130);
 
   const next = openTerminal(t, ['start', '--data', dataDir, '--threads', '1']);
-  await next.sees('ringlet> ');
+  await next.sees('map entries> ');
   next.type('get greeting\r');
   await next.sees('hello');
   next.type('quit\r');

@@ -143,8 +143,15 @@ test.serial('where nothing fails there is nothing to shrink', async (t) => {
   t.regex(stdout, /^The simulation passed, so there is nothing to shrink\.$/m);
 });
 
+test.serial('without --seeds or --seed, a short sweep runs [slow]', async (t) => {
+  const tiny = ['--set', 'durationMs=50', '--off', 'all', '--jobs', '1'];
+  const { status, stdout } = await runCommand(['sim', '--json', ...QUICK, ...tiny]);
+  t.is(status, 0);
+  t.like(JSON.parse(stdout), { seeds: 8, failures: 0 });
+});
+
 const badInput: [args: string[], message: RegExp][] = [
-  [[], /--seeds .* --seed/],
+  [['--trace'], /--trace can only be used with --seed, /],
   [['--seed', 'x'], /--seed.*an integer from 0/],
   [['--seed', '-1'], /an integer from 0/],
   [['--seeds', '0'], /an integer from 1/],

@@ -397,6 +397,9 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   readonly listRecords: ClusterHost<unknown>['listRecords'] = async (address, ...page) =>
     this.supervisor.threadOf(address).control.call('listRecords', address, ...page);
 
+  readonly readHint: ClusterHost<unknown>['readHint'] = async (address, partition, key) =>
+    this.supervisor.threadOf(address).control.call('readHint', address, partition, key);
+
   readonly readRecord: ClusterHost<unknown>['readRecord'] = async (address, partition, key) => {
     const { control } = this.supervisor.threadOf(address);
     const { record, isDamaged } = await control.call('readRecord', address, partition, key);
@@ -504,6 +507,11 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   async applyNetwork(command: NetworkCommand): Promise<void> {
     this.phase.checkNotClosed();
     await this.network.apply(command);
+  }
+
+  async networkFaults(): Promise<readonly NetworkCommand[]> {
+    this.phase.checkNotClosed();
+    return this.network.activeFaultCommands();
   }
 
   async networkCounters(): Promise<LinkCounters[]> {

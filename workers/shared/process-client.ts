@@ -209,9 +209,11 @@ export class ProcessClient implements CurrentHost {
   readonly skewClock = this.forward('skewClock');
   readonly applyNetwork = this.forward('applyNetwork');
   readonly networkCounters = this.forward('networkCounters');
+  readonly networkFaults = this.forward('networkFaults');
   readonly stats = this.forward('stats');
   readonly diskReport = this.forward('diskReport');
   readonly listRecords = this.forward('listRecords');
+  readonly readHint = this.forward('readHint');
   readonly ringReports = this.forward('ringReports');
   readonly pauseTransfers = this.forward('pauseTransfers');
   readonly controlTransfer = this.forward('controlTransfer');

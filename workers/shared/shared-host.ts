@@ -37,10 +37,12 @@ type AsyncMethod = {
  */
 const readOnlyMethods: ReadonlySet<AsyncMethod> = new Set([
   'networkCounters',
+  'networkFaults',
   'stats',
   'diskReport',
   'listRecords',
   'readRecord',
+  'readHint',
   'ringReports',
 ] as const);
 
@@ -107,10 +109,12 @@ export class SharedHost implements HostHandle {
   readonly skewClock = this.withFailover('skewClock');
   readonly applyNetwork = this.withFailover('applyNetwork');
   readonly networkCounters = this.withFailover('networkCounters');
+  readonly networkFaults = this.withFailover('networkFaults');
   readonly observeNetwork = this.withFailover('observeNetwork');
   readonly stats = this.withFailover('stats');
   readonly diskReport = this.withFailover('diskReport');
   readonly listRecords = this.withFailover('listRecords');
+  readonly readHint = this.withFailover('readHint');
   readonly readRecord = this.withFailover('readRecord');
   readonly addNode = this.withFailover('addNode');
   readonly discardNode = this.withFailover('discardNode');

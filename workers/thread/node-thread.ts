@@ -9,6 +9,7 @@
  */
 
 import type { MessagePort } from 'node:worker_threads';
+import { decodeHint } from '../../actors/replica/hint-table.ts';
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { copyBytes } from '../../lib/core/base/bytes.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
@@ -411,6 +412,15 @@ export class NodeThread {
       const record = found instanceof Uint8Array ? copyBytes(found) : null;
       return { record, isDamaged: found === CORRUPT };
     });
+  }
+
+  /** Reads one hint directly from a node's store. */
+  readHint(address: ActorAddress, partition: PartitionId, key: RecordKey) {
+    const { hint } = this.readStore(address, (store) => {
+      const found = store.hints.get(partition, key);
+      return { hint: found instanceof Uint8Array ? decodeHint(copyBytes(found)) : null };
+    });
+    return hint;
   }
 
   private readStore<T>(address: ActorAddress, read: (store: PartitionStore) => T): T {

@@ -25,6 +25,7 @@ import {
 } from '../../core/protocol/messages.ts';
 import type { ClusterHost } from '../../core/runtime/host.ts';
 import { guardListener, type OnListenerError } from './listener-guard.ts';
+import { describeFaults, type NetworkFault } from './network-faults.ts';
 import type { NodeNames } from './node-names.ts';
 
 /**
@@ -99,7 +100,7 @@ export interface LinkControl {
 /** The host operations that {@link ClusterNetwork} needs. For internal use. */
 export type NetworkHost = Pick<
   ClusterHost<unknown>,
-  'applyNetwork' | 'observeNetwork' | 'networkCounters'
+  'applyNetwork' | 'observeNetwork' | 'networkCounters' | 'networkFaults'
 >;
 
 /**
@@ -233,6 +234,15 @@ export class ClusterNetwork {
       to: this.names.idOf(target),
       ...counts,
     }));
+  }
+
+  /**
+   * Returns the active network faults, including those that other code or another process injected.
+   *
+   * @example console.log(await cluster.network.faults()); // [{ type: 'partition', groups: … }]
+   */
+  async faults(): Promise<NetworkFault[]> {
+    return describeFaults(await this.host.networkFaults(), this.names);
   }
 
   [inspect](): string {

@@ -91,6 +91,9 @@ interface ClusterParts<NodeStats> {
 
 export type ClusterItems = ItemAccess & Pick<OwnItems, 'close'>;
 
+/** Gives `key-inspection.ts` access to the host of a cluster. */
+export let hostOf: (cluster: RunningCluster<unknown>) => ClusterHost<unknown>;
+
 /** A running cluster of nodes. `Cluster.open` returns one. */
 export class RunningCluster<NodeStats> extends MapAccess {
   /**
@@ -113,6 +116,10 @@ export class RunningCluster<NodeStats> extends MapAccess {
   private readonly commits = new CommitQueue();
   private lastTransition: RingTransition | null = null;
   private closing: Promise<void> | null = null;
+
+  static {
+    hostOf = (cluster) => cluster.host;
+  }
 
   /** For internal use. Call `Cluster.open` to get a cluster. */
   constructor(parts: ClusterParts<NodeStats>) {

@@ -1,8 +1,10 @@
 /** Adapts a running cluster to the interface that the REPL commands use. */
+import type { KeyReport } from '../../../workers/internal.ts';
 import { bytes, string } from '../../core/base/codecs.ts';
 import type { Cluster } from '../../index.ts';
 import type { CollectionRef, ReplTarget } from './command.ts';
-import { mapEntries } from './map-entries.ts';
+import { itemOfName, mapEntries } from './map-entries.ts';
+import { shownBytes, shownValue } from './map-values.ts';
 
 /**
  * Returns the REPL's view of a cluster.
@@ -17,13 +19,15 @@ export function replTargetOf(cluster: Cluster, collection: CollectionRef): ReplT
       ? cluster.bucket(name, { codec: string })
       : mapEntries(cluster.map(name, { codec: bytes }));
   return {
+    collection,
     entries: open(collection),
     open,
     get nodeIds() {
       return cluster.nodeIds;
     },
-    buckets: () => cluster.buckets({ r }),
-    maps: () => cluster.maps({ r }),
+    buckets: (options) => cluster.buckets({ r, ...options }),
+    maps: (options) => cluster.maps({ r, ...options }),
+    replicas: (selected, key) => readReplicas(cluster, selected, key),
     queues: cluster,
     network: cluster.network,
     node: (id) => cluster.node(id),
@@ -36,4 +40,24 @@ export function replTargetOf(cluster: Cluster, collection: CollectionRef): ReplT
     trace: (work) => cluster.trace(work),
     backup: (directory) => cluster.backup(directory),
   };
+}
+
+async function readReplicas(
+  cluster: Cluster,
+  { kind, name }: CollectionRef,
+  key: string,
+): Promise<KeyReport<string>> {
+  // The internal entry point is loaded on demand, because most sessions do not need it.
+  const { inspectKey } = await import('../../../workers/internal.ts');
+  const report = await inspectKey(
+    cluster,
+    kind === 'map' ? { kind, name, key: itemOfName(key) } : { kind, name, key },
+    Date.now(),
+  );
+  const show = kind === 'map' ? shownValue : shownBytes;
+  const holders = report.holders.map((holder) => ({
+    ...holder,
+    values: holder.values.map((value) => (value === null ? null : show(value))),
+  }));
+  return { ...report, holders };
 }

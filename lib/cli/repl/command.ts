@@ -2,10 +2,12 @@
  * The types that all REPL commands share: the cluster that they act on, their arguments and their
  * output.
  */
+import type { KeyReport } from '../../../workers/internal.ts';
 import type { Key } from '../../core/base/key.ts';
 import type {
   ClusterRing,
   LinkSettings,
+  NetworkFault,
   RepairResult,
   RingPlan,
   RingTransition,
@@ -44,20 +46,43 @@ export interface CollectionRef {
   readonly name: string;
 }
 
+/** The map or bucket that is currently selected. The `use` command changes it. */
+export interface Selection {
+  collection: CollectionRef;
+}
+
+/** Overrides the read quorum or the timeout of a listing of maps or buckets. */
+export interface ListOptions {
+  readonly r?: number;
+  readonly timeoutMs?: number;
+}
+
+/** The statistics of a node that `status` reads. `stats` prints all other fields too. */
+export interface NodeSummary {
+  readonly id: string;
+  readonly state: string;
+  readonly peers: readonly { readonly id: string; readonly hintCount: number }[];
+}
+
 /** The part of a cluster that the REPL commands use. */
 export interface ReplTarget {
   readonly nodeIds: readonly string[];
   /** The map or bucket that is selected when the REPL starts. */
+  readonly collection: CollectionRef;
+  /** The entries of {@link collection}. */
   readonly entries: Entries;
   open(collection: CollectionRef): Entries;
-  buckets(): Promise<readonly string[]>;
-  maps(): Promise<readonly string[]>;
+  buckets(options?: ListOptions): Promise<readonly string[]>;
+  maps(options?: ListOptions): Promise<readonly string[]>;
+  /** Reads what each node stores for a key, without triggering read repair. */
+  replicas(collection: CollectionRef, key: string): Promise<KeyReport<string>>;
   /** The source of the maps in which the job commands look for queues. */
   readonly queues: QueueSource;
   readonly network: {
     partition(groups: readonly (readonly string[])[]): Promise<void>;
     heal(): Promise<void>;
     link(from: string, to: string): { set(settings: Partial<LinkSettings>): Promise<void> };
+    faults(): Promise<readonly NetworkFault[]>;
     counters(): Promise<readonly { readonly dropped: Readonly<Record<string, number>> }[]>;
   };
   node(id: string): {
@@ -72,7 +97,7 @@ export interface ReplTarget {
   plan(): RingPlan;
   ring(): ClusterRing;
   transition(): RingTransition | null;
-  stats(): Promise<readonly { readonly nodes: readonly object[] }[]>;
+  stats(): Promise<readonly { readonly nodes: readonly NodeSummary[] }[]>;
   verify(): Promise<object>;
   repair(): Promise<RepairResult>;
   trace<T>(work: () => Promise<T>): Promise<Trace<T>>;

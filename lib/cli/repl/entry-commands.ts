@@ -13,9 +13,10 @@ import {
   type ReplCommands,
   type ReplTarget,
   type Screen,
-  usageError,
+  type Selection,
   type WatchedChange,
 } from './command.ts';
+import { resolveCollection } from './resolve-collection.ts';
 
 /** The number of most recently used keys whose contexts the REPL remembers. */
 const CONTEXT_COUNT_MAX = 1000;
@@ -30,9 +31,14 @@ const CHANGE_COUNT = 10;
  * Creates the commands `set`, `get`, `put`, `delete`, `keys`, `find`, `watch`, `use`, `buckets` and
  * `maps`.
  */
-export function entryCommands(target: ReplTarget, screen: Screen | null): ReplCommands {
+export function entryCommands(
+  target: ReplTarget,
+  screen: Screen | null,
+  selection: Selection,
+): ReplCommands {
   const { buckets, maps } = target;
   let { entries } = target;
+  const usedKinds = new Map<string, CollectionRef['kind']>();
   const contexts = new Map<string, string>();
   const remember = (key: string, context: string | undefined): void => {
     contexts.delete(key);
@@ -120,10 +126,12 @@ export function entryCommands(target: ReplTarget, screen: Screen | null): ReplCo
       usage: '[map|bucket] NAME',
       about: 'switch to another map or bucket',
       async run(first = '', second) {
-        const { collection, isNew } = await resolveCollection(first, second, target);
+        usedKinds.set(selection.collection.name, selection.collection.kind);
+        const { collection, note } = await resolveCollection([first, second], target, usedKinds);
         entries = target.open(collection);
+        selection.collection = collection;
         contexts.clear();
-        const text = `${collection.kind} ${collection.name}${isNew ? ' (empty)' : ''}`;
+        const text = `${collection.kind} ${collection.name}${note === null ? '' : ` (${note})`}`;
         return { text: [text], result: collection };
       },
     },
@@ -171,28 +179,6 @@ async function list(found: AsyncIterable<Key>, more: string): Promise<CommandOut
   const shown = keys.slice(0, KEY_COUNT_MAX);
   const text = keys.length > shown.length ? [...shown, more] : shown;
   return { text: keys.length === 0 ? ['(none)'] : text, result: shown };
-}
-
-/**
- * Resolves the arguments of `use`. A name without a kind means a map, unless only a bucket has that
- * name.
- */
-async function resolveCollection(
-  first: string,
-  second: string | undefined,
-  { buckets, maps }: ReplTarget,
-): Promise<{ readonly collection: CollectionRef; readonly isNew: boolean }> {
-  const lists = { map: maps, bucket: buckets } as const;
-  const isKind = (word: string): word is CollectionRef['kind'] => Object.hasOwn(lists, word);
-  if (second !== undefined && !isKind(first)) {
-    throw usageError('use', '[map|bucket] NAME');
-  }
-  const name = second ?? first;
-  const kinds = second !== undefined && isKind(first) ? [first] : (['map', 'bucket'] as const);
-  for (const kind of kinds) {
-    if ((await lists[kind]()).includes(name)) return { collection: { kind, name }, isNew: false };
-  }
-  return { collection: { kind: kinds[0]!, name }, isNew: true };
 }
 
 function listing(about: string, list: () => Promise<readonly string[]>): ReplCommand {

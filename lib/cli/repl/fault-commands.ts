@@ -5,15 +5,8 @@ import { done, type ReplCommand, type ReplCommands, type ReplTarget } from './co
 import { parseGroups } from './parse.ts';
 import { parseSettings } from './settings.ts';
 
-/**
- * Creates the commands `kill`, `restart`, `wipe`, `partition`, `heal` and `link`.
- * @param injected Receives the network faults of this session for `status`, because the cluster
- * cannot list them. The key names the partition or the link, and the value has its settings.
- */
-export function faultCommands(
-  { network, node }: ReplTarget,
-  injected: Map<string, string>,
-): ReplCommands {
+/** Creates the commands `kill`, `restart`, `wipe`, `partition`, `heal` and `link`. */
+export function faultCommands({ network, node }: ReplTarget): ReplCommands {
   const nodeCommand = (
     about: string,
     past: string,
@@ -38,7 +31,6 @@ export function faultCommands(
       async run(text) {
         const groups = parseGroups(text!);
         await network.partition(groups);
-        injected.set('partition', groups.map((ids) => ids.join(',')).join('|'));
         return done('network partitioned', 'links cut');
       },
     },
@@ -46,7 +38,6 @@ export function faultCommands(
       about: 'remove all network partitions and link faults',
       async run() {
         await network.heal();
-        injected.clear();
         return done('network healed', 'links healed');
       },
     },
@@ -56,7 +47,6 @@ export function faultCommands(
         'inject faults into the link from one node to another, such as latencyMs=40 jitterMs=10 loss=0.01',
       async run(from, to, settings) {
         await network.link(from!, to!).set(parseSettings(settings!));
-        injected.set(`link ${from} ${to}`, settings!);
         return done(
           `The link from ${from} to ${to} now has ${settings}. Use \`heal\` to reset it.`,
           'set',

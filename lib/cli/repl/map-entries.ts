@@ -88,7 +88,7 @@ export function nameOfItem(key: ItemKey): string {
 }
 
 /** Parses a key in the format of {@link nameOfItem}. */
-function itemOfName(name: string): ItemKey {
+export function itemOfName(name: string): ItemKey {
   if (!/^[[{"]/.test(name)) return name;
   try {
     return parseItemKey(JSON.parse(name));

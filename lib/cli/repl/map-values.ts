@@ -20,10 +20,14 @@ export function bytesOfTyped(text: string, isPlain: boolean): Uint8Array {
   return encoder.encode(isPlain || isJson(text) ? text : JSON.stringify(text));
 }
 
+/** Formats bytes as text, or in hexadecimal if they are binary. */
+export function shownBytes(bytes: Uint8Array): string {
+  return textOf(bytes) ?? `${Buffer.from(bytes).toString('hex')} (hex)`;
+}
+
 /** Formats a stored value as plain text, as JSON, or in hexadecimal if it is binary. */
 export function shownValue(bytes: Uint8Array): string {
-  const text = textOf(bytes);
-  if (text === null) return `${Buffer.from(bytes).toString('hex')} (hex)`;
+  const text = shownBytes(bytes);
   if (!text.startsWith('"') || !isJson(text)) return text;
   const value = JSON.parse(text) as string;
   // A string that looks like a number or an object keeps its quotes.

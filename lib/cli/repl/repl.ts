@@ -5,17 +5,28 @@
 import { messageOf } from '../../core/errors.ts';
 import type { RingTransition } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
-import type { CommandOutput, ReplCommand, ReplCommands, ReplTarget, Screen } from './command.ts';
+import type {
+  CommandOutput,
+  ReplCommand,
+  ReplCommands,
+  ReplTarget,
+  Screen,
+  Selection,
+} from './command.ts';
 import { entryCommands } from './entry-commands.ts';
 import { faultCommands } from './fault-commands.ts';
 import { formatHelp } from './help.ts';
 import { jobCommands } from './job-commands.ts';
 import { NODE_PLACEHOLDERS, type ParsedCommand, parseLine } from './parse.ts';
 import { planCommands } from './plan-commands.ts';
+import { replicasCommand } from './replicas-command.ts';
 import { changeCommands, freezeCommands } from './ring-commands.ts';
+import { statusCommand } from './status-command.ts';
 import { viewCommands } from './view-commands.ts';
 
 export interface Repl {
+  /** The prompt, which names the current map or bucket. */
+  readonly prompt: string;
   /**
    * Runs one input line.
    * @throws {InputError} if the command is unknown or its arguments are invalid
@@ -75,21 +86,29 @@ export function createRepl(target: ReplTarget, screen: Screen | null = null): Re
     about: 'close the cluster and exit',
     run: () => Promise.reject(new InputError('`quit` must be on a line of its own.')),
   };
-  const networkFaults = new Map<string, string>();
+  const selection: Selection = { collection: target.collection };
   const sections: Record<string, ReplCommands> = {
-    'Read and write': entryCommands(target, screen),
+    'Read and write': entryCommands(target, screen, selection),
     'Job queues': jobCommands(target),
-    'Fault injection': { ...faultCommands(target, networkFaults), ...freezeCommands(target) },
+    'Fault injection': { ...faultCommands(target), ...freezeCommands(target) },
     'Add and remove nodes (ring changes)': planCommands(target, (change) => {
       committed = change;
     }),
     'Monitor and control ring changes': changeCommands(target, screen, lastChange),
-    'Diagnostics and maintenance': { ...viewCommands(target, networkFaults), trace },
+    'Diagnostics and maintenance': {
+      status: statusCommand(target),
+      replicas: replicasCommand(target, selection),
+      ...viewCommands(target),
+      trace,
+    },
     Session: { help, quit },
   };
   const commands: ReplCommands = Object.assign({}, ...Object.values(sections));
   const names = Object.keys(commands);
   const repl: Repl = {
+    get prompt() {
+      return `${selection.collection.kind} ${selection.collection.name}> `;
+    },
     complete(line) {
       const [name = '', ...words] = line.trimStart().split(/\s+/);
       const last = words.at(-1) ?? name;

@@ -23,14 +23,8 @@ const REPAIR_NOTE = [
   'true if all nodes are up and all replicas are now intact and identical.',
 ];
 
-/**
- * Creates the commands `verify`, `repair`, `backup`, `status` and `stats`.
- * @param injected The network faults of this session, as `faultCommands` records them.
- */
-export function viewCommands(
-  target: ReplTarget,
-  injected: ReadonlyMap<string, string>,
-): ReplCommands {
+/** Creates the commands `verify`, `repair`, `backup` and `stats`. */
+export function viewCommands(target: ReplTarget): ReplCommands {
   const report = <Result extends object>(
     about: string,
     create: () => Promise<Result>,
@@ -59,23 +53,6 @@ export function viewCommands(
       async run(directory) {
         const result = await target.backup(directory!);
         return { text: [`Backed up to ${result.path} (${plural(result.bytes, 'byte')}).`], result };
-      },
-    },
-    status: {
-      about:
-        'show which nodes are running, the network faults that this session injected, and how many links have dropped messages',
-      async run() {
-        const nodes = await Promise.all(target.nodeIds.map((id) => nodeStatus(target, id)));
-        const links = await target.network.counters();
-        const rows = nodes.map(({ id, state }) => [id, state]);
-        const lost = links.filter(({ dropped }) =>
-          Object.values(dropped).some((count) => count > 0),
-        );
-        const drops = lost.length === 0 ? [] : [`${plural(lost.length, 'link')} dropped messages`];
-        const faults = [...injected].map(
-          ([name, settings]) => `network fault injected in this session: ${name} ${settings}`,
-        );
-        return { text: [...formatTable(rows), ...faults, ...drops], result: { nodes, links } };
       },
     },
     stats: {
@@ -111,14 +88,6 @@ function formatRepair({ damagedKeys, damagedItems, ...counts }: RepairResult): s
   const leftCount = damaged.length - names.length;
   const rest = leftCount === 0 ? [] : [`and ${plural(leftCount, 'more key')}`];
   return [...formatCounts(counts), ...names, ...rest, '', ...REPAIR_NOTE];
-}
-
-async function nodeStatus(target: ReplTarget, id: string): Promise<{ id: string; state: string }> {
-  const node = target.node(id);
-  if (!node.isUp) return { id, state: 'down' };
-  const stats = await node.stats();
-  const state = stats !== null && 'state' in stats ? String(stats.state) : 'running';
-  return { id, state };
 }
 
 /**

@@ -102,6 +102,13 @@ export interface ReplicaSummary {
   readonly replicationFactor: number;
 }
 
+/** A record that a node holds for replica nodes that were unreachable. */
+export interface StoredHint {
+  readonly record: Uint8Array;
+  /** The nodes to which the record will be delivered. */
+  readonly targets: readonly ActorAddress[];
+}
+
 /** One node's replica of a record. */
 export interface StoredReplica {
   readonly key: RecordKey;
@@ -239,6 +246,8 @@ export interface ClusterHost<Stats> extends RingHost {
   isUp(address: ActorAddress): boolean;
   applyNetwork(command: NetworkCommand): Promise<void>;
   networkCounters(): Promise<LinkCounters[]>;
+  /** Returns the commands that recreate the active network faults. */
+  networkFaults(): Promise<readonly NetworkCommand[]>;
   /**
    * Subscribes to the network's verdicts on matching messages, and returns a function that
    * unsubscribes.
@@ -266,5 +275,15 @@ export interface ClusterHost<Stats> extends RingHost {
    * @throws {RingletError} RINGLET_NODE_STOPPED, RINGLET_NODE_UNKNOWN, RINGLET_CLOSED
    */
   readRecord(address: ActorAddress, partition: PartitionId, key: RecordKey): Promise<StoredRecord>;
+  /**
+   * Reads a node's hint for a key directly from its store. A corrupt hint counts as absent.
+   *
+   * @throws {RingletError} RINGLET_NODE_STOPPED, RINGLET_NODE_UNKNOWN, RINGLET_CLOSED
+   */
+  readHint(
+    address: ActorAddress,
+    partition: PartitionId,
+    key: RecordKey,
+  ): Promise<StoredHint | null>;
   close(): Promise<void>;
 }

@@ -52,6 +52,7 @@ export function createTarget({
     stats: async () => (id === 'b' ? null : statsOf(id)),
   });
   return {
+    collection: { kind: 'bucket', name: 'entries' },
     entries,
     open({ kind, name }) {
       log.push(`open ${kind} ${name}`);
@@ -59,6 +60,7 @@ export function createTarget({
     },
     buckets: async () => ['carts', 'entries'],
     maps: async () => ['users'],
+    replicas: async () => ({ partition: 0, preferenceList: [], holders: [] }),
     queues,
     nodeIds: faults.nodeIds,
     network: {
@@ -68,6 +70,7 @@ export function createTarget({
           log.push(`${from}>${to} ${JSON.stringify(settings)}`);
         },
       }),
+      faults: async () => [],
       counters: async () => [],
     },
     node,

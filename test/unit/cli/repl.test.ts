@@ -75,7 +75,10 @@ test('prompt: counters are a table', async (t) => {
 
 test('prompt: words are completed', (t) => {
   const { complete } = createRepl(createTarget());
-  t.deepEqual(complete('re'), [['restart ', 'replace ', 'remove ', 'resume ', 'repair '], 're']);
+  t.deepEqual(complete('re'), [
+    ['restart ', 'replace ', 'remove ', 'resume ', 'replicas ', 'repair '],
+    're',
+  ]);
   t.deepEqual(complete('kill '), [['a ', 'b ', 'c ', 'd ', 'e '], '']);
   t.deepEqual(complete('link a b'), [['b '], 'b']);
   t.deepEqual(complete('trace pu'), [['put '], 'pu']);
@@ -322,29 +325,6 @@ test('REPL: `partition` explains its separators', async (t) => {
     message: /with commas and the groups with `\|`, as in `partition a,b\|c`/,
   });
   t.deepEqual(log, []);
-});
-
-test('REPL: `status` lists the network faults of the session until `heal`', async (t) => {
-  const { execute } = createRepl(createTarget());
-  const healthy = await execute('status');
-  for (const line of [
-    'partition a|b',
-    'partition a, b|c',
-    'link a b loss=1',
-    'link a b loss=0.5',
-  ]) {
-    await execute(line);
-  }
-  t.deepEqual(await execute('status'), {
-    text: [
-      ...healthy.text,
-      'network fault injected in this session: partition a,b|c',
-      'network fault injected in this session: link a b loss=0.5',
-    ],
-    result: healthy.result,
-  });
-  await execute('heal');
-  t.deepEqual(await execute('status'), healthy);
 });
 
 test('REPL: `trace` prints the error of a failed request below the tree', async (t) => {
