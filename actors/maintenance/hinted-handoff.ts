@@ -357,10 +357,7 @@ export class HintedHandoff {
     this.counters.handoffSentBytes += record.length;
     const epoch = this.options.replica.epochOf(partition);
     const copies = [{ partition, key, epoch, hintFor: null, record }];
-    context.send(
-      target,
-      replicaPut({ requestId, progress: null, ackMode: 'synced', writes: copies }),
-    );
+    context.send(target, replicaPut({ requestId, progress: null, answer: 'synced', copies }));
   }
 
   // ----------------------------------------------------------------- handling the targets' replies

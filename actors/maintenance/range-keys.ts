@@ -209,8 +209,8 @@ export class RangeKeys {
       replicaPut({
         requestId: NO_REPLY,
         progress: null,
-        ackMode: 'synced',
-        writes: [{ partition, key, epoch, hintFor: null, record }],
+        answer: 'synced',
+        copies: [{ partition, key, epoch, hintFor: null, record }],
       }),
     );
     this.counters.syncSentCount++;

@@ -167,16 +167,13 @@ export class RejoinCheck {
     const epochs = Array.from({ length: partitionCount }, (_, index) =>
       metadata.epochOf(index as PartitionId),
     );
-    context.send(
-      source,
-      recallEpochsReply({ requestId, hasAllEpochs: !metadata.isRejoining, epochs }),
-    );
+    context.send(source, recallEpochsReply({ requestId, isSure: !metadata.isRejoining, epochs }));
   }
 
   onRecallEpochsReply(context: Context, source: ActorAddress, message: RecallEpochsReply): void {
     const { query } = this;
     if (query === null || query.requestId !== message.requestId) return;
-    if (message.hasAllEpochs) {
+    if (message.isSure) {
       this.applyEpochs(context, message.epochs);
       return;
     }

@@ -82,7 +82,7 @@ export class PeerMonitor {
     const load = ownLoad.report(context.nowMs);
     context.send(
       source,
-      pingReply({ requestId: message.requestId, load, progress: progress.own, lastSeen: heard }),
+      pingReply({ requestId: message.requestId, load, progress: progress.own, heard }),
     );
   }
 
@@ -95,7 +95,7 @@ export class PeerMonitor {
     if (change !== null) this.report(context, change);
     progress.observe(source, message.progress);
     this.options.onProgress(context, source);
-    if (!progress.isBehind(message.lastSeen)) return;
+    if (!progress.isBehind(message.heard)) return;
     context.probe.sometimes('node: a peer knows more of its store than there is', true);
     this.options.onAmnesia(context);
   }

@@ -514,12 +514,12 @@ export class Replica {
   beginReplicaWrites(answer: AckMode): AckMode {
     const { store } = this.options;
     const granted = answer === 'early' && !store.allowLoss() ? 'synced' : answer;
-    store.defersFsync = granted !== 'synced';
+    store.isPatient = granted !== 'synced';
     return granted;
   }
 
   endReplicaWrites(): void {
-    this.options.store.defersFsync = false;
+    this.options.store.isPatient = false;
   }
 
   private get isReadOnly(): boolean {

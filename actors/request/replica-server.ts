@@ -62,7 +62,7 @@ export class ReplicaServer {
 
   onReplicaGet(context: Context, source: ActorAddress, message: ReplicaGet): void {
     const { ownLoad } = this.options;
-    const { requestId, ringEpoch, reads: questions } = message;
+    const { requestId, ringEpoch, questions } = message;
     ownLoad.add(context.nowMs, questions.length * REPLICA_WORK);
     if (this.hasMoved(context, source, ringEpoch)) {
       context.send(source, rejectionOfReads(requestId, 'moved'));
@@ -76,10 +76,7 @@ export class ReplicaServer {
     for (const question of questions) {
       if (bytes >= bytesMax) {
         context.probe.sometimes('node: answers to reads take several messages', true);
-        context.send(
-          source,
-          replicaGetReply({ requestId, status: 'read', load, first, results: answers }),
-        );
+        context.send(source, replicaGetReply({ requestId, status: 'read', load, first, answers }));
         first += answers.length;
         answers = [];
         bytes = 0;
@@ -88,10 +85,7 @@ export class ReplicaServer {
       answers.push(answer);
       if (answer.record !== null) bytes += answer.record.length;
     }
-    context.send(
-      source,
-      replicaGetReply({ requestId, status: 'read', load, first, results: answers }),
-    );
+    context.send(source, replicaGetReply({ requestId, status: 'read', load, first, answers }));
   }
 
   private read(context: Context, { partition, key, epoch }: ReplicaRead): ReplicaReadResult {
@@ -109,7 +103,7 @@ export class ReplicaServer {
 
   onReplicaScan(context: Context, source: ActorAddress, message: ReplicaScan): void {
     const { replica, pages, ownLoad } = this.options;
-    const { requestId, wanted, ringEpoch, skipsTombstones: passesDeleted } = message;
+    const { requestId, wanted, ringEpoch, passesDeleted } = message;
     const { partition } = wanted;
     ownLoad.add(context.nowMs, REPLICA_WORK);
     replica.observeEpoch(context, partition, message.epoch);
@@ -143,7 +137,7 @@ export class ReplicaServer {
 
   onReplicaPut(context: Context, source: ActorAddress, message: ReplicaPut): void {
     const { ownLoad, progress, replica, gossip } = this.options;
-    const { requestId, writes: copies } = message;
+    const { requestId, copies } = message;
     ownLoad.add(context.nowMs, copies.length * REPLICA_WORK);
 
     // 1. Record the sender's latest commit, so that the sender can later detect a data loss.
@@ -156,7 +150,7 @@ export class ReplicaServer {
     }
 
     // 3. Merge each record into the local one. `others` lists those that were not stored.
-    const answer = replica.beginReplicaWrites(message.ackMode);
+    const answer = replica.beginReplicaWrites(message.answer);
     const others: ReplicaWriteResult[] = [];
     for (let index = 0; index < copies.length; index++) {
       const copy = copies[index]!;
@@ -168,10 +162,7 @@ export class ReplicaServer {
 
     // 4. The reply is sent after the turn's commit is fsynced, or earlier if the sender allows it.
     const load = ownLoad.report(context.nowMs);
-    context.send(
-      source,
-      replicaPutReply({ requestId, load, ackMode: answer, status: 'stored', others }),
-    );
+    context.send(source, replicaPutReply({ requestId, load, answer, status: 'stored', others }));
   }
 
   private store(context: Context, requestId: RequestId, copy: ReplicaWrite): ReplicaWriteStatus {

@@ -324,10 +324,7 @@ export class ScanCoordinator {
     const ringEpoch = ring.ring.epoch;
     load.onSent(node);
     peers.onSent(node, context.nowMs);
-    context.send(
-      node,
-      replicaScan({ requestId, wanted, epoch, ringEpoch, skipsTombstones: passesDeleted }),
-    );
+    context.send(node, replicaScan({ requestId, wanted, epoch, ringEpoch, passesDeleted }));
   }
 
   /** Sends hedged requests for slow scans, and times out those whose deadline has passed. */
@@ -361,7 +358,7 @@ export class ScanCoordinator {
     scan.isStalled = true;
     context.probe.sometimes('coordinator: a scan is passed on', true);
     const { requestId } = scan.message;
-    context.send(scan.client, requestStalled({ requestId, versioned: null }));
+    context.send(scan.client, requestStalled({ requestId, made: null }));
   }
 
   /**

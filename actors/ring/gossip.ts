@@ -183,7 +183,7 @@ export class Gossip {
   private stateMessage(wantsAnswer: boolean): GossipState {
     return gossipState({
       state: encodeMembershipState(this.membership.state),
-      wantsReply: wantsAnswer,
+      wantsAnswer,
     });
   }
 
@@ -197,7 +197,7 @@ export class Gossip {
     const state = decodeMembershipState(message.state);
     const isChanged = this.merge(state);
     context.probe.sometimes('gossip: a member knew more', isChanged);
-    const needsAnswer = message.wantsReply && !this.membership.isSumOf(state);
+    const needsAnswer = message.wantsAnswer && !this.membership.isSumOf(state);
     this.advance(context);
     if (needsAnswer && this.known.isSaved) {
       context.send(source, this.stateMessage(false));
@@ -232,7 +232,7 @@ export class Gossip {
   // ---------------------------------------------------------- accepting and advancing ring changes
 
   onChangeRing(context: Context, client: ActorAddress, message: ChangeRing): void {
-    const { requestId, changes, knownState: heard } = message;
+    const { requestId, changes, heard } = message;
     const isChanged = heard !== null && this.merge(decodeMembershipState(heard));
     context.probe.sometimes('gossip: a client knew more than a member', isChanged);
     const { state } = this.membership;

@@ -306,10 +306,7 @@ export class PartitionHandover {
       this.counters.releaseSentCount++;
       const epoch = replica.epochOf(partition);
       const copies = [{ partition, key, epoch, hintFor: null, record }];
-      context.send(
-        source,
-        replicaPut({ requestId, progress: null, ackMode: 'synced', writes: copies }),
-      );
+      context.send(source, replicaPut({ requestId, progress: null, answer: 'synced', copies }));
     }
     this.endIfDone(context, offer);
   }

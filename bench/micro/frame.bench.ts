@@ -10,8 +10,8 @@ const [source, target] = [nodeAddress(0), nodeAddress(1)];
 const put = replicaPut({
   requestId: 7 as RequestId,
   progress: null,
-  ackMode: 'synced',
-  writes: [
+  answer: 'synced',
+  copies: [
     {
       partition: 3 as PartitionId,
       key: '\u0005bench0123456789abcdef' as RecordKey,
@@ -25,7 +25,7 @@ const reply = replicaPutReply({
   requestId: 7 as RequestId,
   status: 'stored',
   load: 3,
-  ackMode: 'synced',
+  answer: 'synced',
   others: [],
 });
 const builder = new FrameBuilder();

@@ -197,7 +197,7 @@ export class HostDisks {
     const { redundancy, directory } = this.options;
     const { directories } = directory;
     this.updateRedundancy();
-    const disk = redundancy.excludableDisk;
+    const disk = redundancy.excusable;
     for (const [address, node, own] of this.members()) {
       if (!node.isExcluded || own === disk) continue;
       node.isExcluded = false;
@@ -208,13 +208,13 @@ export class HostDisks {
     await directories.saved(disk);
     const others = this.members().filter(([, , own]) => own !== disk);
     const isSaved = others.every(([, { id }]) => directories.hasRevision(id, revision));
-    if (isSaved && this.hasDisks && redundancy.excludableDisk === disk) this.exclude(disk);
+    if (isSaved && this.hasDisks && redundancy.excusable === disk) this.exclude(disk);
   }
 
   private updateRedundancy(): void {
     const { redundancy, directory } = this.options;
     const { directories } = directory;
-    redundancy.update(this.conditions(), Math.floor(hostTime.wallMs));
+    redundancy.look(this.conditions(), Math.floor(hostTime.wallMs));
     if (redundancy.state !== directories.cluster.cover)
       directories.changeIfPossible({ cover: redundancy.state });
     this.emitRedundancyChange();

@@ -109,7 +109,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
   private readonly writer: BackgroundWriter;
   hasUncommitted = false;
   onDurable: PartitionStore['onDurable'] = null;
-  defersFsync = false;
+  isPatient = false;
   /** True if a request is waiting for the next commit to become durable. */
   private isUrgent = false;
 
@@ -181,7 +181,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     this.current.put(keyspaceId, key, record);
     this.putCount++;
     this.hasUncommitted = true;
-    if (!this.defersFsync) this.isUrgent = true;
+    if (!this.isPatient) this.isUrgent = true;
     return true;
   }
 
@@ -191,7 +191,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     if (!this.has(keyspaceId, key)) return true;
     this.current.put(keyspaceId, key, REMOVAL);
     this.hasUncommitted = true;
-    if (!this.defersFsync) this.isUrgent = true;
+    if (!this.isPatient) this.isUrgent = true;
     return true;
   }
 
@@ -248,7 +248,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     this.onDurable?.(storeError(error, 'sync', this.options.path));
   }
 
-  requestFsync(): void {
+  requestSync(): void {
     if (this.waitsForSyncs) this.log.requestFsync();
   }
 
@@ -383,7 +383,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
   private writeDirectly(): void {
     // The fsync is requested before the rotation, because later fsyncs cover only the other WAL
     // file.
-    this.requestFsync();
+    this.requestSync();
     this.flushAll();
     this.rotateLog();
   }

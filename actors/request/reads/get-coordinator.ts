@@ -91,7 +91,7 @@ export class GetCoordinator {
   constructor(shared: RequestServices) {
     this.shared = shared;
     this.batches = new RequestBatches(shared, (requestId, ringEpoch, questions) =>
-      replicaGet({ requestId, ringEpoch, reads: questions }),
+      replicaGet({ requestId, ringEpoch, questions }),
     );
     this.targets = new ReadTargets(shared, this.batches);
   }
@@ -189,7 +189,7 @@ export class GetCoordinator {
   }
 
   onReplicaGetReply(context: Context, source: ActorAddress, reply: ReplicaGetReply): void {
-    const { status, first, results: answers } = reply;
+    const { status, first, answers } = reply;
     const isRejected = status !== 'read';
     const message = this.batches.matchReply(context, source, reply, answers.length);
     context.probe.sometimes('coordinator: a reply to a read came twice', message === null);
@@ -416,8 +416,8 @@ export class GetCoordinator {
       needed: core.tally.needed,
       received: core.tally.succeeded,
       fastest: request.fastest ?? context.self,
-      isComplete: isReliable(core),
-      isOnQuorum: isOnQuorum(core, record) && this.isOnTwoDisks(context, request, record),
+      isWhole: isReliable(core),
+      isAgreed: isOnQuorum(core, record) && this.isOnTwoDisks(context, request, record),
       load: ownLoad.report(context.nowMs),
       record,
     });
@@ -513,10 +513,7 @@ export class GetCoordinator {
     context.probe.sometimes('coordinator: a read is passed on', true);
     const { requestId } = message;
     for (const waiting of [{ client, requestId }, ...(joined ?? [])]) {
-      context.send(
-        waiting.client,
-        requestStalled({ requestId: waiting.requestId, versioned: null }),
-      );
+      context.send(waiting.client, requestStalled({ requestId: waiting.requestId, made: null }));
     }
   }
 

@@ -65,8 +65,8 @@ export class ReadRepair {
           replicaPut({
             requestId: noReplyIdOf(id),
             progress: null,
-            ackMode: 'synced',
-            writes: [{ partition, key, epoch, hintFor, record }],
+            answer: 'synced',
+            copies: [{ partition, key, epoch, hintFor, record }],
           }),
         );
       }

@@ -115,7 +115,7 @@ export class PutCoordinator {
   constructor(shared: RequestServices) {
     this.shared = shared;
     this.batches = new RequestBatches(shared, (requestId, respond, copies, { progress }) =>
-      replicaPut({ requestId, progress, ackMode: respond, writes: copies }),
+      replicaPut({ requestId, progress, answer: respond, copies }),
     );
     this.targets = new PutTargets(shared, this.batches);
   }
@@ -150,9 +150,9 @@ export class PutCoordinator {
     const absent = isOwner ? -1 : this.firstDown(owners);
     const hintFor = isOwner ? null : owners[absent]!;
     const own =
-      message.versioned === null
+      message.made === null
         ? replica.coordinate(context, message, hintFor)
-        : adoptForwardedWrite(context, replica, message, message.versioned, hintFor);
+        : adoptForwardedWrite(context, replica, message, message.made, hintFor);
     if (own.status !== 'stored') {
       context.send(client, rejectionOfPut(message, own.status, ownLoad.report(context.nowMs)));
       return;
@@ -270,12 +270,12 @@ export class PutCoordinator {
    * rejected.
    */
   onReplicaPutReply(context: Context, source: ActorAddress, reply: ReplicaPutReply): void {
-    const isLate = reply.ackMode === 'late';
+    const isLate = reply.answer === 'late';
     const message = this.batches.matchReply(context, source, reply, 0, isLate);
     context.probe.sometimes('coordinator: a reply to a write came twice', message === null);
     context.probe.sometimes(
       'coordinator: a copy counts before it is synced',
-      reply.ackMode === 'early',
+      reply.answer === 'early',
     );
     if (message === null) return;
     if (!isLate) this.latency.add(context.nowMs - message.sentMs);
@@ -557,7 +557,7 @@ export class PutCoordinator {
     const { record, epoch } = sent;
     context.send(
       client,
-      requestStalled({ requestId, versioned: { record, epoch, dot, context: after } }),
+      requestStalled({ requestId, made: { record, epoch, dot, context: after } }),
     );
   }
 }

@@ -337,7 +337,7 @@ export class GetRequest extends ReadRequest implements ClientGet {
   settle(reply: Reply): void {
     assert(reply.kind === MessageKind.ClientGetReply, 'a get is answered by its reply');
     if (reply.status === 'found' || reply.status === 'missing') {
-      const { record, fastest: preferred, isComplete: isWhole, isOnQuorum: isAgreed } = reply;
+      const { record, fastest: preferred, isWhole, isAgreed } = reply;
       this.onDone({ record, preferred, isWhole, isAgreed });
     } else {
       this.reject(readError(this, reply.status, reply));
@@ -429,7 +429,7 @@ export class PutRequest extends Request implements ClientPut {
   declare head: Uint8Array;
   /**
    * The value to write. It is `null` for a tombstone, and once a coordinator has turned it into a
-   * version with a dot, which {@link versioned} then holds.
+   * version with a dot, which {@link made} then holds.
    */
   declare value: Uint8Array | null;
   declare readonly context: VersionVector;
@@ -441,7 +441,7 @@ export class PutRequest extends Request implements ClientPut {
   declare readonly lastWriterWins: boolean;
   declare readonly isReplacing: boolean;
   declare readonly expiresMs: number;
-  declare versioned: VersionedWrite | null;
+  declare made: VersionedWrite | null;
   declare private readonly preferred: ClientWrite['preferred'];
   declare private readonly replication: Replication;
   declare private readonly onDone: OnDone<ClientPutResult>;
@@ -459,7 +459,7 @@ export class PutRequest extends Request implements ClientPut {
     const { expiresMs = NO_EXPIRY, isReplacing = false } = write;
     const { replication } = settings;
     this.kind = MessageKind.ClientPut;
-    this.versioned = null;
+    this.made = null;
     this.partition = partition;
     this.key = key;
     this.head = head;
@@ -512,7 +512,7 @@ export class PutRequest extends Request implements ClientPut {
    * later coordinators replicate that version instead of creating a second one.
    */
   override onMade(made: VersionedWrite): void {
-    this.versioned = made;
+    this.made = made;
     this.head = NO_BYTES;
     this.value = null;
     this.mayHaveApplied = true;
@@ -612,7 +612,7 @@ export class ChangeRingRequest extends Request implements ChangeRing {
     this.onDone = onDone;
   }
 
-  get knownState(): Uint8Array | null {
+  get heard(): Uint8Array | null {
     return this.readHeard();
   }
 

@@ -387,7 +387,7 @@ export class ClientRequests {
    * Handles a coordinator's report that too few nodes respond to it. That coordinator keeps trying,
    * the client also sends the request to another node, and the first successful reply wins.
    */
-  onStalled(source: ActorAddress, { requestId, versioned: made }: RequestStalled): void {
+  onStalled(source: ActorAddress, { requestId, made }: RequestStalled): void {
     const { nodes, link } = this.options;
     const nowMs = link.nowMs();
     nodes.health.onMessage(source);

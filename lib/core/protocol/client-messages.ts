@@ -146,12 +146,12 @@ export const clientGetReply = fastMessage('coordinator', 'client', 'data', {
      * True if `record` includes every write that a quorum has acknowledged, because enough replies
      * came from nodes that have lost no data.
      */
-    isComplete: from.uint8() === 1,
+    isWhole: from.uint8() === 1,
     /**
      * True if R replicas hold exactly `record`, so no later quorum read can return an older
      * version.
      */
-    isOnQuorum: from.uint8() === 1,
+    isAgreed: from.uint8() === 1,
     /** The coordinator's load, or 0 if it does not report one. */
     load: from.varint(),
     /**
@@ -166,31 +166,21 @@ export const clientGetReply = fastMessage('coordinator', 'client', 'data', {
     to.uint8(reply.needed);
     to.uint8(reply.received);
     to.uint16(reply.fastest);
-    to.uint8(reply.isComplete ? 1 : 0);
-    to.uint8(reply.isOnQuorum ? 1 : 0);
+    to.uint8(reply.isWhole ? 1 : 0);
+    to.uint8(reply.isAgreed ? 1 : 0);
     to.varint(reply.load);
     to.optionalBlob(reply.record);
   },
   size: ({ record }) => (record === null ? 0 : record.length),
-  create: ({
-    requestId,
-    status,
-    needed,
-    received,
-    fastest,
-    isComplete,
-    isOnQuorum,
-    load,
-    record,
-  }) => ({
+  create: ({ requestId, status, needed, received, fastest, isWhole, isAgreed, load, record }) => ({
     kind: MessageKind.ClientGetReply,
     requestId,
     status,
     needed,
     received,
     fastest,
-    isComplete,
-    isOnQuorum,
+    isWhole,
+    isAgreed,
     load,
     record,
   }),
@@ -275,7 +265,7 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
        * `value` is `null` and the receiver only replicates the write, which makes the retry
        * idempotent.
        */
-      versioned: (bits & IS_VERSIONED) === 0 ? null : versionedWrite.read(from),
+      made: (bits & IS_VERSIONED) === 0 ? null : versionedWrite.read(from),
     };
   },
   write: (to, put) => {
@@ -285,7 +275,7 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
         (put.lastWriterWins ? LAST_WRITER_WINS : 0) |
         (put.isReplacing ? REPLACES : 0) |
         (isExpiring ? EXPIRES : 0) |
-        (put.versioned === null ? 0 : IS_VERSIONED),
+        (put.made === null ? 0 : IS_VERSIONED),
     );
     to.float64(put.requestId);
     to.uint16(put.partition);
@@ -299,14 +289,14 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
     writeVector(to, put.context);
     to.optionalBlob(put.value, put.head);
     if (isExpiring) to.varint(put.expiresMs);
-    if (put.versioned !== null) versionedWrite.write(to, put.versioned);
+    if (put.made !== null) versionedWrite.write(to, put.made);
   },
-  size: ({ key, context, head, value, versioned }) =>
+  size: ({ key, context, head, value, made }) =>
     key.length +
     versionVector.size!(context) +
     head.length +
     optionalBytes.size!(value) +
-    optionalVersionedWrite.size!(versioned),
+    optionalVersionedWrite.size!(made),
   create: (put) => ({
     kind: MessageKind.ClientPut,
     requestId: put.requestId,
@@ -325,7 +315,7 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
     head: put.head,
     value: put.value,
     expiresMs: put.expiresMs,
-    versioned: put.versioned,
+    made: put.made,
   }),
 });
 
@@ -447,7 +437,7 @@ export const requestStalled = message('coordinator', 'client', 'data', (from) =>
   /**
    * The versioned write to pass to the next coordinator, or `null` if the request is not a write.
    */
-  versioned: from.read(optionalVersionedWrite),
+  made: from.read(optionalVersionedWrite),
 }));
 
 // --------------------------------------------------------- wrappers for traced and routed requests
@@ -566,7 +556,7 @@ export const changeRing = message('client', 'node', 'data', (from) => ({
    * The last membership state that the client received, or `null`. The new changes are ordered
    * after the changes in this state, even if the only member that knew those has since failed.
    */
-  knownState: from.read(optionalBytes),
+  heard: from.read(optionalBytes),
 }));
 
 /**

@@ -66,7 +66,7 @@ function contentOf(message: Message): string {
       const kind = `${message.lastWriterWins ? ' lww' : ''}${message.isReplacing ? ' replacing' : ''}`;
       const flags = `${describePrimaries(message)}${kind}`;
       const quorum = `n=${replicationFactor} w=${writeQuorum}${flags}`;
-      const { versioned } = message;
+      const { made: versioned } = message;
       const write =
         versioned === null
           ? `${describeExpiring(message)} after ${describeVector(context)}`
@@ -79,20 +79,20 @@ function contentOf(message: Message): string {
       return `${idOf(requestId)} ${status} ${received}/${needed} ${known}`;
     }
     case MessageKind.RequestStalled: {
-      const { requestId, versioned } = message;
+      const { requestId, made: versioned } = message;
       return versioned === null
         ? idOf(requestId)
         : `${idOf(requestId)} ${describeVersioned(versioned)}`;
     }
     case MessageKind.ReplicaGet:
-      return `${idOf(message.requestId)} ${message.reads.map(describePartitionAndKey).join(', ')}`;
+      return `${idOf(message.requestId)} ${message.questions.map(describePartitionAndKey).join(', ')}`;
     case MessageKind.ReplicaGetReply: {
-      const { requestId, status, results } = message;
+      const { requestId, status, answers: results } = message;
       const outcome = status === 'read' ? results.map(describeReadResult).join(', ') : status;
       return `${idOf(requestId)} ${outcome}`;
     }
     case MessageKind.ReplicaPut:
-      return `${idOf(message.requestId)} ${message.writes.map(describeReplicaWrite).join(', ')}`;
+      return `${idOf(message.requestId)} ${message.copies.map(describeReplicaWrite).join(', ')}`;
     case MessageKind.ReplicaPutReply: {
       const { requestId, status, others } = message;
       const rest = others.map((other) => `, but copy ${other.index} ${other.status}`).join('');
@@ -161,7 +161,7 @@ function contentOf(message: Message): string {
     case MessageKind.RecallEpochs:
       return idOf(message.requestId);
     case MessageKind.RecallEpochsReply:
-      return `${idOf(message.requestId)} ${message.hasAllEpochs ? 'sure' : 'unsure'}`;
+      return `${idOf(message.requestId)} ${message.isSure ? 'sure' : 'unsure'}`;
     case MessageKind.GossipDigest:
       return `ring ${message.epoch}`;
     case MessageKind.GossipState:

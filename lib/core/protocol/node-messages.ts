@@ -45,7 +45,7 @@ export const pingReply = message('any', 'any', 'control', (from) => ({
    * The latest incarnation and commit of the requester's store that the replying node has seen, or
    * `null`. The requester uses them to detect that it has lost commits.
    */
-  lastSeen: from.read(optionalProgress),
+  heard: from.read(optionalProgress),
 }));
 
 /**
@@ -97,7 +97,7 @@ export const recallEpochsReply = message('node', 'node', 'control', (from) => ({
   kind: MessageKind.RecallEpochsReply,
   requestId: from.read(idOfRequest),
   /** False if the replying node has also lost data, so its epochs may be outdated. */
-  hasAllEpochs: from.read(flag),
+  isSure: from.read(flag),
   /** The tombstone GC epoch of each partition, indexed by partition. */
   epochs: from.read(collectionEpochs),
 }));
@@ -125,6 +125,6 @@ export const gossipState = message('node', 'node', 'control', (from) => ({
    * True if the receiver should reply with its own state when it knows something that the sender
    * does not.
    */
-  wantsReply: from.read(flag),
+  wantsAnswer: from.read(flag),
   state: from.read(bytes),
 }));

@@ -133,8 +133,8 @@ export function rejectionOfRequest(
         needed: message.readQuorum,
         received: 0,
         fastest: node,
-        isComplete: false,
-        isOnQuorum: false,
+        isWhole: false,
+        isAgreed: false,
         load,
         record: null,
       });
@@ -183,7 +183,7 @@ function rejectionOfReplicaPut(
 ): Message | null {
   return requestId <= 0
     ? null
-    : replicaPutReply({ requestId, load: 0, ackMode: 'synced', status, others: [] });
+    : replicaPutReply({ requestId, load: 0, answer: 'synced', status, others: [] });
 }
 
 /**

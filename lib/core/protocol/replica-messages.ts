@@ -36,28 +36,28 @@ const READ_HEAD_BYTES = 4;
 
 const replicaReads: FieldType<readonly ReplicaRead[]> = {
   read: (from) => {
-    const reads: ReplicaRead[] = [];
+    const questions: ReplicaRead[] = [];
     for (let left = from.varint(); left > 0; left--) {
-      reads.push({
+      questions.push({
         partition: from.uint16() as PartitionId,
         key: from.binaryString() as RecordKey,
         epoch: from.varint(),
       });
     }
-    return reads;
+    return questions;
   },
-  write: (to, reads) => {
-    to.varint(reads.length);
-    for (const { partition, key, epoch } of reads) {
+  write: (to, questions) => {
+    to.varint(questions.length);
+    for (const { partition, key, epoch } of questions) {
       to.uint16(partition);
       to.binaryString(key);
       to.varint(epoch);
     }
   },
-  size: (reads) => {
+  size: (questions) => {
     // The fixed message size already covers the overhead of the first read.
-    let size = READ_HEAD_BYTES * (reads.length - 1);
-    for (const { key } of reads) size += key.length;
+    let size = READ_HEAD_BYTES * (questions.length - 1);
+    for (const { key } of questions) size += key.length;
     return size;
   },
 };
@@ -75,19 +75,19 @@ export const replicaGet = fastMessage('coordinator', 'replica', 'data', {
     /** The epoch of the ring that the coordinator reads from, or 0 to skip the epoch check. */
     ringEpoch: from.varint(),
     /** The keys to read. There is at least one. */
-    reads: replicaReads.read(from),
+    questions: replicaReads.read(from),
   }),
   write: (to, message) => {
     to.float64(message.requestId);
     to.varint(message.ringEpoch);
-    replicaReads.write(to, message.reads);
+    replicaReads.write(to, message.questions);
   },
-  size: ({ reads }) => replicaReads.size!(reads),
-  create: ({ requestId, ringEpoch, reads }) => ({
+  size: ({ questions }) => replicaReads.size!(questions),
+  create: ({ requestId, ringEpoch, questions }) => ({
     kind: MessageKind.ReplicaGet,
     requestId,
     ringEpoch,
-    reads,
+    questions,
   }),
 });
 
@@ -110,32 +110,32 @@ const BEHIND_BIT = 2;
 
 const replicaReadResults: FieldType<readonly ReplicaReadResult[]> = {
   read: (from) => {
-    const results: ReplicaReadResult[] = [];
+    const answers: ReplicaReadResult[] = [];
     for (let left = from.varint(); left > 0; left--) {
       const bits = from.uint8();
       if (bits > (CORRUPT_BIT | BEHIND_BIT)) throw new MalformedError('bits of an answer');
       const epoch = from.varint();
-      results.push({
+      answers.push({
         record: from.optionalBlob(),
         isCorrupt: (bits & CORRUPT_BIT) !== 0,
         isBehind: (bits & BEHIND_BIT) !== 0,
         epoch,
       });
     }
-    return results;
+    return answers;
   },
-  write: (to, results) => {
-    to.varint(results.length);
-    for (const { record, isCorrupt, isBehind, epoch } of results) {
+  write: (to, answers) => {
+    to.varint(answers.length);
+    for (const { record, isCorrupt, isBehind, epoch } of answers) {
       to.uint8((isCorrupt ? CORRUPT_BIT : 0) | (isBehind ? BEHIND_BIT : 0));
       to.varint(epoch);
       to.optionalBlob(record);
     }
   },
-  size: (results) => {
+  size: (answers) => {
     // The fixed message size already covers the overhead of the first result.
-    let size = RESULT_HEAD_BYTES * Math.max(0, results.length - 1);
-    for (const { record } of results) if (record !== null) size += record.length;
+    let size = RESULT_HEAD_BYTES * Math.max(0, answers.length - 1);
+    for (const { record } of answers) if (record !== null) size += record.length;
     return size;
   },
 };
@@ -161,23 +161,23 @@ export const replicaGetReply = fastMessage('replica', 'coordinator', 'data', {
     load: from.varint(),
     /** The index in the request of the read that the first result belongs to. */
     first: from.varint(),
-    results: replicaReadResults.read(from),
+    answers: replicaReadResults.read(from),
   }),
   write: (to, message) => {
     to.float64(message.requestId);
     readStatus.write(to, message.status);
     to.varint(message.load);
     to.varint(message.first);
-    replicaReadResults.write(to, message.results);
+    replicaReadResults.write(to, message.answers);
   },
-  size: ({ results }) => replicaReadResults.size!(results),
-  create: ({ requestId, status, load, first, results }) => ({
+  size: ({ answers }) => replicaReadResults.size!(answers),
+  create: ({ requestId, status, load, first, answers }) => ({
     kind: MessageKind.ReplicaGetReply,
     requestId,
     status,
     load,
     first,
-    results,
+    answers,
   }),
 });
 
@@ -186,7 +186,7 @@ export function rejectionOfReads(
   requestId: RequestId,
   status: Exclude<ReplicaGetReply['status'], 'read'>,
 ): ReplicaGetReply {
-  return replicaGetReply({ requestId, status, load: 0, first: 0, results: [] });
+  return replicaGetReply({ requestId, status, load: 0, first: 0, answers: [] });
 }
 
 /** Summarizes a read result for traces as `found`, `missing` or `corrupt`. */
@@ -217,9 +217,9 @@ const WRITE_HEAD_BYTES = 10;
 
 const replicaWrites: FieldType<readonly ReplicaWrite[]> = {
   read: (from) => {
-    const writes: ReplicaWrite[] = [];
+    const copies: ReplicaWrite[] = [];
     for (let left = from.varint(); left > 0; left--) {
-      writes.push({
+      copies.push({
         partition: from.uint16() as PartitionId,
         key: from.binaryString() as RecordKey,
         epoch: from.varint(),
@@ -227,11 +227,11 @@ const replicaWrites: FieldType<readonly ReplicaWrite[]> = {
         record: from.blob(),
       });
     }
-    return writes;
+    return copies;
   },
-  write: (to, writes) => {
-    to.varint(writes.length);
-    for (const { partition, key, epoch, hintFor, record } of writes) {
+  write: (to, copies) => {
+    to.varint(copies.length);
+    for (const { partition, key, epoch, hintFor, record } of copies) {
       to.uint16(partition);
       to.binaryString(key);
       to.varint(epoch);
@@ -239,10 +239,10 @@ const replicaWrites: FieldType<readonly ReplicaWrite[]> = {
       to.blob(record);
     }
   },
-  size: (writes) => {
+  size: (copies) => {
     // The fixed message size already covers the overhead of the first write.
-    let size = WRITE_HEAD_BYTES * (writes.length - 1);
-    for (const { key, record } of writes) size += key.length + record.length;
+    let size = WRITE_HEAD_BYTES * (copies.length - 1);
+    for (const { key, record } of copies) size += key.length + record.length;
     return size;
   },
 };
@@ -275,23 +275,23 @@ export const replicaPut = fastMessage('coordinator', 'replica', 'data', {
      * forwards them.
      */
     progress: optionalProgress.read(from),
-    ackMode: ackModeType.read(from),
+    answer: ackModeType.read(from),
     /** The records to store. There is at least one. */
-    writes: replicaWrites.read(from),
+    copies: replicaWrites.read(from),
   }),
   write: (to, message) => {
     to.float64(message.requestId);
     optionalProgress.write(to, message.progress);
-    ackModeType.write(to, message.ackMode);
-    replicaWrites.write(to, message.writes);
+    ackModeType.write(to, message.answer);
+    replicaWrites.write(to, message.copies);
   },
-  size: ({ writes }) => replicaWrites.size!(writes),
-  create: ({ requestId, progress, ackMode, writes }) => ({
+  size: ({ copies }) => replicaWrites.size!(copies),
+  create: ({ requestId, progress, answer, copies }) => ({
     kind: MessageKind.ReplicaPut,
     requestId,
     progress,
-    ackMode,
-    writes,
+    answer,
+    copies,
   }),
 });
 
@@ -340,7 +340,7 @@ export const replicaPutReply = fastMessage('replica', 'coordinator', 'data', {
     requestId: idOfRequest.read(from),
     load: from.varint(),
     /** The acknowledgment mode of this reply, with the same meaning as in the request. */
-    ackMode: ackModeType.read(from),
+    answer: ackModeType.read(from),
     /** The status of all writes that are not listed in `others`. */
     status: replicaWriteStatus.read(from),
     others: replicaWriteResults.read(from),
@@ -348,16 +348,16 @@ export const replicaPutReply = fastMessage('replica', 'coordinator', 'data', {
   write: (to, message) => {
     to.float64(message.requestId);
     to.varint(message.load);
-    ackModeType.write(to, message.ackMode);
+    ackModeType.write(to, message.answer);
     replicaWriteStatus.write(to, message.status);
     replicaWriteResults.write(to, message.others);
   },
   size: ({ others }) => replicaWriteResults.size!(others),
-  create: ({ requestId, load, ackMode, status, others }) => ({
+  create: ({ requestId, load, answer, status, others }) => ({
     kind: MessageKind.ReplicaPutReply,
     requestId,
     load,
-    ackMode,
+    answer,
     status,
     others,
   }),
@@ -392,7 +392,7 @@ export const replicaScan = message('coordinator', 'replica', 'data', (from) => (
    * True if the node may skip leading tombstones, which it reports in `begin` of
    * {@link ReplicaScanReply}.
    */
-  skipsTombstones: from.read(flag),
+  passesDeleted: from.read(flag),
 }));
 
 const scanStatus = oneOf('read', 'overloaded', 'moved');

@@ -17,7 +17,7 @@ import { type Message, MessageKind } from './messages.ts';
 export function maySendBeforeFsync(message: Message): boolean {
   const { kind } = message;
   return (
-    (kind === MessageKind.ReplicaPutReply && message.ackMode === 'early') ||
+    (kind === MessageKind.ReplicaPutReply && message.answer === 'early') ||
     kind === MessageKind.CollectCheck ||
     kind === MessageKind.ReplicaPut ||
     kind === MessageKind.ReplicaGet ||
@@ -32,5 +32,5 @@ export function maySendBeforeFsync(message: Message): boolean {
 export function isDeferrable(message: Message): boolean {
   const { kind } = message;
   const isReplicaWrite = kind === MessageKind.ReplicaPut || kind === MessageKind.ReplicaPutReply;
-  return isReplicaWrite && message.ackMode === 'late';
+  return isReplicaWrite && message.answer === 'late';
 }

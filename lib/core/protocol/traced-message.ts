@@ -30,7 +30,7 @@ export function tracedPartOf(message: Message): TracedMessage | null {
     case MessageKind.ReplicaScan:
       return partOf(message.requestId, null);
     case MessageKind.ReplicaPut: {
-      const { requestId, progress, writes } = message;
+      const { requestId, progress, copies: writes } = message;
       // Traced writes are not batched with others, so the first write represents the message.
       const [{ hintFor }] = writes as [ReplicaWrite];
       return partOf(requestId, null, hintFor, progress === null && requestId > 0);
@@ -38,7 +38,7 @@ export function tracedPartOf(message: Message): TracedMessage | null {
     case MessageKind.ReplicaPutReply:
       return partOf(message.requestId, statusOfWrite(message, 0).status);
     case MessageKind.ReplicaGetReply: {
-      const { requestId, status, results } = message;
+      const { requestId, status, answers: results } = message;
       // Traced reads are not batched with others, so the first result represents the message.
       return partOf(requestId, status === 'read' ? statusOfRead(results[0]!) : status);
     }

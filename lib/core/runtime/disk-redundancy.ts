@@ -80,7 +80,7 @@ export class DiskRedundancy {
    * last one would appear to hold sole replicas.
    * @param nodes The members of the current ring.
    */
-  update(nodes: readonly NodeCondition[], wallMs: number): void {
+  look(nodes: readonly NodeCondition[], wallMs: number): void {
     const before = this.nodes;
     this.nodes = nodes;
     this.trackBehind(wallMs);
@@ -132,7 +132,7 @@ export class DiskRedundancy {
    * nodes. Only then does it report the exclusion to clients. When this value changes, it reports
    * the nodes as `down` again.
    */
-  get excludableDisk(): string | null {
+  get excusable(): string | null {
     const disks = disksOf(this.nodes);
     const redundant = disks.filter((disk) => this.canLose(disk));
     if (disks.length !== 2 || redundant.length !== 1) return null;

@@ -350,7 +350,7 @@ export class TurnRunner {
 
 function requestFsync(cell: NodeCell): void {
   cell.fsyncDueMs = Number.POSITIVE_INFINITY;
-  cell.store.requestFsync();
+  cell.store.requestSync();
 }
 
 /**

@@ -54,7 +54,7 @@ export function openMemoryStore(options: MemoryStoreOptions): PartitionStore {
 }
 
 class MemoryStore extends KeyspaceStore implements PartitionStore {
-  defersFsync = false;
+  isPatient = false;
   private readonly image: MemoryImage;
   /** The uncommitted changes. */
   private pending = new ObjectBuffer();
@@ -146,7 +146,7 @@ class MemoryStore extends KeyspaceStore implements PartitionStore {
     return true;
   }
 
-  requestFsync(): void {}
+  requestSync(): void {}
 
   renewIncarnation(incarnation: number): void {
     assert(this.isOpen, 'the store is closed');

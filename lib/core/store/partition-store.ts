@@ -163,12 +163,12 @@ export interface PartitionStore extends RecordSpace {
 
   /**
    * True while the node makes changes that no request is waiting for. A commit that has only such
-   * changes is not fsynced until {@link requestFsync} is called.
+   * changes is not fsynced until {@link requestSync} is called.
    */
-  defersFsync: boolean;
+  isPatient: boolean;
 
   /** Requests an fsync of all commits so far, unless one was already requested. */
-  requestFsync(): void;
+  requestSync(): void;
 
   /**
    * Starts a new incarnation, which is durable when this method returns. The node calls it when it

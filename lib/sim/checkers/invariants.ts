@@ -80,9 +80,9 @@ export class Invariants {
     if (message.kind !== MessageKind.ReplicaPut) return;
     // The test oracle checks only the keys of buckets. Map items are checked for linearizability
     // separately.
-    if (message.writes.some(({ key }) => !isBucketKey(key))) return;
+    if (message.copies.some(({ key }) => !isBucketKey(key))) return;
     this.redundantWrites.onReplicaPut(source, target, message);
-    for (const { key, record } of message.writes) {
+    for (const { key, record } of message.copies) {
       if (this.copyCount++ % SAMPLE_EVERY !== 0) continue;
       this.run.oracle.checkSet(key, decodeVersionSet(record), 'a write to a replica');
     }

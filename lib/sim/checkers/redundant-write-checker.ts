@@ -65,7 +65,7 @@ export class RedundantWriteChecker {
 
   /** Samples the writes that are sent to replica nodes, for later redelivery. */
   onReplicaPut(source: ActorAddress, target: ActorAddress, message: ReplicaPut): void {
-    if (this.putCount++ % REPEAT_EVERY !== 0 || message.writes.some(mayBeStoredAgain)) return;
+    if (this.putCount++ % REPEAT_EVERY !== 0 || message.copies.some(mayBeStoredAgain)) return;
     this.repeated[this.repeatedCount++ % REPEAT_COUNT_MAX] = { source, target, message };
   }
 
@@ -133,9 +133,9 @@ export class RedundantWriteChecker {
     const { epoch } = world.ring;
     for (const { source, target, message } of this.repeated) {
       const isIntact = ({ partition }: ReplicaWrite) => model.isIntact(partition);
-      if (!message.writes.every(isIntact)) continue;
-      if (message.writes.some((copy) => this.mayHaveLost(target, copy))) continue;
-      if (!message.writes.every((copy) => this.isOwner(target, copy))) continue;
+      if (!message.copies.every(isIntact)) continue;
+      if (message.copies.some((copy) => this.mayHaveLost(target, copy))) continue;
+      if (!message.copies.every((copy) => this.isOwner(target, copy))) continue;
       const before = this.changeCount;
       world.inject({ source, target, message });
       world.runUntil(world.nowMs + HANDLE_MS, () => this.changeCount !== before);

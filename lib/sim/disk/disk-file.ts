@@ -9,7 +9,7 @@
  *
  * Invariants:
  * 1. The log has no gaps: if a commit is present, so are all earlier ones. Only
- *    {@link DiskFile.corruptCommit} creates a gap, which the file reports when it is opened.
+ *    {@link DiskFile.damageCommit} creates a gap, which the file reports when it is opened.
  * 2. A power loss never discards fsynced data. Metadata is always durable.
  * 3. The log holds at most {@link LOG_COUNT_MAX} commits.
  */
@@ -64,7 +64,7 @@ export class DiskFile {
   readonly nodeId: string;
   readonly tables: RecordTables;
   /** True if the file's header or metadata is unreadable. */
-  isCorrupt = false;
+  isDamaged = false;
   meta: SessionMeta;
   private log: Commit[] = [];
   /** The number of the last commit that a checkpoint has removed from the log. */
@@ -93,7 +93,7 @@ export class DiskFile {
   }
 
   get damagedCount(): number {
-    return this.log.filter(({ isCorrupt }) => isCorrupt).length;
+    return this.log.filter(({ isCorrupt: isDamaged }) => isDamaged).length;
   }
 
   /**
@@ -149,8 +149,8 @@ export class DiskFile {
    * Discards a random commit in the log and all later ones, even if they were fsynced.
    * @returns the number of commits lost
    */
-  truncateLogAtRandom(random: Prng): number {
-    const last = this.log.findLastIndex(({ isCorrupt }) => !isCorrupt);
+  cutLog(random: Prng): number {
+    const last = this.log.findLastIndex(({ isCorrupt: isDamaged }) => !isDamaged);
     return last === -1 ? 0 : this.cut(this.originNumber + random.int(last + 1));
   }
 
@@ -175,7 +175,7 @@ export class DiskFile {
    * Corrupts a random commit in the log. Its puts are lost, but later commits survive.
    * @returns the number of commits lost
    */
-  corruptCommit(random: Prng): number {
+  damageCommit(random: Prng): number {
     const intact = [...this.log.keys()].filter((index) => !this.log[index]!.isCorrupt);
     if (intact.length === 0) return 0;
     const corrupt = random.pick(intact);
@@ -183,8 +183,8 @@ export class DiskFile {
     const later = this.log.slice(corrupt);
     this.truncate(this.originNumber + corrupt);
     for (const [index, commit] of later.entries()) {
-      const isCorrupt = commit.isCorrupt || index === 0;
-      this.log.push({ ...commit, puts: isCorrupt ? [] : this.redo(commit), isCorrupt });
+      const isDamaged = commit.isCorrupt || index === 0;
+      this.log.push({ ...commit, puts: isDamaged ? [] : this.redo(commit), isCorrupt: isDamaged });
     }
     this.sync();
     return 1;
@@ -195,10 +195,10 @@ export class DiskFile {
    * fsynced, as crash recovery does. Call it when the file is opened. See `knownDurableNumber`.
    */
   endAtUnsynced(knownNumber: number): void {
-    const intact = this.log.filter(({ isCorrupt }) => !isCorrupt);
+    const intact = this.log.filter(({ isCorrupt: isDamaged }) => !isDamaged);
     const syncedNumber = Math.max(knownNumber, ...intact.map((commit) => commit.syncedNumber));
     const end = this.log.findIndex(
-      ({ isCorrupt }, index) => isCorrupt && this.originNumber + index >= syncedNumber,
+      ({ isCorrupt: isDamaged }, index) => isDamaged && this.originNumber + index >= syncedNumber,
     );
     if (end !== -1) this.cut(this.originNumber + end);
   }
@@ -233,7 +233,7 @@ export class DiskFile {
     const { records, hints, notes } = this.tables;
     const tables = { records: records.fork(), hints: hints.fork(), notes: notes.fork() };
     const copy = new DiskFile(this.nodeId, this.meta, tables);
-    copy.isCorrupt = this.isCorrupt;
+    copy.isDamaged = this.isDamaged;
     copy.log = [...this.log];
     copy.originNumber = this.originNumber;
     copy.sync();

@@ -125,7 +125,7 @@ export class SimulatedDisk {
   ): { file: DiskFile; report: OpenReport; incarnation: number } {
     const mark = files.mark.stored;
     const name = `the store of node ${this.options.nodeId}`;
-    if (files.file === null || files.file.isCorrupt) {
+    if (files.file === null || files.file.isDamaged) {
       const report: OpenReport =
         files.file === null
           ? classifyMissingStore(mark, false)
@@ -241,13 +241,13 @@ export class SimulatedDisk {
     this.assertClosed();
     const { file } = this.files;
     if (file === null) return 0;
-    return how === 'hole' ? file.corruptCommit(random) : file.truncateLogAtRandom(random);
+    return how === 'hole' ? file.damageCommit(random) : file.cutLog(random);
   }
 
   /** Corrupts the store file's header or metadata, so that the next open quarantines the file. */
   rotMeta(): void {
     this.assertClosed();
-    if (this.files.file !== null) this.files.file.isCorrupt = true;
+    if (this.files.file !== null) this.files.file.isDamaged = true;
   }
 
   /**

@@ -71,7 +71,7 @@ interface SimulatedStoreOptions {
 export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
   readonly openReport: OpenReport;
   onDurable: PartitionStore['onDurable'] = null;
-  defersFsync = false;
+  isPatient = false;
   /** True if the next commit needs an immediate fsync, because a response is waiting for it. */
   private isUrgent = false;
   onCommitted: SimulatedStore['onCommitted'] = null;
@@ -231,7 +231,7 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
   private set(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array | null): void {
     const partition = partitionOfKeyspace(keyspaceId);
     const previous = this.tableOf(keyspaceId).set(partition, key, record);
-    this.isUrgent ||= !this.defersFsync;
+    this.isUrgent ||= !this.isPatient;
     this.pending.push({ space: spaceOf(keyspaceId), partition, key, record, previous });
   }
 
@@ -249,7 +249,7 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     if (failure === 'lost-send') throw this.fail(markInjected(new SimulatedCrash()));
     if (this.startSync !== null) {
       if (failure === 'sync-error') this.failingNumber = this.file.commitNumber;
-      if (this.isUrgent) this.requestFsync();
+      if (this.isUrgent) this.requestSync();
       this.isUrgent = false;
       return;
     }
@@ -258,7 +258,7 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     this.writeMark();
   }
 
-  requestFsync(): void {
+  requestSync(): void {
     const isDue = this.file.commitNumber > this.syncedNumber && !this.isSyncing;
     if (this.startSync !== null && isDue) this.sync(this.startSync);
   }

@@ -118,7 +118,7 @@ export class DiskFaults {
     this.scope.stopIfUp(node, 'clone');
     const own = world.disk(node).takeImage();
     const foreign = world.disk(other).takeImage();
-    if (foreign.file === null || foreign.file.isCorrupt) return;
+    if (foreign.file === null || foreign.file.isDamaged) return;
     this.scope.recordFault(
       'clone',
       `${describeAddress(node)} gets a copy of the data directory of ${describeAddress(other)}`,

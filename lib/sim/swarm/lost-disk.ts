@@ -41,7 +41,7 @@ export function checkLostDisk(options: LivenessOptions, maps: MapSessions): void
   log(`liveness: ${lost} fails permanently`);
   kill(world.nodes.filter((node) => plannedDiskOf(plan, node) === lost));
   const left = world.nodes.filter((node) => world.isUp(node));
-  const isExcluded = cover.excludableDisk === lost;
+  const isExcluded = cover.excusable === lost;
   sometimes('disks: one of two is gone for good', isExcluded);
   for (const located of keys) {
     const isGuaranteed = disks.length === 2 && located.bucket.replication.n >= 2;

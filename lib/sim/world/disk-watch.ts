@@ -82,8 +82,8 @@ export class DiskWatch {
       const disk = diskOf(member);
       return disk === null ? [] : [{ address, disk, stats: statsOf(address) }];
     });
-    this.cover.update(this.nodes, clock.nowMs);
-    const { excludableDisk } = this.cover;
+    this.cover.look(this.nodes, clock.nowMs);
+    const { excusable: excludableDisk } = this.cover;
     for (const node of [...this.excused]) {
       if (statsOf(node) === null && excludableDisk !== null && this.diskOf(node) === excludableDisk)
         continue;
@@ -96,7 +96,7 @@ export class DiskWatch {
   private exclude(): void {
     const { statsOf, stop, onStatus } = this.options;
     for (const { address, disk } of this.nodes) {
-      if (disk !== this.cover.excludableDisk || this.excused.has(address)) continue;
+      if (disk !== this.cover.excusable || this.excused.has(address)) continue;
       const stats = statsOf(address);
       // A read-only node on the failed disk is stopped first. That triggers another check of the
       // disks, which then excludes the node from quorums.

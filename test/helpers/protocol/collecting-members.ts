@@ -103,7 +103,7 @@ export class Members extends Machines<Member> {
     const { replica, handoff, collector } = parts;
     switch (message.kind) {
       case MessageKind.ReplicaPut: {
-        const { requestId, writes: copies } = message;
+        const { requestId, copies } = message;
         const { partition, key, record, epoch, hintFor } = copies[0]!;
         const status = replica.merge(context, partition, key, record, epoch, hintFor);
         // A stale rejection is always reported, even if the sender did not request a reply.
@@ -114,7 +114,7 @@ export class Members extends Machines<Member> {
             requestId,
             status: 'stored',
             load: 0,
-            ackMode: 'synced',
+            answer: 'synced',
             others:
               status === 'stored' ? [] : [{ index: 0, status, epoch: replica.epochOf(partition) }],
           }),

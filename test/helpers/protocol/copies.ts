@@ -76,11 +76,11 @@ function bytesOf(value: string | number): Uint8Array {
 
 /** Builds a `ReplicaPut` with one record: the sample record with these changes. */
 export function putOfCopy(requestId: number, changes: Partial<ReplicaWrite> = {}): ReplicaPut {
-  const copy = { ...samples.ReplicaPut.writes[0]!, ...changes };
-  return { ...samples.ReplicaPut, requestId: requestId as RequestId, writes: [copy] };
+  const copy = { ...samples.ReplicaPut.copies[0]!, ...changes };
+  return { ...samples.ReplicaPut, requestId: requestId as RequestId, copies: [copy] };
 }
 
 /** Returns the replica writes in a `ReplicaPut`, or an empty list for any other message. */
 export function copiesIn(message: Message): readonly ReplicaWrite[] {
-  return message.kind === MessageKind.ReplicaPut ? message.writes : [];
+  return message.kind === MessageKind.ReplicaPut ? message.copies : [];
 }

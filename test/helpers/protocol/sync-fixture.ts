@@ -205,7 +205,7 @@ export class SyncFixture extends LinkedMachines<SyncNode> {
         return antiEntropy.onSyncKeysReply(context, source, message);
       case MessageKind.ReplicaPut:
         assert(message.requestId === 0, 'a repair wants no reply');
-        for (const { partition, key, record, epoch, hintFor } of message.writes) {
+        for (const { partition, key, record, epoch, hintFor } of message.copies) {
           assert(hintFor === null, 'a repair is for an owner');
           node.parts.replica.repair(context, partition, key, record, epoch, null);
         }

@@ -30,7 +30,7 @@ function ask(scenario: Scenario, request: ChangeRequest, { via, id: again }: Opt
     requestId: 1 as RequestId,
     changes: [{ id, request }],
     timeoutMs: 1000,
-    knownState: null,
+    heard: null,
   });
   world.inject({ source: clientAddress(0), target, message });
 }

@@ -160,7 +160,7 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: peerMonitor,
-        replace: 'if (!progress.isBehind(message.lastSeen)) return;',
+        replace: 'if (!progress.isBehind(message.heard)) return;',
         by: 'return;',
       },
     ],
@@ -297,8 +297,8 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: 'lib/core/protocol/send-rules.ts',
-        replace: "(kind === MessageKind.ReplicaPutReply && message.ackMode === 'early')",
-        by: "(kind === MessageKind.ReplicaPutReply && message.ackMode !== 'synced')",
+        replace: "(kind === MessageKind.ReplicaPutReply && message.answer === 'early')",
+        by: "(kind === MessageKind.ReplicaPutReply && message.answer !== 'synced')",
       },
     ],
     scenario: 'disk/late-copy',

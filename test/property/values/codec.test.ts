@@ -157,8 +157,8 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       received: count,
       record: optionalBlob,
       fastest: address,
-      isComplete: fc.boolean(),
-      isOnQuorum: fc.boolean(),
+      isWhole: fc.boolean(),
+      isAgreed: fc.boolean(),
       load: depth,
     })
     .map(messages.clientGetReply),
@@ -180,7 +180,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       ringEpoch: fewer,
       expiresMs: fc.oneof(fc.constant(NO_EXPIRY), fc.integer({ min: 1, max: 2 ** 42 })),
       isReplacing: fc.boolean(),
-      versioned,
+      made: versioned,
     })
     .map(messages.clientPut),
   ClientPutReply: fc
@@ -194,12 +194,12 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       load: depth,
     })
     .map(messages.clientPutReply),
-  RequestStalled: fc.record({ requestId, versioned }).map(messages.requestStalled),
+  RequestStalled: fc.record({ requestId, made: versioned }).map(messages.requestStalled),
   ReplicaGet: fc
     .record({
       requestId,
       ringEpoch: fewer,
-      reads: fc.array(fc.record({ partition, key, epoch: fewer }), { minLength: 1 }),
+      questions: fc.array(fc.record({ partition, key, epoch: fewer }), { minLength: 1 }),
     })
     .map(messages.replicaGet),
   ReplicaGetReply: fc
@@ -208,7 +208,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       status: fc.constantFrom('read', 'overloaded', 'moved'),
       load: depth,
       first: fewer,
-      results: fc.array(
+      answers: fc.array(
         fc.record({
           record: optionalBlob,
           isCorrupt: fc.boolean(),
@@ -222,8 +222,8 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
     .record({
       requestId,
       progress: fc.option(mark),
-      ackMode: fc.constantFrom('synced', 'early', 'late'),
-      writes: fc.array(
+      answer: fc.constantFrom('synced', 'early', 'late'),
+      copies: fc.array(
         fc.record({ partition, key, epoch: fewer, hintFor: fc.option(address), record: blob }),
         { minLength: 1 },
       ),
@@ -233,7 +233,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
     .record({
       requestId,
       load: depth,
-      ackMode: fc.constantFrom('synced', 'early', 'late'),
+      answer: fc.constantFrom('synced', 'early', 'late'),
       status: copyStatus,
       others: fc.array(fc.record({ index: depth, status: copyStatus, epoch: fewer })),
     })
@@ -243,7 +243,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
     .map(messages.memberStatus),
   Ping: fc.record({ requestId, progress: fc.option(mark) }).map(messages.ping),
   PingReply: fc
-    .record({ requestId, load: depth, progress: mark, lastSeen: fc.option(mark) })
+    .record({ requestId, load: depth, progress: mark, heard: fc.option(mark) })
     .map(messages.pingReply),
   CoordinatorTimeout: fc.constant(messages.coordinatorTimeout()),
   BackgroundTimeout: fc
@@ -321,13 +321,13 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
     })
     .map(messages.transferReadReply),
   GossipDigest: fc.record({ epoch, sum: epoch }).map(messages.gossipDigest),
-  GossipState: fc.record({ state: blob, wantsReply: fc.boolean() }).map(messages.gossipState),
+  GossipState: fc.record({ state: blob, wantsAnswer: fc.boolean() }).map(messages.gossipState),
   ChangeRing: fc
     .record({
       requestId,
       changes: fc.array(change, { maxLength: 3 }),
       timeoutMs,
-      knownState: fc.option(blob),
+      heard: fc.option(blob),
     })
     .map(messages.changeRing),
   ChangeRingReply: fc
@@ -335,7 +335,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
     .map(messages.changeRingReply),
   RingUpdate: blob.map((ring) => messages.ringUpdate({ ring })),
   RecallEpochsReply: fc
-    .record({ requestId, hasAllEpochs: fc.boolean(), epochs: fc.array(fewer) })
+    .record({ requestId, isSure: fc.boolean(), epochs: fc.array(fewer) })
     .map(messages.recallEpochsReply),
   ClientScan: fc
     .record({
@@ -370,7 +370,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       wanted: pageRequest,
       epoch,
       ringEpoch: epoch,
-      skipsTombstones: fc.boolean(),
+      passesDeleted: fc.boolean(),
     })
     .map(messages.replicaScan),
   ReplicaScanReply: fc

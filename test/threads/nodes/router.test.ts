@@ -56,7 +56,7 @@ test('with credit for one byte all messages arrive, in order', async (t) => {
 test('messages that may wait leave with one that may not, or after some time', async (t) => {
   const limits = { linkCreditBytes: 1e6, linkBacklogBytes: 1e6 };
   const { near, received, until } = openLink(t, limits);
-  const sendLate = () => near.send(SOURCE, TARGET, { ...samples.ReplicaPutReply, ackMode: 'late' });
+  const sendLate = () => near.send(SOURCE, TARGET, { ...samples.ReplicaPutReply, answer: 'late' });
   t.is(near.dueMs, Number.POSITIVE_INFINITY);
 
   const beganMs = performance.now();
@@ -80,7 +80,7 @@ test('messages that may wait leave with one that may not, or after some time', a
 test('messages that may wait keep no credit from coming back', async (t) => {
   // Each end has no credit after one frame, and owes an acknowledgement at once.
   const { near, far, received, until } = openLink(t, { linkCreditBytes: 1, linkBacklogBytes: 1e6 });
-  const late = { ...samples.ReplicaPutReply, ackMode: 'late' } as const;
+  const late = { ...samples.ReplicaPutReply, answer: 'late' } as const;
   for (const port of [near, far]) {
     sendPing(port, 1);
     port.flush();

@@ -230,7 +230,7 @@ test('a node that fails alone is started again, and its neighbours run on', asyn
     requestId: 1 as RequestId,
     load: 0,
     progress: { incarnation: 1, commitNumber: 2 },
-    lastSeen: null,
+    heard: null,
   });
   endpoint.send(endpoint.client.address, addressOf(cluster, failing!), message);
   const [reason] = await events.members('down', [failing!]);

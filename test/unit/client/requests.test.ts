@@ -485,7 +485,7 @@ function stall(fixture: Fixture): Sent {
   const { requestId } = sent.message;
   const dot = { actor: createActorId(sent.target, 1), counter: 1 };
   const made = { record: new Uint8Array([1, 2]), epoch: 0, dot, context: [dot] };
-  fixture.client.receive(sent.target, requestStalled({ requestId, versioned: made }));
+  fixture.client.receive(sent.target, requestStalled({ requestId, made }));
   return sent;
 }
 
@@ -496,7 +496,7 @@ test('a write that a coordinator could not bring to others goes to another one, 
   const [again] = fixture.sent;
   t.not(again!.target, target);
   t.is(again!.message.value, null);
-  t.is(again!.message.versioned!.dot.actor, createActorId(target, 1));
+  t.is(again!.message.made!.dot.actor, createActorId(target, 1));
   fixture.answer();
   t.is(fixture.ends.get(1), 'stored');
 
@@ -612,7 +612,7 @@ test('a scan goes on at its second coordinator when the first one gives up', (t)
   const fixture = new Fixture();
   const first = fixture.scan(1);
   const { requestId } = first;
-  fixture.client.receive(first.target, requestStalled({ requestId, versioned: null }));
+  fixture.client.receive(first.target, requestStalled({ requestId, made: null }));
   const [second] = fixture.scans;
   t.not(second!.target, first.target);
   fixture.answerScan(first, 'quorum-unmet');

@@ -284,7 +284,7 @@ test('no message names more keys or holds more bytes than it may', (t) => {
     }
     const link = `${source} ${target}`;
     if (message.kind === MessageKind.ReplicaPut) {
-      const sent = message.writes.reduce((sum, { record }) => sum + record.length, 0);
+      const sent = message.copies.reduce((sum, { record }) => sum + record.length, 0);
       const bytes = (bursts.get(link) ?? 0) + sent;
       bursts.set(link, bytes);
       // A node may ask one and answer another question of the same peer.

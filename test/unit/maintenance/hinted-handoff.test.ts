@@ -161,7 +161,7 @@ class Rig extends ReplicaMachine {
     const reply = replicaPutReply({
       requestId,
       load: 0,
-      ackMode: 'synced',
+      answer: 'synced',
       status: 'stored',
       others,
     });
@@ -196,7 +196,7 @@ class Rig extends ReplicaMachine {
 }
 
 function checkNames(t: ExecutionContext, sent: readonly Sent[], names: readonly string[]): void {
-  const found = sent.map(({ target, message }) => `${target} ${message.writes[0]!.key}`);
+  const found = sent.map(({ target, message }) => `${target} ${message.copies[0]!.key}`);
   t.deepEqual(found.toSorted(), names.toSorted());
 }
 
@@ -212,7 +212,7 @@ test('each target gets the record, and the hint is gone when all have it', (t) =
   const sent = rig.take();
   checkNames(t, sent, [`${first} ${keyOf(0)}`, `${second} ${keyOf(0)}`]);
   for (const { message } of sent) {
-    t.deepEqual(message.writes, [
+    t.deepEqual(message.copies, [
       { partition: home, key: keyOf(0), epoch: 3, hintFor: null, record },
     ]);
     t.true(message.requestId > 0);
@@ -450,7 +450,7 @@ test('records are sent as they are admitted', (t) => {
   rig.admittedCount = 4;
   rig.tick();
   t.is(rig.sent.length, 7, 'it goes on where it was stopped');
-  t.is(new Set(rig.sent.map(({ message }) => message.writes[0]!.key)).size, 7);
+  t.is(new Set(rig.sent.map(({ message }) => message.copies[0]!.key)).size, 7);
 });
 
 // --------------------------------------------------------------------------- epochs, owners and damage
@@ -463,7 +463,7 @@ test('a record that is refused as stale is sent again in the epoch that the targ
   t.is(rig.hints.count, 1, 'never given up');
   t.is(rig.counters.handoffStaleCount, 1);
   rig.wait(HANDOFF_MS);
-  t.is(rig.sent[0]!.message.writes[0]!.epoch, 5);
+  t.is(rig.sent[0]!.message.copies[0]!.epoch, 5);
   rig.answer(rig.take()[0]!);
   t.is(rig.hints.count, 0);
 });

@@ -43,8 +43,8 @@ const { value } = ClientPut;
 const range = { partition: 5 as PartitionId, replicationFactor: 2, high: 0, low: 0, epoch: 0 };
 const removal = { id: 1, request: { type: 'remove', address: nodeAddress(2) } } as const;
 
-const other = { ...samples.ReplicaGet.reads[0]!, partition: 6 as PartitionId };
-const nothing = { ...samples.ReplicaGetReply.results[0]!, record: null };
+const other = { ...samples.ReplicaGet.questions[0]!, partition: 6 as PartitionId };
+const nothing = { ...samples.ReplicaGetReply.answers[0]!, record: null };
 
 const lines: [Message, string][] = [
   [
@@ -82,14 +82,14 @@ const lines: [Message, string][] = [
   [{ ...samples.ClientPutReply, dot: sampleVector[0]! }, 'ClientPutReply #17 stored 2/2 a.3f:7'],
   [samples.ReplicaGet, 'ReplicaGet #17 p5 carts/k17'],
   [
-    { ...samples.ReplicaGet, reads: [...samples.ReplicaGet.reads, other] },
+    { ...samples.ReplicaGet, questions: [...samples.ReplicaGet.questions, other] },
     'ReplicaGet #17 p5 carts/k17, p6 carts/k17',
   ],
   [
-    { ...samples.ReplicaGetReply, results: [{ ...nothing, isCorrupt: true }, nothing] },
+    { ...samples.ReplicaGetReply, answers: [{ ...nothing, isCorrupt: true }, nothing] },
     'ReplicaGetReply #17 corrupt -, missing -',
   ],
-  [{ ...samples.ReplicaGetReply, status: 'moved', results: [] }, 'ReplicaGetReply #17 moved'],
+  [{ ...samples.ReplicaGetReply, status: 'moved', answers: [] }, 'ReplicaGetReply #17 moved'],
   [
     { ...ReplicaPut, requestId: 0 as RequestId },
     'ReplicaPut repair p5 carts/k17 {a.3f:8="milk" | [a.3f:8 n27.01:2]}',

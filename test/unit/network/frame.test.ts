@@ -51,7 +51,7 @@ const arbitraryMessage: fc.Arbitrary<Message> = fc.oneof(
   fc.record(place).map(({ requestId, ...asked }) => ({
     ...samples.ReplicaGet,
     requestId,
-    reads: [{ ...asked, epoch: 0 }],
+    questions: [{ ...asked, epoch: 0 }],
   })),
   fc
     .record({ ...place, record: arbitraryRecord })
@@ -63,8 +63,8 @@ const arbitraryMessage: fc.Arbitrary<Message> = fc.oneof(
       load: arbitraryLoad,
     })
     .map(({ record, ...fields }) => {
-      const answers = [{ ...samples.ReplicaGetReply.results[0]!, record }];
-      return { ...samples.ReplicaGetReply, ...fields, results: answers };
+      const answers = [{ ...samples.ReplicaGetReply.answers[0]!, record }];
+      return { ...samples.ReplicaGetReply, ...fields, answers };
     }),
   fc
     .record({ requestId: arbitraryRequest, load: arbitraryLoad })

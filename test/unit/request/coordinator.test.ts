@@ -214,7 +214,7 @@ test('a ping is answered with the load', async (t) => {
     const [[target, message] = []] = sent;
     t.is(target, client);
     t.true(message?.kind === MessageKind.PingReply);
-    t.like(message, { requestId: 5, lastSeen: null });
+    t.like(message, { requestId: 5, heard: null });
     t.is(message?.kind === MessageKind.PingReply && message.load > 1, node === coordinator);
   }
   await fixture.settle(request);

@@ -11,8 +11,8 @@ const keys = Array.from({ length: 40 }, (_, index) => `k${index}`);
 /** The questions or answers in each message. */
 function countsIn(messages: readonly Message[]): number[] {
   return messages.flatMap((message) => {
-    if (message.kind === MessageKind.ReplicaGet) return [message.reads.length];
-    return message.kind === MessageKind.ReplicaGetReply ? [message.results.length] : [];
+    if (message.kind === MessageKind.ReplicaGet) return [message.questions.length];
+    return message.kind === MessageKind.ReplicaGetReply ? [message.answers.length] : [];
   });
 }
 

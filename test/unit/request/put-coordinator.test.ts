@@ -95,7 +95,7 @@ test('while writes follow each other, copies that no answer waits for are late',
     fixture.sentOf(kind).map(({ message }) => {
       const isOfCopies =
         message.kind === MessageKind.ReplicaPut || message.kind === MessageKind.ReplicaPutReply;
-      return isOfCopies ? message.ackMode : null;
+      return isOfCopies ? message.answer : null;
     });
   await fixture.settle(bucket.put('k', 'v'));
   await cluster.run(1000);
@@ -126,7 +126,7 @@ test('if a node loses everything with its thread, no copy is late', async (t) =>
   }
   const copies = fixture.sentOf('ReplicaPut').map(({ message }) => message);
   t.is(copies.length, 80);
-  t.true(copies.every((copy) => copy.kind === MessageKind.ReplicaPut && copy.ackMode === 'synced'));
+  t.true(copies.every((copy) => copy.kind === MessageKind.ReplicaPut && copy.answer === 'synced'));
 });
 
 test('a cluster of one node', async (t) => {

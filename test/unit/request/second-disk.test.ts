@@ -37,7 +37,7 @@ test("the replica on the coordinator's disk is deferred, so a write awaits no mo
       fixture.forget();
       await fixture.settle(fixture.bucket.put(`k${count}`, 'v', atA));
       const answers = fixture.sent.flatMap(({ target, message }) =>
-        message.kind === MessageKind.ReplicaPut ? [`${disks[target]} ${message.ackMode}`] : [],
+        message.kind === MessageKind.ReplicaPut ? [`${disks[target]} ${message.answer}`] : [],
       );
       t.deepEqual(answers.sort(), ['x late', 'y synced']);
     }

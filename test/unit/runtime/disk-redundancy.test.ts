@@ -27,7 +27,7 @@ function nodesOf(changes: readonly Change[], disks = 'xyx'): NodeCondition[] {
 function coverAfter(...looks: readonly (readonly Change[])[]): DiskRedundancy {
   const cover = new DiskRedundancy({ alone: [] });
   for (const [index, changes] of [[{}, {}, {}], ...looks].entries()) {
-    cover.update(nodesOf(changes), 1000 * index);
+    cover.look(nodesOf(changes), 1000 * index);
   }
   return cover;
 }
@@ -47,24 +47,24 @@ test('a disk holds sole replicas once a node on the other disk is down, read-onl
 
 test('a disk whose nodes fail one after another is excluded after the last one fails', (t) => {
   const first = [null, { owedCount: 3 }, { owedCount: 3, downPeers: [nodeAddress(0)] }];
-  t.is(coverAfter(first).excludableDisk, null);
+  t.is(coverAfter(first).excusable, null);
   const cover = coverAfter(first, [null, {}, null]);
-  t.is(cover.excludableDisk, 'x');
+  t.is(cover.excusable, 'x');
   t.deepEqual([cover.canLose('x'), cover.canLose('y')], [true, false]);
   const reopened = new DiskRedundancy(cover.state);
   t.deepEqual([reopened.mustCatchUp('x'), reopened.mustCatchUp('y')], [true, false]);
 });
 
 test('a disk that may hold sole replicas is not excluded', (t) => {
-  t.is(coverAfter([{}, null, {}], [{}, {}, {}], [null, {}, null]).excludableDisk, null);
-  t.is(coverAfter([null, { isReadOnly: true }, null], [null, {}, null]).excludableDisk, null);
-  t.is(coverAfter([null, {}, null], [null, BEHIND, null]).excludableDisk, null);
+  t.is(coverAfter([{}, null, {}], [{}, {}, {}], [null, {}, null]).excusable, null);
+  t.is(coverAfter([null, { isReadOnly: true }, null], [null, {}, null]).excusable, null);
+  t.is(coverAfter([null, {}, null], [null, BEHIND, null]).excusable, null);
 });
 
 test('with three disks, a node counts as catching up until it is seen up and no longer behind', (t) => {
   const cover = new DiskRedundancy({ alone: [] });
   const after = (change: Change, wallMs: number, disks = 'xyz') => {
-    cover.update(nodesOf([{}, change, {}], disks), wallMs);
+    cover.look(nodesOf([{}, change, {}], disks), wallMs);
     return cover.catchingUp;
   };
   const since2 = { address: nodeAddress(1), sinceMs: 2 };
@@ -75,31 +75,31 @@ test('with three disks, a node counts as catching up until it is seen up and no 
 
 test('nodes that stop together leave no disk with sole replicas', (t) => {
   t.is(aloneOf(coverAfter([null, null, null])), '');
-  t.is(coverAfter([null, null, null], [null, {}, null]).excludableDisk, 'x');
+  t.is(coverAfter([null, null, null], [null, {}, null]).excusable, 'x');
 });
 
 test('a node stays excluded while the other nodes on its disk need it to catch up', (t) => {
-  t.is(coverAfter([null, {}, null], [BEHIND, {}, null]).excludableDisk, 'x');
-  t.is(coverAfter([null, {}, null], [BEHIND, {}, BEHIND]).excludableDisk, null);
+  t.is(coverAfter([null, {}, null], [BEHIND, {}, null]).excusable, 'x');
+  t.is(coverAfter([null, {}, null], [BEHIND, {}, BEHIND]).excusable, null);
 });
 
 test('a disk holds sole replicas until the other disk has caught up', (t) => {
   const cover = coverAfter([{}, null, {}]);
   const { state } = cover;
-  cover.update(nodesOf([{}, BEHIND, {}]), 10_000);
-  cover.update(nodesOf([{}, {}, {}]), 20_000);
-  cover.update(nodesOf([{ owedCount: 1 }, {}, {}]), 20_000 + HEALTHY_MS_MIN);
-  cover.update(nodesOf([{}, {}, { hintCount: 1 }]), 21_000 + HEALTHY_MS_MIN);
+  cover.look(nodesOf([{}, BEHIND, {}]), 10_000);
+  cover.look(nodesOf([{}, {}, {}]), 20_000);
+  cover.look(nodesOf([{ owedCount: 1 }, {}, {}]), 20_000 + HEALTHY_MS_MIN);
+  cover.look(nodesOf([{}, {}, { hintCount: 1 }]), 21_000 + HEALTHY_MS_MIN);
   t.is(cover.state, state);
-  cover.update(nodesOf([{}, {}, {}]), 22_000 + HEALTHY_MS_MIN);
+  cover.look(nodesOf([{}, {}, {}]), 22_000 + HEALTHY_MS_MIN);
   t.is(aloneOf(cover), '');
 });
 
 test('with three disks, none holds sole replicas while two are healthy, and none is excluded', (t) => {
   const cover = new DiskRedundancy({ alone: [] });
-  cover.update(nodesOf([{}, {}, null], 'xyz'), 0);
+  cover.look(nodesOf([{}, {}, null], 'xyz'), 0);
   t.is(aloneOf(cover), '');
-  cover.update(nodesOf([{}, null, null], 'xyz'), 1000);
+  cover.look(nodesOf([{}, null, null], 'xyz'), 1000);
   t.is(aloneOf(cover), 'x');
-  t.is(cover.excludableDisk, null);
+  t.is(cover.excusable, null);
 });

@@ -508,10 +508,10 @@ test('late answers wait for a sync, but the next turn does not wait for them', (
   const rig = createRig();
   const [asker, target] = [nodeAddress(0), nodeAddress(1)];
   const requestId = 1 as RequestId;
-  const late = { ...samples.ReplicaPutReply, requestId, ackMode: 'late' } as const;
+  const late = { ...samples.ReplicaPutReply, requestId, answer: 'late' } as const;
   const node = addLaggingNode(rig, target, () => late);
   let askedCount = 0;
-  node.cell.store.requestFsync = () => {
+  node.cell.store.requestSync = () => {
     askedCount++;
   };
   rig.runner.deliver(asker, target, numbered(1), 1, 0);
@@ -542,7 +542,7 @@ test('late answers wait for a sync, but the next turn does not wait for them', (
 test('a late answer leaves with the first sync that somebody else waits for', (t) => {
   const rig = createRig();
   const [asker, target] = [nodeAddress(0), nodeAddress(1)];
-  const late = { ...samples.ReplicaPutReply, ackMode: 'late' } as const;
+  const late = { ...samples.ReplicaPutReply, answer: 'late' } as const;
   let answer: Message = late;
   const node = addLaggingNode(rig, target, () => answer);
   rig.runner.deliver(asker, target, numbered(1), 1, 0);
