@@ -18,6 +18,8 @@ import { runOnce } from './bench/single-run.ts';
 import { runSlo } from './bench/slo/run-slo.ts';
 import { announce, hasFailedEntirely } from './bench/summary.ts';
 import { notesOf, tablesOf } from './bench/tables.ts';
+import { defaultDurationOf, readTimeline } from './bench/timeline/events.ts';
+import { runTimeline } from './bench/timeline/timeline.ts';
 
 /** The time that a benchmark has after Ctrl-C to print its partial results and write its report. */
 const INTERRUPT_GRACE_MS = 5000;
@@ -35,7 +37,8 @@ async function runMode(given: BenchArguments, terminal: Terminal): Promise<ExitS
       '--compare needs at least two settings, such as "3,1,1 3,2,2". To benchmark a single setting, use --replication.',
     );
   }
-  const plan = await createPlan(given, terminal.output);
+  const events = await readTimeline(given);
+  const plan = await createPlan(given, terminal.output, events && defaultDurationOf(events));
   if (!given.load && given.data === undefined) {
     throw new InputError(
       '--no-load needs --data. Pass a data directory that an earlier run has loaded, for example with --load-only.',
@@ -43,6 +46,7 @@ async function runMode(given: BenchArguments, terminal: Terminal): Promise<ExitS
   }
   if (out !== undefined) checkReportFile(out);
   if (given.slo !== undefined) return runSlo(plan, given, given.slo, terminal);
+  if (events !== null) return runTimeline(plan, events, given, terminal);
   return withCluster(clusterOptionsOf(given), terminal, (cluster) =>
     compare === undefined
       ? runOnce(plan, given, cluster, terminal)

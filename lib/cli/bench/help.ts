@@ -34,6 +34,17 @@ With --slo, the benchmark runs about ten open-loop steps at different rates, and
 keeps up with its rate, and at most 0.1% of its operations fail. The operations
 in flight are limited to --clients only if that flag is given.
 
+--at and --timeline inject faults at times that count from the end of the
+warm-up. An event is one of these commands of "ringlet start":
+  nodes        kill, restart, wipe, freeze, thaw
+  network      partition, link, heal
+  ring         join, leave, replace, remove, weight, rack, plan, commit, pause,
+               resume, cancel
+  maintenance  repair, backup
+The run prints a row for each second and by default ends 10s after the last
+event. It then removes the remaining faults, measures how long the replicas take
+to converge, and reads all records back to detect lost writes.
+
 With --data, the benchmark writes its records to the bucket or map "usertable"
 in that directory (with --compare, to one bucket per setting) and leaves them
 there. Do not use the data directory of an application.
@@ -42,10 +53,11 @@ Examples:
   ringlet bench
   ringlet bench -P workloada --api map --records 100000 --duration 1m
   ringlet bench --slo "p99.9<300ms" --out report.html
+  ringlet bench --at "5s kill b" --at "15s restart b" --out report.html
   ringlet bench -P workloadb --compare "3,1,1 3,2,2" --out report.html
 
 ${exitStatuses({
   0: 'the benchmark finished',
-  1: 'every operation of a phase or of a compared setting failed, or no rate meets the SLO',
+  1: 'every operation of a phase or of a compared setting failed, no rate meets the SLO, or a timeline had a lost write, a failed event or replicas that did not converge',
 })}`,
 };

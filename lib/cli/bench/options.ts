@@ -13,7 +13,7 @@ const secondsPerUnit: Readonly<Record<string, number>> = { ms: 0.001, s: 1, m: 6
 const SECONDS_MAX = 1000 * 3600;
 
 /** Parses a duration such as `500ms`, `30s`, `5m` or `1h` into seconds. The default unit is `s`. */
-function parseSeconds(text: string): number {
+export function parseSeconds(text: string): number {
   const [, count, unit = 's'] = /^(\d+(?:\.\d+)?|\.\d+) ?(ms|s|m|h)?$/.exec(text.trim()) ?? [];
   const seconds = Math.round(Number(count) * secondsPerUnit[unit]! * 1000) / 1000;
   if (seconds <= SECONDS_MAX) return seconds;
@@ -25,6 +25,8 @@ function parsePositiveSeconds(text: string): number {
   if (seconds > 0) return seconds;
   throw new InvalidArgumentError('Expected a duration of at least 1ms, such as 30s.');
 }
+
+const NOT_WITH_TIMELINE = ['loadOnly', 'compare', 'against', 'slo'];
 
 /** Adds the options of `ringlet bench`, except for the cluster options. */
 export function addBenchOptions(command: Command): Command {
@@ -96,6 +98,20 @@ export function addBenchOptions(command: Command): Command {
       )
         .argParser(parseSlo)
         .conflicts(['target', 'loadOnly', 'compare', 'against', 'at', 'timeline']),
+    )
+    .addOption(
+      new Option(
+        '--at <event>',
+        'run a REPL command during the run, such as "10s kill b"; repeatable',
+      )
+        .argParser((event, earlier: readonly string[] = []) => [...earlier, event])
+        .conflicts(NOT_WITH_TIMELINE),
+    )
+    .addOption(
+      new Option(
+        '--timeline <file>',
+        'read events like those of --at from a file, one per line',
+      ).conflicts(NOT_WITH_TIMELINE),
     )
     .option('--out <file>', 'also write an HTML report with charts');
 }

@@ -46,6 +46,10 @@ export interface BenchArguments extends ClusterArguments {
   readonly compare?: readonly Replication[];
   /** The latency objectives for which to find the highest rate. */
   readonly slo?: readonly Objective[];
+  /** The events of a timeline, such as `10s kill b`. */
+  readonly at?: readonly string[];
+  /** The path of a file with more events. */
+  readonly timeline?: string;
   /** The path of the HTML report. */
   readonly out?: string;
 }
@@ -84,9 +88,14 @@ const CLIENTS_DEFAULT = 64;
 
 /**
  * Reads the workload files, applies the overrides and returns the plan.
+ * @param timelineSeconds The default duration of a run with a timeline, or `null` if it has none.
  * @throws {InputError} or a RingletError if a property or a file is invalid
  */
-export async function createPlan(given: BenchArguments, output: Output): Promise<BenchPlan> {
+export async function createPlan(
+  given: BenchArguments,
+  output: Output,
+  timelineSeconds: number | null = null,
+): Promise<BenchPlan> {
   const sourced = await Promise.all(given.properties.map((name) => readWorkload(name, output)));
   // Some property files contain only the settings of a database binding. The input is therefore
   // rejected only if none of the files has a workload property.
@@ -107,7 +116,12 @@ export async function createPlan(given: BenchArguments, output: Output): Promise
   const records = given.records ?? (chosen.has('recordcount') ? null : benchDefaults.records);
   const recordProperty = records === null ? [] : [['recordcount', String(records)] as const];
   const resolved = resolveWorkload(new Map([...properties, ...recordProperty]));
-  const { warmupSeconds, ...length } = runLengthOf(given, resolved, chosen.has('operationcount'));
+  const { warmupSeconds, ...length } = runLengthOf(
+    given,
+    resolved,
+    chosen.has('operationcount'),
+    timelineSeconds,
+  );
   const workload = { ...resolved, ...length };
   const isTimed = !Number.isFinite(workload.operationCount);
   // The reproducing command states these properties as flags instead.

@@ -41,6 +41,7 @@ export async function waitUntilRepaired(
   cluster: Pick<Cluster, 'stats' | 'verify'>,
   timeoutMs: number,
   signal: AbortSignal,
+  pollBackoff: Backoff = POLL_BACKOFF,
 ): Promise<Repair> {
   const startMs = performance.now();
   const elapsedMs = () => performance.now() - startMs;
@@ -64,7 +65,7 @@ export async function waitUntilRepaired(
       const report = await cluster.verify();
       if (isLate || isRepaired(report)) return { report, seconds: elapsedMs() / 1000 };
     }
-    await sleep(backoffMs(POLL_BACKOFF, pollCount));
+    await sleep(backoffMs(pollBackoff, pollCount));
     backlog = await countBacklog(cluster);
   }
 }

@@ -1,0 +1,84 @@
+/**
+ * Decides whether a record has lost an acknowledged write, in memory that does not depend on the
+ * number of writes.
+ *
+ * The writes of a record are numbered in the order in which they start. A write is superseded once a
+ * write that started after its acknowledgment has been acknowledged too. The record has lost a write
+ * if it finally holds no value, or only superseded values. Concurrent writes may win in any order,
+ * and a failed write may win at any time, because it can still be applied later.
+ *
+ * Invariant: the check never reports a write that was not lost.
+ */
+
+/**
+ * The maximum number of ranges of failed writes per record. Beyond it, the two closest ranges are
+ * merged. The writes between them then count as failed, which can only hide a loss.
+ */
+export const FAILED_RANGE_COUNT_MAX = 32;
+
+type Range = [first: number, last: number];
+
+interface AcknowledgedWrite {
+  readonly write: number;
+  /** The number of the latest write that had started when this write was acknowledged. */
+  readonly lastStarted: number;
+}
+
+/** The writes of one record. */
+export class WriteHistory {
+  private lastStarted = 0;
+  private lastAcknowledged = 0;
+  /** The acknowledged writes that are not superseded. There is at most one for each client. */
+  private current: AcknowledgedWrite[] = [];
+  /** The numbers of the failed writes as ascending ranges, or `null` if no write has failed. */
+  private failed: Range[] | null = null;
+
+  /** True if at least one write was acknowledged, so the record must have a value. */
+  get isAcknowledged(): boolean {
+    return this.lastAcknowledged > 0;
+  }
+
+  /** The number of entries that the history keeps in memory. */
+  get size(): number {
+    return this.current.length + (this.failed?.length ?? 0);
+  }
+
+  /** Records the start of a write, and returns its number. The first write has the number 1. */
+  start(): number {
+    return ++this.lastStarted;
+  }
+
+  acknowledge(write: number): void {
+    this.lastAcknowledged = Math.max(this.lastAcknowledged, write);
+    this.current = this.current
+      .filter(({ lastStarted }) => lastStarted >= write)
+      .concat({ write, lastStarted: this.lastStarted });
+  }
+
+  fail(write: number): void {
+    this.failed ??= [];
+    const ranges = this.failed;
+    const before = ranges.findLastIndex(([first]) => first <= write);
+    if (before >= 0 && write <= ranges[before]![1]) return;
+    ranges.splice(before + 1, 0, [write, write]);
+    if (ranges.length <= FAILED_RANGE_COUNT_MAX) return;
+    const gaps = ranges.slice(1).map(([first], index) => first - ranges[index]![1]);
+    const closest = gaps.indexOf(Math.min(...gaps));
+    ranges.splice(closest, 2, [ranges[closest]![0], ranges[closest + 1]![1]]);
+  }
+
+  /**
+   * Returns true if the record has lost an acknowledged write. No write may be in flight.
+   * @param found The numbers of the writes that the record holds, one for each sibling.
+   */
+  hasLostWrite(found: readonly number[]): boolean {
+    return this.isAcknowledged && !found.some((write) => this.mayWin(write));
+  }
+
+  private mayWin(write: number): boolean {
+    return (
+      this.current.some((entry) => entry.write === write) ||
+      this.failed?.some(([first, last]) => first <= write && write <= last) === true
+    );
+  }
+}
