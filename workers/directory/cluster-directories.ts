@@ -47,8 +47,8 @@ export interface HeldCluster {
   readonly folders: readonly (HeldDirectory | DirectoryProblem)[];
   readonly isNew: boolean;
   /**
-   * The IDs of the directories that accepted writes on their own while another directory did too
-   * (split brain). @default none
+   * The IDs of the directories that diverged in a split brain. Each one accepted writes on its own
+   * while another directory did the same. @default none
    */
   readonly diverged?: readonly string[];
 }
@@ -107,9 +107,9 @@ export class ClusterDirectories implements DirectoryContext {
   }
 
   /**
-   * The directories that count as separate disks although they share a device, each mapped to the
-   * first other directory on that device. Directories without nodes, and those whose disk the user
-   * has named, are ignored.
+   * Finds directories that count as separate disks although they share a device. Maps the path of
+   * each one to the first other directory on that device. A directory is ignored if it has no
+   * nodes, or if the user has named its disk.
    */
   get onSameDevice(): Map<string, string> {
     const used = this.directories.filter(({ nodes }) => nodes.length > 0);

@@ -205,8 +205,8 @@ export function asCopy(cluster: ClusterFile): ClusterFile {
 }
 
 /**
- * Returns the entry in which `cluster.json` records a node's start and its store's commits, or
- * `null` if the node has never started.
+ * Returns a node's entry in the `started` list of `cluster.json`, or `null` if the node has never
+ * started. The entry records a recent commit of the node's store.
  */
 export function progressEntryOf({ started }: ClusterFile, nodeId: string): ProgressEntry | null {
   return started.find(({ id }) => id === nodeId) ?? null;

@@ -41,8 +41,8 @@ export interface FoundCluster {
    */
   readonly home: string;
   /**
-   * The IDs of the directories that accepted writes on their own while the directory with the
-   * latest `cluster.json` did too (split brain).
+   * The IDs of the directories that diverged in a split brain. Each one accepted writes on its own,
+   * while the directory with the latest `cluster.json` did the same.
    */
   readonly diverged: readonly string[];
 }
@@ -197,8 +197,8 @@ function checkNotAbandoned(given: readonly ExaminedCluster[], latest: ExaminedCl
 }
 
 /**
- * True if the directory that contains `file` has accepted writes as the only available disk, and
- * `latest` does not record those writes.
+ * Detects a split brain between two versions of `cluster.json`. True if `file` shows that its
+ * directory accepted writes as the only available disk, and `latest` has no record of that.
  */
 export function hasDiverged(file: ClusterFile, latest: ClusterFile): boolean {
   const { disk, nodes = [] } = file.folders.find(({ id }) => id === file.folderId) ?? {};
@@ -210,9 +210,9 @@ export function hasDiverged(file: ClusterFile, latest: ClusterFile): boolean {
 }
 
 /**
- * Returns `latest` with the diverged directories' entries added to `cover.alone`, the list of disks
- * that may hold the sole replica of a write. If two disks each ran without the other, each recorded
- * that only in its own `cluster.json`.
+ * Merges the `cover.alone` lists of the diverged directories into `latest`. That list names the
+ * disks that may hold the sole replica of a write. If two disks each ran without the other, each
+ * disk recorded that only in its own `cluster.json`.
  */
 function mergeSoleReplicaDisks(
   latest: ClusterFile,

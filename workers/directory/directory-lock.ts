@@ -362,8 +362,8 @@ interface DirectoryOwner {
 
 /**
  * Returns the process that has a directory open, or `null` if there is none. If the system cannot
- * list locks, this briefly takes the lock, and a process that opens the directory concurrently
- * waits for it.
+ * list locks, this function takes the lock briefly as a test. Another process that opens the
+ * directory at that moment waits until the test is over.
  */
 export function findOwner(directory: string): DirectoryOwner | null {
   const file = path.join(directory, LOCK_FILE);
@@ -386,8 +386,8 @@ export function findOwner(directory: string): DirectoryOwner | null {
 }
 
 /**
- * Returns whether the process that has locked a directory shares it, or `null` if that process has
- * not recorded its choice yet. Call this only if the directory is locked.
+ * Returns whether the lock holder shares the directory with other processes. Returns `null` if the
+ * holder has not recorded that yet. Call this only if the directory is locked.
  */
 export function findSharing(directory: string): Sharing | null {
   const file = path.join(directory, LOCK_FILE);

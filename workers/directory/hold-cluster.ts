@@ -32,7 +32,7 @@ import type { Owner } from './owner.ts';
 import { awaitOwnerExit } from './owner-exit.ts';
 
 /**
- * For each directory path, the process that last owned the directory and has exited, or `null`. The
+ * Maps each directory path to its previous owner, a process that has exited, or to `null`. The
  * value `hanging` means that the disk does not respond, so the directory must not be locked.
  */
 type ExitedOwners = ReadonlyMap<string, Owner | null | 'hanging'>;
@@ -121,7 +121,8 @@ function holdSeveral(
   options: ShapeOptions,
   locks: Locks,
 ): HeldCluster {
-  // A directory was never created if the process that created the cluster died before finishing.
+  // A missing directory may still have to be created. That happens if a process died in the middle
+  // of creating the cluster.
   const isNotCreated = ({ path, mountPoint, trouble }: FoundDirectory) =>
     seen.cluster.revision === 0 &&
     trouble?.status === 'missing' &&

@@ -32,8 +32,8 @@ export function writeOwner(
 ): void {
   try {
     database.pragma(`busy_timeout = ${OWNER_READ_MS}`);
-    // Each field of the owner record is stored as its own row, because earlier releases that open
-    // this lock file could not write to a table with more columns.
+    // Each field of the owner record gets its own row. More columns would break earlier releases,
+    // which must still be able to write to this table.
     database.exec('CREATE TABLE IF NOT EXISTS owner (pid INTEGER NOT NULL) STRICT');
     database.exec('DELETE FROM owner');
     const insert = database.prepare('INSERT INTO owner VALUES (?)');
@@ -118,9 +118,9 @@ export function isOwner({ pid, fingerprint }: Owner, identity: FileIdentity): bo
 }
 
 /**
- * Returns a hash that distinguishes a process from others with the same pid at another time, in
- * another boot or in another container. It also distinguishes the lock file from its copies.
- * Returns `null` if the system does not report the start times of processes.
+ * Returns a hash that identifies one process and one lock file. The hash differs if the pid is
+ * reused later, after a reboot or in another container. It also differs for a copy of the lock
+ * file. Returns `null` if the system does not report the start times of processes.
  */
 function fingerprintOf(pid: number, { dev, ino }: FileIdentity): number | null {
   const start = startOf(pid);

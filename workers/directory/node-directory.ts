@@ -44,8 +44,8 @@ export interface DirectoryContext {
   readonly cluster: ClusterFile;
   readonly lockOptions: LockOptions;
   /**
-   * The IDs of the directories that, when they were locked, turned out to have accepted writes on
-   * their own that the cluster had not recorded (split brain).
+   * The IDs of the directories that diverged in a split brain: they accepted writes that the
+   * cluster has no record of. This is detected when a directory is locked.
    */
   readonly diverged: Set<string>;
   /**
@@ -156,8 +156,8 @@ export class NodeDirectory {
       if (codeOf(error) !== 'ENOENT') throw error;
       return null;
     });
-    // If `cluster.json` has a different inode than this process last wrote, the directory's files
-    // were replaced, so the nodes must reopen them.
+    // A new inode for `cluster.json` means that someone else has replaced the directory's files.
+    // The directory then counts as missing, so that its nodes reopen their files.
     return this.fileId === null || file?.ino === this.fileId ? null : MISSING;
   }
 
@@ -169,8 +169,8 @@ export class NodeDirectory {
     const examined = examineDirectory(entry.path);
     const trouble = troubleOf(examined, owner.cluster, entry);
     if (trouble !== null) return trouble;
-    // Stores without a `cluster.json` could belong to any cluster, unless this is the directory
-    // that was locked before.
+    // Without a `cluster.json`, the stores could belong to any cluster. They are accepted only if
+    // this process has locked the same directory before.
     if (examined.file === null && !isSameFile(identity, this.identity)) return MISSING;
     await fs.promises.access(entry.path, fs.constants.W_OK);
     const exitedOwner = await awaitOwnerExit(entry.path, true);

@@ -131,8 +131,8 @@ export function removeSocket(directory: string): void {
 export async function connectIn(directory: string): Promise<Socket | null> {
   if (isWindows) return connect(pipeName(directory)).catch(() => null);
   for (const name of socketNames(directory)) {
-    // Any error means that no host is listening. That includes a failure to create the link that
-    // shortens a long socket path, because a host would have failed to create it too.
+    // Any error means that no host is listening. This also holds if the link that shortens a long
+    // socket path cannot be created, because a host needs such a link too.
     const socket = await withShortPath(directory, name, connect).catch(() => null);
     if (socket !== null) return socket;
   }

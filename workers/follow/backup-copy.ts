@@ -40,8 +40,8 @@ import { LogTail } from './log-tail.ts';
 const CHECKPOINT_BYTES = 64 * 1024 * 1024;
 
 /**
- * The longest time that a follower is expected to need to switch the link `latest` between the
- * backup's two copies. Only then does it lock the copy that users restore from.
+ * How long to wait for a follower to release the copy that users restore from. A follower locks
+ * that copy only briefly, while it switches the link `latest` to the other copy.
  */
 const SWITCH_MS = 200;
 
@@ -154,9 +154,9 @@ export class BackupCopy {
       if (node === null) store.remove();
     }
     if (node === null) return false;
-    // A store that was restored from a backup takes a new incarnation when it is opened. If its
-    // commit number is unchanged, it has lost nothing, so the manifest records the earlier
-    // incarnation as equivalent.
+    // A restored store takes a new incarnation when it is opened, which normally indicates data
+    // loss. If its commit number is unchanged, it has lost nothing. The manifest then records the
+    // earlier incarnation as equivalent.
     const isSame = before?.commitNumber === node.position.commitNumber;
     this.add(isSame ? { ...node, formerIncarnation: before.incarnation } : node);
     return true;
@@ -182,8 +182,8 @@ export class BackupCopy {
   }
 
   /**
-   * Appends the new commits of these nodes to this copy of the backup. If that reaches a consistent
-   * cut, the copy is complete, and the manifest lists the cluster's other members as absent.
+   * Appends the new commits of these nodes to this copy of the backup. The copy is complete once
+   * the logs reach a consistent cut. The manifest then lists all members outside `ids` as absent.
    */
   appendNewCommits(source: FollowedSource, ids: readonly string[]): CutOutcome {
     const { cluster } = source;

@@ -30,8 +30,8 @@ export interface CopiedNode {
   readonly salt: number;
   readonly position: TailPosition;
   /**
-   * An earlier incarnation of the source store whose commits are all known to be in the current
-   * incarnation too. The change between the two therefore does not count as data loss.
+   * An earlier incarnation of the source store. The current incarnation is known to have all of its
+   * commits, so the change of incarnation does not count as data loss.
    */
   readonly formerIncarnation: number;
 }

@@ -180,17 +180,16 @@ export class Follower {
     const earlier = previous?.manifest ?? null;
     const later = copy.manifest!;
     const stage = source.restoreStage;
-    // Right after the source was restored, every new incarnation counts as a loss, because the same
-    // commit number can then stand for different data.
+    // Right after a restore of the source, any store with a new incarnation counts as having lost
+    // data. Its commit number proves nothing, because the same number may now stand for other data.
     const lossy = earlier === null ? [] : nodesWithLoss(earlier, later, stage === 'detected');
     if (lossy.length > 0 && stage !== null) {
       if (!(await this.preserve(previous!))) return inUse(previous!);
     } else if (lossy.length > 0) {
       if (!canTolerateLossOf(source.cluster, [...lossy, ...later.absentIds]))
         throw this.lossError(lossy);
-      // Some nodes have lost commits, and the others may be about to be rolled back too, one by
-      // one. The last good copy therefore stays current until one of the intact nodes makes a new
-      // commit.
+      // Some nodes have lost commits. The other nodes may be about to be rolled back too, one by
+      // one. The backup therefore keeps its last good copy until an intact node makes a new commit.
       if (target.current !== null && !hasNewCommits(earlier!, later, lossy)) {
         return { ...outcome, status: 'unchanged' };
       }
@@ -244,8 +243,8 @@ export class Follower {
   }
 
   /**
-   * True if the copy that users restore from needs a rebuild or a checkpoint. The backup's two
-   * copies then swap roles even without new commits, because only the staging copy may be changed.
+   * True if the current copy, which users restore from, needs a rebuild or a checkpoint. Only the
+   * staging copy may be changed, so the two copies then swap roles even without new commits.
    */
   private needsWork(current: BackupCopy, staging: BackupCopy): boolean {
     return this.suspectCopies.has(current) || (current.hasLongLog && !staging.hasLongLog);
@@ -299,8 +298,8 @@ export class Follower {
   }
 
   /**
-   * Returns `null` if the updated copy may become the current backup although these nodes could not
-   * be read. Otherwise it returns a `waiting` outcome.
+   * Decides whether the backup may advance although these nodes could not be read. Returns `null`
+   * if it may, and otherwise a `waiting` outcome.
    */
   private checkAbsences(ids: readonly string[]): PassOutcome | null {
     const { absent, source } = this;
@@ -461,9 +460,9 @@ class AbsentNodes {
 }
 
 /**
- * True if the remaining members can have every acknowledged write, by the same rule that decides
- * whether a cluster opens. A restored backup can rebuild a lost store from the other replicas, but
- * not if most stores are lost.
+ * True if the backup is usable without these nodes. The remaining members must be able to have
+ * every acknowledged write, which is also the rule for opening a cluster. A restored backup can
+ * rebuild a lost store from the other replicas, but not if most stores are lost.
  */
 function canTolerateLossOf(cluster: ClusterFile, ids: readonly string[]): boolean {
   if (ids.length === 0) return true;
@@ -472,8 +471,8 @@ function canTolerateLossOf(cluster: ClusterFile, ids: readonly string[]): boolea
 }
 
 /**
- * Returns the nodes of the later copy that are not known to have all the commits of the earlier
- * copy.
+ * Compares two copies of the backup, and returns the nodes that may have lost commits between the
+ * earlier and the later one.
  *
  * @param isStrict Whether every new incarnation counts as a loss.
  */

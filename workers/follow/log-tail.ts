@@ -151,8 +151,8 @@ export class LogTail {
   }
 
   /**
-   * Determines the tail's state after `read` has returned no rows. `current` guarantees that the
-   * store had no later commit in any file at the time of that read.
+   * Finds out why `read` returned no rows. The result `current` guarantees that the tail had read
+   * all commits of the store at the time of that read.
    */
   check(): TailState {
     const state = this.attempt(() => this.findState());

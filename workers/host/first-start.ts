@@ -155,13 +155,14 @@ function withDiskError(startupError: unknown, errors: readonly unknown[]): unkno
 }
 
 /**
- * True if these nodes together can have every acknowledged write. Two conditions must hold:
+ * True if these nodes together can have every acknowledged write. They must include at least one
+ * replica node of every partition. A second condition depends on the number of disks:
  *
- * 1. They include at least one replica node of every partition.
- * 2. For at least one partition, they include W replica nodes, or enough to overlap every write
- *    quorum. With several disks, this rule applies instead: all missing nodes are on one disk, and
- *    that disk is not the sole holder of any write. Even if it is, a single node may be missing,
- *    provided that its disk has a second replica node for each of its partitions.
+ * - One disk: for at least one partition, the nodes include W replica nodes, or enough to overlap
+ *   every write quorum.
+ * - Several disks: all missing nodes are on the same disk, and that disk holds no sole replica of a
+ *   write. If the disk does hold sole replicas, a single node may still be missing. That requires W
+ *   of at least 2, and a second replica node on that disk for each of the node's partitions.
  */
 export function canHaveAllWrites(
   ring: Ring,

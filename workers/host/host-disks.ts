@@ -28,15 +28,15 @@ import { isThreadGone, type Thread } from './thread-fleet.ts';
 const CHECK_INTERVAL_MS = 500;
 
 /**
- * The interval at which the nodes' latest commits are saved in `cluster.json`, which costs an fsync
- * on every disk. If a directory is rolled back by less than this, only the other nodes detect it.
+ * How often the nodes' latest commits are saved in `cluster.json`. Each save costs an fsync on
+ * every disk. The file cannot reveal a rollback of less than this interval, so only the other nodes
+ * can detect one.
  */
 const SAVE_PROGRESS_MS = 5000;
 
 /**
- * How long a closing cluster waits for the nodes of a disk that was unavailable to receive the
- * writes that they missed. Without the wait, short-lived applications would never regain disk
- * redundancy.
+ * How long a closing cluster waits for a recovered disk to catch up on the writes that it missed.
+ * Without the wait, short-lived applications would never regain disk redundancy.
  */
 const CATCH_UP_MS_MAX = 6000;
 const CATCH_UP_POLL_MS = 100;
@@ -63,8 +63,8 @@ export class HostDisks {
    */
   private oneDiskNode: ActorAddress | null = null;
   /**
-   * True if all nodes have received the writes that they missed, but the `disks` event with the
-   * status `two` (redundancy restored) is withheld because their directories share a device.
+   * True while the `disks` event that reports restored redundancy (status `two`) is held back. All
+   * nodes have caught up on missed writes, but their directories share a device.
    */
   private isTwoWithheld = false;
 
@@ -113,9 +113,9 @@ export class HostDisks {
   }
 
   /**
-   * Stops monitoring the disks, waits for the nodes of a disk that was unavailable to receive the
-   * writes that they missed, and saves each node's last commit in `cluster.json`. Call this before
-   * the nodes are closed.
+   * Stops monitoring the disks. If a disk was unavailable, this waits for its nodes to catch up on
+   * missed writes. It then saves each node's last commit in `cluster.json`. Call this before the
+   * nodes are closed.
    */
   async end(): Promise<void> {
     this.stop();
@@ -236,8 +236,8 @@ export class HostDisks {
   }
 
   private nodesToExclude(disk: string): [ActorAddress, HostedNode, string][] {
-    // A node that is starting is not excluded from quorums, because its start parameters may not
-    // have told it that it will miss writes and must fetch them from its peers.
+    // A node that is starting is not excluded from quorums. An excluded node misses writes and must
+    // fetch them when it starts, but this node may have been started without that instruction.
     const isUnavailable = ({ state, lastState, life, startingLife }: HostedNode) =>
       state === 'up' ? lastState!.isReadOnly : life !== startingLife;
     return this.members().filter(
@@ -306,8 +306,8 @@ export class HostDisks {
     if (isOnOne) this.isTwoWithheld = false;
     if (isOnOne === (this.oneDiskNode !== null) || !directory.directories.areSeveral) return;
     if (!isOnOne && this.report().isOnOneDisk) {
-      // The warning about the shared device tells an operator why the `disks` event does not report
-      // that redundancy is restored (status `two`).
+      // Redundancy is not reported as restored, because the directories share a device. The warning
+      // tells the operator why.
       if (!this.isTwoWithheld) this.warnOfSharing(false);
       this.isTwoWithheld = true;
       return;

@@ -69,8 +69,8 @@ export class HostRing {
       ...this.options.nodes.addresses,
       ...ring.members.map(({ address }) => address),
     ]);
-    // An address in the membership history is not reused, because a new node would mistake the
-    // earlier node's departure for its own and reject all requests.
+    // An address in the membership history is not reused. A new node at that address would take the
+    // old node's departure for its own, and would reject all requests.
     for (const { request } of [...changes, ...history]) {
       if ('address' in request) used.add(request.address);
     }
@@ -271,9 +271,9 @@ export function isKnownToMembers(state: MembershipState, address: ActorAddress):
 /**
  * Merges the membership that a member has reported into the known membership.
  *
- * Two members may each know a change that the other has not received, so changes for the same ring
- * are merged. If the member has a later ring, its changes replace the known ones, because a change
- * may have been lost together with the only member that knew it.
+ * If both have the same ring, their changes are combined, because each side may know a change that
+ * the other lacks. If the member has a later ring, its changes replace the known ones. A known
+ * change may be obsolete then: it is lost if the only member that knew it is lost.
  */
 export function learnState(known: MembershipState, state: MembershipState): MembershipState {
   const difference = state.ring.epoch - known.ring.epoch;

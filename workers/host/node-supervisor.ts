@@ -303,9 +303,9 @@ export class NodeSupervisor {
   }
 
   /**
-   * Starts a node, and replaces a store that has lost data if the other nodes can have all of that
-   * data. Otherwise the corrupt file is left untouched, because the files of all nodes may turn out
-   * to be corrupt, one after another.
+   * Starts a node. If its store has lost data, the store is replaced, but only if the other nodes
+   * can have all of that data. Otherwise the corrupt file is left untouched, because the files of
+   * the other nodes may turn out to be corrupt too.
    */
   private async startOrReplace(address: ActorAddress): Promise<void> {
     const { nodes } = this.options;
@@ -322,9 +322,10 @@ export class NodeSupervisor {
   }
 
   /**
-   * True if the other nodes can have every acknowledged write. A node counts only if it is up or
-   * was killed, does not know of any missing data, and still has its files. The last check matters
-   * because the files of all nodes may have been deleted.
+   * True if the other nodes can have every acknowledged write. A node counts only if:
+   * - it is up, or the application has killed it;
+   * - it does not know of any missing data;
+   * - its store file still exists, since the files of all nodes may have been deleted.
    */
   private async canTolerateLossOf(address: ActorAddress): Promise<boolean> {
     const { config, directory, nodes, threads, phase, ring, redundancy } = this.options;
@@ -353,8 +354,8 @@ export class NodeSupervisor {
     const isTransient = isDiskError(error) || (isStoreLoss(error) && nodes.count > 1);
     const willRetry = (isTransient || !this.mayStart(node)) && config.restartNodes;
     const outlook = willRetry ? ' and will keep retrying' : '';
-    // Only the advice of disk errors is passed on. That of other errors is about opening a cluster,
-    // and does not apply to a node that recovers automatically.
+    // The event includes the error's advice only for disk errors. Other errors advise on opening a
+    // cluster, which does not apply to a node that recovers automatically.
     const advice = isDiskError(error) ? adviceOf(error) : undefined;
     const reason = `the node failed to start${outlook}: ${problemOf(error)}${advice === undefined ? '' : `. ${advice}`}`;
     // Repeated failures with the same reason are reported only once.

@@ -222,8 +222,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     for (const [index, node] of started.entries()) {
       if ('error' in node) this.supervisor.onStartFailed(addresses[index]!, node.error);
     }
-    // These nodes were added by a process that died before it had requested their join, so they are
-    // discarded.
+    // Nodes that no member knows are discarded. An earlier process added them, but died before it
+    // asked the members to let them join.
     const unannounced = addresses.filter(
       (address) => !known.some((state) => isKnownToMembers(state, address)),
     );

@@ -16,10 +16,13 @@ import type { ThreadTask } from '../transport/thread-messages.ts';
 
 const MEBIBYTE = 1024 * 1024;
 /**
- * The size of a worker's young generation. It is three times the 16 MiB by which Node.js lets a
- * thread exceed its heap limit in order to terminate. With V8's larger default, a single garbage
- * collection could promote more than 16 MiB and abort the whole process instead of the thread. A
- * size of 3 MiB would save 2 MB for each thread, but cost more CPU time for each request.
+ * The size of V8's young generation in a worker. It is limited so that running out of memory ends
+ * only that worker, and not the whole process.
+ *
+ * When a worker reaches its heap limit, Node.js grants it 16 MiB more to shut down. The process
+ * aborts if one garbage collection moves more than that to the old generation. A collection moves
+ * at most a third of the young generation, so 48 MiB is safe, and V8's larger default is not. A
+ * much smaller size (3 MiB) would save 2 MB per thread, but cost more CPU time per request.
  */
 const YOUNG_GENERATION_MIB = 48;
 
@@ -46,12 +49,13 @@ export class ThreadWorker implements ThreadRunner {
 
   /** @param entry The file that the thread loads, as a URL. */
   constructor({ limits }: ClusterConfig, entry = defaultEntry()) {
-    // A pool such as piscina has no benefit for one long-lived task, and loading it would cost each
+    // A pool such as piscina has no benefit for one long-lived task. Loading it would cost each
     // process and thread 0.5 MB and a few milliseconds.
     //
-    // The entry is imported from a data URL because a worker inherits the flags of its process.
-    // With `--input-type`, which inline scripts need, it would reject a file. With `eval`, it would
-    // skip the modules that `--import` names.
+    // The worker imports its entry file through a data URL, because both alternatives fail. A
+    // worker inherits the flags of its process, and rejects a plain file under `--input-type`,
+    // which inline scripts need. A worker started with `eval` skips the modules that `--import`
+    // names.
     const start = `import ${JSON.stringify(entry)}`;
     const worker = new Worker(new URL(`data:text/javascript,${encodeURIComponent(start)}`), {
       resourceLimits: {

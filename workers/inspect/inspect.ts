@@ -408,8 +408,8 @@ export function combineReports(
 }
 
 /**
- * Marks nodes as `refused` if they have lost data that the other nodes may not have. Opening the
- * cluster would reject them too (see `workers/host/first-start.ts`).
+ * Marks the nodes that have lost data as `refused`, unless the other nodes can have that data.
+ * Opening the cluster applies the same rule (see `workers/host/first-start.ts`).
  */
 function markUnrecoverable(
   cluster: ClusterFile,
@@ -470,8 +470,8 @@ export function findLosses(cluster: ClusterFile, nodes: readonly NodeReport[]): 
   const addresses = intact.map(({ address }) => address);
   const n = cluster.replicationFactor;
   const mayMissWrites = lost.length > 0 && !canOpenWith(cluster, left);
-  // If the only problem is a lost disk that held the sole replicas of some writes, then writes can
-  // be missing only from the time at which that disk began to run without the others.
+  // The loss is limited to recent writes if the only problem is a lost disk with sole replicas.
+  // Writes from before that disk began to run alone are also on another disk.
   const isRecent = mayMissWrites && canOpenWith({ ...cluster, cover: { alone: [] } }, left);
   const alone = cluster.cover.alone.find(({ disk }) => others.some((one) => diskOf(one) === disk));
   const orphans = Array.from({ length: ring.partitionCount }, (_, id) =>

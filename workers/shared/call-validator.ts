@@ -43,8 +43,8 @@ import {
 } from './schemas.ts';
 
 /**
- * The maximum number of calls in flight from one process. A correct client waits for at most half
- * as many (`clientCountMax`), and may have abandoned the rest.
+ * The maximum number of calls in flight from one client process. A correct client waits for at most
+ * half as many (`clientCountMax`). The other half leaves room for calls that it has abandoned.
  */
 const CALL_COUNT_MAX = 1024 * 1024;
 

@@ -29,8 +29,8 @@ export interface HostView
 
 export type HostNotification =
   /**
-   * The client's rank in the failover order: the number of other client processes that opened the
-   * directory later, and may therefore try to become the host first.
+   * The client's rank in the failover order. `count` is the number of client processes that may try
+   * to become the host before this one, because they opened the directory later.
    */
   | { readonly type: 'heirs'; readonly count: number }
   /**
@@ -40,8 +40,8 @@ export type HostNotification =
   | {
       readonly type: 'leaving';
       /**
-       * How long the client processes wait for the host's replacement process to start before one
-       * of them takes over. Earlier builds omit it.
+       * How long the client processes wait for a new process to replace the host. After this time,
+       * one of the clients takes over. Earlier builds omit the field.
        */
       readonly replacementMs?: number;
     }

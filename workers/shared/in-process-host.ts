@@ -113,8 +113,8 @@ export class InProcessHost {
       opening = { own: InProcessHost.start(directory, opened, options, users), users };
       openings.set(directory, opening);
     }
-    // The opening cluster object is counted before the host is ready. Otherwise the first one could
-    // close, and shut the host down, before this one has attached its client.
+    // The caller is counted as a user before the host is ready. Otherwise an earlier user could
+    // close and shut the host down before the caller has attached its client.
     opening.users.count++;
     return opening.own;
   }

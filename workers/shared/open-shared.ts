@@ -84,8 +84,8 @@ interface Backend {
   readonly ended: Promise<void>;
   close(): Promise<void>;
   /**
-   * Returns how long this process waits after losing this host, so that processes that precede it
-   * in the failover order can take over first.
+   * Returns how long this process waits after losing this host. The wait lets the processes with a
+   * better failover rank take over first.
    */
   readonly yieldMs: () => number;
 }
@@ -120,8 +120,8 @@ const LISTEN_MS_MAX = 1000;
 const NAME_MS_MAX = 10_000;
 
 /**
- * The time that a process gives each process before it in the failover order to become the host,
- * before it tries itself.
+ * The delay per rank in the failover order. Before a process tries to become the host, it waits
+ * this long for each process that is ahead of it.
  */
 const SUCCESSOR_DELAY_MS = 250;
 
@@ -137,9 +137,9 @@ const HOST_MS_MAX = 5000;
 const IDLE_MS = 250;
 
 /**
- * The factor by which the interval between idleness checks grows each time this process gives up
- * the host role because it seemed idle. If it keeps running afterward, it has work that the check
- * cannot see.
+ * The backoff factor for the interval between idleness checks. The interval grows each time that
+ * this process gives up the host role because it seems idle. A process that keeps running after
+ * that has work that the check cannot see.
  */
 const IDLE_GROWTH = 8;
 const IDLE_MS_MAX = 120_000;
@@ -452,8 +452,9 @@ class SharedDirectory implements ItemSource {
   }
 
   /**
-   * Decides whether to keep waiting for the process that holds the lock. One that shares the
-   * directory may be slow to listen on a busy machine, so it gets `controlTimeoutMs` more.
+   * Decides whether to keep waiting for the process that holds the lock. If that process shares the
+   * directory, the wait is extended by `controlTimeoutMs`, because it may be slow to listen on a
+   * busy machine.
    *
    * @throws {RingletError} RINGLET_DATADIR_LOCKED
    */
@@ -570,8 +571,8 @@ class SharedDirectory implements ItemSource {
     });
     client.listen(receive);
     former?.arrive(open);
-    // This first request lets the host calibrate its estimate of the transit time, which it uses to
-    // reject requests that arrive too late.
+    // This first request lets the host measure the normal transit time from this process. The host
+    // needs that baseline to reject requests that arrive too late.
     const { replication, requestTimeoutMs: timeoutMs } = config;
     const settings = { replication, timeoutMs, required: EMPTY_VECTOR, signal: null };
     items.ready({ ...settings, coordinatorId: undefined }).catch(() => {});

@@ -5,8 +5,8 @@
  */
 
 /**
- * A client process counts as newly started, and thus as the host's replacement, if it opened the
- * directory within this time and at least this long after the host did.
+ * The threshold for recognizing the host's replacement among the client processes. The replacement
+ * must have opened the directory less than this long ago, and more than this long after the host.
  */
 const NEW_MS = 30_000;
 

@@ -31,9 +31,9 @@ import { PAGE_SIZE } from './store-file.ts';
 import type { StoreSession } from './store-session.ts';
 
 /**
- * The size of SQLite's WAL that triggers a background checkpoint, as a fraction of a full write
- * buffer. With four times this size, the thread stalled for longer and the slowest requests took
- * 50% longer. The block file is fsynced after the same number of pages.
+ * A background checkpoint runs when SQLite's WAL reaches this fraction of a full write buffer. The
+ * block file is fsynced after the same number of pages. A fraction of 1/16 stalled the thread for
+ * longer, and made the slowest requests 50% slower.
  */
 const WAL_PART_MAX = 1 / 64;
 
@@ -67,23 +67,24 @@ const RUN_DISCOUNT = 4;
 const WRITTEN_AT = 1 / 2;
 
 /**
- * A flush to a sorted run is paced by how fast the active write buffer fills. This is the number of
- * records by which the flush may get ahead of that pace, taking one step per commit.
+ * The number of records by which a flush to a sorted run may be ahead of schedule. The schedule
+ * follows how fast the active write buffer fills. While ahead of it, the flush takes at most one
+ * step per commit.
  */
 const AHEAD_COUNT = 4 * RUN_SLICE_COUNT;
 
 /**
- * The factor by which background work slows down while the store is busy. Commits then do the
- * remaining flushing at the pace of the puts ({@link BackgroundWriter.keepUp}), and gets do not
- * depend on it. At full speed, every turn wrote a batch of records for each node of the thread for
- * several seconds, and requests queued up.
+ * The factor by which background work slows down while the store is busy. Slowing down is safe,
+ * because commits do the remaining flushing ({@link BackgroundWriter.keepUp}) and reads do not
+ * depend on it. At full speed, background work made requests queue up for several seconds.
  */
 const BUSY_FACTOR = 16;
 
 /**
- * The amount by which the store's activity score (`busyCount`) rises if there were gets or commits
- * since the last call of {@link BackgroundWriter.work}. Otherwise it falls by one. The store counts
- * as busy from a score of `BUSY_MIN`, and the score is capped at `BUSY_MAX`.
+ * The increment of the store's activity score (`busyCount`). Each call of
+ * {@link BackgroundWriter.work} adds it if there were gets or commits since the last call, and
+ * otherwise subtracts 1. The store counts as busy from a score of `BUSY_MIN`. `BUSY_MAX` caps the
+ * score.
  */
 const BUSY_STEP = 4;
 const BUSY_MIN = 32;
@@ -137,8 +138,8 @@ export class BackgroundWriter {
   /** The session's total of gets and commits at the last call of {@link work}. */
   private seenUseCount = 0;
   /**
-   * The fraction of the active write buffer that was filled when the frozen buffer became ready to
-   * be flushed, or `null` until then. The flush is paced from this point.
+   * The starting point for pacing the flush: how full the active write buffer was, as a fraction,
+   * when the flush could begin. It is `null` until then.
    */
   private usedAtStart: number | null = null;
   private readonly log: WriteAheadLog;
@@ -165,8 +166,8 @@ export class BackgroundWriter {
     this.checkpointedNumber = this.session.meta.writtenNumber;
     this.tables.begin();
     this.compactions.plan(true);
-    // A checkpoint frees the block file's pages of the runs that the last session replaced. A short
-    // session would otherwise grow the file instead of reusing them.
+    // This checkpoint frees the pages that replaced runs from the last session still occupy in the
+    // block file. Without it, a short session would grow the file instead of reusing those pages.
     if (this.tables.runs.allocator.isReleasable) this.checkpoint(0);
     this.hasWork = true;
   }
@@ -327,8 +328,9 @@ export class BackgroundWriter {
   }
 
   /**
-   * Accumulates the small record budgets of successive background steps, and returns true once they
-   * cover a whole batch of rows for a sorted run (`RUN_SLICE_COUNT`).
+   * Returns true if background work may write the next batch of rows to a sorted run. One step's
+   * record budget can be smaller than a batch (`RUN_SLICE_COUNT`), so the budgets of successive
+   * steps are added up.
    */
   private mayWriteRun(recordCountMax: number): boolean {
     this.creditCount += (recordCountMax * RUN_DISCOUNT) / (this.isBusy ? BUSY_FACTOR : 1);
@@ -357,8 +359,8 @@ export class BackgroundWriter {
   }
 
   /**
-   * Runs compaction steps until every compaction has used up the budget of rows that flushes have
-   * earned for it.
+   * Runs compaction steps until no compaction has enough budget left for another step. Flushes add
+   * to that budget.
    */
   private runDueCompactions(): void {
     while (!this.hitDiskFull) {
@@ -437,9 +439,9 @@ export class BackgroundWriter {
       this.database.connection.name,
     );
     if (this.hitDiskFull) {
-      // The in-memory metadata is rolled back with the transaction. Otherwise the next write that
-      // probes the full disk would record a commit as flushed (`writtenNumber`) although its
-      // records were not.
+      // The in-memory metadata must be rolled back with the transaction. Otherwise `writtenNumber`
+      // would count an unflushed commit as flushed, and the next probe of the full disk would save
+      // that number.
       this.session.meta = meta;
       return false;
     }
@@ -456,8 +458,8 @@ export class BackgroundWriter {
 
   /**
    * Returns true if SQLite's WAL must be retained because a continuous backup is copying the
-   * database file. The block file's pages of replaced runs count toward the size limit for that,
-   * because they cannot be freed meanwhile either.
+   * database file. The retained space is limited. It includes the pages of replaced runs in the
+   * block file, which cannot be freed during the copy either.
    */
   private readonly isFileCopied = (walPages: number): boolean =>
     this.log.isFileCopied(walPages * PAGE_SIZE + this.tables.runs.allocator.retiredBytes);

@@ -40,8 +40,8 @@ export class BlockFile {
   private opened: { readonly descriptor: number; readonly name: OpenFiles } | null = null;
   private isClosed = false;
   /**
-   * True once the file's directory entry has been fsynced. Each session does that once, because a
-   * session that was killed may have created the file.
+   * True once this session has fsynced the file's directory entry. Every session must do that,
+   * because an earlier session may have created the file and crashed before the fsync.
    */
   private isNameSynced = false;
 
@@ -106,9 +106,9 @@ export class BlockFile {
   }
 
   /**
-   * Writes a new random number (the stamp) at the start of the file, which tells a process that is
-   * copying it that pages may change. No fsync is needed, because only running processes compare
-   * it.
+   * Writes a new random number (the stamp) at the start of the file. A process that is copying the
+   * file sees from the new stamp that pages may have changed. No fsync is needed, because only
+   * running processes compare the stamp.
    */
   stamp(): void {
     const bytes = Buffer.alloc(STAMP_BYTES);

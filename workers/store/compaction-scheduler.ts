@@ -37,8 +37,8 @@ export class CompactionScheduler {
    * writable, and after each new run.
    */
   plan(isOnOpen = false): void {
-    // If the store has become writable again only because a compaction was aborted on a full disk,
-    // restarting that compaction would fill the disk again. It waits until the next sorted run is
+    // The last compaction was aborted on a full disk, and that may be what made the store writable
+    // again. Restarting it now would refill the disk, so it waits until the next sorted run is
     // written.
     if (isOnOpen && this.hitDiskFull) return;
     const isBusy = (run: Run) => this.compactions.some(({ runs }) => runs.includes(run));
@@ -50,8 +50,8 @@ export class CompactionScheduler {
   }
 
   /**
-   * A compaction for whose next step the flushes have earned enough budget, or `undefined` if there
-   * is none.
+   * A compaction that has enough budget for its next step, or `undefined` if there is none. Flushes
+   * add to the budget.
    */
   get due(): Compaction | undefined {
     return this.compactions.find(({ isDue }) => isDue);

@@ -39,8 +39,8 @@ const UNTHROTTLED_COUNT_MAX = 8 * SMALL_RUN_COUNT;
 
 /**
  * The number of rows that a compaction may read for each flushed row. A small number keeps write
- * stalls short. It must exceed 1, or a full compaction would not finish before as many new rows
- * have arrived.
+ * stalls short. The number must exceed 1, so that compaction is faster than the arrival of new
+ * rows.
  */
 const ROWS_PER_WRITE = 2;
 
@@ -48,9 +48,9 @@ export class Compaction {
   /** The input runs, newest first. */
   readonly runs: readonly Run[];
   /**
-   * True if this compaction is left over from earlier sessions, which flushed enough rows to earn
-   * its whole budget but closed before it finished. Each session restarts it from the beginning, so
-   * short sessions would otherwise never compact their runs.
+   * True if this compaction should have finished in an earlier session, judging by the rows flushed
+   * since. It then runs without waiting for more flushes. Each session restarts a compaction from
+   * the beginning, so short sessions would otherwise never complete one.
    */
   readonly isOverdue: boolean;
   /**

@@ -14,8 +14,8 @@ import type { Run } from './run.ts';
 import type { RunTables } from './run-tables.ts';
 
 /**
- * The number of pages that are moved per rewrite of a run's block list, as a fraction of the run's
- * pages. Each such batch is taken from the end of the block file.
+ * The size of one defragmentation batch, as a fraction of the run's pages. A batch moves pages from
+ * the end of the block file, and then rewrites the run's block list once.
  */
 const BATCH_FRACTION = 1 / 8;
 

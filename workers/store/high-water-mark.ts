@@ -112,9 +112,8 @@ export class HighWaterMarkFile {
   }
 
   /**
-   * Returns true if a change of incarnation was interrupted: the newest slot of the mark file has
-   * the new incarnation, but the store file still has the given old one, which matches the other
-   * slot.
+   * Returns true if a change of incarnation was interrupted before it reached the store file. The
+   * store file's `incarnation` then matches the older of the two marks, and not the newer one.
    */
   isRenewalPending(incarnation: number): boolean {
     return this.stored?.incarnation !== incarnation && this.before?.incarnation === incarnation;
@@ -135,8 +134,8 @@ export class HighWaterMarkFile {
   announce(incarnation: number, present: number): void {
     if (incarnation === present || this.written === null) return;
     if (this.written.incarnation === incarnation) return;
-    // If an earlier change of incarnation never reached the store file, that change's slot is
-    // overwritten, so that the mark that matches the store file survives in the other slot.
+    // An earlier change of incarnation may have been interrupted. In that case its mark is the one
+    // to overwrite, because only the other slot still matches the store file.
     if (this.isRenewalPending(present) && this.written === this.stored) this.writeCount++;
     this.write({ commitNumber: this.written.commitNumber, incarnation });
     this.sync();
@@ -151,8 +150,9 @@ export class HighWaterMarkFile {
   }
 
   /**
-   * Migrates the second slot to its own sector. The next write of the first slot erases the old
-   * position, where a stale mark could otherwise become valid again much later.
+   * Moves the second slot from its offset in the first releases to its own sector. The next write
+   * of the first slot erases the old copy. Otherwise that stale mark could become valid again much
+   * later.
    */
   private moveOldSlot(): void {
     fs.readSync(this.file, this.slot, 0, SLOT_SIZE, OLD_SLOT_DISTANCE);

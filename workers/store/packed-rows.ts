@@ -116,9 +116,9 @@ export class PackedRows {
   }
 
   /**
-   * Returns true if a corrupt row may have misled {@link find}, or may be the row that it missed.
-   * Checking the rows that the binary search compared is enough, because they include both
-   * neighbors of the result.
+   * Returns true if corruption may explain why {@link find} missed a key. A corrupt row may have
+   * misdirected the binary search, or may be the wanted row. Only the rows that the search compared
+   * are checked, since they include both neighbors of its result.
    */
   hasMisled(keyspaceId: KeyspaceId, key: Uint8Array): boolean {
     let hasCorruption = false;

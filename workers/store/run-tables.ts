@@ -62,9 +62,9 @@ const COMPACTION_FAN_IN = 8;
 export const SMALL_RUN_COUNT = 1024;
 
 /**
- * The size up to which buffers are flushed into the ordered tables, which then still fit in
- * SQLite's cache. A put of a new key searches those tables too, and took 50% longer when it had to
- * read a page from disk.
+ * Write buffers are flushed into the ordered tables only while the tables stay within this many
+ * pages. The tables then fit in SQLite's cache. That matters because a put of a new key searches
+ * them, and took 50% longer when it had to read a page from disk.
  */
 const SMALL_PAGES = 1024;
 
@@ -236,8 +236,8 @@ export class RunTables {
 
   /**
    * Returns true if an estimated half of the rows are overwritten or removed, which triggers a full
-   * compaction. A load of new keys never triggers one. Compacting whenever the newer runs had as
-   * many rows as the oldest wrote a third more bytes per put.
+   * compaction. Loading only new keys never triggers one. A simpler trigger, when the newer runs
+   * have as many rows as the oldest, wrote a third more bytes per put.
    */
   areHalfObsolete(runs: readonly Run[]): boolean {
     const rowCount = runs.reduce((sum, { count }) => sum + count, 0);

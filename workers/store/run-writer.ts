@@ -43,8 +43,9 @@ interface PackedSlice {
   /** The key of the first row of each block. */
   readonly starts: readonly RowKey[];
   /**
-   * The estimated number of rows that a compaction with the older runs would drop because of this
-   * batch: overwritten rows and removal markers.
+   * This batch's estimated contribution to the obsolete rows, which a compaction with the older
+   * runs would drop. Each removal marker counts, and so does each older row that the batch
+   * overwrites.
    */
   readonly obsoleteCount: number;
 }
@@ -54,8 +55,8 @@ export class RunWriter {
   private readonly number: number;
   private readonly salt = drawSalt();
   /**
-   * The pages allocated for the run so far. Those after the last entry of {@link ends} belong to a
-   * batch of rows whose transaction may still fail.
+   * The pages allocated for the run so far. Pages beyond the last entry of {@link ends} are
+   * provisional, because their transaction may still fail.
    */
   private readonly pages: number[] = [];
   /** For each written block, the index in `pages` after its last page. */

@@ -68,8 +68,8 @@ export function seedOfStarts(runNumber: number): number {
 }
 
 /**
- * Estimates how many rows a compaction with the older runs would drop because of this row: one for
- * an older row with the same key, and one more if this row is a removal marker.
+ * Estimates how many rows this row makes obsolete, so that a compaction would drop them. An older
+ * row with the same key counts as one. If this row is a removal marker, it counts as one too.
  */
 export function countObsolete(
   { keyspaceId, key }: Pick<SealedRow, 'keyspaceId' | 'key'>,

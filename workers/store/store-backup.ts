@@ -44,8 +44,8 @@ interface BackupSource {
 const NO_BOOT = 'backup';
 
 /**
- * The number of pages copied between two background fsyncs. These keep the final fsync short, which
- * blocks the thread.
+ * The number of pages that a backup copies between two background fsyncs. The final fsync blocks
+ * the thread, and the background fsyncs keep it short.
  */
 const SYNC_PAGES = (32 * 1024 * 1024) / PAGE_SIZE;
 
@@ -115,9 +115,9 @@ export class StoreBackup implements RunningBackup {
         if (this.copiedPages - this.syncedPages >= SYNC_PAGES) {
           this.syncedPages = this.copiedPages;
           const sync = file.datasync();
-          // An error of this fsync is thrown later, when all fsyncs are awaited. It must not be
-          // dropped, because the kernel may report it only once, so that the final fsync would
-          // succeed.
+          // An error of this fsync is not lost: it is thrown later, when all fsyncs are awaited.
+          // That matters because the kernel may report the error only once, and the final fsync
+          // would then succeed.
           sync.catch(() => {});
           syncs.push(sync);
         }

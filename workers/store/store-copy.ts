@@ -92,8 +92,8 @@ export async function copyStore(
 }
 
 /**
- * Returns a fingerprint that changes whenever a copy of the SQLite file could mismatch later copies
- * of the other files.
+ * Returns a fingerprint of a store's files, to compare before and after copying them. If it has
+ * changed, the copied SQLite file may not match the other copied files.
  */
 function stateOf(file: string): string {
   const status = fs.statSync(file, { bigint: true, throwIfNoEntry: false });

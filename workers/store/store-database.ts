@@ -69,12 +69,12 @@ export class StoreDatabase {
   }
 
   /**
-   * Starts SQLite's WAL for a new file, without an fsync. While that WAL is empty, SQLite checks
-   * the file size on every read, which then takes five times as long. Losing the written page is
-   * harmless, because the database file has the same one.
+   * Writes one page to SQLite's WAL of a new file, without an fsync. This speeds up reads: while
+   * the WAL is empty, SQLite checks the file size on every read, which makes reads five times
+   * slower. Losing the page is harmless, because the database file has the same one.
    *
-   * Call this only before the first transaction. Later it could restart a WAL that was
-   * checkpointed, and SQLite must fsync the new header before it overwrites the old pages.
+   * Call this only before the first transaction. A later call could restart a checkpointed WAL, and
+   * that is unsafe without an fsync of the new WAL header.
    */
   beginLog(): void {
     const { connection } = this;
@@ -89,8 +89,8 @@ export class StoreDatabase {
   }
 
   /**
-   * Runs a transaction durably. When this returns, it and all earlier transactions have been
-   * fsynced, and so have the directory entries that the store's directory had at the first call.
+   * Runs a transaction and fsyncs it, which also makes all earlier transactions durable. The first
+   * call also fsyncs the store's directory.
    */
   syncedTransaction(work: () => void): void {
     const pageCount = this.countLogPages();

@@ -136,8 +136,9 @@ export class StoreSession {
       this.hasWritten = true;
       return left;
     } catch (error) {
-      // A store that was reopened after a disk error may retry a failed fsync until its first
-      // successful write, because it has acknowledged nothing that could be lost.
+      // A failed fsync is normally fatal, because acknowledged data may be lost. A store that was
+      // reopened after a disk error may retry until its first successful write. It has acknowledged
+      // nothing before then.
       const isHarmless = isSuspect && !this.hasWritten;
       const hasSyncFailed =
         isSyncFailure(error) || (error instanceof Error && isSyncFailure(error.cause));
@@ -149,15 +150,16 @@ export class StoreSession {
   }
 
   /**
-   * Marks the file as in use. This is fsynced under every durability setting, because without it, a
-   * truncated WAL would look like a clean shutdown. The records of a legacy WAL table are flushed,
-   * because the migration drops that table.
+   * Durably marks the file as in use. This is fsynced under every durability setting. Otherwise, a
+   * truncated WAL would look like a clean shutdown. If the file has a legacy WAL table, its records
+   * are flushed, because the migration drops that table.
    */
   private claimFile(buffer: WriteBuffer): WriteBuffer {
     const { connection } = this.database;
     const { commitNumber } = this.log;
-    // A new file is already marked as in use, so the first call needs no transaction. A later call
-    // tests a disk that was full, and by then the tables may have changes that are not durable.
+    // A new file is already marked as in use, so the first call needs no transaction. Later calls
+    // do need one. They test whether a full disk has space again, and the tables may have changes
+    // that are not durable by then.
     if (this.isNew && !this.hasWritten) {
       // The directory entries of the store's files must be durable before the high-water mark is.
       // Otherwise a power loss could leave only the mark, and the store would be reported as lost.
@@ -229,8 +231,8 @@ export class StoreSession {
    */
   writeMark(commitNumber: number): void {
     const { incarnation } = this.meta;
-    // The high-water mark is not advanced until the new incarnation is in the store file, because
-    // it must keep showing that the old incarnation may not be used again.
+    // The high-water mark stays unchanged until the store file has the new incarnation. Until then,
+    // the mark is the evidence that the old incarnation must not be used again.
     if (incarnation !== this.incarnationInFile) return;
     try {
       this.markFile.write({ commitNumber: Math.max(commitNumber, this.leastMark), incarnation });

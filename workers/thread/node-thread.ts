@@ -66,9 +66,10 @@ import { VerdictCollector } from './verdict-collector.ts';
 const HOLD_MS_MAX = 500;
 
 /**
- * The maximum number of messages in a light turn. After a light turn, the next one runs immediately
- * if local nodes have messaged each other and clients are waiting. Otherwise the event loop first
- * reads the arrived frames, because larger turns cost less per message.
+ * A turn counts as light if it handles at most this many messages. After a light turn, the next
+ * turn may run immediately, provided that local nodes have messaged each other and clients are
+ * waiting. After a heavier turn, the event loop first reads incoming frames, because larger turns
+ * cost less per message.
  */
 const LIGHT_TURN_COUNT = 16;
 

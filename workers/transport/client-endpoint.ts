@@ -34,8 +34,9 @@ export class ClientEndpoint implements ClientLink {
   private threads: number[];
   private readonly ports = new Map<number, FramePort>();
   /**
-   * The members for which the current host has already sent a status notice. When a failover
-   * completes, {@link arrive} skips them, because the host's initial list of statuses is older.
+   * The members whose status the current host has already reported in a notice. After a failover,
+   * {@link arrive} applies the host's initial statuses. It skips these members, because the notice
+   * is newer.
    */
   private readonly noticed = new Set<ActorAddress>();
   private isFlushScheduled = false;

@@ -44,9 +44,9 @@ export function exposeControl<Api extends ControlMethods<Api>>(api: Api, port: M
 }
 
 /**
- * Adapts a port for comlink. With the port's own `addEventListener`, Node.js wraps each message in
- * an event, and loads its whole HTTP client to get the class for that. This took a third of a
- * thread's startup time.
+ * Adapts a port for comlink without using the port's own `addEventListener`. That method wraps each
+ * message in an event object, and Node.js loads its whole HTTP client to get the event class.
+ * Loading it took a third of a thread's startup time.
  */
 function endpointOf(port: MessagePort): Endpoint {
   const listeners = new Map<unknown, (data: unknown) => void>();
@@ -64,8 +64,9 @@ function endpointOf(port: MessagePort): Endpoint {
 }
 
 /**
- * While a thread loads, its timeout counts CPU time. It still times out after this multiple of the
- * timeout in elapsed time, because it may be waiting for something that never happens.
+ * A hard limit for calls to a thread that is still loading, as a multiple of the timeout. During
+ * loading, the normal timeout counts only CPU time. This limit counts elapsed time, in case the
+ * thread waits for something that never happens.
  */
 const LOADING_FACTOR = 10;
 /** The minimum interval between timeout checks for a thread that is still loading. */

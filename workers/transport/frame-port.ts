@@ -71,8 +71,8 @@ export class FramePort {
    */
   private clockOffsetMs = Number.POSITIVE_INFINITY;
   /**
-   * How much longer the current incoming frame was queued and in transit than the fastest frame.
-   * Receivers count this as time in the mailbox, so that late requests are rejected.
+   * The extra delay of the current incoming frame, compared with the fastest frame so far.
+   * Receivers count it as time in the mailbox, so that late requests are rejected.
    */
   delayMs = 0;
 

@@ -67,8 +67,8 @@ export class ReadBatches {
   private readonly sent = new Map<number, Batch>();
   private lastBatch = 0;
   /**
-   * The number of reads that are queued or in flight, minus one for each call in flight, because
-   * the sender already counts those calls.
+   * The number of pending reads that the sender has not counted itself. The sender counts each call
+   * in flight as one request, so this covers the queued reads and the other reads of each call.
    */
   count = 0;
 

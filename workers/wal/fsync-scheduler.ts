@@ -27,9 +27,9 @@ const SMOOTHING_FACTOR = 1 / 8;
 const COUNTED_MS_MAX = 5;
 
 /**
- * The fraction by which the average fsync time decays per batch while it is too high, so that
- * inline fsyncs are eventually tried again. Background fsyncs cannot be measured, because they wait
- * for each other and for this thread.
+ * While fsyncs are too slow to run inline, their average time is reduced by this fraction per
+ * batch. Inline fsyncs are thus eventually tried and measured again. Background fsyncs give no
+ * usable measurement, because they wait for each other and for this thread.
  */
 const DECAY = 1 / 256;
 

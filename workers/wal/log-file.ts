@@ -52,15 +52,16 @@ export const RECORD_HEAD_BYTES_MAX = 15;
 const COPY_SLICE_BYTES = 512 * 1024;
 
 /**
- * The bounds of one preallocation. Within them a WAL file doubles, because most files of an idle
- * cluster stay small.
+ * The minimum and maximum size of one preallocation. Within these bounds, each preallocation
+ * doubles the WAL file. Files start small because an idle cluster writes little.
  */
 const GROWTH_BYTES_MIN = 64 * 1024;
 const GROWTH_BYTES_MAX = 1024 * 1024;
 
 /**
- * The zeros with which a WAL file is preallocated, one small write at a time. Linux caches the data
- * of one write as one unit, and visits every block of that unit whenever a row is written into it.
+ * A small buffer of zeros for preallocating a WAL file. Larger writes would slow down later
+ * appends. Linux caches the data of one write as a unit, and visits all blocks of the unit whenever
+ * a row is written into it.
  */
 const zeros = new Uint8Array(16 * 1024);
 

@@ -21,14 +21,14 @@ export const SLOT_PREFIX = 'follower-';
 export const SLOT_AGE_MS_MAX = 86_400_000;
 
 /**
- * The time after which a follower's request to leave a store file unchanged while it is copied
- * (`copying`) expires. It is short because that request blocks checkpoints.
+ * A follower can ask a store to leave its file unchanged during a copy (`copying`). That request
+ * expires after this time, which is short because the request blocks checkpoints.
  */
 export const COPYING_MS_MAX = 10_000;
 
 /**
- * Replication slots are honored only if the disk's free space is at least this multiple of the
- * retained log's size, because the other stores retain about as much.
+ * A store retains its log for followers only if the disk has this many times the log's size free.
+ * The margin is needed because the other stores retain about as much.
  */
 const FREE_SPACE_FACTOR = 16;
 

@@ -35,8 +35,8 @@ const BLOCK_BYTES_MIN = 16 * 1024;
 const BLOCK_BYTES_MAX = 1024 * 1024;
 
 /**
- * Overwritten records may waste this many memory blocks before live records are moved so that old
- * blocks can be freed.
+ * The tolerated waste from overwritten records, in memory blocks, beyond twice the size of the live
+ * data. Above that, live records are moved so that old blocks can be freed.
  */
 const WASTE_BLOCKS = 16;
 
@@ -91,8 +91,8 @@ export class WriteBuffer implements Layer {
 
   private table = new Int32Array(64 * ENTRY_WORDS);
   /**
-   * A hash table with open addressing. Each slot is a pair of a hash and its entry's number plus
-   * one, or 0 if free.
+   * A hash table with open addressing. Each slot has two words: the key's hash, and the number of
+   * its index entry plus one. The second word is 0 in a free slot.
    */
   private slots = new Int32Array(2 * 128);
   /**
