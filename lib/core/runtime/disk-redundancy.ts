@@ -44,9 +44,9 @@ export interface NodeCondition {
 }
 
 /**
- * All nodes must be healthy for this long before their counters of pending repairs are trusted. A
- * write schedules the repair of a missing replica only when it ends, which can be this long after
- * its response.
+ * All nodes must be healthy for this long before their counts of pending repairs are trusted. The
+ * counts lag, because a write schedules a repair only when it ends. That can be this long after the
+ * response to the client.
  */
 export const HEALTHY_MS_MIN = 3000;
 
@@ -54,8 +54,8 @@ export class DiskRedundancy {
   private current: RedundancyState;
   private nodes: readonly NodeCondition[] = [];
   /**
-   * Since when all nodes have accepted writes, had no lost data to repair and reached each other,
-   * or `null` if that is not the case.
+   * The time since which all nodes have been healthy, or `null` if some are not. A healthy node
+   * accepts writes, has no lost data to repair, and is reachable by all other nodes.
    */
   private healthySinceMs: number | null = null;
   /**
@@ -111,10 +111,12 @@ export class DiskRedundancy {
   }
 
   /**
-   * The node that has been recovering lost data the longest, or `null` if there is none or the
-   * cluster has fewer than three disks. With three or more, no disk is listed as holding sole
-   * replicas, yet a write that the node lost may be on only one other disk. If that disk fails too,
-   * the node cannot finish anti-entropy, and map operations wait.
+   * The node that has been recovering lost data the longest, or `null` if there is none. It is
+   * always `null` with fewer than three disks.
+   *
+   * With three or more disks, no disk is listed as holding sole replicas. A write that this node
+   * lost may still exist on only one other disk. If that disk fails too, the node cannot finish
+   * anti-entropy, and map operations wait.
    */
   get catchingUp(): { readonly address: ActorAddress; readonly sinceMs: number } | null {
     const [first] = [...this.behind].sort(([, a], [, b]) => a - b);
@@ -123,14 +125,16 @@ export class DiskRedundancy {
   }
 
   /**
-   * The disk whose nodes may be excluded from quorums while they are down, or `null`. This requires
-   * that there are exactly two disks, that only the other disk holds sole replicas, and that no
-   * node on this disk accepts writes. A node that is back but behind is ignored while another is
-   * still down, because it cannot finish anti-entropy without that node.
+   * The disk whose nodes may be excluded from quorums while they are down, or `null`. All of the
+   * following must hold:
+   * - The cluster has exactly two disks.
+   * - Only the other disk holds sole replicas.
+   * - No node on this disk accepts writes. A node that is back but still missing data is ignored
+   *   while another node is down, because it cannot finish anti-entropy without that node.
    *
    * The host first saves {@link state} durably on the other disk and stops this disk's read-only
-   * nodes. Only then does it report the exclusion to clients. When this value changes, it reports
-   * the nodes as `down` again.
+   * nodes. Only then does it report the exclusion to clients. When this value changes, the host
+   * reports the nodes as `down` again.
    */
   get excusable(): string | null {
     const disks = disksOf(this.nodes);
@@ -166,9 +170,9 @@ function mayHoldSoleReplicas(
   const wasWriting = before.some((node) => node.disk === disk && acceptsWrites(node));
   const mayLack = (node: NodeCondition): boolean => {
     if (isWriting) return !isHealthy(node, own);
-    // This disk has no writable node. The host learns immediately that a node has stopped, but
-    // learns that a node is read-only only in this update. Such a node may have missed the last
-    // writes that this disk acknowledged.
+    // This disk has no writable node now, so the question is whether `node` has the disk's last
+    // writes. A read-only node may have missed them, because the host notices that state only in
+    // this update. A stopped node is different: the host notices a stop immediately.
     return isBehind(node) || (wasWriting && node.stats?.isReadOnly === true);
   };
   return disksOf(nodes).every(

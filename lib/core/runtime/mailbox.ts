@@ -117,9 +117,8 @@ export class Mailbox {
    */
   readonly readsAndReplies = new Lane();
   /**
-   * The queue for all messages from nodes that are not control messages, reads or replies. They
-   * must stay in order, because a repair first sends a node records and then asks which records it
-   * has.
+   * The queue for all other messages from nodes, such as writes and repairs. They must stay in
+   * order, because a repair first sends records to a node and then asks which records the node has.
    */
   readonly data = new Lane();
   /** The lane for requests from clients. */
@@ -172,8 +171,9 @@ export class Mailbox {
       case MessageKind.ReplicaGet:
       case MessageKind.ReplicaGetReply:
       case MessageKind.ReplicaPutReply:
-      // A tombstone GC check announces a new epoch, and a node that already knows that epoch
-      // rejects the check. Reads carry the epoch too, so they must not overtake the check.
+      // A tombstone GC check shares this queue so that reads cannot overtake it. The check
+      // announces a new GC epoch, which reads carry too. A node would reject the check if it had
+      // already learned the epoch from a read.
       case MessageKind.CollectCheck:
         return this.readsAndReplies;
       default:

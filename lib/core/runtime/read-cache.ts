@@ -27,9 +27,9 @@ const END = 0;
 const IS_USED = 1;
 
 /**
- * The size in words of one set of the cache's index, which fills one CPU cache line. It has a hash
- * and a position for each of seven slots, followed by the store's commit number at the last write
- * to one of its keys.
+ * The size in words of one set in the cache's index. A set fills one CPU cache line. It has seven
+ * slots, each with a hash and a position. The next word holds the store's commit number at the last
+ * write to any key of the set.
  */
 const SET_WORDS = 16;
 const SLOT_WORDS = 2;
