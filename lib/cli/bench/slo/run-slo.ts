@@ -83,8 +83,8 @@ async function runOnCluster(
   ];
   if (peak !== null) {
     const text = `${formatCount(peak.opsPerSecond)} ops/s in a closed loop with ${plural(plan.clients, 'client')}`;
-    conditions.push(['Peak', text]);
-    output.say(`peak      ${text}\n`);
+    conditions.push(['Estimate', text]);
+    output.say(`estimate  ${text}\n`);
   }
   const outcome = await search(setup, peak, output);
 
@@ -136,6 +136,11 @@ async function search(
   const rateMin = Math.ceil(
     Math.max(operationsNeeded(objectives) / seconds, peakRate * LOWEST_SHARE),
   );
+  if (rateMin > peakRate && !signal.aborted) {
+    output.remark(
+      `With steps of ${seconds} s, this SLO can only be measured at ${formatCount(rateMin)} ops/s or more, which is above the estimated peak rate. Raise --duration to try lower rates.`,
+    );
+  }
   const head = stepHead(objectives);
   const steps: Step[] = [];
   if (!signal.aborted) output.say(formatRow(head, head));

@@ -1,0 +1,82 @@
+/** `ringlet bench --slo` on a real cluster, and its steps on a store with a known behavior. */
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import test from 'ava';
+import { parseSlo } from '../../lib/cli/bench/slo/objective.ts';
+import { runStep, type StepSetup, settle } from '../../lib/cli/bench/slo/step.ts';
+import { StoreError } from '../../lib/cli/bench/store.ts';
+import { CoreWorkload } from '../../lib/cli/workload/core-workload.ts';
+import { resolveWorkload } from '../../lib/cli/workload/settings.ts';
+import { runBriefly, runCommand } from '../helpers/command/command.ts';
+
+const SMALL = [
+  ...['bench', '--durability', 'memory', '--threads', '1', '--records', '50'],
+  ...['--warmup', '0', '--duration', '200ms'],
+] as const;
+
+const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-slo-'));
+
+test.after.always(() => {
+  fs.rmSync(folder, { recursive: true, force: true });
+});
+
+test.serial('an SLO that no rate meets exits with 1 and reports every step', async (t) => {
+  const out = path.join(folder, 'impossible.html');
+  const { status, stdout } = await runBriefly([
+    ...SMALL,
+    '--slo=p50<1us',
+    '--json',
+    `--out=${out}`,
+  ]);
+  t.is(status, 1);
+  const { slo, command } = JSON.parse(stdout);
+  t.like(slo, { maxOpsPerSecond: null, confirmed: true, interrupted: false });
+  t.like(slo.steps.at(-1), { targetPerSecond: slo.failedOpsPerSecond, passed: false });
+  t.regex(slo.notes[0], /^At the lowest rate, [\d,]+ ops\/s, p50 was [\d.]+ ms/);
+  t.regex(command, / --slo "p50<0.001ms" /);
+  t.notRegex(command, /--clients/, 'a limit on clients would throttle the repeated run');
+  const report = fs.readFileSync(out, 'utf8');
+  t.true(report.includes('<h1>No rate meets p50 &lt; 0.001 ms</h1>'));
+  t.true(report.includes('>SLO: p50 &lt; 0.001 ms</text>'));
+});
+
+test.serial('Ctrl-C keeps the completed steps and writes the report', async (t) => {
+  const out = path.join(folder, 'interrupted.html');
+  const { status, stdout } = await runCommand([...SMALL, '--slo=p50<10s', `--out=${out}`], {
+    signalAfter: { text: '\n   1 ', signal: 'SIGINT' },
+  });
+  t.is(status, 130);
+  t.regex(stdout, /The search was interrupted/);
+  t.regex(fs.readFileSync(out, 'utf8'), /The search was interrupted.*<th scope="row">1</s);
+});
+
+/** Returns the setup for steps on a store whose operations all call `perform`. */
+function setupOf(perform: () => Promise<unknown>, clients: number | null): StepSetup {
+  const call = () => perform().then(() => undefined as never);
+  return {
+    objectives: parseSlo('p50<1s'),
+    seconds: 0.05,
+    clients,
+    source: new CoreWorkload(resolveWorkload(new Map([['recordcount', '10']])), 1),
+    store: { read: call, insert: call, update: call, readModifyWrite: call, scan: call },
+    signal: new AbortController().signal,
+  };
+}
+
+test.serial('a step reports when --clients throttles its load', async (t) => {
+  t.like(await runStep(setupOf(setImmediate, 1), 100_000), { clients: 1, throttled: true });
+  t.like(await runStep(setupOf(setImmediate, null), 5000), { clients: 10_000, throttled: false });
+});
+
+test.serial('the next step waits while the store is still recovering', async (t) => {
+  // Each probe has three operations, so the probes see three, two, one and no errors.
+  const outcomes = [...'xxxxx.x.....'];
+  await settle(
+    setupOf(async () => {
+      if (outcomes.shift() === 'x') throw new StoreError('BUSY', 'The store is busy.');
+    }, null),
+  );
+  t.false(outcomes.includes('x'));
+});
