@@ -39,7 +39,7 @@ import {
   recordOf,
   type TableRecord,
 } from './table-format.ts';
-import type { Call, Doubt, TableRequests } from './table-requests.ts';
+import type { Call, InDoubtFlag, TableRequests } from './table-requests.ts';
 
 /**
  * DynamoDB's limits on the records in a batch or transaction, and on the bytes in a transaction.
@@ -278,7 +278,7 @@ export class TableRecords {
     { location, record }: RecordWrite,
     returned: Attributes | undefined,
     call: Call,
-    doubt: Doubt,
+    doubt: InDoubtFlag,
   ): Promise<TableRecord | null> {
     let present: TableRecord;
     let latest: TableRecord;

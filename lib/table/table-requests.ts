@@ -37,7 +37,7 @@ export interface Call {
 /**
  * Tracks whether a write is in doubt, because an attempt may have been applied without a response.
  */
-export interface Doubt {
+export interface InDoubtFlag {
   mayHaveApplied: boolean;
 }
 
@@ -143,12 +143,12 @@ export class TableRequests {
   write<Output>(
     command: Command,
     call: Call,
-    doubt: Doubt = { mayHaveApplied: false },
+    doubt: InDoubtFlag = { mayHaveApplied: false },
   ): Promise<Output> {
     return this.send(this.client, command, call, this.observe(command, doubt), doubt);
   }
 
-  private observe(command: Command, doubt: Doubt | null): Attempts {
+  private observe(command: Command, doubt: InDoubtFlag | null): Attempts {
     const attempts: Attempts = { failure: null, aheadMs: 0 };
     const middleware =
       (next: Handler): Handler =>
@@ -178,7 +178,7 @@ export class TableRequests {
     command: Command,
     call: Call,
     attempts: Attempts,
-    doubt: Doubt | null,
+    doubt: InDoubtFlag | null,
   ): Promise<Output> {
     const attemptMs = Math.max(ATTEMPT_MS_MIN, (call.endMs - hostTime.nowMs) / 3);
     let failure: ServiceError | null = null;
@@ -224,7 +224,7 @@ export class TableRequests {
    *
    * @returns `false` if the deadline passed first.
    */
-  private async acquire(call: Call, doubt: Doubt | null): Promise<boolean> {
+  private async acquire(call: Call, doubt: InDoubtFlag | null): Promise<boolean> {
     this.checkNotInterrupted(call, doubt);
     const leftMs = call.endMs - hostTime.nowMs;
     if (leftMs <= 0) return false;
@@ -250,7 +250,7 @@ export class TableRequests {
    * Waits before a retry, using exponential backoff with jitter. It never waits beyond the call's
    * deadline.
    */
-  async pause(count: number, call: Call, doubt: Doubt | null = null): Promise<void> {
+  async pause(count: number, call: Call, doubt: InDoubtFlag | null = null): Promise<void> {
     const pauseMs = backoffMs(BACKOFF, count, this.random);
     await this.wait(null, Math.min(pauseMs, call.endMs - hostTime.nowMs), call, doubt);
   }
@@ -278,7 +278,7 @@ export class TableRequests {
     work: Promise<Result> | null,
     waitMs: number,
     call: Call,
-    doubt: Doubt | null,
+    doubt: InDoubtFlag | null,
     giveUp?: () => void,
   ): Promise<Result | typeof TIMED_OUT> {
     return new Promise((resolve, reject) => {
@@ -316,12 +316,15 @@ export class TableRequests {
   }
 
   /** @throws {RingletError} RINGLET_ABORTED, RINGLET_CLOSED, RINGLET_INTERRUPTED */
-  checkNotInterrupted(call: Call, doubt: Doubt | null = null): void {
+  checkNotInterrupted(call: Call, doubt: InDoubtFlag | null = null): void {
     const error = this.interruptionOf(call, doubt);
     if (error !== null) throw error;
   }
 
-  private interruptionOf({ operation, signal }: Call, doubt: Doubt | null): RingletError | null {
+  private interruptionOf(
+    { operation, signal }: Call,
+    doubt: InDoubtFlag | null,
+  ): RingletError | null {
     const definite = doubt?.mayHaveApplied !== true;
     if (signal?.aborted === true) return abortError(callName(operation), signal, definite);
     if (!this.isClosed) return null;

@@ -144,7 +144,7 @@ export function environmentOf(
  * @throws {RingletError} as `Cluster.open`
  */
 async function openDirectory(options: ClusterOptions): Promise<DataDirectory> {
-  const config = resolveConfig(options, surroundings());
+  const config = resolveConfig(options, machineDefaults());
   const shape = shapeOptionsOf(options);
   try {
     return await openWhenFree(config, shape);
@@ -163,7 +163,7 @@ async function openDirectory(options: ClusterOptions): Promise<DataDirectory> {
  * Returns the settings that an existing cluster must match, and that a new cluster is created with.
  */
 export function shapeOptionsOf(options: ClusterOptions): ShapeOptions {
-  const config = resolveConfig(options, surroundings());
+  const config = resolveConfig(options, machineDefaults());
   const { seed, partitions, nodes, replication, create } = config;
   return {
     create,
@@ -172,7 +172,7 @@ export function shapeOptionsOf(options: ClusterOptions): ShapeOptions {
   };
 }
 
-function surroundings() {
+function machineDefaults() {
   return { coreCount: availableParallelism(), randomSeed: randomNumber() };
 }
 
@@ -195,9 +195,9 @@ export async function startHost(
   workers: ThreadWorker[],
 ): Promise<StartedHost> {
   try {
-    const { dataDir } = resolveConfig(options, surroundings());
+    const { dataDir } = resolveConfig(options, machineDefaults());
     const own = { dataDir: dataDir ?? undefined, ...optionsOf(directory, options) };
-    const config = resolveConfig({ ...options, ...own }, surroundings());
+    const config = resolveConfig({ ...options, ...own }, machineDefaults());
     const { shape, found } = directory;
     const membership = found.membership ?? initialMembership(foundingRing(shape)).state;
     const { ring } = membership;
