@@ -71,6 +71,8 @@ export function showProgress(
     if (shown === bar) bar.update(done(), payload());
     else if (shown === null && performance.now() - startMs > SHOW_AFTER_MS) {
       bar.start(total ?? 0, done(), payload());
+      // `cli-progress` would count the elapsed time from now, but the work started earlier.
+      Object.assign(bar, { startTime: Date.now() - (performance.now() - startMs) });
       shown = bar;
     }
   }, INTERVAL_MS);

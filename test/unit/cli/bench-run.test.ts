@@ -9,6 +9,7 @@ import { type BenchArguments, createPlan } from '../../../lib/cli/bench/plan.ts'
 import { type BenchStore, StoreError } from '../../../lib/cli/bench/store.ts';
 import { CoreWorkload } from '../../../lib/cli/workload/core-workload.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
+import { withCluster } from '../../../lib/terminal/with-cluster.ts';
 
 const uninterrupted = { signal: new AbortController().signal };
 
@@ -28,84 +29,93 @@ function storeOf(wait: () => Promise<unknown> = async () => {}): BenchStore {
   };
 }
 
-test("bench: flags override properties, and only the user's counts replace the timed run", async (t) => {
-  const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-plan-'));
-  t.teardown(() => fs.rmSync(directory, { recursive: true }));
-  const file = path.join(directory, 'workload');
-  fs.writeFileSync(file, 'recordcount=50\noperationcount=70\nmaxexecutiontime=9\n');
-  const timed = Number.POSITIVE_INFINITY;
-  const cases: [Partial<BenchArguments>, (number | null)[], string][] = [
-    [{}, [10_000, timed, 10, 5], '--records 10000 --warmup 5s --duration 10s'],
-    [
-      { properties: ['workloada'], api: 'map' },
-      [10_000, timed, 10, 5],
-      '-P workloada --records 10000 --warmup 5s --duration 10s --api map',
-    ],
-    [
-      { property: ['operationcount=0', 'maxexecutiontime=2'] },
-      [10_000, timed, 2, 5],
-      '--records 10000 --warmup 5s --duration 2s',
-    ],
-    [
-      { property: ['operationcount=8'], warmup: 1 },
-      [10_000, 8, null, 1],
-      '-p operationcount=8 --records 10000 --warmup 1s',
-    ],
-    [
-      { properties: [file] },
-      [50, 70, 9, 0],
-      '-p recordcount=50 -p operationcount=70 -p maxexecutiontime=9',
-    ],
-    [
-      { properties: [file], records: 6, duration: 3, warmup: 0 },
-      [6, timed, 3, 0],
-      '--records 6 --warmup 0s --duration 3s',
-    ],
-  ];
-  for (const [given, expected, command] of cases) {
-    const { workload, warmupSeconds, workloadOptions } = await planOf(given);
-    const { recordCount, operationCount, secondsMax } = workload;
-    t.deepEqual([recordCount, operationCount, secondsMax, warmupSeconds], expected, command);
-    t.is(workloadOptions.join(' '), command);
-  }
-});
+test.serial(
+  "bench: flags override properties, and only the user's counts replace the timed run",
+  async (t) => {
+    const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-plan-'));
+    t.teardown(() => fs.rmSync(directory, { recursive: true }));
+    const file = path.join(directory, 'workload');
+    fs.writeFileSync(file, 'recordcount=50\noperationcount=70\nmaxexecutiontime=9\n');
+    const timed = Number.POSITIVE_INFINITY;
+    const cases: [Partial<BenchArguments>, (number | null)[], string][] = [
+      [{}, [10_000, timed, 10, 5], '--records 10000 --warmup 5s --duration 10s'],
+      [
+        { properties: ['workloada'], api: 'map' },
+        [10_000, timed, 10, 5],
+        '-P workloada --records 10000 --warmup 5s --duration 10s --api map',
+      ],
+      [
+        { property: ['operationcount=0', 'maxexecutiontime=2'] },
+        [10_000, timed, 2, 5],
+        '--records 10000 --warmup 5s --duration 2s',
+      ],
+      [
+        { property: ['operationcount=8'], warmup: 1 },
+        [10_000, 8, null, 1],
+        '-p operationcount=8 --records 10000 --warmup 1s',
+      ],
+      [
+        { properties: [file] },
+        [50, 70, 9, 0],
+        '-p recordcount=50 -p operationcount=70 -p maxexecutiontime=9',
+      ],
+      [
+        { properties: [file], records: 6, duration: 3, warmup: 0 },
+        [6, timed, 3, 0],
+        '--records 6 --warmup 0s --duration 3s',
+      ],
+    ];
+    for (const [given, expected, command] of cases) {
+      const { workload, warmupSeconds, workloadOptions } = await planOf(given);
+      const { recordCount, operationCount, secondsMax } = workload;
+      t.deepEqual([recordCount, operationCount, secondsMax, warmupSeconds], expected, command);
+      t.is(workloadOptions.join(' '), command);
+    }
+  },
+);
 
-test('bench: the warm-up does not use up the operations of a counted run', async (t) => {
+test.serial('bench: the warm-up does not use up the operations of a counted run', async (t) => {
   const plan = await planOf({ property: ['operationcount=30'], warmup: 0.02 });
   const source = new CoreWorkload(plan.workload, 1);
   t.not(await runWarmup(plan, source, storeOf(), uninterrupted), null);
   t.is((await runTransactions(plan, source, storeOf(), uninterrupted)).operations, 30);
 });
 
-test('bench: a timed Zipfian run with inserts stays skewed and uses the new records', async (t) => {
-  const property = ['insertproportion=0.5', 'readproportion=0.5', 'updateproportion=0'];
-  const plan = await planOf({ properties: ['workloada'], property, records: 100 });
-  const source = new CoreWorkload(plan.workload, 1);
-  const reads = new Map<number, number>();
-  for (let index = 0; index < 4000; index++) {
-    const operation = source.drawOperation();
-    if (operation.kind === 'INSERT') source.finishInsert(operation);
-    else reads.set(operation.record, (reads.get(operation.record) ?? 0) + 1);
-  }
-  t.true(Math.max(...reads.keys()) > 1000);
-  t.true(Math.max(...reads.values()) > 20);
-});
+test.serial(
+  'bench: a timed Zipfian run with inserts stays skewed and uses the new records',
+  async (t) => {
+    const property = ['insertproportion=0.5', 'readproportion=0.5', 'updateproportion=0'];
+    const plan = await planOf({ properties: ['workloada'], property, records: 100 });
+    const source = new CoreWorkload(plan.workload, 1);
+    const reads = new Map<number, number>();
+    for (let index = 0; index < 4000; index++) {
+      const operation = source.drawOperation();
+      if (operation.kind === 'INSERT') source.finishInsert(operation);
+      else reads.set(operation.record, (reads.get(operation.record) ?? 0) + 1);
+    }
+    t.true(Math.max(...reads.keys()) > 1000);
+    t.true(Math.max(...reads.values()) > 20);
+  },
+);
 
 for (const [loop, rate] of [
   ['a closed', {}],
   ['an open', { target: 1e9 }],
 ] as const) {
-  test(`bench: ${loop} loop yields to the event loop even if operations need no I/O`, async (t) => {
-    const plan = await planOf({ property: ['operationcount=1000000'], ...rate });
-    const source = new CoreWorkload(plan.workload, 1);
-    const interrupt = new AbortController();
-    setImmediate(() => interrupt.abort());
-    const { operations } = await runTransactions(plan, source, storeOf(), interrupt);
-    t.true(operations < 1_000_000);
-  });
+  test.serial(
+    `bench: ${loop} loop yields to the event loop even if operations need no I/O`,
+    async (t) => {
+      const plan = await planOf({ property: ['operationcount=1000000'], ...rate });
+      const source = new CoreWorkload(plan.workload, 1);
+      const interrupt = new AbortController();
+      setImmediate(() => interrupt.abort());
+      const { operations } = await runTransactions(plan, source, storeOf(), interrupt);
+      t.true(operations < 1_000_000);
+    },
+  );
 }
 
-test('bench: a client waits after an error instead of spinning', async (t) => {
+test.serial('bench: a client waits after an error instead of spinning', async (t) => {
   const plan = await planOf({ duration: 0.1, clients: 1 });
   const store = storeOf(() => Promise.reject(new StoreError('DOWN', 'The store is down.')));
   const run = await runTransactions(plan, new CoreWorkload(plan.workload, 1), store, uninterrupted);
@@ -113,28 +123,50 @@ test('bench: a client waits after an error instead of spinning', async (t) => {
   t.is(run.errorsByCode.DOWN ?? 0, run.operations);
 });
 
-test('bench: an open loop counts the operations that were due but never started', async (t) => {
-  const plan = await planOf({ duration: 0.05, target: 1e9 });
-  const source = new CoreWorkload(plan.workload, 1);
-  const run = await runTransactions(plan, source, storeOf(), uninterrupted);
-  t.true(run.notStarted > 0);
-  t.is(run.operations + run.notStarted, 50_000_000);
-});
+test.serial(
+  'bench: an open loop counts the operations that were due but never started',
+  async (t) => {
+    const plan = await planOf({ duration: 0.05, target: 1e9 });
+    const source = new CoreWorkload(plan.workload, 1);
+    const run = await runTransactions(plan, source, storeOf(), uninterrupted);
+    t.true(run.notStarted > 0);
+    t.is(run.operations + run.notStarted, 50_000_000);
+  },
+);
 
-test('bench: an interrupted run keeps its results even if the store has stalled [slow]', async (t) => {
-  const plan = await planOf({ clients: 1, duration: 3600 });
+test.serial(
+  'bench: an interrupted run keeps its results even if the store has stalled [slow]',
+  async (t) => {
+    const plan = await planOf({ clients: 1, duration: 3600 });
+    const interrupt = new AbortController();
+    let count = 0;
+    const store = storeOf(async () => {
+      if (++count <= 5) return;
+      interrupt.abort();
+      await new Promise(() => {});
+    });
+    const run = await runTransactions(plan, new CoreWorkload(plan.workload, 1), store, interrupt);
+    t.is(run.operations, 5);
+  },
+);
+
+test.serial('bench: the cluster stays open for the partial results after Ctrl-C', async (t) => {
   const interrupt = new AbortController();
-  let count = 0;
-  const store = storeOf(async () => {
-    if (++count <= 5) return;
-    interrupt.abort();
-    await new Promise(() => {});
-  });
-  const run = await runTransactions(plan, new CoreWorkload(plan.workload, 1), store, interrupt);
-  t.is(run.operations, 5);
+  const { signal } = interrupt;
+  const terminal = { output: createOutput(true), signal, interruptGraceMs: 60_000 };
+  const result = await withCluster(
+    { durability: 'memory', threads: 0 },
+    terminal,
+    async (cluster) => {
+      interrupt.abort();
+      await cluster.map('results').set('key', 'partial');
+      return cluster.map('results').get('key');
+    },
+  );
+  t.is(result, 'partial');
 });
 
-test('bench: notices mark runs that are too short, behind schedule or interrupted', (t) => {
+test.serial('bench: notices mark runs that are too short, behind schedule or interrupted', (t) => {
   const run = { seconds: 10, operations: 5000, notStarted: 0 };
   const codesOf = (...args: Parameters<typeof noticesOf>) =>
     noticesOf(...args).map(({ code }) => code);
