@@ -76,6 +76,10 @@ export interface ApiClientOptions {
   /** The region to use if the server's URL does not contain one. */
   readonly region: string;
   readonly signal: AbortSignal;
+  /** How long a request is retried. 0 disables retries. @default two minutes */
+  readonly retryTimeoutMs?: number;
+  /** How long one attempt waits for its response. @default the timeouts of `fetch` */
+  readonly requestTimeoutMs?: number;
 }
 
 /** Executes DynamoDB API operations, either over HTTP or in process. */
@@ -99,13 +103,18 @@ export class ApiClient implements ApiCaller {
   clockSeconds = 0;
   private readonly endpoint: Endpoint;
   private readonly credentials: Credentials;
+  private readonly retryTimeoutMs: number;
+  private readonly requestTimeoutMs: number | undefined;
   private hasResponded = false;
 
-  constructor(url: string, { credentials, region, signal }: ApiClientOptions) {
+  constructor(url: string, options: ApiClientOptions) {
+    const { credentials, region, signal, retryTimeoutMs = RETRY_TIMEOUT_MS } = options;
     this.url = url;
     this.signal = signal;
     this.endpoint = endpointOf(url, region);
     this.credentials = credentials;
+    this.retryTimeoutMs = retryTimeoutMs;
+    this.requestTimeoutMs = options.requestTimeoutMs;
   }
 
   /**
@@ -127,7 +136,7 @@ export class ApiClient implements ApiCaller {
   }
 
   private async send<T>(url: URL, target: string, body: string): Promise<T> {
-    const endMs = performance.now() + RETRY_TIMEOUT_MS;
+    const endMs = performance.now() + this.retryTimeoutMs;
     const backoff = new RetryBackoff(this.signal);
     for (;;) {
       const result = await this.attempt<T>(url, target, body);
@@ -136,7 +145,7 @@ export class ApiClient implements ApiCaller {
       // If the server has never responded, the URL is probably wrong, so the request is not
       // retried.
       const isHopeless = result.error instanceof UnreachableError && !this.hasResponded;
-      if (!result.isTransient || isHopeless || performance.now() > endMs) throw result.error;
+      if (!result.isTransient || isHopeless || performance.now() >= endMs) throw result.error;
       await backoff.wait();
     }
   }
@@ -154,6 +163,8 @@ export class ApiClient implements ApiCaller {
         body,
         // Following a redirect would send this server's signed request to another server.
         redirect: 'error',
+        signal:
+          this.requestTimeoutMs === undefined ? null : AbortSignal.timeout(this.requestTimeoutMs),
       });
       const text = await response.text();
       this.hasResponded = true;

@@ -178,41 +178,6 @@ export function parseReplication(text: string): Replication {
   return { n, r, w, pr: 0, pw: 0, strict: false };
 }
 
-const COMPARED_COUNT_MAX = 16;
-
-/**
- * Parses the replication settings of `--compare`, such as `3,1,1 3,2,2`. The forms `3/1/1; 3/2/2`
- * and `3, 1, 1, 3, 2, 2` are accepted too.
- */
-export function parseComparison(
-  text: string,
-  earlier: readonly Replication[] = [],
-): readonly Replication[] {
-  const words = text
-    .replace(/\s*[,/]\s*/g, ',')
-    .replace(/(\d+,\d+,\d+),/g, '$1 ')
-    .split(/[\s;]+/)
-    .filter((word) => word !== '');
-  if (words.length === 0)
-    throw new InvalidArgumentError('Expected replication settings, such as "3,1,1 3,2,2".');
-  const settings = [...earlier];
-  for (const word of words) {
-    const setting = parseReplication(word);
-    const { n, r, w } = setting;
-    const problem = r > n ? `R=${r} > N=${n}` : w > n ? `W=${w} > N=${n}` : null;
-    if (problem !== null)
-      throw new InvalidArgumentError(`In ${word}, ${problem}, but a quorum cannot exceed N.`);
-    if (settings.some((other) => other.n === n && other.r === r && other.w === w)) {
-      throw new InvalidArgumentError(`The setting ${word} is given twice.`);
-    }
-    settings.push(setting);
-  }
-  if (settings.length > COMPARED_COUNT_MAX) {
-    throw new InvalidArgumentError(`Expected at most ${COMPARED_COUNT_MAX} settings.`);
-  }
-  return settings;
-}
-
 /**
  * Parses a percentage such as `50%` into a fraction. `never` gives infinity, which is never
  * reached.

@@ -1,11 +1,11 @@
 /**
- * Computes the benchmark statistics for each setting of N, R and W. The terminal output, `--json`
+ * Computes the benchmark statistics for each side of a comparison. The terminal output, `--json`
  * and the HTML report all use them. Each statistic is the median over the rounds, because other
  * processes can disturb a single round.
  */
-import type { Replication } from '../../index.ts';
 import { addCounts, type OperationSummary } from '../../terminal/latencies.ts';
 import { formatCount } from '../../terminal/output.ts';
+import type { Side } from './contestant.ts';
 import type { PhaseReport } from './phase.ts';
 
 /** The median and the quartiles (`q1` and `q3`) of a measurement over several rounds. */
@@ -33,7 +33,7 @@ export interface OperationFigures extends Readonly<Record<Percentile, Spread | n
   readonly errors: number;
   readonly opsPerSecond: Spread;
   /**
-   * The difference from the baseline (the first N, R and W setting), or `null` for the baseline
+   * The difference from the baseline (the first side), or `null` for the baseline
    * itself. Totals are compared by throughput, or by p50 latency in an open-loop run. Single
    * operation types are always compared by p50 latency.
    */
@@ -47,10 +47,7 @@ export interface OperationFigures extends Readonly<Record<Percentile, Spread | n
 export type Measure = 'opsPerSecond' | 'p50';
 
 export interface Difference {
-  /**
-   * The median result of this N, R and W setting divided by that of the baseline (the first
-   * setting).
-   */
+  /** The median result of this side divided by that of the baseline (the first side). */
   readonly ratio: number;
   /**
    * True if the difference is significant, meaning that most rounds agree on which setting is
@@ -59,40 +56,63 @@ export interface Difference {
   readonly isClear: boolean;
 }
 
-export interface SettingFigures extends OperationFigures {
-  readonly replication: Pick<Replication, 'n' | 'r' | 'w'>;
+export interface SettingFigures extends Side, OperationFigures {
+  /** The CPU time per operation in microseconds, or `null` if it was not measured. */
+  readonly cpuMicrosPerOperation: Spread | null;
+  /** The number of operations that an open loop had scheduled but not started when a round ended. */
+  readonly notStarted: number;
   readonly notFound: number;
   readonly byOperation: Readonly<Record<string, OperationFigures>>;
   readonly errorsByCode: Readonly<Record<string, number>>;
 }
+
+/** With fewer rounds than this, sides are not compared, because the rounds could agree by chance. */
+export const ROUND_COUNT_MIN = 8;
 
 /**
  * Computes the statistics of each setting, and compares them with those of the first setting.
  * @param rounds The reports of each setting's rounds, in order.
  */
 export function figuresOf(
-  settings: readonly Replication[],
+  sides: readonly Side[],
   rounds: readonly (readonly PhaseReport[])[],
   measure: Measure,
 ): SettingFigures[] {
   const ofKind = (index: number, kind: string) =>
     rounds[index]!.flatMap(({ byOperation }) => byOperation[kind] ?? []);
-  return settings.map(({ n, r, w }, index) => {
+  return sides.map((side, index) => {
     const own = rounds[index]!;
-    const first = index === 0 ? null : 0;
+    const first = index === 0 || own.length < ROUND_COUNT_MIN ? null : 0;
+    const cpuTimes = own.flatMap(({ cpuMicrosPerOperation }) => cpuMicrosPerOperation ?? []);
     const kinds = new Set(own.flatMap(({ byOperation }) => Object.keys(byOperation)));
     const byOperation = [...kinds].map((kind) => {
       const others = first === null ? null : ofKind(first, kind);
       return [kind, summarize(ofKind(index, kind), others, 'p50')] as const;
     });
     return {
-      replication: { n, r, w },
+      ...describedPartOf(side),
       ...summarize(own, first === null ? null : rounds[first]!, measure),
+      cpuMicrosPerOperation: cpuTimes.length === 0 ? null : spreadOf(cpuTimes),
+      notStarted: sum(own.map(({ notStarted }) => notStarted)),
       notFound: sum(own.map(({ notFound }) => notFound)),
       byOperation: Object.fromEntries(byOperation),
       errorsByCode: addCounts(own.map(({ errorsByCode }) => errorsByCode)),
     };
   });
+}
+
+/** Copies only the descriptive members, because a side may be a contestant with a store. */
+function describedPartOf(side: Side): Side {
+  const { label, durability, replicas, method, isInProcess, replication, cluster } = side;
+  return {
+    label,
+    durability,
+    replicas,
+    ...(method !== undefined && { method }),
+    isInProcess,
+    ...(replication !== undefined && { replication }),
+    ...(cluster !== undefined && { cluster }),
+  };
 }
 
 function summarize(
@@ -167,5 +187,6 @@ export function describeDifference(difference: Difference | null, measure: Measu
   if (!isClear) return 'no clear difference';
   const name = measureNames[measure];
   if (ratio >= 2) return `${ratio < 10 ? ratio.toFixed(1) : formatCount(ratio)}× higher ${name}`;
+  if (ratio > 0 && ratio <= 0.1) return `${formatCount(1 / ratio)}× lower ${name}`;
   return `${Math.round(100 * Math.abs(ratio - 1))}% ${ratio < 1 ? 'lower' : 'higher'} ${name}`;
 }

@@ -45,6 +45,15 @@ The run prints a row for each second and by default ends 10s after the last
 event. It then removes the remaining faults, measures how long the replicas take
 to converge, and reads all records back to detect lost writes.
 
+A setting of --compare consists of N,R,W, nodes=COUNT, threads=COUNT or
+durability=MODE, joined by commas. A target of --against is one of:
+  sqlite                 a temporary SQLite database that follows --durability
+  redis://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]
+                         a Redis server; use rediss:// for TLS
+  http://HOST:PORT       a DynamoDB endpoint, also with https://
+On a server, the benchmark uses a key prefix or table of its own and removes it
+afterward. The duration and the warm-up apply to each side of a comparison.
+
 With --data, the benchmark writes its records to the bucket or map "usertable"
 in that directory (with --compare, to one bucket per setting) and leaves them
 there. Do not use the data directory of an application.
@@ -54,6 +63,8 @@ Examples:
   ringlet bench -P workloada --api map --records 100000 --duration 1m
   ringlet bench --slo "p99.9<300ms" --out report.html
   ringlet bench --at "5s kill b" --at "15s restart b" --out report.html
+
+  ringlet bench -P workloada --against sqlite --against redis://localhost
   ringlet bench -P workloadb --compare "3,1,1 3,2,2" --out report.html
 
 ${exitStatuses({

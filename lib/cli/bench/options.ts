@@ -3,7 +3,8 @@
  * benchmark's implementation.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { addValue, integer, parseComparison } from '../../terminal/options.ts';
+import { addValue, integer } from '../../terminal/options.ts';
+import { parseComparison } from './compared-settings.ts';
 import { parseSlo } from './slo/objective.ts';
 
 /** The size of a benchmark for which the user sets no counts. */
@@ -85,11 +86,17 @@ export function addBenchOptions(command: Command): Command {
     )
     .addOption(
       new Option(
-        '--compare <n,r,w...>',
-        'benchmark several replication settings, such as "3,1,1 3,2,2", in alternating rounds; the first is the baseline',
+        '--compare <settings...>',
+        'benchmark several settings in alternating rounds, such as "3,1,1 3,2,2" or "nodes=3 nodes=9"; the first is the baseline',
+      ).argParser(parseComparison),
+    )
+    .addOption(
+      new Option(
+        '--against <target>',
+        'also run the workload on "sqlite", a Redis URL or a DynamoDB endpoint, in alternating rounds; repeatable',
       )
-        .argParser(parseComparison)
-        .conflicts('replication'),
+        .argParser((target, earlier: readonly string[] = []) => addValue(target, earlier))
+        .conflicts('loadOnly'),
     )
     .addOption(
       new Option(

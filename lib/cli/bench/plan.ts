@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import { shorten } from '../../core/base/check.ts';
 import { quote } from '../../core/errors.ts';
-import type { ClusterConfig, Replication } from '../../index.ts';
+import type { ClusterConfig } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { type ClusterArguments, clusterSettings } from '../../terminal/options.ts';
 import { formatCount, type Output, plural, round } from '../../terminal/output.ts';
@@ -20,6 +20,7 @@ import {
   type WorkloadSettings,
 } from '../workload/settings.ts';
 import { standardWorkloads } from '../workload/standard-workloads.ts';
+import type { ComparedSetting } from './compared-settings.ts';
 import { benchDefaults } from './options.ts';
 import { runLengthOf } from './run-length.ts';
 import type { Objective } from './slo/objective.ts';
@@ -42,8 +43,9 @@ export interface BenchArguments extends ClusterArguments {
   readonly load: boolean;
   readonly loadOnly?: boolean;
   readonly versioned?: boolean;
-  /** The replication settings to compare. */
-  readonly compare?: readonly Replication[];
+  readonly compare?: readonly ComparedSetting[];
+  /** The other stores to compare with: `sqlite`, or the URLs of servers. */
+  readonly against?: readonly string[];
   /** The latency objectives for which to find the highest rate. */
   readonly slo?: readonly Objective[];
   /** The events of a timeline, such as `10s kill b`. */

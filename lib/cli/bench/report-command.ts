@@ -7,11 +7,13 @@ import type { BenchPlan } from './plan.ts';
  * Returns the shell-quoted words of the command.
  * @param modeOptions The unquoted words that select the mode, such as `['--slo', 'p99<10ms']`.
  * `--replication` is added unless they include `--compare`.
+ * @param overrides Options that replace those from `config`. An undefined value removes an option.
  */
 export function reproducingCommand(
   plan: Omit<BenchPlan, 'clients'> & { readonly clients: number | null },
   config: ClusterConfig,
   modeOptions: readonly string[] = [],
+  overrides: Readonly<Record<string, string | number | undefined>> = {},
 ): string[] {
   const options = {
     ...(!modeOptions.includes('--compare') && {
@@ -23,12 +25,13 @@ export function reproducingCommand(
     ...(plan.clients !== null && { '--clients': plan.clients }),
     ...(plan.targetPerSecond !== null && { '--target': plan.targetPerSecond }),
     '--seed': config.seed,
+    ...overrides,
   };
   return [
     ...['npx', 'ringlet', 'bench'],
     ...plan.workloadOptions,
     ...modeOptions,
-    ...Object.entries(options).flat(),
+    ...Object.entries(options).flatMap((option) => (option[1] === undefined ? [] : option)),
     ...zoneFlags(config),
     ...(plan.isVersioned ? ['--versioned'] : []),
     ...['--out', 'report.html'],

@@ -28,6 +28,8 @@ export interface Page {
   readonly sections: readonly Markup[];
   /** The conditions that are specific to the mode. The page adds those that all modes share. */
   readonly conditions: readonly Condition[];
+  /** True if `conditions` describes the compared stores, so that the page omits the cluster. */
+  readonly omitsCluster?: boolean;
   /** The shell-quoted words of the command that repeats the benchmark. */
   readonly command: readonly string[];
 }
@@ -98,14 +100,17 @@ function drawCell(cell: Cell | string): Markup {
   return markup`${cell.text}${cell.remark === '' ? '' : markup` <small>${cell.remark}</small>`}`;
 }
 
-function conditionsOf({ plan, config, conditions }: Page): Condition[] {
+function conditionsOf({ plan, config, conditions, omitsCluster }: Page): Condition[] {
+  const cluster: Condition[] = [
+    ['Cluster', `${plural(config.nodes.length, 'node')} on ${plural(config.threads, 'thread')}`],
+    ['Durability', config.durability],
+  ];
   const cores = cpus();
   return [
     ['Workload', describeWorkload(plan)],
     ['Records', describeRecords(plan)],
     ...conditions,
-    ['Cluster', `${plural(config.nodes.length, 'node')} on ${plural(config.threads, 'thread')}`],
-    ['Durability', config.durability],
+    ...(omitsCluster === true ? [] : cluster),
     ['Machine', `${plural(cores.length, 'core')}, ${cores[0]?.model.trim() ?? 'unknown'}`],
     ['Software', `Ringlet ${readVersion()}, Node.js ${process.version}`],
     ['Date', new Date().toISOString().slice(0, 10)],

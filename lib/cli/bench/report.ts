@@ -11,9 +11,9 @@ import {
 } from './figures.ts';
 import { type BenchPlan, describeClients } from './plan.ts';
 import { drawBars, drawLatencies, drawRange, percentileMarks } from './report-charts.ts';
-import { replicationOption, reproducingCommand } from './report-command.ts';
+import { reproducingCommand } from './report-command.ts';
 import { type Condition, drawPage, drawTables } from './report-page.ts';
-import { formats, kindsOf, labelOf, notesOf, percentilesIn, tablesOf } from './tables.ts';
+import { formats, kindsOf, notesOf, percentilesIn, tablesOf } from './tables.ts';
 
 export interface Report {
   readonly plan: BenchPlan;
@@ -26,6 +26,10 @@ export interface Report {
   readonly problems?: readonly string[];
   /** Additional rows of the "Setup" section. */
   readonly conditions?: readonly Condition[];
+  /** True if the "Setup" section describes each side instead of one cluster. */
+  readonly describesSides?: boolean;
+  /** The shell-quoted words of the command that repeats a comparison. */
+  readonly command?: readonly string[];
 }
 
 export function drawReport(report: Report): string {
@@ -41,7 +45,8 @@ export function drawReport(report: Report): string {
     ],
     problems: report.problems ?? [],
     conditions: [...conditionsOf(report), ...(report.conditions ?? [])],
-    command: commandOf(report),
+    omitsCluster: report.describesSides ?? false,
+    command: report.command ?? reproducingCommand(plan, config),
   });
 }
 
@@ -67,10 +72,10 @@ function headline({ settings, measure }: Report): string {
       .toSorted((a, b) => sizeOf(b.difference!) - sizeOf(a.difference!))
       .slice(0, 1),
   );
-  if (most === undefined) return 'No clear difference between the settings';
+  if (most === undefined) return 'No clear difference between the sides';
   const text = describeDifference(most.difference, most.measure);
   const scope = most.measure === 'p50' ? ` latency ${most.what}` : '';
-  return `${labelOf(most.setting)} has ${text}${scope} than ${labelOf(first!)}`;
+  return `${most.setting.label} has ${text}${scope} than ${first!.label}`;
 }
 
 function sizeOf({ ratio }: Difference): number {
@@ -82,12 +87,12 @@ function pluralOf(kind: string): string {
 }
 
 /**
- * Returns the text that a chart shows above the row of one N, R and W setting: its label, and a
+ * Returns the text that a chart shows above the row of one side: its label, and a
  * note on its difference from the first setting.
  */
 function textsOf(setting: SettingFigures, difference: Difference | null, measure: Measure) {
   const note = describeDifference(difference, measure);
-  return { label: labelOf(setting), note, isNoteStrong: difference?.isClear === true };
+  return { label: setting.label, note, isNoteStrong: difference?.isClear === true };
 }
 
 function drawMeasure({ settings, measure }: Report): Markup {
@@ -132,21 +137,17 @@ ${drawLatencies(title, rows, all, formatMs)}
   });
 }
 
-function conditionsOf({ plan, settings, rounds }: Report): Condition[] {
+function conditionsOf({ plan, settings, rounds, describesSides }: Report): Condition[] {
   const counts = settings.map(({ operations }) => operations);
   const [min, max] = [Math.min(...counts), Math.max(...counts)].map(formats.opsPerSecond);
   return [
     ['Operations', `${min === max ? min : `${min} to ${max}`}${rounds}`],
     ['Clients', describeClients(plan)],
+    ...(describesSides === true ? settings.map(sideCondition) : []),
   ];
 }
 
-/** Returns the shell-quoted words of a command that repeats the benchmark on any machine. */
-export function commandOf({
-  plan,
-  config,
-  settings,
-}: Omit<Report, 'measure' | 'rounds'>): string[] {
-  const texts = settings.map(({ replication }) => replicationOption(replication));
-  return reproducingCommand(plan, config, texts.length > 1 ? ['--compare', texts.join(' ')] : []);
+function sideCondition({ label, durability, replicas, method }: SettingFigures): Condition {
+  const use = method === undefined ? '' : ` Method: ${method}.`;
+  return [label, `Durability: ${durability}. Replicas: ${replicas}.${use}`];
 }

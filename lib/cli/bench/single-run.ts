@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import type { Cluster } from '../../index.ts';
 import { ExitStatus } from '../../terminal/exit.ts';
-import { clusterLine } from '../../terminal/options.ts';
+import { clusterLine, replicationText } from '../../terminal/options.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
 import { CoreWorkload } from '../workload/core-workload.ts';
 import { figuresOf } from './figures.ts';
@@ -12,6 +12,7 @@ import { type BenchArguments, type BenchPlan, describeLength, settingsOf } from 
 import { drawReport } from './report.ts';
 import { writeReportFile } from './report-file.ts';
 import { storeOf } from './store.ts';
+import { ringletContestant } from './stores/ringlet.ts';
 import { announce, describeCpu, hasFailedEntirely, printPhases } from './summary.ts';
 
 export async function runOnce(
@@ -44,7 +45,11 @@ export async function runOnce(
       plan,
       config,
       measure,
-      settings: figuresOf([config.replication], [[run]], measure),
+      settings: figuresOf(
+        [ringletContestant(cluster, plan, replicationText(config.replication))],
+        [[run]],
+        measure,
+      ),
       rounds: '',
       problems: notices.map(({ message }) => message),
       conditions: [

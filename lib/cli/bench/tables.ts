@@ -1,6 +1,5 @@
 /** Arranges benchmark statistics as tables, for the terminal and for the HTML report. */
 
-import { replicationText } from '../../terminal/options.ts';
 import { formatCount, formatMs, plural } from '../../terminal/output.ts';
 import { operationKinds } from '../workload/settings.ts';
 import {
@@ -31,10 +30,6 @@ export const formats = {
   p999: formatMs,
 } as const;
 
-export function labelOf({ replication }: Pick<SettingFigures, 'replication'>): string {
-  return replicationText(replication);
-}
-
 /** Returns one table of totals, and one latency table for each operation type. */
 export function tablesOf(settings: readonly SettingFigures[], measure: Measure): Table[] {
   const names =
@@ -44,7 +39,32 @@ export function tablesOf(settings: readonly SettingFigures[], measure: Measure):
     const of = (setting: SettingFigures) => setting.byOperation[kind];
     return createTable(`${kind.toLowerCase()} latency (ms)`, settings, of, percentiles, 'p50');
   });
-  return [createTable('', settings, (setting) => setting, names, measure), ...kinds];
+  const totals = createTable('', settings, (setting) => setting, names, measure);
+  return [withCpuTime(totals, settings), ...kinds];
+}
+
+function withCpuTime(totals: Table, settings: readonly SettingFigures[]): Table {
+  if (!hasCpuTime(settings)) return totals;
+  const format = (micros: number) => (micros < 100 ? micros.toFixed(1) : formatCount(micros));
+  const column = [
+    { text: 'CPU µs/op', remark: '' },
+    ...settings.map(({ cpuMicrosPerOperation }) => spreadCell(cpuMicrosPerOperation, format)),
+  ];
+  return totals.map((row, index) => [...row, column[index]!]);
+}
+
+function hasCpuTime(settings: readonly SettingFigures[]): boolean {
+  return settings.some(({ cpuMicrosPerOperation }) => cpuMicrosPerOperation !== null);
+}
+
+/** Returns the sentences that say what the column of CPU time includes. */
+export function cpuNotesOf(settings: readonly SettingFigures[]): string[] {
+  if (!hasCpuTime(settings)) return [];
+  const servers = settings.filter(({ isInProcess }) => !isInProcess);
+  return [
+    'CPU time covers all threads of this process, including the load generator.',
+    ...servers.map(({ label }) => `${label}: the server's CPU time is not measured.`),
+  ];
 }
 
 function headerOf(name: Measure | Percentile): string {
@@ -64,7 +84,7 @@ function createTable(
       const figures = figuresOf(setting);
       const remark = describeDifference(figures?.difference ?? null, measure);
       return [
-        { text: labelOf(setting), remark },
+        { text: setting.label, remark },
         ...names.map((name) => spreadCell(figures?.[name] ?? null, formats[name])),
       ];
     }),
@@ -89,16 +109,20 @@ export function kindsOf(settings: readonly SettingFigures[]): string[] {
 }
 
 /**
- * Returns one warning line for each kind of failed operation and for reads that found no record.
+ * Returns one warning line for each kind of failed operation, for reads that found no record, and
+ * for an open loop that fell behind.
  */
 export function notesOf(settings: readonly SettingFigures[]): string[] {
   return settings.flatMap((setting) => {
     const errors = Object.entries(setting.errorsByCode).map(
       ([code, count]) => `${plural(count, 'operation')} failed with ${code}`,
     );
-    const { notFound } = setting;
+    const { notFound, notStarted } = setting;
     const misses = notFound > 0 ? [`${plural(notFound, 'read')} found no record`] : [];
-    return [...errors, ...misses].map((note) => `${labelOf(setting)}: ${note}`);
+    const late = `the target rate was not sustained (${plural(notStarted, 'operation')} not started)`;
+    return [...errors, ...misses, ...(notStarted > 0 ? [late] : [])].map(
+      (note) => `${setting.label}: ${note}`,
+    );
   });
 }
 

@@ -17,7 +17,7 @@ import { checkLocalPath } from '../../terminal/local-paths.ts';
 import { remarkOnLostData } from '../../terminal/lost-data.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
 import { endpointOf } from '../api-client.ts';
-import { environmentOptions } from './arguments.ts';
+import { environmentOptions } from '../environment.ts';
 
 /**
  * The location of a map store. `name` is normalized, so it identifies the store across runs of the

@@ -1,11 +1,11 @@
 /** `ringlet bench`, on a store in memory. */
 import test from 'ava';
+import { parseComparison, settingText } from '../../../lib/cli/bench/compared-settings.ts';
 import { compare, describeDifference } from '../../../lib/cli/bench/figures.ts';
 import { runPhase } from '../../../lib/cli/bench/phase.ts';
 import { bucketStore } from '../../../lib/cli/bench/store.ts';
 import { CoreWorkload } from '../../../lib/cli/workload/core-workload.ts';
 import { resolveWorkload } from '../../../lib/cli/workload/settings.ts';
-import { parseComparison } from '../../../lib/terminal/options.ts';
 import { SiblingStore } from '../../helpers/cluster/sibling-store.ts';
 
 const never = new AbortController().signal;
@@ -73,15 +73,14 @@ test('bench: settings to compare, as people write them', (t) => {
     '3,1,1, 13,2,2,',
   ];
   for (const form of forms) {
-    const settings = parseComparison(form).map(({ n, r, w }) => [n, r, w]);
-    t.deepEqual(
-      settings,
-      [
-        [3, 1, 1],
-        [13, 2, 2],
-      ],
-      form,
-    );
+    t.deepEqual(parseComparison(form).map(settingText), ['3,1,1', '13,2,2'], form);
+  }
+  t.deepEqual(
+    parseComparison('nodes=3 durability=normal,3,1,1 3,1,1,threads=2,nodes=9').map(settingText),
+    ['nodes=3', '3,1,1,durability=normal', '3,1,1,nodes=9,threads=2'],
+  );
+  for (const form of ['nodes=0', 'node=3', 'nodes=3,nodes=9', 'durability=x', 'nodes=3 nodes=3']) {
+    t.throws(() => parseComparison(form), undefined, form);
   }
   t.is(parseComparison('3,2,2', parseComparison('3,1,1')).length, 2);
   for (const form of ['3,1,1 3,2', '3,1,1,3,2', '3,1,1 to 3,2,2', '1,2,1', '1,1,2']) {
