@@ -61,8 +61,14 @@ one of those two, that one is used.
 With --data you can also connect to the cluster of a running application, if
 the application opened that directory with the option shared: true.
 
+With --port or --redis-port, applications can use the cluster through the
+DynamoDB API and the Redis protocol while you inject faults. Either option
+starts both servers, and the other server gets a free port.
+
 Examples:
   ringlet start --page
+  ringlet start --port --redis-port
+  ringlet start --nodes 6 --zones 3 --zone-latency 40ms
   ringlet start --data ./data --map users
   printf 'set tea green\\nkill b\\nget tea\\n' | ringlet start
 
@@ -92,7 +98,7 @@ ${exitStatuses({
 export const serveHelp: CommandHelp = {
   summary: 'Run a local DynamoDB and Redis server with fault injection',
   description:
-    'Run a local server that speaks the DynamoDB API and the Redis protocol, backed by a cluster of three nodes (a, b and c). It can inject the faults that applications see in production. The first line of output has both addresses. The server accepts any AWS credentials and any region.',
+    'Run a local server that speaks the DynamoDB API and the Redis protocol, backed by a cluster that has three nodes (a, b and c) by default. It can inject the faults that applications see in production. The first line of output has both addresses. The server accepts any AWS credentials and any region.',
   details: `
 A <fraction> is a number from 0 to 1. No fault is injected by default.
 
@@ -115,7 +121,7 @@ Sample fault settings:
   --expiry-lag-ms 1e8    expired items remain for more than a day
   --latency-ms 20        links between nodes are slow, so requests take longer
   --killed c             one node is down, and requests still succeed
-  --killed b,c           two nodes are down: writes and consistent reads fail
+  --killed b,c           2 of 3 nodes are down: writes and consistent reads fail
   --cut-off c            node c is running but cannot reach the other nodes
 
 Tests can change the faults, or empty all tables, while the server runs:
@@ -127,6 +133,7 @@ can reach its ports can read, change and delete all data.
 
 Examples:
   ringlet serve --data ./tables
+  ringlet serve --nodes 6 --zones 3 --zone-latency 40ms
   ringlet serve --memory --stale-reads 0.5 --throttled 0.1
 
 ${exitStatuses({

@@ -20,6 +20,7 @@ import { checkPathArguments } from '../terminal/local-paths.ts';
 import {
   addClusterOptions,
   addClusterOptionsWithoutData,
+  addServeClusterOptions,
   addValue,
   integer,
   JSON_DESCRIPTION,
@@ -149,6 +150,16 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
   const start = addCommand(program, 'start', help.startHelp)
     .addOption(new Option('--map <name>', 'map that commands read and write').conflicts('bucket'))
     .option('--bucket <name>', 'bucket that commands read and write')
+    .option(
+      '--port [port]',
+      `also serve the DynamoDB API on localhost; 0 picks a free port (default port: ${DYNAMO_PORT})`,
+      port,
+    )
+    .option(
+      '--redis-port [port]',
+      `also serve the Redis protocol on localhost; 0 picks a free port (default port: ${REDIS_PORT})`,
+      port,
+    )
     .option('--page [port]', PAGE_DESCRIPTION, port)
     .action(run(async () => (await import('./start.ts')).start));
   addClusterOptions(start);
@@ -165,7 +176,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
 
   program.commandsGroup('Test DynamoDB and Redis code:');
 
-  addCommand(program, 'serve', help.serveHelp)
+  const serve = addCommand(program, 'serve', help.serveHelp)
     .option('--port <number>', 'DynamoDB port; 0 picks a free port', port, DYNAMO_PORT)
     .option(
       '--redis-port <number>',
@@ -201,7 +212,8 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       'fail at startup if the nodes make no progress for this long (default: 20000)',
       number(0, 3_600_000),
     )
-    .option('--page [port]', PAGE_DESCRIPTION, port)
+    .option('--page [port]', PAGE_DESCRIPTION, port);
+  addServeClusterOptions(serve)
     .optionsGroup('Fault injection options:')
     .option(
       '--stale-reads <fraction>',

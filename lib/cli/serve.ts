@@ -5,16 +5,22 @@
  * Invariant: the first line of stdout has both addresses, so that scripts can read them.
  */
 import { once } from 'node:events';
+import type { ClusterOptions } from '../index.ts';
 import { type FaultOptions, openOwnCluster } from '../serve/own-cluster.ts';
 import { REDIS_PORT } from '../serve/ports.ts';
-import { ExitStatus } from '../terminal/exit.ts';
-import { listen } from '../terminal/listen.ts';
+import { ExitStatus, InputError } from '../terminal/exit.ts';
+import { listen, remarkOnQuorums } from '../terminal/listen.ts';
 import { remarkOnLostData } from '../terminal/lost-data.ts';
+import { type ClusterArguments, clusterLine } from '../terminal/options.ts';
 import { openPage } from '../terminal/page.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
+import { remarkOnIgnoredZones, zoneOptionsOf } from '../terminal/zones.ts';
+
+/** The options that describe the cluster. Each has a default that suits a test server. */
+type ShapeArguments = Partial<Omit<ClusterArguments, 'data' | 'seed' | 'json'>>;
 
 /** The options of `ringlet serve`, as parsed by Commander. */
-export interface ServeArguments extends FaultOptions {
+export interface ServeArguments extends FaultOptions, ShapeArguments {
   readonly port: number;
   readonly redisPort?: number;
   readonly host?: string;
@@ -30,17 +36,32 @@ export interface ServeArguments extends FaultOptions {
 }
 
 export async function serveCluster(
-  { data, memory, page: pagePort, requestTimeoutMs, controlTimeoutMs, ...given }: ServeArguments,
+  { data, memory, page: pagePort, requestTimeoutMs, controlTimeoutMs, ...rest }: ServeArguments,
   { output, signal }: Terminal,
 ): Promise<ExitStatus> {
+  const { nodes, threads, replication, durability, zones, zoneLatency, ...given } = rest;
+  if (durability === 'memory' && data !== undefined) {
+    throw new InputError(
+      '--durability memory writes nothing to disk, so --data would not keep the data. Remove one of them.',
+    );
+  }
+  const overrides: ClusterOptions = {
+    ...(nodes !== undefined && { nodes }),
+    ...(threads !== undefined && { threads }),
+    ...(replication !== undefined && { replication }),
+    ...(durability !== undefined && { durability }),
+    ...zoneOptionsOf({ zones, zoneLatency }),
+  };
   const timeouts = { requestTimeoutMs, controlTimeoutMs };
   await using cluster = await openOwnCluster({
     dataDir: data,
     isInMemory: memory,
     seed: given.seed,
+    overrides,
     ...timeouts,
   });
   remarkOnLostData(cluster, output);
+  remarkOnIgnoredZones(overrides, cluster.config, output);
   const { port, redisPort, host, redisReads, seed, like, ...faults } = given;
   await using server = await listen(cluster, {
     port,
@@ -60,6 +81,8 @@ export async function serveCluster(
       `Port ${REDIS_PORT} is in use, so point your Redis clients at the address above.`,
     );
   }
+  if (Object.keys(overrides).length > 0) output.say(`Cluster: ${clusterLine(cluster.config)}`);
+  remarkOnQuorums(cluster.config, output);
   const storage = data === undefined ? 'temporary and is deleted on exit' : `stored in ${data}`;
   output.say(`Data is ${storage}. Press Ctrl-C to stop the server.`);
   if (!signal.aborted) await once(signal, 'abort');

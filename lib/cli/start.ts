@@ -14,10 +14,11 @@ import { replTargetOf } from './repl/cluster-target.ts';
 import type { CollectionRef, ReplTarget } from './repl/command.ts';
 import { LineScreen } from './repl/line-screen.ts';
 import { createRepl, type Repl } from './repl/repl.ts';
+import { openServers, type ServerArguments, serverOptionsOf } from './start-servers.ts';
 import { openScript, type Script } from './text/script.ts';
 
 /** The options of `ringlet start`, as parsed by Commander. */
-export interface StartArguments extends ClusterArguments {
+export interface StartArguments extends ClusterArguments, ServerArguments {
   readonly bucket?: string;
   readonly map?: string;
   /** The port of the web UI, or `true` for any free port. */
@@ -41,7 +42,11 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
   const script = isFile ? await openScript() : null;
   // The data directory is opened in shared mode, so that the REPL and an application can use it at
   // the same time.
-  const options = { ...clusterOptionsOf(given), shared: given.data !== undefined };
+  const options = {
+    ...clusterOptionsOf(given),
+    ...(await serverOptionsOf(given)),
+    shared: given.data !== undefined,
+  };
   return withCluster(options, terminal, async (cluster) => {
     const { output } = terminal;
     // A quorum of R is used for the lists, because reading all replicas fails while a node is down.
@@ -60,7 +65,8 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
           });
     const collection = initialCollection(given, { maps, buckets }, isInteractive);
     const target = replTargetOf(cluster, collection);
-    await using _page = await openPage(given.page, cluster, output);
+    await using server = await openServers(given, cluster, output);
+    await using _page = await openPage(given.page, cluster, output, server);
     const files = given.data === undefined ? 'temporary data directory' : 'data directory';
     const isAsTyped = collection.kind === initialCollection(given, { maps, buckets }, true).kind;
     const difference = isAsTyped

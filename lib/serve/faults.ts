@@ -22,6 +22,7 @@ import {
 } from './fault-options.ts';
 import { FaultSampler } from './fault-sampler.ts';
 import type { FaultSelector } from './fault-selector.ts';
+import { type HealScope, LinkFaults, STALE_MS } from './link-faults.ts';
 import { RetryExemptions } from './retry-exemptions.ts';
 import type { Sender } from './sender.ts';
 
@@ -98,21 +99,13 @@ export const noFaults: FaultDraws = {
 };
 
 /** The part of the cluster API that fault injection uses. */
-export type FaultyCluster = Pick<Cluster, 'network' | 'node' | 'nodeIds'>;
-
-/**
- * The maximum staleness of an injected stale read. It misses only the writes of this many
- * milliseconds.
- */
-export const STALE_MS = 1000;
+export type FaultyCluster = Pick<Cluster, 'network' | 'node' | 'nodeIds' | 'config' | 'events'>;
 
 export function lagsOf(options: FaultOptions): Lags {
   const { staleReads = 0, indexLagMs = 0, tableLagMs = 0, expiryLagMs = 0 } = options;
   const readMs = Math.max(staleReads > 0 ? STALE_MS : 0, indexLagMs);
   return { readMs, tableMs: tableLagMs, expiryMs: expiryLagMs };
 }
-
-const LAG_RULE = 'serve: late copies';
 
 const LATENCY_MS_MAX = 60_000;
 const BURST_SECONDS_MAX = 300;
@@ -131,6 +124,7 @@ const countedOnEffect: ReadonlySet<DrawnFault> = new Set([
 
 export class Faults implements FaultDraws {
   private readonly cluster: FaultyCluster;
+  private readonly links: LinkFaults;
   private readonly seed: number;
   private sampler: FaultSampler;
   /**
@@ -145,13 +139,19 @@ export class Faults implements FaultDraws {
   /** The faults that were set when the current {@link log} was started. */
   private loggedFaults: FaultOptions = {};
   /**
-   * The nodes that fault injection has killed. Nodes that the application killed itself are not
-   * restarted.
+   * The nodes that fault injection has killed and that have been down since. Nodes that the
+   * application or the REPL killed are not restarted.
    */
   private readonly killed = new Set<string>();
   private changing: Promise<void> = Promise.resolve();
 
-  constructor(cluster: FaultyCluster, seed: number, selector: FaultSelector | null = null) {
+  constructor(
+    cluster: FaultyCluster,
+    seed: number,
+    selector: FaultSelector | null = null,
+    healScope: HealScope = 'all',
+  ) {
+    this.links = new LinkFaults(cluster, healScope);
     this.selector = selector;
     this.cluster = cluster;
     this.seed = seed;
@@ -243,23 +243,25 @@ export class Faults implements FaultDraws {
   }
 
   private async apply(selector: FaultOptions): Promise<void> {
-    const { network } = this.cluster;
-    const { killed = [], cutOff = [], latencyMs = 0, staleReads = 0 } = selector;
+    const { killed = [], cutOff = [] } = selector;
     for (const id of [...killed, ...cutOff]) this.cluster.node(id);
-    await network.heal();
-    await network.setDefault(latencyMs === 0 ? null : { latencyMs });
-    const groups = [...new Set(cutOff)].map((id) => [id]);
-    if (groups.length > 0) await network.partition(groups);
-    if (staleReads > 0) await this.delayReplication();
+    await this.links.set(selector);
     for (const id of this.killed) {
       if (killed.includes(id)) continue;
-      if (!this.cluster.node(id).isUp) await this.cluster.node(id).restart();
+      // The node may have been removed from the cluster since it was killed.
+      const node = this.cluster.nodeIds.includes(id) ? this.cluster.node(id) : null;
+      if (node?.isUp === false) await node.restart();
       this.killed.delete(id);
     }
     for (const id of killed) {
       if (!this.cluster.node(id).isUp) continue;
       await this.cluster.node(id).kill();
       this.killed.add(id);
+      const unsubscribe = this.cluster.events.on('up', ({ node }) => {
+        if (node !== id) return;
+        this.killed.delete(id);
+        unsubscribe();
+      });
     }
     this.options = selector;
     const perRequest = [...drawnFaults, 'indexLagMs', 'tableLagMs'] as const;
@@ -270,23 +272,5 @@ export class Faults implements FaultDraws {
     if (Object.keys(selector).length === 0) return;
     this.log = new FaultLog();
     this.loggedFaults = selector;
-  }
-
-  /**
-   * Delays the replication from each node to the next one, so that every write still reaches two of
-   * three nodes immediately. Anti-entropy is blocked, because it would deliver some writes early.
-   */
-  private async delayReplication(): Promise<void> {
-    const { nodeIds, network } = this.cluster;
-    const verdict = { type: 'delay', delayMs: STALE_MS } as const;
-    for (const [index, from] of nodeIds.entries()) {
-      const to = nodeIds[(index + 1) % nodeIds.length]!;
-      const filter = { from: [from], to: [to], kinds: ['ReplicaPut'] } as const;
-      await network.rule(`${LAG_RULE} from ${from}`, filter, verdict);
-    }
-    // Dropping all three message kinds also stops anti-entropy exchanges that are already in
-    // progress.
-    const kinds = ['SyncRoots', 'SyncLeaves', 'SyncKeys'] as const;
-    await network.rule('serve: no comparisons', { kinds }, { type: 'drop' });
   }
 }

@@ -5,7 +5,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { Cluster } from '../index.ts';
+import { Cluster, type ClusterOptions } from '../index.ts';
 
 export { type FaultOptions, type ServedCluster, type ServeOptions, serve } from './serve.ts';
 export { openServed } from './served-cluster.ts';
@@ -17,7 +17,15 @@ export { openServed } from './served-cluster.ts';
  */
 const REQUEST_TIMEOUT_MS = 20_000;
 
+/**
+ * The key size limit that the servers need. DynamoDB keys can be up to 3 KB, and the key encoding
+ * escapes some bytes as two.
+ */
+export const KEY_BYTES_MAX = 8192;
+
 interface OwnClusterOptions {
+  /** The options that the user has chosen, such as `nodes`. They override the defaults. */
+  readonly overrides?: ClusterOptions;
   /**
    * The data directory in which tables persist. Without it, they are lost when the cluster closes.
    */
@@ -46,33 +54,37 @@ interface OwnClusterOptions {
  * CPU time, and each request costs less. A node that is killed by fault injection still has its
  * items when it restarts.
  */
-const inMemory = {
-  threads: 0,
-  durability: 'memory',
-  // The cluster uses the minimum number of partitions, because a table scan has to query each of
-  // them.
-  partitions: 8,
-} as const;
+const inMemory = { threads: 0, durability: 'memory' } as const;
 
 /**
- * Opens a cluster for the servers. A new cluster has three nodes.
+ * An in-memory cluster has the minimum number of partitions, because a table scan has to query each
+ * of them. A cluster with more nodes or replicas than that gets the usual default.
+ */
+const PARTITION_COUNT_MIN = 8;
+
+/**
+ * Opens a cluster for the servers. By default, a new cluster has three nodes.
  * @throws {RingletError} the same errors as `Cluster.open`
  */
 export function openOwnCluster(given: OwnClusterOptions): Promise<Cluster> {
   const { dataDir, seed, requestTimeoutMs = REQUEST_TIMEOUT_MS } = given;
-  const { controlTimeoutMs, sharedBytesMax } = given;
+  const { controlTimeoutMs, sharedBytesMax, overrides = {} } = given;
   const options = {
     requestTimeoutMs,
     ...(controlTimeoutMs !== undefined && { controlTimeoutMs }),
     // An existing data directory keeps the nodes that it already has.
     ...(dataDir !== undefined && hasCluster(dataDir) ? {} : { nodes: 3 }),
-    // DynamoDB keys can be up to 3 KB, and the key encoding escapes some bytes as two.
-    limits: { keyBytesMax: 8192, ...(sharedBytesMax !== undefined && { sharedBytesMax }) },
+    limits: { keyBytesMax: KEY_BYTES_MAX, ...(sharedBytesMax !== undefined && { sharedBytesMax }) },
   };
-  if (given.isInMemory) return Cluster.open({ ...options, ...inMemory, seed });
+  if (given.isInMemory) {
+    const { nodes = 3, replication } = overrides;
+    const size = Math.max(typeof nodes === 'number' ? nodes : nodes.length, replication?.n ?? 0);
+    const partitions = size <= PARTITION_COUNT_MIN ? PARTITION_COUNT_MIN : undefined;
+    return Cluster.open({ ...options, ...inMemory, partitions, seed, ...overrides });
+  }
   // One worker thread lets the nodes and the servers use different cores. More threads would slow
   // down the startup.
-  const inFiles = { ...options, threads: 1, durability: 'normal' } as const;
+  const inFiles = { ...options, threads: 1, durability: 'normal', ...overrides } as const;
   if (dataDir === undefined) return Cluster.open({ ...inFiles, seed });
   return Cluster.open({ ...inFiles, dataDir, shared: true });
 }

@@ -7,6 +7,7 @@ import { DynamoServer } from './dynamo/server.ts';
 import type { FaultOptions, FaultsMet } from './fault-options.ts';
 import type { FaultSelector } from './fault-selector.ts';
 import { Faults } from './faults.ts';
+import type { HealScope } from './link-faults.ts';
 import { DYNAMO_PORT, REDIS_PORT } from './ports.ts';
 import { RedisServer } from './redis/server.ts';
 
@@ -67,6 +68,7 @@ export async function openServed(
   cluster: Cluster,
   options: ServeOptions,
   selector: FaultSelector | null,
+  healScope: HealScope = 'all',
 ): Promise<ServedCluster> {
   const given = readOptions('serve option', options, serveOptionNames);
   const { port = DYNAMO_PORT, host, seed = 1 } = given;
@@ -76,7 +78,7 @@ export async function openServed(
   const like = checkOneOf('like', given.like ?? 'dynamodb', ['dynamodb', 'alternator']);
   const reads = checkOneOf('redisReads', given.redisReads ?? 'last', ['last', 'any']);
   const check = like === 'alternator' ? checkAlternatorSupport : undefined;
-  const faults = new Faults(cluster, seed, selector);
+  const faults = new Faults(cluster, seed, selector, healScope);
   // Faults are set only if the option is given, because setting them heals the network first. That
   // would remove link faults that the application has set itself.
   if (given.faults !== undefined) await faults.set(given.faults);

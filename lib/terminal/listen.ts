@@ -2,10 +2,12 @@
  * Starts the DynamoDB and Redis servers for a command. If a server cannot listen, the error names
  * the option to change.
  */
-import type { Cluster } from '../index.ts';
+import type { Cluster, ClusterConfig } from '../index.ts';
 import type { FaultSelector } from '../serve/fault-selector.ts';
+import type { HealScope } from '../serve/link-faults.ts';
 import { openServed, type ServedCluster, type ServeOptions } from '../serve/own-cluster.ts';
 import { InputError } from './exit.ts';
+import type { Output } from './output.ts';
 
 /**
  * Starts the servers for a cluster.
@@ -16,9 +18,10 @@ export async function listen(
   cluster: Cluster,
   options: ServeOptions,
   trial: FaultSelector | null = null,
+  healScope: HealScope = 'all',
 ): Promise<ServedCluster> {
   try {
-    return await openServed(cluster, options, trial);
+    return await openServed(cluster, options, trial, healScope);
   } catch (error) {
     const { syscall, code, port } = error as NodeJS.ErrnoException & { port?: number };
     if (syscall === 'getaddrinfo' || code === 'EADDRNOTAVAIL') {
@@ -31,4 +34,15 @@ export async function listen(
     const reason = code === 'EADDRINUSE' ? 'is in use' : `cannot be used (${code})`;
     throw new InputError(`Port ${port} ${reason}. Choose another port with ${option}.`);
   }
+}
+
+/** Tells the user if the cluster's R and W differ from the majority quorums that the servers use. */
+export function remarkOnQuorums({ replication, nodes }: ClusterConfig, output: Output): void {
+  const { n, r, w } = replication;
+  const replicaCount = Math.min(n, nodes.length);
+  const majority = Math.floor(replicaCount / 2) + 1;
+  if (r === majority && w === majority) return;
+  output.remark(
+    `R=${r} and W=${w} do not apply to DynamoDB and Redis requests. Their writes and consistent reads always use a majority of the replicas (${majority} of ${replicaCount}).`,
+  );
 }

@@ -28,6 +28,9 @@ export interface ClusterArguments extends ZoneArguments {
 
 export const JSON_DESCRIPTION = 'print the result as one JSON object';
 
+const DURABILITY_DESCRIPTION =
+  '"full" calls fsync before it acknowledges a write; "normal" can lose the latest writes on power loss; "memory" loses the data of a killed node';
+
 const THREADS_DEFAULT = 'one per 8 nodes; at least 2 with --durability memory';
 
 /** Adds `--json` and the cluster options. Call it after the command's own options, so that help lists those first. */
@@ -65,10 +68,7 @@ export function addClusterOptionsWithoutData(
       parseReplication,
     )
     .addOption(
-      new Option(
-        '--durability <mode>',
-        '"full" calls fsync before it acknowledges a write; "normal" can lose the latest writes on power loss; "memory" loses the data of a killed node',
-      )
+      new Option('--durability <mode>', DURABILITY_DESCRIPTION)
         .choices(durabilities)
         .default('full'),
     )
@@ -77,6 +77,33 @@ export function addClusterOptionsWithoutData(
       'seed for all random choices (default: random)',
       integer(0, Number.MAX_SAFE_INTEGER),
     );
+}
+
+/** Adds the cluster options of `ringlet serve`, whose defaults differ from those of other commands. */
+export function addServeClusterOptions(command: Command): Command {
+  command
+    .optionsGroup('Cluster options:')
+    .option(
+      '--nodes <count>',
+      'number of nodes in a new cluster; for an existing data directory, omit it (default: 3)',
+      integer(1, NODE_COUNT_MAX),
+    )
+    .option(
+      '--threads <count>',
+      'number of worker threads that run the nodes (default: 1, or none with --memory)',
+      integer(1, THREAD_COUNT_MAX),
+    )
+    .option(
+      '--replication <n,r,w>',
+      'replication factor N and quorums; writes and consistent reads use a majority of N, regardless of R and W (default: 3,2,2)',
+      parseReplication,
+    )
+    .addOption(
+      new Option('--durability <mode>', `${DURABILITY_DESCRIPTION}; the default is "normal"`)
+        .choices(durabilities)
+        .conflicts('memory'),
+    );
+  return addZoneOptions(command);
 }
 
 /**
@@ -116,8 +143,9 @@ export function clusterLine(
   replication: Replication | null = config.replication,
 ): string {
   const zones = zonesText(config);
+  const threads = config.threads === 0 ? 'the main thread' : plural(config.threads, 'thread');
   return [
-    `${plural(config.nodes.length, 'node')} on ${plural(config.threads, 'thread')}`,
+    `${plural(config.nodes.length, 'node')} on ${threads}`,
     ...(zones === null ? [] : [zones]),
     ...(replication === null ? [] : [replicationText(replication)]),
     `durability ${config.durability}`,

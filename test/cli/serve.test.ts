@@ -94,6 +94,24 @@ test('serve: a folder with another number of nodes keeps them, and requests have
   await t.throwsAsync(served.client.send(users), { name: 'InternalServerError' });
 });
 
+test('serve: the cluster options apply, and weak quorums do not weaken consistent reads [slow]', async (t) => {
+  const shape = ['--memory', '--nodes', '9', '--threads', '1', '--replication', '5,1,1'];
+  const zones = ['--zones', '3', '--zone-latency', '1ms'];
+  const served = await start(t, ...shape, ...zones, '--killed', 'h,i');
+  await served.client.send(users);
+  const Item = { id: { S: 'ann' } };
+  await served.client.send(new PutItemCommand({ TableName, Item }));
+  const get = new GetItemCommand({ TableName, Key: Item, ConsistentRead: true });
+  t.deepEqual((await served.client.send(get)).Item, Item);
+  await fetch(`${served.url}/ringlet/faults`, {
+    method: 'PUT',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ killed: [...'cdefghi'] }),
+  });
+  await t.throwsAsync(served.client.send(get), { name: 'InternalServerError' });
+  t.regex(served.remarks.join(''), /R=1 and W=1 do not apply .* \(3 of 5\)/);
+});
+
 test('serve: flags set faults, and another address can be served', async (t) => {
   const flags = ['--stale-reads', '1', '--latency-ms', '1', '--killed', 'b,c'];
   flags.push('--burst-seconds', '300', '--like', 'alternator', '--redis-reads', 'any');

@@ -7,7 +7,8 @@
  * faults.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { type DrawnRequest, type FaultDraws, STALE_MS, undisturbed } from '../faults.ts';
+import { type DrawnRequest, type FaultDraws, undisturbed } from '../faults.ts';
+import { STALE_MS } from '../link-faults.ts';
 import type { Sender } from '../sender.ts';
 import { ReplicationLag } from './changes/recent-changes.ts';
 import { conflict } from './changes/transaction-locks.ts';

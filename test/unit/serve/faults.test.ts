@@ -5,7 +5,8 @@ import type { DrawnFault, FaultOptions } from '../../../lib/serve/fault-options.
 import { Faults } from '../../../lib/serve/faults.ts';
 
 const network = { heal() {}, setDefault() {}, rule() {} } as unknown as Cluster['network'];
-const cluster = { network, nodeIds: ['a'], node: () => ({}) as never };
+const config = { replication: { n: 1 } } as Cluster['config'];
+const cluster = { network, config, events: {} as never, nodeIds: ['a'], node: () => ({}) as never };
 
 async function drawOften(
   kind: DrawnFault,
