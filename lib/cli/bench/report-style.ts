@@ -74,7 +74,7 @@ tbody tr { border-top: 1px solid var(--line) }
 small { display: block; color: var(--quiet); font-size: 0.75rem }
 th small { white-space: normal }
 dl { display: grid; gap: 0.25rem }
-dl div { display: grid; grid-template-columns: 6.5rem 1fr }
+dl div { display: grid; grid-template-columns: 7.5rem 1fr }
 dt { color: var(--quiet) }
 dd, code { overflow-wrap: anywhere }
 code { font: 0.85rem/1.5 ui-monospace, monospace; white-space: pre-wrap }

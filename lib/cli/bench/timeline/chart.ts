@@ -14,6 +14,8 @@ export interface ChartEvent {
 }
 
 export interface ChartedTimeline {
+  /** The planned end of the load, which is marked if the series continues after it. */
+  readonly durationSeconds?: number;
   readonly series: readonly SeriesPoint[];
   readonly events: readonly ChartEvent[];
 }
@@ -86,7 +88,8 @@ const panels: readonly Panel[] = [
 ];
 
 /** Returns the chart of a timeline. Its `text` is a complete SVG document. */
-export function drawTimelineChart({ series, events }: ChartedTimeline, title: string): Markup {
+export function drawTimelineChart(timeline: ChartedTimeline, title: string): Markup {
+  const { series, events, durationSeconds = Number.POSITIVE_INFINITY } = timeline;
   const last = series.at(-1);
   // Rounding keeps a few milliseconds of overrun from extending the axis by a whole tick.
   const endSeconds = Math.max(
@@ -100,7 +103,9 @@ export function drawTimelineChart({ series, events }: ChartedTimeline, title: st
     unit: '',
     stepCount: 14,
   });
-  const markers = placeMarkers(events, x);
+  const loadEnd = { command: 'end of the load', startedSeconds: durationSeconds };
+  const isDraining = last !== undefined && last.atSeconds >= durationSeconds;
+  const markers = placeMarkers(isDraining ? [...events, loadEnd] : events, x);
   const rowCount = Math.max(0, ...markers.map(({ label }) => (label?.row ?? 0) + 1));
   const plotTop = TITLE_HEIGHT + rowCount * LABEL_ROW_HEIGHT;
   let bottom = plotTop - PANEL_GAP / 2;
@@ -114,7 +119,7 @@ export function drawTimelineChart({ series, events }: ChartedTimeline, title: st
   viewBox="0 0 ${WIDTH} ${height}" color="#24292f" fill="currentColor" font-family="system-ui, sans-serif" font-size="13">
 <title>${title}</title>
 <style>
-.timeline { max-width: 100%; height: auto }
+.timeline { display: block; margin: auto; max-width: 100%; height: auto }
 .timeline .grid { stroke: currentColor; stroke-opacity: 0.15 }
 .timeline .event { stroke: currentColor; stroke-opacity: 0.6; stroke-dasharray: 4 3 }
 .timeline .label { font: 12px ui-monospace, monospace; paint-order: stroke; stroke: #ffffff; stroke-width: 4px }
@@ -188,7 +193,8 @@ function placeMarkers(events: readonly ChartEvent[], scale: Scale): Marker[] {
   for (const { command, startedSeconds: seconds } of events) {
     if (seconds === null) continue;
     const group = groups.at(-1);
-    if (group && seconds - group.seconds < SAME_TIME_SECONDS) group.commands.push(command);
+    if (group && Math.abs(seconds - group.seconds) < SAME_TIME_SECONDS)
+      group.commands.push(command);
     else groups.push({ seconds, commands: [command] });
   }
   const rowEnds = Array.from({ length: LABEL_ROW_COUNT_MAX }, () => 0);

@@ -18,7 +18,7 @@ const POLL_MS = 100;
 export interface Convergence {
   /** True if the ring is stable, all replicas are identical, and no hint is pending. */
   readonly isConverged: boolean;
-  /** The time from the end of the load until convergence was confirmed, or until the time limit. */
+  /** The time from the end of the run until convergence was confirmed, or until the time limit. */
   readonly seconds: number;
   readonly divergedRecords: number;
   readonly pendingHints: number;

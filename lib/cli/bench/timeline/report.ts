@@ -47,7 +47,7 @@ ${outcomesOf(results).map(([name, text]) => markup`<div><dt>${name}</dt><dd>${te
         [['command', 'scheduled', 'started', 'took'], ...events.map(eventRow)],
       ]),
       markup`<details class="wide"><summary>Show the chart as a table</summary>
-${drawTables(seriesTitle, [[SERIES_HEAD, ...series.map((point) => seriesRow(point, events))]])}
+${drawTables(seriesTitle, [[SERIES_HEAD, ...series.map((point) => seriesRow(point, results))]])}
 </details>`,
     ],
     conditions: [

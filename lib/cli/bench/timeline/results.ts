@@ -7,6 +7,8 @@ import type { SeriesPoint } from './series.ts';
 
 /** The `timeline` member of the JSON output. */
 export interface TimelineResults {
+  /** The planned end of the load. Later points cover only the operations that were still in flight. */
+  readonly durationSeconds: number;
   readonly series: readonly SeriesPoint[];
   readonly events: readonly EventReport[];
   /** The commands that removed the remaining faults after the run. */
@@ -22,7 +24,10 @@ export interface TimelineResults {
 export const SERIES_HEAD = ['time', 'ops/s', 'p50 ms', 'p99 ms', 'p99.9 ms', 'errors', 'events'];
 
 /** Returns the cells of a point, including the events that started during it. */
-export function seriesRow(point: SeriesPoint, events: readonly EventReport[]): string[] {
+export function seriesRow(
+  point: SeriesPoint,
+  { events, durationSeconds }: Pick<TimelineResults, 'events' | 'durationSeconds'>,
+): string[] {
   const { atSeconds, seconds, opsPerSecond, p50, p99, p999, errors } = point;
   const started = events.filter(
     ({ startedSeconds: time }) => time !== null && time >= atSeconds && time < atSeconds + seconds,
@@ -32,7 +37,7 @@ export function seriesRow(point: SeriesPoint, events: readonly EventReport[]): s
     formatCount(opsPerSecond),
     ...[p50, p99, p999].map((ms) => (ms === null ? '-' : formatMs(ms))),
     formatCount(errors),
-    started.map(labelOf).join('; '),
+    [...started.map(labelOf), ...(atSeconds >= durationSeconds ? ['(draining)'] : [])].join('; '),
   ];
 }
 

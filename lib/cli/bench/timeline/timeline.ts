@@ -58,7 +58,7 @@ interface Session {
   readonly lossCheck: LossCheck;
 }
 
-type Aftermath = Omit<TimelineResults, 'series' | 'events'>;
+type Aftermath = Omit<TimelineResults, 'durationSeconds' | 'series' | 'events'>;
 
 export function runTimeline(
   plan: BenchPlan,
@@ -75,7 +75,7 @@ export function runTimeline(
     await checkEvents(events, target);
     const player = new Player(events);
     const series = new Series(durationSeconds, (point) =>
-      printRow(seriesRow(point, player.reports), output),
+      printRow(seriesRow(point, { events: player.reports, durationSeconds }), output),
     );
     const lossCheck = new LossCheck();
     const [repl, state] = [createRepl(target), new ClusterState(cluster.nodeIds)];
@@ -93,7 +93,12 @@ export function runTimeline(
     if (cpu !== null) output.say(`CPU time     ${cpu}`);
 
     const aftermath = await recoverAndCheck(session);
-    const results = { series: series.points, events: player.reports, ...aftermath };
+    const results = {
+      durationSeconds,
+      series: series.points,
+      events: player.reports,
+      ...aftermath,
+    };
     const notices = noticesOf(run, plan.warmupSeconds, signal.aborted);
     const problems = [...problemsOf(results, signal.aborted), ...notices.map((n) => n.message)];
     for (const [name, text] of outcomesOf(results)) output.say(`${name.padEnd(12)} ${text}`);

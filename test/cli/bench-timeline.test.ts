@@ -1,0 +1,84 @@
+/** `ringlet bench --at` on real clusters: lost writes, coordinated omission and invalid timelines. */
+import test from 'ava';
+import type { PhaseReport } from '../../lib/cli/bench/phase.ts';
+import { readTimeline } from '../../lib/cli/bench/timeline/events.ts';
+import type { TimelineResults } from '../../lib/cli/bench/timeline/results.ts';
+import { checkEvents, checkTimes } from '../../lib/cli/bench/timeline/validation.ts';
+import { replTargetOf } from '../../lib/cli/repl/cluster-target.ts';
+import { Cluster } from '../../lib/index.ts';
+import { runCommand } from '../helpers/command/command.ts';
+
+async function bench(options: readonly string[], events: readonly string[]) {
+  const { status, stdout, stderr } = await runCommand([
+    ...['bench', '--json', '--threads', '1', '--records', '200', '--warmup', '0'],
+    ...options,
+    ...events.flatMap((event) => ['--at', event]),
+  ]);
+  if (stdout === '') throw new Error(stderr);
+  return { status, ...(JSON.parse(stdout) as PhaseReport & { timeline: TimelineResults }) };
+}
+
+for (const [name, options] of Object.entries({
+  'a last-writer-wins bucket': [],
+  'a versioned bucket': ['--versioned'],
+  'a map': ['--api', 'map'],
+})) {
+  test.serial(`a wiped node loses writes of ${name} with N=1, but not with N=3`, async (t) => {
+    const common = [...options, '-P', 'workloada', '--duration', '1'];
+    const single = await bench([...common, '--replication', '1,1,1'], ['0s wipe b']);
+    t.is(single.status, 1);
+    t.true(single.timeline.loss!.lostWrites > 0);
+
+    const replicated = await bench(common, ['0s wipe b']);
+    t.like(replicated.timeline, {
+      recovery: ['restart b'],
+      convergence: { isConverged: true },
+      loss: { lostWrites: 0, checkedRecords: 200 },
+    });
+    t.is(replicated.status, 0);
+  });
+}
+
+test.serial('a pause of all nodes appears in the p99 of a rate-limited run', async (t) => {
+  // With one client, only one of the 300 operations is in flight during the pause. The p99 therefore
+  // shows the pause only if the latencies include the time that operations waited to start.
+  const { p99, timeline } = await bench(
+    [
+      ...['--nodes', '3', '--durability', 'memory', '--clients', '1', '--target', '100'],
+      ...['--duration', '3', '-p', 'readproportion=0', '-p', 'updateproportion=1'],
+    ],
+    ['a', 'b', 'c'].flatMap((id) => [`0.2s freeze ${id}`, `1.2s thaw ${id}`]),
+  );
+  const pauseSeconds = timeline.events[3]!.startedSeconds! - timeline.events[2]!.finishedSeconds!;
+  t.true(p99 > pauseSeconds * 800, `p99 is ${p99} ms after a pause of ${pauseSeconds} s`);
+  t.true(timeline.series.some((point) => (point.p99 ?? 0) > pauseSeconds * 800));
+});
+
+test.serial('an invalid timeline is rejected without changing the cluster', async (t) => {
+  await using cluster = await Cluster.open({ nodes: 4, threads: 1, durability: 'memory' });
+  const check = async (...at: string[]) => {
+    const events = (await readTimeline({ at }))!;
+    checkTimes(events, 10);
+    await checkEvents(events, replTargetOf(cluster, { kind: 'bucket', name: 'usertable' }));
+  };
+  await check('1 join f', '2 weight f 2', '3 partition a,f|b', '4 kill f', '5 remove f');
+  for (const [message, ...at] of [
+    [/^--at "1 kil b": .*no command `kil`.*kill/, '1 kil b'],
+    [/no command `get`/, '1 get key'],
+    [/Usage: kill NODE/, '1 kill'],
+    [/the run ends at 10 s/, '10 heal'],
+    [/no node "f" at that time/, '2 join f', '1 kill f'],
+    [/no node "x"/, '1 partition a|x'],
+    [/appears twice/, '1 partition a|a,b'],
+    [/already in use/, '1 join a'],
+    [/loss/, '1 link a b loss=2'],
+    [/Node b is down/, '1 kill b', '2 freeze b'],
+    [/Node b is running/, '1 remove b'],
+    [/no ring change to pause/, '1 pause'],
+    [/never committed/, '1 plan', '2 join f'],
+  ] as const) {
+    await t.throwsAsync(check(...at), { name: 'InputError', message });
+  }
+  t.deepEqual(cluster.nodeIds, ['a', 'b', 'c', 'd']);
+  t.is(cluster.transition(), null);
+});
