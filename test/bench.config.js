@@ -1,5 +1,5 @@
 /**
- * The AVA configuration for `npm run test:bench`, which checks that every benchmark still runs.
+ * The AVA configuration for `npm run verify -- bench`, which checks that every benchmark still runs.
  * That check is slow and rarely fails, so it is not part of `npm test`.
  */
 import config from '../ava.config.js';

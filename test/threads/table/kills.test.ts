@@ -1,6 +1,6 @@
 /**
  * Tests that maps in a table keep their guarantees while a process is killed and faults are
- * injected into requests. `npm run table-kills` runs more rounds.
+ * injected into requests. `npm run verify -- table-kills` runs more rounds.
  */
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
