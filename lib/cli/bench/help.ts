@@ -69,6 +69,6 @@ Examples:
 
 ${exitStatuses({
   0: 'the benchmark finished',
-  1: 'every operation of a phase or of a compared setting failed, no rate meets the SLO, or a timeline had a lost write, a failed event or replicas that did not converge',
+  1: 'every operation of a phase or of a compared setting failed, no rate meets\nthe SLO, or a timeline had a lost write, a failed event or replicas\nthat did not converge',
 })}`,
 };

@@ -39,7 +39,7 @@ export function reproducingCommand(
 }
 
 /** Formats a replication setting as `--replication` accepts it. */
-export function replicationOption({ n, r, w }: Replication): string {
+export function replicationOption({ n, r, w }: Pick<Replication, 'n' | 'r' | 'w'>): string {
   return `${n},${r},${w}`;
 }
 

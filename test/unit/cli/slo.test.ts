@@ -9,6 +9,7 @@ import {
   operationsNeeded,
   StepRecorder,
 } from '../../../lib/cli/bench/slo/step-recorder.ts';
+import '../../helpers/runner/same-cases.ts';
 
 test('an SLO accepts several percentiles, units and operators', (t) => {
   t.deepEqual(parseSlo(' P50 <= 250 us,p99.9<.3s', parseSlo('p99<20ms')), [

@@ -40,7 +40,8 @@ export function stepRow(step: Step, index: number): string[] {
 
 export function headlineOf({ objectives, rate, isConfirmed }: Outcome): string {
   const slo = describeSlo(objectives);
-  if (rate === null) return isConfirmed ? `No rate meets ${slo}` : `No rate has met ${slo} so far`;
+  if (rate === null)
+    return isConfirmed ? `No tested rate meets ${slo}` : `No rate has met ${slo} so far`;
   return `Highest rate with ${slo}: ${formatCount(rate)} ops/s${isConfirmed ? '' : ' (unconfirmed)'}`;
 }
 
