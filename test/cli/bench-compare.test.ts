@@ -46,7 +46,7 @@ test.serial('a comparison is a table, and its report replaces an earlier one onl
 
   const { status, stdout, stderr } = await runBriefly([...args, ...COMPARE]);
   t.is(status, 0, stderr);
-  t.regex(stdout, /^ +ops\/s\nN=3 R=1 W=1 +[\d,]+.*\nN=3 R=3 W=3 \(.+\) +[\d,]+/m);
+  t.regex(stdout, /^ +ops\/s +CPU µs\/op\nN=3 R=1 W=1 +[\d,]+.*\nN=3 R=3 W=3 \(.+\) +[\d,]+/m);
   t.regex(stdout, /^read latency \(ms\) +p50\nN=3 R=1 W=1 +[\d.]+/m);
   t.notRegex(stdout, /^update/m, 'there is one in twenty operations, and ten in a round');
   const report = fs.readFileSync(out, 'utf8');

@@ -61,7 +61,9 @@ export async function runComparison(
       const sqlite = targets.find(({ kind }) => kind === 'sqlite');
       if (sqlite !== undefined) opened.set(sqlite, openSqlite(given.durability, given.data));
       const contestants = [...own, ...targets.map((target) => opened.get(target)!)];
-      const cluster = variesCluster(given) ? `seed ${config.seed}` : clusterLine(config, null);
+      const cluster = variesCluster(given)
+        ? `one per setting, seed ${config.seed}`
+        : clusterLine(config, null);
       announce(plan, cluster, output, `${describeLength(plan)}, for each side`);
       if (describesSides(given)) printSides(contestants, output);
       const comparison = await compareContestants(plan, contestants, config.seed, terminal);

@@ -55,20 +55,19 @@ On a server, the benchmark uses a key prefix or table of its own and removes it
 afterward. The duration and the warm-up apply to each side of a comparison.
 
 With --data, the benchmark writes its records to the bucket or map "usertable"
-in that directory (with --compare, to one bucket per setting) and leaves them
-there. Do not use the data directory of an application.
+in that directory (with --compare, to one bucket or subdirectory per setting)
+and leaves them there. Do not use the data directory of an application.
 
 Examples:
   ringlet bench
   ringlet bench -P workloada --api map --records 100000 --duration 1m
   ringlet bench --slo "p99.9<300ms" --out report.html
   ringlet bench --at "5s kill b" --at "15s restart b" --out report.html
-
   ringlet bench -P workloada --against sqlite --against redis://localhost
   ringlet bench -P workloadb --compare "3,1,1 3,2,2" --out report.html
 
 ${exitStatuses({
   0: 'the benchmark finished',
-  1: 'every operation of a phase or of a compared setting failed, no rate meets\nthe SLO, or a timeline had a lost write, a failed event or replicas\nthat did not converge',
+  1: 'every operation of a phase or of a compared side failed, a target of --against stopped or could not be cleaned up, no rate meets\nthe SLO, or a timeline had a lost write, a failed event or replicas\nthat did not converge',
 })}`,
 };

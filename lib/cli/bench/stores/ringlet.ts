@@ -10,6 +10,7 @@ import { InputError } from '../../../terminal/exit.ts';
 import { clusterOptionsOf, replicationText } from '../../../terminal/options.ts';
 import { plural } from '../../../terminal/output.ts';
 import { type Terminal, withCluster } from '../../../terminal/with-cluster.ts';
+import { zonesText } from '../../../terminal/zones.ts';
 import { type ComparedSetting, clusterPartsOf, settingText } from '../compared-settings.ts';
 import type { Contestant } from '../contestant.ts';
 import type { BenchArguments, BenchPlan } from '../plan.ts';
@@ -34,13 +35,14 @@ export function ringletContestant(
   const { replication } = setting;
   const { nodes, threads, durability } = cluster.config;
   const own = replication ?? cluster.config.replication;
+  const zones = zonesText(cluster.config);
   const { n } = own;
   const { r, w } = plan.api === 'map' ? { r: majorityOf(n), w: majorityOf(n) } : own;
   return {
     label,
     durability: durabilityTexts[durability],
     replicas: n === 1 ? '1' : `${n}; a write waits for ${w}`,
-    method: `a ${plan.api} with ${replicationText({ n, r, w })}; ${plural(nodes.length, 'node')} on ${plural(threads, 'thread')}`,
+    method: `a ${plan.api} with ${replicationText({ n, r, w })}; ${plural(nodes.length, 'node')} on ${plural(threads, 'thread')}${zones === null ? '' : `, ${zones}`}`,
     isInProcess: true,
     replication: { n, r, w },
     cluster: { nodes: nodes.length, threads, durability },

@@ -1,0 +1,144 @@
+/** `ringlet bench --against` with real servers, and `--compare` with several clusters. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import fs from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import path from 'node:path';
+import { createInterface } from 'node:readline';
+import { ListTablesCommand } from '@aws-sdk/client-dynamodb';
+import test, { type ExecutionContext } from 'ava';
+import type { SettingFigures } from '../../lib/cli/bench/figures.ts';
+import { openDynamoDb } from '../../lib/cli/bench/stores/dynamodb.ts';
+import { commandLine, runBriefly, runCommand } from '../helpers/command/command.ts';
+import { needing } from '../helpers/runner/wanting.ts';
+import { ask, hasRedis } from '../helpers/serve/real-redis.ts';
+import { temporaryFolder } from '../helpers/store/store-fixture.ts';
+import { clientOf, startDynalite, startOwnServer } from '../helpers/table/table-servers.ts';
+
+const SMALL = ['bench', '--durability', 'memory', '--threads', '1', '--records', '20'] as const;
+const COUNTED = [...SMALL, '-p', 'operationcount=105', '--json'] as const;
+const PASSWORD = 'open-sesame';
+
+const testWithRedis = needing('redis-server', hasRedis, test.serial);
+
+/** Starts a Redis server on a free port, and waits until its log matches `ready`. */
+async function startRedis(t: ExecutionContext, options: readonly string[], ready = /Ready to/) {
+  const probe = createServer().listen(0, '127.0.0.1');
+  await once(probe, 'listening');
+  const { port } = probe.address() as AddressInfo;
+  await once(probe.close(), 'close');
+  const child = spawn('redis-server', [
+    ...['--bind', '127.0.0.1', '--port', String(port), '--dir', temporaryFolder(t), '--save', ''],
+    ...['--repl-diskless-sync-delay', '0', ...options],
+  ]);
+  t.teardown(() => void child.kill('SIGKILL'));
+  for await (const line of createInterface(child.stdout)) if (ready.test(line)) break;
+  child.stdout.resume();
+  return { port, child };
+}
+
+function sidesOf(stdout: string): readonly SettingFigures[] {
+  return JSON.parse(stdout).comparison;
+}
+
+testWithRedis('Redis: writes wait for a replica, and only other keys remain', async (t) => {
+  const { port } = await startRedis(t, ['--requirepass', PASSWORD, '--appendonly', 'yes']);
+  const replica = ['--replicaof', '127.0.0.1', String(port), '--masterauth', PASSWORD];
+  await startRedis(t, replica, /Finished with success/);
+  const run = (...command: string[]) =>
+    ask(port, [['AUTH', PASSWORD], ['SELECT', '2'], command, ['QUIT']]);
+  await run('SET', 'mine', 'kept');
+  const out = path.join(temporaryFolder(t), 'report.html');
+  const { status, stdout, stderr } = await runBriefly([
+    ...[...COUNTED, '-P', 'workloade', '--out', out, '--against', 'sqlite'],
+    ...['--against', `redis://:${PASSWORD}@127.0.0.1:${port}/2`],
+  ]);
+  t.is(status, 0, stderr);
+  const complete = { operations: 105, errors: 0, notFound: 0 };
+  t.like(sidesOf(stdout), [
+    { ...complete, label: 'Ringlet', replicas: '3; a write waits for 2' },
+    { ...complete, label: 'SQLite', replicas: '1' },
+    { ...complete, durability: 'fsync once per second (AOF, appendfsync everysec)' },
+  ]);
+  t.regex(await run('INFO', 'commandstats'), /cmdstat_wait:/);
+  t.regex(await run('KEYS', '*'), /\*1\r\n\$4\r\nmine\r\n/);
+  const html = fs.readFileSync(out, 'utf8');
+  t.true(html.includes('2 (the primary and 1 replica)'));
+  t.false((stdout + stderr + html).includes(PASSWORD));
+
+  const refused = await runBriefly([...COUNTED, '--against', `redis://127.0.0.1:${port}`]);
+  t.is(refused.status, 2);
+  t.regex(refused.stderr, /NOAUTH.*Give the credentials in the URL/);
+});
+
+testWithRedis('Redis: Ctrl-C removes the keys, and a stopped server is reported', async (t) => {
+  const { port, child } = await startRedis(t, ['--rename-command', 'CONFIG', '']);
+  const args = [...SMALL, '--duration', '1h', '--against', `redis://127.0.0.1:${port}`];
+  const keyCount = async () => Number(/\d+/.exec(await ask(port, [['DBSIZE'], ['QUIT']])));
+  const untilLoaded = async () => {
+    while ((await keyCount()) < 20);
+  };
+
+  const interrupted = spawn(process.execPath, commandLine(args).slice(1), { stdio: 'ignore' });
+  await untilLoaded();
+  interrupted.kill('SIGINT');
+  t.deepEqual(await once(interrupted, 'exit'), [130, null]);
+  t.is(await keyCount(), 0);
+
+  const running = runCommand(args);
+  await untilLoaded();
+  child.kill('SIGKILL');
+  const { status, stdout, stderr } = await running;
+  t.is(status, 1);
+  t.regex(stdout, /durability +at most periodic snapshots/);
+  t.regex(
+    stderr,
+    /^ringlet: Redis [\d.:]+ failed: .*\n.*keys that match ringlet-bench-\w+:\*.*\n$/,
+  );
+
+  const down = await runBriefly(args);
+  t.like(down, { status: 2, stdout: '' });
+  t.regex(down.stderr, /ECONNREFUSED.*Check that a Redis server is running/);
+});
+
+test.serial('DynamoDB: the workload runs on a table that is deleted afterward', async (t) => {
+  await using server = await startOwnServer();
+  const args = [...COUNTED, '-P', 'workloadf', '--against', server.url];
+  const { status, stdout, stderr } = await runBriefly(args);
+  t.is(status, 0, stderr);
+  t.like(sidesOf(stdout)[1], { operations: 105, errors: 0, notFound: 0, isInProcess: false });
+  t.deepEqual((await clientOf(server.url).send(new ListTablesCommand())).TableNames, []);
+});
+
+test.serial(
+  'DynamoDB: a stopped server fails without retries, and its table is named',
+  async (t) => {
+    const server = await startDynalite();
+    const contestant = await openDynamoDb(server.url, 'dynalite', new AbortController().signal);
+    await contestant.store.insert('a', Uint8Array.of(1));
+    t.deepEqual(await contestant.store.read('a'), Buffer.of(1));
+    await server[Symbol.asyncDispose]();
+    await t.throwsAsync(contestant.store.read('a'), { name: 'StoreError' });
+    t.true(contestant.failed!.aborted);
+    await t.throwsAsync(contestant.close(), { message: /Delete the table ringlet-bench-\w+ / });
+  },
+);
+
+test.serial(
+  '--compare gives each setting its own cluster, and SQLite leaves no files',
+  async (t) => {
+    const data = path.join(temporaryFolder(t), 'data');
+    const { status, stdout, stderr } = await runBriefly([
+      ...[...COUNTED, '--durability', 'normal', '--api', 'map', '--data', data],
+      ...['--compare', 'nodes=3 1,1,1,durability=full', '--against', 'sqlite'],
+    ]);
+    t.is(status, 0, stderr);
+    t.like(sidesOf(stdout), [
+      { cluster: { nodes: 3, durability: 'normal' }, replication: { n: 3 } },
+      { cluster: { nodes: 5, durability: 'full' }, replication: { n: 1 } },
+      { durability: 'no fsync before an acknowledgment (WAL, synchronous=NORMAL)' },
+    ]);
+    t.notRegex(JSON.parse(stdout).command, /--nodes/);
+    t.deepEqual(fs.readdirSync(data).sort(), ['1-1-1-durability-full', 'nodes-3']);
+  },
+);

@@ -1,0 +1,110 @@
+/** The comparison driver of `ringlet bench`, and the parts of `--against` that need no server. */
+import test from 'ava';
+import { compareContestants, ROUND_COUNT } from '../../../lib/cli/bench/comparison.ts';
+import type { Contestant } from '../../../lib/cli/bench/contestant.ts';
+import { createPlan } from '../../../lib/cli/bench/plan.ts';
+import { StoreError } from '../../../lib/cli/bench/store.ts';
+import { parseReply } from '../../../lib/cli/bench/stores/redis-connection.ts';
+import { openSqlite } from '../../../lib/cli/bench/stores/sqlite.ts';
+import { parseTargets } from '../../../lib/cli/bench/stores/targets.ts';
+import { WriteBatcher } from '../../../lib/cli/bench/stores/write-batcher.ts';
+import { createOutput } from '../../../lib/terminal/output.ts';
+
+const never = { signal: new AbortController().signal };
+
+/** Returns a plan with two operations per round. */
+function planOf(workload: string) {
+  const property = ['recordcount=5', `operationcount=${2 * ROUND_COUNT}`];
+  return createPlan(
+    { properties: [workload], property, load: true, durability: 'memory', clients: 1 },
+    createOutput(true),
+  );
+}
+
+/** Returns a contestant that calls `stop` during its eighth read, which is in the third measured round. */
+function stopping(stop: () => void): Contestant {
+  const contestant = openSqlite('memory');
+  let readCount = 0;
+  const read = (key: string) => {
+    if (++readCount === 8) stop();
+    return contestant.store.read(key);
+  };
+  return { ...contestant, label: 'B', isInProcess: false, store: { ...contestant.store, read } };
+}
+
+test('comparison: a failure or an interrupt keeps the rounds that all sides completed', async (t) => {
+  const plan = await planOf('workloadc');
+  for (const isInterrupt of [false, true]) {
+    const controller = new AbortController();
+    const { signal } = controller;
+    const second = stopping(() => controller.abort(new Error('it is gone')));
+    const contestants = [
+      openSqlite('memory'),
+      isInterrupt ? second : { ...second, failed: signal },
+    ];
+    const result = await compareContestants(plan, contestants, 1, isInterrupt ? { signal } : never);
+    t.like(result, {
+      roundCount: 2,
+      failure: isInterrupt ? null : 'B failed: it is gone.',
+      settings: [
+        { label: 'SQLite', operations: 4, notFound: 0 },
+        { label: 'B', operations: 4, difference: null, cpuMicrosPerOperation: null },
+      ],
+    });
+    t.not(result.settings[0]!.cpuMicrosPerOperation, null);
+  }
+});
+
+test('comparison: a side that cannot load its records is not measured', async (t) => {
+  const sqlite = openSqlite('memory');
+  const insert = () => Promise.reject(new StoreError('OOM', 'out of memory'));
+  const contestants = [{ ...sqlite, store: { ...sqlite.store, insert } }];
+  const result = await compareContestants(await planOf('workloadc'), contestants, 1, never);
+  t.deepEqual(result.settings, []);
+  t.regex(result.failure!, /^SQLite failed to load 5 records \(OOM\)/);
+});
+
+test('comparison: writes that arrive during a commit share the next one', async (t) => {
+  const batches: (readonly number[])[] = [];
+  const later: Promise<unknown>[] = [];
+  const batcher: WriteBatcher<number> = new WriteBatcher((writes) => {
+    batches.push(writes);
+    if (batches.length > 1) return;
+    later.push(batcher.add(3), batcher.add(4));
+    throw new Error('disk full');
+  });
+  const first = await Promise.allSettled([batcher.add(1), batcher.add(2)]);
+  t.true(first.every(({ status }) => status === 'rejected'));
+  await Promise.all(later);
+  t.deepEqual(batches.map(String), ['1,2', '3,4']);
+});
+
+test('comparison: a Redis reply is parsed only when it is complete', (t) => {
+  const bytes = Buffer.from('*4\r\n$4\r\na\r\nb\r\n$-1\r\n:7\r\n+OK\r\n');
+  for (let length = 0; length < bytes.length; length++) {
+    t.is(parseReply(bytes.subarray(0, length), 0), null);
+  }
+  const reply = [Buffer.from('a\r\nb'), null, 7, 'OK'];
+  t.deepEqual(parseReply(bytes, 0), { reply, end: bytes.length });
+  t.throws(() => parseReply(Buffer.from('HTTP/1.1 400 Bad Request\r\n'), 0));
+});
+
+test('comparison: targets are validated without revealing their passwords', async (t) => {
+  const plan = await planOf('workloade');
+  t.like(parseTargets(['rediss://me:se%40cret@[::1]/3'], plan)[0], {
+    label: 'Redis [::1]:6379/3',
+    text: 'rediss://[::1]:6379/3',
+    address: { host: '::1', isTls: true, username: 'me', password: 'se@cret', database: 3 },
+  });
+  for (const [texts, message] of [
+    [['mysql'], /does not recognize "mysql"/],
+    [['redis://:secret#@localhost'], /does not recognize the target/],
+    [['redis://:secret%@localhost'], /Percent-encode/],
+    [['redis://:secret@localhost/one'], /DATABASE is a number/],
+    [['http://me:secret@localhost'], /without a path or credentials/],
+    [['http://localhost'], /without scans/],
+    [['sqlite', 'SQLite'], /twice/],
+  ] as const) {
+    t.notRegex(t.throws(() => parseTargets(texts, plan), { message }).message, /secret/);
+  }
+});
