@@ -45,8 +45,9 @@ test.serial('--api map runs every type of operation on a map [slow]', async (t) 
   t.is(Object.keys(result.byOperation).length, 5);
   const cluster = await Cluster.open({ dataDir });
   t.teardown(() => cluster.close());
-  const keys = await Array.fromAsync(cluster.map('usertable', { codec: bytes }).keys());
-  t.is(keys.length, 20 + result.byOperation.INSERT.operations);
+  let count = 0;
+  for await (const _ of cluster.map('usertable', { codec: bytes }).keys()) count++;
+  t.is(count, 20 + result.byOperation.INSERT.operations);
 });
 
 test.serial('Ctrl-C prints the results so far and removes the cluster [slow]', async (t) => {
