@@ -1,20 +1,18 @@
 /**
- * `npm run bench -- document FILE...`: writes the comparison tables of `docs/benchmark-results.md` from
+ * `npm run bench -- document FILE...`: writes the comparison tables of `docs/benchmark.md` from
  * the output of `npm run bench -- --json` and `npm run bench -- peers --json`, so that no figure is
  * copied by hand. A run may be split into parts with `--only`. If several files have the same
  * figure, the last one wins.
  */
 import fs from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
 import { messageOf } from '../lib/core/errors.ts';
 import { InputError } from '../lib/terminal/exit.ts';
 import { runCommand } from './harness/command.ts';
 import type { GoalCheck } from './harness/goals.ts';
 import { formatFigure } from './harness/measurement.ts';
+import { PAGE, pageFile, withBlock } from './harness/page.ts';
 import type { Environment } from './harness/results.ts';
-
-const PAGE = 'docs/benchmark-results.md';
 
 /** A goal as it appears in JSON, where `null` means that it was not measured. */
 type ReportedGoal = Omit<GoalCheck, 'value'> & { readonly value: number | null };
@@ -50,16 +48,11 @@ const wanted: readonly TableRow[] = [
   row(`${web}, durability \`full\``, sqlite, 'web.full'),
   row(`${web}, durability \`normal\`, two processes`, sqlite, 'web.sharedNormal'),
   row(`${web}, durability \`full\`, two processes`, sqlite, 'web.sharedFull'),
-  row('Put throughput, durability `full`', sqlite, 'ratio.put', 'steady.ratio.put'),
-  row('Put throughput, durability `normal`', sqlite, 'ratio.putNormal', 'steady.ratio.putNormal'),
-  row('Get throughput', sqlite, 'ratio.get'),
   row('Put latency (p50), one request in flight, durability `normal`', ' ms', 'oneInFlightMs.put'),
   row('Get latency (p50), one request in flight', ' ms', 'oneInFlightMs.get'),
   row('Time to open a new cluster of 5 nodes', ' ms', 'openMs.nodes5'),
   row('CPU usage of an idle cluster', '% of a core', 'host.restPercent'),
   row('Memory (RSS) of a process with an empty cluster', ' MB', 'host.processMegabytes'),
-  row('Put throughput vs. etcd with 3 members', '× etcd', 'ratio.etcd.put', 'steadyRatio.etcd.put'),
-  row('Get throughput vs. one Redis server', '× Redis', 'ratio.redis.get'),
   row('Put throughput vs. LMDB', '× LMDB', 'ratio.lmdb.put', 'steadyRatio.lmdb.put'),
   row('`PutItem` throughput of `ringlet serve`', '× dynalite', 'ratio.dynamoHttp.put'),
   row('`GetItem` throughput of `ringlet serve`', '× dynalite', 'ratio.dynamoHttp.get'),
@@ -78,17 +71,8 @@ export function withFigures(
   rows: readonly TableRow[] = wanted,
 ): string {
   return [...Map.groupBy(reports, blockNameOf)].reduce((text, [name, parts]) => {
-    const blockPattern = new RegExp(`(<!-- measured: ${name} -->\n)[^]*?(<!-- end -->)`);
-    if (!blockPattern.test(text)) {
-      throw new InputError(
-        `${PAGE} has no "<!-- measured: ${name} -->" block. Add that line, followed by "<!-- end -->".`,
-      );
-    }
-    const block = [describe(parts), '', ...markdownTable(figuresOf(parts), rows)].join('\n');
-    return text.replace(
-      blockPattern,
-      (_, begin: string, end: string) => `${begin}\n${block}\n\n${end}`,
-    );
+    const lines = [describe(parts), '', ...markdownTable(figuresOf(parts), rows)];
+    return withBlock(text, name, lines);
   }, document);
 }
 
@@ -140,14 +124,13 @@ function readReport(file: string): Report {
 }
 
 if (import.meta.main) {
-  const document = fileURLToPath(new URL(`../${PAGE}`, import.meta.url));
   await runCommand(() =>
     new Command('npm run bench -- document')
       .description(`Update the comparison tables in ${PAGE}.`)
       .argument('<files...>', 'files with the --json output of `bench` or `bench -- peers`')
       .action((files: readonly string[]) => {
-        const text = withFigures(fs.readFileSync(document, 'utf8'), files.map(readReport));
-        fs.writeFileSync(document, text);
+        const text = withFigures(fs.readFileSync(pageFile, 'utf8'), files.map(readReport));
+        fs.writeFileSync(pageFile, text);
       }),
   );
 }

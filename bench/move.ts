@@ -195,7 +195,8 @@ async function moveMaps(): Promise<Trip> {
   return moveMapsAndBack({ url: client.url, folder, itemCount, rate, random, moves });
 }
 
-if (given.through === 'dynalite') findAbsent(['dynalite'], (line) => console.error(line));
+if (given.through === 'dynalite')
+  findAbsent({ dynalite: { packages: ['dynalite'] } }, (line) => console.error(line));
 const { sides, writeCount, awaySeconds, backSeconds } = await (given.maps
   ? moveMaps()
   : moveTable());

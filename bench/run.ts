@@ -2,7 +2,8 @@
 import { listSubcommands, runNode, type Subcommand } from './harness/subcommands.ts';
 
 const rows: readonly (readonly [name: string, file: string, description: string])[] = [
-  ['peers', 'bench/peers/main.ts', 'compare Ringlet with other stores'],
+  ['ycsb', 'bench/ycsb/main.ts', 'run YCSB on Ringlet, SQLite, Redis and etcd'],
+  ['peers', 'bench/peers/main.ts', 'compare Ringlet with LMDB, NATS and others'],
   ['micro', 'bench/micro/main.ts', 'time single functions'],
   ['away', 'bench/away.ts', 'measure how fast a node catches up after downtime'],
   ['ring', 'bench/ring.ts', 'measure latency while nodes join and leave'],
@@ -12,7 +13,7 @@ const rows: readonly (readonly [name: string, file: string, description: string]
   ['page', 'test/helpers/browser/page-cost.ts', 'measure the overhead of the web UI'],
   ['compare', 'bench/compare.ts', 'report the differences between two result files'],
   ['report', 'bench/report.ts', 'draw result files as an HTML page'],
-  ['document', 'bench/document.ts', 'write results into docs/benchmark-results.md'],
+  ['document', 'bench/document.ts', 'write results into docs/benchmark.md'],
 ];
 const subcommands = new Map<string, Subcommand>(
   rows.map(([name, file, description]) => [name, { description, program: [file] }]),

@@ -12,8 +12,11 @@ import { base, matrixPoints, type Point } from '../bench/harness/matrix.ts';
 import { gatherRows } from '../bench/harness/measurement.ts';
 import { type Result, readResults } from '../bench/harness/results.ts';
 import { checkGoals, remarksOnRows, summarize } from '../bench/harness/standard.ts';
-import { hasClients } from '../bench/peers/presence.ts';
+import { hasClients, hasPackages } from '../bench/peers/presence.ts';
+import { findProgram } from '../bench/peers/servers.ts';
 import { drawReport } from '../bench/report.ts';
+import { fullSize, stores } from '../bench/ycsb/catalog.ts';
+import { comparisonSection } from '../bench/ycsb/section.ts';
 import { commitSeed } from './helpers/runner/swarm.ts';
 
 async function run(file: string, ...parameters: string[]): Promise<string> {
@@ -121,11 +124,13 @@ test('nonsense is named, and nothing is measured', async (t) => {
     ['main.ts', ['--only', 'sqlite,x'], /Expected one or more of web, sqlite,/],
     ['compare.ts', [path.join(folder, 'none'), 'x'], /Cannot read .*none/],
     ['report.ts', [import.meta.filename], /test\.ts:1 is not a benchmark result/],
+    ['ycsb/main.ts', ['--workloads', 'a,z'], /Expected one or more of a, b, c/],
     [
-      'peers/main.ts',
-      ['--peers', 'none'],
-      /Unknown store 'none'\. Expected one or more of better-sqlite3, /,
+      'ycsb/main.ts',
+      ['--stores', 'map', '--page', new URL('../LICENSE', import.meta.url).pathname],
+      /has no "<!-- measured/,
     ],
+    ['peers/main.ts', ['--peers', 'none'], /Unknown store 'none'\. Expected one or more of nats, /],
   ];
   for (const [file, parameters, message] of cases) {
     const { code, stderr } = await fail(file, ...parameters);
@@ -397,27 +402,70 @@ if (turn === 2)
   });
 
 if (turn === 3)
-  test('peers are measured beside Ringlet; one that is not there is skipped, with a way to get it', async (t) => {
+  test('a peer that is not installed is skipped with instructions, and Ringlet is still measured', async (t) => {
     t.timeout(120_000);
     const script = new URL('../bench/peers/main.ts', import.meta.url).pathname;
     const settings = ['--rounds', '1', '--seconds', '0.1', '--keys', '1000', '--json'];
     const { stdout, stderr } = await promisify(execFile)(
       process.execPath,
-      [script, '--peers', 'better-sqlite3,etcd', ...settings],
-      { env: { ...process.env, PATH: '', ETCD: undefined } },
+      [script, '--peers', 'nats', ...settings],
+      { env: { ...process.env, PATH: '', NATS_SERVER: undefined } },
     );
-    t.regex(stderr, /^Skipping etcd\. .*apt-get install etcd-server/);
+    t.regex(stderr, /^Skipping nats\. .*apt-get install nats-server/);
     const { ratio, goals, absent, rows } = JSON.parse(stdout);
-    t.is(ratio.etcd, null);
-    t.regex(absent.etcd, /Cannot find etcd/);
+    t.is(ratio.nats, null);
+    t.regex(absent.nats, /Cannot find nats-server/);
     for (const { name, value, verdict } of goals) {
       t.is(verdict, 'not measured', name);
       t.is(value, null);
     }
-    // Ringlet with both durabilities and SQLite, each with puts and gets, and Ringlet's puts once more when warmed up.
-    t.is(rows.length, 8);
+    // Each of Ringlet's two durability modes has rows for puts, warmed-up puts and gets.
+    t.is(rows.length, 6);
     for (const row of rows) t.true(row.opsPerSecond > 0 && row.cpuMicrosPerOp > 0 && row.p50Ms > 0);
   });
+
+test.serial('the YCSB comparison writes its table and its chart to a page', async (t) => {
+  t.timeout(400_000);
+  const page = path.join(folder, 'benchmark.md');
+  fs.writeFileSync(page, 'before\n<!-- measured: ycsb -->\nold\n<!-- end -->\nafter\n');
+  // The test must not install packages, so a store without its client is treated as missing.
+  const etcd = hasPackages(stores.etcd) ? findProgram('etcd') : null;
+  const script = new URL('../bench/ycsb/main.ts', import.meta.url).pathname;
+  const { stderr } = await promisify(execFile)(
+    process.execPath,
+    [script, '--smoke', '--page', page],
+    { env: { ...process.env, ETCD: etcd ?? path.join(folder, 'missing') } },
+  );
+  const text = fs.readFileSync(page, 'utf8');
+  t.regex(text, /^before\n.*\n\nMeasured at commit .*<!-- end -->\nafter\n$/s);
+  const hasRedis = findProgram('redis-server') !== null;
+  const installed = { bucket: true, map: true, sqlite: true, redis: hasRedis, etcd: etcd !== null };
+  for (const [name, isInstalled] of Object.entries(installed)) {
+    const rows = text.match(new RegExp(`\\| [1-9][\\d,]* ops/s .*--stores ${name}\\b`, 'g'));
+    t.is(rows?.length ?? 0, isInstalled ? 3 : 0, name);
+    t.is(stderr.includes(`Skipping ${name}.`), !isInstalled, name);
+  }
+  if (hasRedis) t.regex(text, /\| Redis \| \d.*2 replicas.*WAIT 1.*appendfsync always/);
+  t.regex(text, /No acknowledged write was lost/);
+  const chart = fs.readFileSync(path.join(folder, /!\[.*\]\((.*)\)/.exec(text)![1]!), 'utf8');
+  t.regex(chart, /^<svg .*>kill b<.*>restart b</s);
+  t.notRegex(chart, /NaN|Infinity/);
+});
+
+test('a YCSB row has the medians of its runs, the total of its errors and its command', (t) => {
+  const settings = { workload: 'b', version: '1', replicas: '1', durability: 'd', method: 'm' };
+  const runs = [
+    { opsPerSecond: 9000, p50Ms: 1, p99Ms: 5, errorCount: 0 },
+    { opsPerSecond: 1000, p50Ms: 3, p99Ms: 4, errorCount: 2 },
+    { opsPerSecond: 2345, p50Ms: 2, p99Ms: 90, errorCount: 0 },
+  ].map((figures) => ({ name: 'sqlite', settings, figures }));
+  const environment = { commit: 'c', node: 'v24', cpu: 'x', cores: 2 };
+  const lines = comparisonSection(runs, { ...fullSize, duration: 7 }, environment);
+  t.is(
+    lines.find((line) => line.includes('ops/s')),
+    '| B | SQLite | 2,350 ops/s | 1,000 to 9,000 | 2.00 ms | 5.00 ms | 2 | `--workloads b --stores sqlite --duration 7` |',
+  );
+});
 
 test('the micro benchmarks run', async (t) => {
   t.regex(await run('micro/main.ts', '--smoke'), /pack ReplicaPut/);

@@ -15,7 +15,7 @@ import {
 } from '../harness/phase.ts';
 import { retryUntilSuccess } from './servers.ts';
 
-/** The batch size for loading, which is the maximum that DynamoDB accepts. */
+/** The number of entries in each call of `putMany`. */
 const BATCH = 25;
 
 /** The options that the trials of all stores share. */
@@ -51,7 +51,7 @@ interface KeyValueStore<Key> {
   putMany?(entries: readonly Entry<Key>[]): Promise<unknown>;
 }
 
-export interface Entry<Key> {
+interface Entry<Key> {
   readonly key: Key;
   readonly value: Buffer;
 }
@@ -122,7 +122,6 @@ interface MeasureOptions {
   readonly client: Client;
   /** The duration of each workload. */
   readonly seconds: number;
-  readonly workloads?: readonly ('put' | 'get')[];
   /** The process IDs of the store's servers, whose CPU time is included in the result. */
   readonly pids?: readonly number[];
 }
@@ -135,12 +134,11 @@ interface MeasureOptions {
 export async function measure({
   client,
   seconds,
-  workloads = ['put', 'get'],
   pids = [],
 }: MeasureOptions): Promise<Measurement[]> {
   await client.load();
   const measurements: Measurement[] = [];
-  for (const name of workloads) {
+  for (const name of ['put', 'get'] as const) {
     let operation = 0;
     const run = async (settings: Settings, warmUpSeconds: number) => {
       const figures = await measurePhase<number>({

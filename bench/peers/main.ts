@@ -35,13 +35,14 @@ interface PeersArguments {
 
 const help = `
 The stores run one at a time on this machine, with the same keys and values.
-Each figure is the median of the rounds.
+Each figure is the median of the rounds. To compare Ringlet with SQLite, Redis
+and etcd, use "npm run bench -- ycsb".
 
-Server executables are looked up on the PATH. To use others, set ETCD,
-REDIS_SERVER or NATS_SERVER to their paths. Servers listen on the loopback
-interface and use temporary directories. If a server is not installed, its store
-is skipped, and the command prints how to install it. Missing client libraries
-are installed from npm into bench/peers.`;
+Server executables are looked up on the PATH. To use others, set REDIS_SERVER or
+NATS_SERVER to their paths. Servers listen on the loopback interface and use
+temporary directories. If a server is not installed, its store is skipped, and
+the command prints how to install it. Missing client libraries are installed
+from npm into bench/peers.`;
 
 function parsePeers(text: string): string[] {
   const names = text.split(',');
@@ -84,7 +85,8 @@ function reasonOf(error: unknown): string {
 const { json, keys, seconds, rounds, ...given } = parseArguments();
 const output = createOutput(json);
 const signal = listenForInterrupts();
-const absent = findAbsent(given.peers, output.remark);
+const chosen = Object.fromEntries(given.peers.map((name) => [name, peers[name]!]));
+const absent = findAbsent(chosen, output.remark);
 const present = given.peers.filter((name) => !absent.has(name));
 const stores = [...ringlets, ...present.flatMap((name) => peers[name]!.stores)];
 const measurements = new Map<Store, Measurement[]>(stores.map((store) => [store, []]));

@@ -1,7 +1,7 @@
 /**
  * The catalog of stores that are compared with Ringlet. It lists each store's replication,
  * durability and prerequisites, the Ringlet configuration to compare it with, and the performance
- * goals.
+ * goals. SQLite, Redis and etcd are compared in `bench/ycsb/`.
  */
 
 /** A store in one configuration. */
@@ -37,56 +37,11 @@ const ringletFull: RingletStore = {
   durability: 'fsynced on 2 of 3 replicas',
 };
 
-const sqlite: Store = {
-  name: 'better-sqlite3, one thread',
-  file: import.meta.resolve('../macro/yardstick.ts'),
-  copies: 1,
-  durability: 'fsynced, in transactions of 256 writes',
-};
-
-const etcd: Store = {
-  name: 'etcd, 3 members',
-  file: import.meta.resolve('./etcd.ts'),
-  copies: 3,
-  durability: 'fsynced on 2 of 3 replicas',
-};
-
-const redis: Store = {
-  name: 'Redis, 1 server',
-  file: import.meta.resolve('./redis.ts'),
-  options: { variant: 'single' },
-  copies: 1,
-  durability: 'in memory',
-};
-
-const redisWait: Store = {
-  name: 'Redis, 2 replicas, WAIT 1',
-  file: import.meta.resolve('./redis.ts'),
-  options: { variant: 'no' },
-  copies: 3,
-  durability: 'in memory on 2 of 3 replicas',
-};
-
-const redisWaitEverysec: Store = {
-  name: 'Redis, 2 replicas, WAIT 1, AOF',
-  file: import.meta.resolve('./redis.ts'),
-  options: { variant: 'everysec' },
-  copies: 3,
-  durability: 'in memory on 2 of 3 replicas, with an fsync every second',
-};
-
 const nats: Store = {
   name: 'NATS JetStream KV, 3 servers',
   file: import.meta.resolve('./nats.ts'),
   copies: 3,
   durability: 'written to 2 of 3 replicas, before fsync',
-};
-
-const dynalite: Store = {
-  name: 'dynalite',
-  file: import.meta.resolve('./dynalite.ts'),
-  copies: 1,
-  durability: 'written, before fsync',
 };
 
 const lmdb: Store = {
@@ -162,37 +117,29 @@ const redisBenchmark: Store = {
 /** The Ringlet configurations that are measured regardless of `--peers`. */
 export const ringlets: readonly Store[] = [ringletFull, ringletNormal];
 
-/** An entry that `--peers` can select: one store in one or more configurations. */
-export interface Peer {
-  readonly stores: readonly Store[];
-  /** The server executable that the peer needs, and the Debian package that provides it. */
+/** The software that must be installed to benchmark a store. */
+export interface Prerequisites {
+  /** The server executable, and the Debian package that provides it. */
   readonly server?: { readonly program: string; readonly debianPackage: string };
+  /** The npm packages, which are installed in `bench/peers`. */
+  readonly packages: readonly string[];
+}
+
+/** An entry that `--peers` can select: one store in one or more configurations. */
+export interface Peer extends Prerequisites {
+  readonly stores: readonly Store[];
   /**
    * True if the comparison runs Ringlet from the built package, so the package must be built first.
    */
   readonly isCommand?: true;
-  /** The npm packages that the peer needs, which are installed in `bench/peers`. */
-  readonly packages: readonly string[];
 }
 
 export const peers: Readonly<Record<string, Peer>> = {
-  'better-sqlite3': { stores: [sqlite], packages: [] },
-  etcd: {
-    stores: [etcd],
-    server: { program: 'etcd', debianPackage: 'etcd-server' },
-    packages: ['etcd3'],
-  },
-  redis: {
-    stores: [redis, redisWait, redisWaitEverysec],
-    server: { program: 'redis-server', debianPackage: 'redis-server' },
-    packages: ['ioredis'],
-  },
   nats: {
     stores: [nats],
     server: { program: 'nats-server', debianPackage: 'nats-server' },
     packages: ['@nats-io/transport-node', '@nats-io/jetstream', '@nats-io/kv'],
   },
-  dynalite: { stores: [dynalite], packages: ['dynalite', '@aws-sdk/client-dynamodb'] },
   lmdb: { stores: [lmdb], packages: ['lmdb'] },
   'classic-level': { stores: [classicLevel], packages: ['classic-level'] },
   'dynamodb-api': {
@@ -262,14 +209,7 @@ export const testingLimits = {
 
 /** All throughput comparisons, keyed by the names of their ratios in the JSON output. */
 export const comparisons: Readonly<Record<string, Readonly<Record<string, Comparison>>>> = {
-  etcd: compareBoth(etcd, 10, 10),
-  redisWait: {
-    put: { workload: 'put', ringlet: ringletNormal, store: redisWait, goal: 1 },
-    putFull: { workload: 'put', ringlet: ringletFull, store: redisWaitEverysec, goal: 1 },
-  },
-  redis: { get: { workload: 'get', ringlet: ringletFull, store: redis, goal: 1.2 } },
   nats: compareBoth(nats, 5, 5),
-  dynalite: compareBoth(dynalite, 5, 5),
   lmdb: compareBoth(lmdb, 1.5, null),
   classicLevel: compareBoth(classicLevel, 0.6, null),
   dynamoHttp: compareBoth(dynaliteHttp, 1.5, 2, dynamoHttp),

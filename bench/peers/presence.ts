@@ -6,26 +6,29 @@
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { type Peer, peers } from './peers.ts';
+import { type Prerequisites, peers } from './peers.ts';
 import { findProgram, variableOf } from './servers.ts';
 
 const folder = fileURLToPath(new URL('.', import.meta.url));
 
 /**
- * Installs missing client libraries, and returns the named peers that still cannot run, each with
+ * Installs missing client libraries, and returns the stores that still cannot run, each with
  * the reason.
- * @param remark Called with a message for each installation and each skipped peer.
+ * @param stores The prerequisites of each store, by name.
+ * @param remark Called with a message for each installation and each skipped store.
  */
 export function findAbsent(
-  names: readonly string[],
+  stores: Readonly<Record<string, Prerequisites>>,
   remark: (line: string) => void,
 ): Map<string, string> {
+  const names = Object.keys(stores);
   const absent = new Map<string, string>();
   for (const name of names) {
-    const problem = serverProblem(peers[name]!);
+    const problem = serverProblem(stores[name]!);
     if (problem !== null) absent.set(name, problem);
   }
-  const lackClients = () => names.filter((name) => !absent.has(name) && !hasClients(name));
+  const lackClients = () =>
+    names.filter((name) => !absent.has(name) && !hasPackages(stores[name]!));
   if (lackClients().length > 0) {
     remark('Installing the client libraries of the other stores with `npm ci` in bench/peers.');
     installClients();
@@ -40,7 +43,7 @@ export function findAbsent(
   return absent;
 }
 
-function serverProblem({ server }: Peer): string | null {
+function serverProblem({ server }: Prerequisites): string | null {
   if (server === undefined || findProgram(server.program) !== null) return null;
   const { program, debianPackage } = server;
   const variable = variableOf(program);
@@ -52,9 +55,12 @@ function serverProblem({ server }: Peer): string | null {
 
 /** Returns true if all npm packages of the named peer are installed. */
 export function hasClients(name: string): boolean {
-  return peers[name]!.packages.every((client) =>
-    fs.existsSync(`${folder}node_modules/${client}/package.json`),
-  );
+  return hasPackages(peers[name]!);
+}
+
+/** Returns true if all npm packages of a store are installed. */
+export function hasPackages({ packages }: Prerequisites): boolean {
+  return packages.every((client) => fs.existsSync(`${folder}node_modules/${client}/package.json`));
 }
 
 /**

@@ -22,7 +22,7 @@ const TRY_COUNT = 50_000;
 
 /**
  * Runs `redis-benchmark` for one command, and returns the throughput and latencies from its CSV
- * output.
+ * output, which has no 99.9th percentile.
  */
 async function runBenchmark(port: number, command: string, count: number, keys: number) {
   const parameters = ['-p', String(port), '-c', '50', '-P', '16', '-d', '100', '--csv'];
@@ -37,7 +37,6 @@ async function runBenchmark(port: number, command: string, count: number, keys: 
     opsPerSecond: Math.round(figure('rps')),
     p50Ms: figure('p50_latency_ms'),
     p99Ms: figure('p99_latency_ms'),
-    p999Ms: figure('max_latency_ms'),
   };
 }
 

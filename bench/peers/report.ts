@@ -11,7 +11,8 @@ import { type Comparison, comparisons, type Store, serveLimits, testingLimits } 
 interface Latency {
   readonly p50Ms: number;
   readonly p99Ms: number;
-  readonly p999Ms: number;
+  /** The 99.9th percentile, or `null` if the store's load generator does not report it. */
+  readonly p999Ms: number | null;
 }
 
 /** The results of one workload on one store. */
@@ -63,8 +64,8 @@ export function rowsOf(
     const latency = (percentile: keyof Latency) => round(median(latencies[percentile]!), 3);
     return {
       name,
-      // The workload is the last word of the name, because Ringlet's and SQLite's trials add a
-      // prefix, as in `cluster put`.
+      // The workload is the last word of the name, because Ringlet's trials add a prefix, as in
+      // `cluster put`.
       workload: row.name.split(' ').at(-1)!,
       isSteady: row.settings.state === STEADY.state,
       opsPerSecond: Math.round(median(rates)),
@@ -72,7 +73,7 @@ export function rowsOf(
       max: Math.max(...rates),
       p50Ms: latency('p50Ms'),
       p99Ms: latency('p99Ms'),
-      p999Ms: latency('p999Ms'),
+      p999Ms: latencies.p999Ms === undefined ? null : latency('p999Ms'),
       cpuMicrosPerOp: cpuMicros === undefined ? null : round(median(cpuMicros), 1),
       openMs: openMs === undefined ? null : median(openMs),
       copies,
@@ -113,11 +114,9 @@ export function checkRatios(ratio: Ratios, steady: Ratios): GoalCheck[] {
   return Object.entries(comparisons).flatMap(([peer, parts]) =>
     Object.entries(parts).flatMap(([part, { workload, ringlet, store, goal }]) => {
       if (goal === null) return [];
-      const { server, durability } = ringlet.options;
-      const isPlain = server !== undefined || durability === 'full';
-      const own = isPlain ? '' : ` (durability ${durability})`;
+      const { server } = ringlet.options;
       const prefix = server === undefined ? '' : `${ringlet.name}: `;
-      const what = `${prefix}${workload} throughput${own} relative to ${store.name}`;
+      const what = `${prefix}${workload} throughput relative to ${store.name}`;
       const check = (ratios: Ratios, kind: string, state?: GoalCheck['state']) => {
         const name = `${kind}.${peer}.${part}`;
         const subject = state === undefined ? { name, what } : { name, what, state };
@@ -204,6 +203,7 @@ export function rowTable(rows: readonly Row[]): string[] {
  * Formats a latency in milliseconds. In-process reads take microseconds, so they are shown as
  * `<0.01` instead of 0.00.
  */
-function formatLatency(ms: number): string {
+function formatLatency(ms: number | null): string {
+  if (ms === null) return '?';
   return ms < 0.01 ? '<0.01' : formatMs(ms);
 }

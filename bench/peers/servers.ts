@@ -72,6 +72,8 @@ export async function startRedis(ports: readonly number[], appendFsync: string):
     fs.mkdirSync(folder);
     const log = appendFsync === 'no' ? ['no'] : ['yes', '--appendfsync', appendFsync];
     const parameters = ['--port', String(port), '--bind', HOST, '--save', ''];
+    // By default, a primary waits five seconds for more replicas before it synchronizes the first.
+    parameters.push('--repl-diskless-sync-delay', '0');
     parameters.push('--appendonly', ...log);
     if (port !== ports[0]) parameters.push('--replicaof', HOST, String(ports[0]));
     pids.push(await startServer('redis-server', parameters, { folder, port }));

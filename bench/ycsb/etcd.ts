@@ -1,20 +1,20 @@
 /**
- * Benchmarks a three-member etcd cluster with linearizable reads, through one client that is
- * connected to the leader.
+ * Starts a three-member etcd cluster and adapts it to the store interface of `ringlet bench`. One
+ * gRPC client is connected to the leader, and reads are linearizable.
  */
 import os from 'node:os';
 import path from 'node:path';
-import { createDataset } from '../harness/dataset.ts';
-import { runAsTrial } from '../harness/trial.ts';
-import { bufferKeysOf, clientOf, importClient, measure, type PeerOptions } from './client.ts';
-import { freePorts, retryUntilSuccess, startServer } from './servers.ts';
+import type { Contestant } from '../../lib/cli/bench/contestant.ts';
+import { type BenchStore, StoreError } from '../../lib/cli/bench/store.ts';
+import { messageOf } from '../../lib/core/errors.ts';
+import { importClient } from '../peers/client.ts';
+import { freePorts, retryUntilSuccess, startServer } from '../peers/servers.ts';
 
 const MEMBER_COUNT = 3;
 
 interface Etcd {
   readonly kv: {
     put(request: { readonly key: Buffer; readonly value: Buffer }): Promise<unknown>;
-    txn(request: { readonly success: readonly object[] }): Promise<unknown>;
     range(request: {
       readonly key: Buffer;
     }): Promise<{ readonly kvs: readonly { readonly value: Buffer }[] }>;
@@ -79,21 +79,39 @@ async function connectToLeader({ Etcd3 }: EtcdModule, members: readonly Member[]
   throw new Error('The etcd cluster has no leader');
 }
 
-await runAsTrial(async ({ keys, seconds }: PeerOptions) => {
+function rethrow(error: unknown): never {
+  throw new StoreError('ETCD_ERROR', messageOf(error), { cause: error });
+}
+
+function unsupported(): never {
+  throw new Error('The etcd store supports only the operations of YCSB workloads A, B and C');
+}
+
+/** Starts the cluster, which runs until this process exits, and connects to it. */
+export async function startEtcd(): Promise<Contestant> {
   const module = await importClient<EtcdModule>('etcd3');
-  const dataset = createDataset(keys);
   const members = await createMembers();
-  const pids = await startMembers(members);
+  await startMembers(members);
   const etcd = await retryUntilSuccess(() => connectToLeader(module, members));
-  const client = clientOf(dataset, bufferKeysOf(dataset), {
-    put: (key, value) => etcd.kv.put({ key, value }),
-    putMany: (entries) => {
-      const success = entries.map((entry) => ({ request_put: entry }));
-      return etcd.kv.txn({ success });
-    },
-    get: async (key) => (await etcd.kv.range({ key })).kvs[0]?.value,
-  });
-  const measurements = await measure({ client, seconds, pids });
-  etcd.close();
-  return measurements;
-});
+  const put = (key: string, { buffer, byteOffset, length }: Uint8Array) =>
+    etcd.kv
+      .put({ key: Buffer.from(key), value: Buffer.from(buffer, byteOffset, length) })
+      .catch(rethrow);
+  const store: BenchStore = {
+    read: (key) =>
+      etcd.kv.range({ key: Buffer.from(key) }).then(({ kvs }) => kvs[0]?.value, rethrow),
+    insert: put,
+    update: put,
+    readModifyWrite: unsupported,
+    scan: unsupported,
+  };
+  return {
+    label: 'etcd',
+    durability: 'fsync before each acknowledgment (Raft log)',
+    replicas: `${MEMBER_COUNT}; a write waits for 2`,
+    method: 'linearizable reads; one gRPC connection to the leader',
+    isInProcess: false,
+    store,
+    close: async () => etcd.close(),
+  };
+}

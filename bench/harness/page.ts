@@ -1,0 +1,24 @@
+/** Updates the generated blocks of the page that publishes the benchmark results. */
+import { fileURLToPath } from 'node:url';
+import { InputError } from '../../lib/terminal/exit.ts';
+
+export const PAGE = 'docs/benchmark.md';
+export const pageFile = fileURLToPath(new URL(`../../${PAGE}`, import.meta.url));
+
+/**
+ * Returns the document with new lines between `<!-- measured: NAME -->` and `<!-- end -->`.
+ * @throws {InputError} if the document has no such block
+ */
+export function withBlock(document: string, name: string, lines: readonly string[]): string {
+  const pattern = new RegExp(`(<!-- measured: ${name} -->\n)[^]*?(<!-- end -->)`);
+  if (!pattern.test(document)) {
+    throw new InputError(
+      `The page has no "<!-- measured: ${name} -->" block. Add that line, followed by "<!-- end -->".`,
+    );
+  }
+  const block = lines.join('\n');
+  return document.replace(
+    pattern,
+    (_, begin: string, end: string) => `${begin}\n${block}\n\n${end}`,
+  );
+}
