@@ -5,7 +5,7 @@
  * Invariant: the first line of stdout has both addresses, so that scripts can read them.
  */
 import { once } from 'node:events';
-import type { ClusterOptions } from '../index.ts';
+import { type Cluster, type ClusterOptions, isRingletError } from '../index.ts';
 import { type FaultOptions, openOwnCluster } from '../serve/own-cluster.ts';
 import { REDIS_PORT } from '../serve/ports.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
@@ -62,6 +62,7 @@ export async function serveCluster(
   });
   remarkOnLostData(cluster, output);
   remarkOnIgnoredZones(overrides, cluster.config, output);
+  if (data !== undefined && replication !== undefined) await checkReplicationFactor(cluster);
   const { port, redisPort, host, redisReads, seed, like, ...faults } = given;
   await using server = await listen(cluster, {
     port,
@@ -87,4 +88,19 @@ export async function serveCluster(
   output.say(`Data is ${storage}. Press Ctrl-C to stop the server.`);
   if (!signal.aborted) await once(signal, 'abort');
   return ExitStatus.Ok;
+}
+
+/**
+ * Rejects a replication factor that differs from that of the stored tables. Maps check it on their
+ * first request, so the server would otherwise start and then fail every request.
+ *
+ * @throws {RingletError} RINGLET_OPTION_N
+ */
+async function checkReplicationFactor(cluster: Cluster): Promise<void> {
+  try {
+    await cluster.map('probe').get('probe');
+  } catch (error) {
+    // Other errors, such as unavailable nodes, do not prevent the server from starting.
+    if (isRingletError(error, 'RINGLET_OPTION_N')) throw error;
+  }
 }

@@ -16,7 +16,7 @@ import {
 import test, { type ExecutionContext } from 'ava';
 import { Cluster } from '../../lib/index.ts';
 import { faultNames } from '../../lib/serve/fault-options.ts';
-import { commandLine, runBriefly } from '../helpers/command/command.ts';
+import { commandLine, runBriefly, runCommand } from '../helpers/command/command.ts';
 import { askUntil } from '../helpers/runner/ask-until.ts';
 
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-serve-'));
@@ -110,6 +110,18 @@ test('serve: the cluster options apply, and weak quorums do not weaken consisten
   });
   await t.throwsAsync(served.client.send(get), { name: 'InternalServerError' });
   t.regex(served.remarks.join(''), /R=1 and W=1 do not apply .* \(3 of 5\)/);
+});
+
+test('serve: another replication factor than that of the stored tables is rejected at startup [slow]', async (t) => {
+  const data = ['--data', path.join(folder, 'three replicas')];
+  const first = await start(t, ...data);
+  await first.client.send(users);
+  await end(first, 'SIGTERM');
+  const signalAfter = { text: 'DynamoDB', signal: 'SIGTERM' } as const;
+  const args = ['serve', '--port', '0', ...data, '--replication', '1,1,1'];
+  const { status, stderr } = await runCommand(args, { signalAfter });
+  t.is(status, 2);
+  t.regex(stderr, /have a replication factor of 3/);
 });
 
 test('serve: flags set faults, and another address can be served', async (t) => {

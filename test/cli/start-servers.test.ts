@@ -15,7 +15,7 @@ import { settingsOf } from '../helpers/serve/client-settings.ts';
 
 /** Starts the REPL with three nodes and both servers, and connects a client to each server. */
 async function start(t: ExecutionContext) {
-  const [node, ...args] = commandLine(['start', '--nodes', '3', '--port', '0']);
+  const [node, ...args] = commandLine(['start', '--nodes', '3', '--zones', '3', '--port', '0']);
   const child = spawn(node!, args, { stdio: ['pipe', 'pipe', 'inherit'] });
   t.teardown(() => child.kill());
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
@@ -65,6 +65,7 @@ test('connected clients see the nodes that the REPL kills and restarts', async (
   await type('kill b', /b killed/);
   await dynamo.send(new PutItemCommand({ TableName, Item }));
   await redis.set('tea', 'green');
+  await type('status', /^Zones: zone-1 \(a\), zone-2 \(b\), zone-3 \(c\)$/);
   await type('kill c', /c killed/);
   await t.throwsAsync(dynamo.send(get), { name: 'InternalServerError' });
   await t.throwsAsync(redis.get('tea'));

@@ -11,6 +11,7 @@ import { ExitStatus, errorLine, InputError } from '../../terminal/exit.ts';
 import { clusterLine } from '../../terminal/options.ts';
 import { formatTable, type Output, plural } from '../../terminal/output.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
+import { zonesText } from '../../terminal/zones.ts';
 import { clusterPartsOf, settingText } from './compared-settings.ts';
 import { type Comparison, compareContestants, ROUND_COUNT } from './comparison.ts';
 import type { Contestant, Side } from './contestant.ts';
@@ -62,7 +63,7 @@ export async function runComparison(
       if (sqlite !== undefined) opened.set(sqlite, openSqlite(given.durability, given.data));
       const contestants = [...own, ...targets.map((target) => opened.get(target)!)];
       const cluster = variesCluster(given)
-        ? `one per setting, seed ${config.seed}`
+        ? ['one per setting', zonesText(config) ?? [], `seed ${config.seed}`].flat().join(', ')
         : clusterLine(config, null);
       announce(plan, cluster, output, `${describeLength(plan)}, for each side`);
       if (describesSides(given)) printSides(contestants, output);

@@ -20,6 +20,7 @@ export function replTargetOf(cluster: Cluster, collection: CollectionRef): ReplT
       : mapEntries(cluster.map(name, { codec: bytes }));
   return {
     collection,
+    zoneLatencyMs: cluster.config.zoneLatencyMs,
     entries: open(collection),
     open,
     get nodeIds() {

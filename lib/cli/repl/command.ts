@@ -67,6 +67,8 @@ export interface NodeSummary {
 /** The part of a cluster that the REPL commands use. */
 export interface ReplTarget {
   readonly nodeIds: readonly string[];
+  /** The one-way latency between zones, in milliseconds. @default 0 */
+  readonly zoneLatencyMs?: number;
   /** The map or bucket that is selected when the REPL starts. */
   readonly collection: CollectionRef;
   /** The entries of {@link collection}. */

@@ -2,6 +2,7 @@
  * The REPL's `status` command. It reads the state from the cluster, so it also shows the faults that
  * the web UI, a server or another process injected.
  */
+import { zonesOf } from '../../core/config/zones.ts';
 import type { LinkSettings, NetworkFault, RingProgress } from '../../index.ts';
 import { formatCount, formatTable, plural } from '../../terminal/output.ts';
 import type { ReplCommand, ReplTarget } from './command.ts';
@@ -44,14 +45,17 @@ export function statusCommand(target: ReplTarget): ReplCommand {
       const lossyCount = links.filter(({ dropped }) =>
         Object.values(dropped).some((count) => count > 0),
       ).length;
+      const { zoneLatencyMs = 0 } = target;
+      const zones = Object.fromEntries(zonesOf(target.ring().members));
       const text = [
         ...formatTable(nodes.map(({ id, state }) => [id, shownState(state)])),
+        ...formatZones(zones, zoneLatencyMs),
         ...(findings.length > 0 ? findings : ['No network faults, pending hints or ring changes.']),
         ...(lossyCount > 0
           ? [`Since startup, ${plural(lossyCount, 'link')} dropped messages.`]
           : []),
       ];
-      return { text, result: { nodes, links, faults, hints, ringChange } };
+      return { text, result: { nodes, links, faults, hints, ringChange, zones, zoneLatencyMs } };
     },
   };
 }
@@ -83,6 +87,13 @@ async function readRingChange(target: ReplTarget): Promise<RingChangeStatus | nu
   const changes = target.ring().pending.map(({ type, node }) => ({ type, node }));
   const progress = await target.transition()?.progress();
   return progress === undefined || progress.stage === 'done' ? null : { ...progress, changes };
+}
+
+function formatZones(zones: Record<string, readonly string[]>, latencyMs: number): string[] {
+  const names = Object.entries(zones).map(([zone, ids]) => `${zone} (${ids.join(',')})`);
+  if (latencyMs === 0) return names.length === 0 ? [] : [`Zones: ${names.join(', ')}`];
+  // After a node is moved to a rack that is not a zone, the latency applies between racks.
+  return [`Zones, ${latencyMs} ms apart: ${names.join(', ') || 'the racks that `ring` shows'}`];
 }
 
 /** Formats network faults. Links that have the same fault share a line. */
