@@ -105,8 +105,8 @@ export interface BucketEnvironment extends RetryEnvironment, RequestEnvironment 
   readonly replication: Replication;
   readonly requestTimeoutMs: number;
   /**
-   * Called when a read finds a key that was written with a lower replication factor than its bucket
-   * now has.
+   * Called when a read finds an under-replicated key. Such a key was written before the bucket's
+   * replication factor was increased.
    */
   readonly onUnderReplicated?: (found: UnderReplicatedKey) => void;
 }

@@ -19,9 +19,9 @@ export interface PutResult {
 }
 
 /**
- * Returns an entry's context token. `Entry` assigns this function, so that the `context` getter can
- * reach its private members. All entries share one getter, because objects with their own getters
- * are slow to create.
+ * Returns an entry's context token. This function gives the `context` getter access to the private
+ * members of `Entry`, so it is assigned inside that class. All entries share one getter, because
+ * objects with their own getters are slow to create.
  */
 let contextOfEntry: (entry: Entry<unknown>) => string;
 

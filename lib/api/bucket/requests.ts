@@ -59,7 +59,7 @@ export interface CheckedWrite extends KeyWrite {
   /** The caller's context, or `null` if none was given. */
   readonly seen: SeenContext | null;
   /**
-   * True if the write must fail when the key was modified after the read that returned
+   * True for a conditional write. It fails if the key has changed since the caller read the context
    * {@link seen}.
    */
   readonly isConditional: boolean;
@@ -162,7 +162,10 @@ export class BucketRequests {
     );
   }
 
-  /** Reads the key, and then writes with the caller's context or else with that of the read. */
+  /**
+   * Reads the key and then writes it. The write uses the caller's context if there is one, and
+   * otherwise the context of the read.
+   */
   private async readThenWrite(
     write: CheckedWrite,
     settings: Settings,
@@ -263,9 +266,9 @@ export class BucketRequests {
 }
 
 /**
- * Rejects with an error whose stack trace includes the code that awaits the request. The caller
- * starts to await this promise only after two microtasks, and V8 can add its async frames only from
- * then on.
+ * Rejects with an error whose stack trace includes the application's call. V8 can add the caller's
+ * async frames only once the caller awaits this promise. That takes two microtasks, so this
+ * function waits for two before it throws.
  */
 export async function rejected(error: unknown): Promise<never> {
   await null;
@@ -290,8 +293,8 @@ function checkCurrent(given: VersionVector, found: VersionVector): void {
 // ------------------------------------------------- Write results with lazily encoded contexts
 
 /**
- * Returns the context token of a write's result. `StoredPut` assigns this function, so that the
- * `context` getter, which all results share, can reach its private members.
+ * Returns the context token of a write's result. This function gives the shared `context` getter
+ * access to the private members of `StoredPut`, so it is assigned inside that class.
  */
 let contextOfPut: (put: StoredPut) => string | undefined;
 

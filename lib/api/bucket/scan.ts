@@ -155,8 +155,9 @@ const HOME_PAGE_COUNT_MIN = 128;
 const HOME_PAGE_COUNT_MAX = 256;
 
 /**
- * The size budget in bytes for one page from each scanned partition, divided equally among them. A
- * page always gets at least {@link PAGE_BYTES_MIN}, because a smaller one is not worth a message.
+ * The total size in bytes of one page from every scanned partition. The partitions share this
+ * budget equally. Each page still gets at least {@link PAGE_BYTES_MIN}, because a smaller page is
+ * not worth a message.
  */
 const PAGES_BYTES = 8 * 1024 * 1024;
 const PAGE_BYTES_MIN = 1024;
@@ -222,7 +223,10 @@ export function keyAfterPrefix(start: string): string {
 /** The state of a scan in one partition. */
 interface Cursor {
   readonly partition: PartitionId;
-  /** The first key of the range that has not been fetched yet. That range ends before `to`. */
+  /**
+   * The part of the key range that has not been fetched yet starts at `from` (inclusive) and ends
+   * at `to` (exclusive).
+   */
   from: RecordKey;
   to: RecordKey;
   isComplete: boolean;
@@ -296,8 +300,8 @@ class ScanReader {
     this.order = order;
     this.keysOnly = keysOnly;
     this.settings = settings;
-    // Only one partition can contain the key `from`. The scans of the other partitions start after
-    // that key, which is less work for their stores.
+    // Only one partition (`home`) can contain the range's first key, `from`. The other partitions
+    // are scanned from the next greater key, which is less work for their stores.
     const { home = partitionOf(ring, from), isHomeOnly = false } = scan;
     const afterFirst = keyAfter(from);
     const partitions = isHomeOnly ? [home] : partitionsOf(ring);

@@ -104,8 +104,8 @@ export class Client {
   }
 
   /**
-   * The host's own client, if the host runs in this process. It also sends requests on behalf of
-   * this client's application, so it gets the same tracer.
+   * The host's own client, if the host runs in this process. That client sends some of the
+   * application's requests, so it must use the same tracer as this client.
    */
   helper: Pick<Client, 'trace'> | null = null;
 
@@ -377,9 +377,10 @@ export class Client {
   }
 
   /**
-   * Switches to the host's ring, unless it is older than the current one. A ring with the same
-   * epoch is replaced too: the few nodes that knew it may have lost their disks, after which the
-   * members agreed on a different ring.
+   * Switches to the host's ring, unless that ring is older than the client's. The client also
+   * switches if the epochs are equal, because two rings can share an epoch. That happens if the few
+   * nodes that knew the first ring lost their disks, and the members then agreed on a different
+   * ring.
    */
   updateRing(ring: Ring): void {
     this.nodes.updateRing(ring);

@@ -199,8 +199,8 @@ export class NodeSelector {
   }
 
   /**
-   * Returns true if the node's thread runs too few replica nodes for the quorum, so that the
-   * request would need messages between threads.
+   * Returns true if this node would need messages between threads to reach a quorum. That is the
+   * case if too few of the replica nodes run on its thread.
    */
   private readonly needsOtherThread = (node: ActorAddress): boolean => {
     const { owners } = this;
@@ -214,8 +214,12 @@ export class NodeSelector {
   };
 
   /**
-   * Returns the nodes that are responsive and not isolated. If there are none, it returns the
-   * responsive isolated nodes that are not avoided, and as a last resort all nodes.
+   * Returns the best candidates among `nodes`, which are the first of these groups that is not
+   * empty:
+   *
+   * 1. The responsive nodes that are not isolated from their peers.
+   * 2. The responsive nodes that are isolated, except those in `avoided`.
+   * 3. All nodes.
    */
   private responsiveOf(
     nodes: readonly ActorAddress[],
@@ -240,7 +244,10 @@ export class NodeSelector {
   }
 }
 
-/** The value that replaces the send time in `NodeHealth` while a node has no unanswered request. */
+/**
+ * The placeholder for "no unanswered request" in the send times that `NodeHealth` keeps for each
+ * node.
+ */
 const NOT_SET = Number.POSITIVE_INFINITY;
 
 /** Tracks which nodes are unresponsive, and which are isolated from their peers. */

@@ -155,9 +155,9 @@ export abstract class Request implements Linked<Request> {
   fitQuorums(_: NodeSelector): void {}
 
   /**
-   * Rechecks the successful reply to a strict request whose quorums were lowered to exclude the
-   * nodes on a failed disk. If such a node has since caught up with the other replicas, it counts
-   * again, and the responses may no longer form a quorum.
+   * Checks that a successful reply to a strict request still has a quorum. The request was sent
+   * with lowered quorums, which excluded the nodes on a failed disk. Such a node counts again once
+   * it has caught up with the other replicas, so more responses may be needed by now.
    *
    * @returns the reply, or a failure in its place
    */
@@ -293,8 +293,8 @@ abstract class ReadRequest extends Request {
   }
 
   /**
-   * Turns a reply with fewer responses than the current quorum requires into a `moved` reply, which
-   * makes the client retry the read.
+   * Makes the client retry the read if the quorum has grown since the read was sent. It does so by
+   * changing the reply's status to `moved`.
    */
   override recount(nodes: NodeSelector, reply: Reply): Reply {
     const { kind } = reply;
@@ -428,8 +428,8 @@ export class PutRequest extends Request implements ClientPut {
   declare readonly key: RecordKey;
   declare head: Uint8Array;
   /**
-   * The value to write. It is `null` for a tombstone, and once a coordinator has turned it into a
-   * version with a dot, which {@link made} then holds.
+   * The value to write, or `null` for a tombstone. It also becomes `null` once a coordinator has
+   * assigned the write a dot. The value is then in {@link made}.
    */
   declare value: Uint8Array | null;
   declare readonly context: VersionVector;
@@ -486,8 +486,9 @@ export class PutRequest extends Request implements ClientPut {
   ): ActorAddress | null {
     const { partition, rejection, coordinator } = this;
     const replication = nodes.quorumsOf(partition, this.replication);
-    // A preferred coordinator that rejected the write may be cut off from the other nodes and full
-    // of stalled requests. It would reject every retry, so any replica node is accepted instead.
+    // If the preferred coordinator has rejected the write, the retry may go to any replica node.
+    // The preferred node may be cut off from its peers and full of stalled requests, and would then
+    // reject every retry.
     const hasRefused = rejection !== null && this.preferred === coordinator;
     const preferred = hasRefused ? null : this.preferred;
     return nodes.coordinator('put', partition, replication, preferred, avoided, nowMs);
@@ -508,8 +509,8 @@ export class PutRequest extends Request implements ClientPut {
   }
 
   /**
-   * Keeps the version (the value with its dot) that a coordinator created for this write, so that
-   * later coordinators replicate that version instead of creating a second one.
+   * Keeps the version (the value with its dot) that a coordinator created for this write. Later
+   * coordinators then replicate this version instead of creating a second one.
    */
   override onMade(made: VersionedWrite): void {
     this.made = made;

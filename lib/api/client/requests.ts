@@ -77,8 +77,8 @@ const QUEUED_TIMEOUTS_MAX = 3;
 const REJECTED_TIMEOUTS_MAX = 10;
 
 /**
- * The coordinator gets this fraction of the remaining timeout, or all but {@link REPLY_MS_MAX} if
- * that is more. The rest is reserved for the delivery of its reply.
+ * The fraction of a request's remaining timeout that the coordinator may use. The rest is reserved
+ * for delivering the reply, but never more than {@link REPLY_MS_MAX}.
  */
 const COORDINATOR_SHARE = 0.9;
 const REPLY_MS_MAX = 50;
@@ -424,12 +424,12 @@ export class ClientRequests {
   }
 
   /**
-   * Returns true if a write that was rejected because of a full disk should go to another node,
-   * which may have space or may already have the write.
+   * Returns true if a write should go to another node after a "disk full" rejection. Another node
+   * may have space, or may already have the write.
    *
-   * A rejection with a load of 0 comes from a node that has just found its disk full and is
-   * stopping. The other nodes on that disk will stop too, and a write sent to a stopping node would
-   * have an unknown outcome, so those nodes are avoided.
+   * A rejection with a load of 0 means that the node has just found its disk full and is stopping.
+   * The other nodes on that disk will stop too. The client avoids them, because a write to a
+   * stopping node would have an unknown outcome.
    */
   private mayRerouteOnFullDisk(
     request: ClientRequest,
@@ -644,8 +644,8 @@ function leaveToEarlier(request: ClientRequest): boolean {
 }
 
 /**
- * Wraps a request for the node that the `coordinator` option names, so that this node can forward
- * it if it is not a replica node of the key.
+ * Wraps a request that the `coordinator` option addresses to a specific node. The wrapper lets that
+ * node forward the request if the node does not replicate the key.
  */
 function routedTo(client: ActorAddress, message: Message): Message {
   const isRoutable = isTraceable(message) || message.kind === MessageKind.TracedRequest;

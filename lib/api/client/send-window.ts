@@ -8,8 +8,8 @@
  */
 
 /**
- * The size of the send window when a request starts while none is in flight, as a fraction of the
- * maximum. A window that has shrunk below it keeps its size.
+ * The initial size of the send window, as a fraction of the maximum. A larger window returns to
+ * this size whenever no request is in flight. A smaller window keeps its size.
  */
 const FIRST_SHARE = 1 / 4;
 
@@ -23,8 +23,8 @@ const STEP = 1 / 16;
 const REFUSED_SHARE_MIN = 1 / 1024;
 
 /**
- * The smallest fraction to which slow responses can shrink the window. Their cause may be a slow
- * disk, which fewer requests would not speed up.
+ * The smallest fraction of the maximum to which slow responses can shrink the send window. Slow
+ * responses may be caused by a slow disk, and sending fewer requests would not speed up the disk.
  */
 const LATE_SHARE_MIN = 1 / 16;
 
@@ -77,8 +77,8 @@ export class SendWindow {
   /** Adjusts the window. Call this for each response, and for each request that timed out. */
   onResponse(bytes: number, latencyMs: number, timeoutMs: number): void {
     if (latencyMs > timeoutMs * LATE_SHARE) this.shrink(bytes, LATE_SHARE_MIN);
-    // Once no request is in flight, the window is capped at its initial size again. The response to
-    // the last request in flight therefore does not grow it beyond that size.
+    // The response to the last request in flight does not grow the window beyond its initial size.
+    // An idle client's window is capped at that size anyway.
     else if (this.share < (this.count === 1 ? FIRST_SHARE : 1)) {
       const step = this.isSlowStart ? this.share : Math.min(STEP, this.share);
       this.share = Math.min(1, this.share + this.partOf(bytes) * step);

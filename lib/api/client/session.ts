@@ -72,9 +72,9 @@ export class SessionKey {
    * @param required The writes that the session required the read to include when it started.
    */
   onRead(vector: VersionVector, required: VersionVector): void {
-    // A read omits a write that the session required only if the key's history was garbage
-    // collected, and the session then forgets that history. It does not if `required` has grown
-    // since the read started, because later reads must still include the newer writes.
+    // If the read lacks a write that the session required, the key's history was garbage collected.
+    // The session then forgets that history too. The exception is a session that has seen newer
+    // writes since the read started, because later reads must still include those writes.
     const isGone = !descends(vector, required) && required === this.required;
     this.seen = isGone ? vector : joinVectors(this.seen, vector);
     this.required = isGone ? vector : joinVectors(this.required, vector);

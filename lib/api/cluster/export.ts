@@ -38,8 +38,8 @@ export interface ExportOptions {
   readonly maps?: readonly string[] | undefined;
   /**
    * The number of replicas that must respond for each partition. With fewer than all, the export
-   * can miss keys of a bucket or map whose replication factor is lower than the cluster's, and
-   * writes to a bucket that exist only as undelivered hints.
+   * can miss keys of buckets and maps that have a lower replication factor than the cluster. It can
+   * also miss bucket writes that exist only as undelivered hints.
    *
    * @default N, or the number of nodes if that is lower
    */
@@ -121,8 +121,9 @@ async function awaitHints(
   { timeoutMs, signal }: RequestSettings,
 ): Promise<number> {
   const { time, memberCount } = environment;
-  // This set holds the nodes that were seen without hints. Any hints that they get later belong to
-  // writes that are concurrent with the export, and are not awaited.
+  // This set holds the nodes that have had no hints at some point during this wait. The export does
+  // not wait for their later hints, because those belong to writes that are concurrent with the
+  // export.
   const drained = new Set<string>();
   let [lowestCount, endMs] = [Number.POSITIVE_INFINITY, 0];
   for (;;) {

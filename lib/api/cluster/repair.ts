@@ -61,13 +61,13 @@ export interface RepairCounts {
    */
   readonly comparedCount: number;
   /**
-   * The number of records that the nodes that ran the repair sent to other replicas, where they
-   * were missing or different.
+   * The number of records that the repairing nodes sent to other replicas. A record is sent if the
+   * other replica lacks it or has a different version.
    */
   readonly sentCount: number;
   /**
-   * The number of records that the nodes that ran the repair fetched from other replicas, because
-   * their own were missing or different.
+   * The number of records that the repairing nodes fetched from other replicas. A node fetches a
+   * record if it lacks the record or has a different version.
    */
   readonly receivedCount: number;
 }
@@ -211,8 +211,9 @@ class Repair {
   }
 
   /**
-   * Reads the stored replicas of a partition, and repairs it again if they differ. A write in flight also
-   * causes a difference, so only a difference that is exactly the same after that repair counts.
+   * Returns true if the stored replicas of a partition agree. If they differ, the partition is
+   * repaired and compared again. A difference counts only if it is exactly the same both times,
+   * because a write in flight also makes replicas differ briefly.
    */
   private async check(partition: PartitionId): Promise<boolean> {
     const before = await this.findDifferences(partition);
@@ -225,8 +226,8 @@ class Repair {
   }
 
   /**
-   * Verifies all partitions again if a node may have lost its data, or received a hint, since they
-   * were verified. Returns `true` if the repair is confirmed as complete.
+   * Returns `true` if the repair is confirmed as complete. Since the last verification, a node may
+   * have lost its data or received a hint. In that case, all partitions are verified again.
    *
    * @param firstOutageCount The client's count of node outages before the first verification.
    * @param hadHints True if hints were pending before the first verification.

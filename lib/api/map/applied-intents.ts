@@ -1,10 +1,12 @@
 /**
- * Tracks applied intents: the intents of completed transactions that are still stored. An applied
- * intent is kept for a short time, because the next transaction can overwrite it and so save the
- * write that removes it.
+ * Tracks applied intents. An intent is the redo record of a transaction. It is called applied if
+ * the transaction has completed but the record is still stored. An applied intent is kept for a
+ * short time, so that the next transaction can overwrite it. That saves the write that would remove
+ * it.
  *
- * The next process replays every intent that it finds. A replay has no effect while the items have
- * their records, but it would resurrect an item whose tombstone has been garbage-collected.
+ * After a restart, the next process replays every intent that it finds. A replay has no effect
+ * while the items have their records. However, it would resurrect an item whose tombstone has been
+ * garbage-collected.
  *
  * Invariants:
  *
@@ -44,13 +46,13 @@ interface AppliedIntentsOptions {
 
 export interface AppliedIntent extends FreeRecord {
   /**
-   * The keys of the items that the intent's transaction wrote a value to, as opposed to deleting
-   * them.
+   * The keys of the items to which the transaction wrote a value. Items that it deleted are not
+   * listed.
    */
   readonly keys: readonly RecordKey[];
   /**
-   * The sequence number of the write that removes the intent. It is lower than that of any later
-   * intent in the same record, so the removal cannot overwrite one.
+   * The sequence number for the write that removes this intent. Any later intent in the same record
+   * has a higher number, so the removal cannot overwrite a later intent.
    */
   readonly removalSequenceNumber: number;
   /**
@@ -73,8 +75,8 @@ export class AppliedIntents {
   private readonly byRecord = new Map<RecordKey, AppliedIntent>();
   private readonly byItem = new Map<RecordKey, Set<AppliedIntent>>();
   /**
-   * The intents of completed transactions that no write has tried to replace or remove yet, oldest
-   * first.
+   * The intents of completed transactions, oldest first. An intent leaves this list as soon as a
+   * write tries to replace or remove it.
    */
   private readonly waiting: AppliedIntent[] = [];
   /** Serializes the writes that replace or remove an intent. */
@@ -128,9 +130,9 @@ export class AppliedIntents {
   }
 
   /**
-   * Chooses a completed transaction's intent for a new transaction to overwrite, and removes all
-   * other intents that have a value for one of `expiringKeys`. The caller must pass the result to
-   * {@link replace} without waiting in between.
+   * Chooses the intent of a completed transaction, which a new transaction can then overwrite. Any
+   * other intent is removed if it has a value for one of `expiringKeys`. The caller must pass the
+   * result to {@link replace} without waiting in between.
    *
    * @param expiringKeys The items that the new transaction deletes or gives an expiry time.
    * @throws {RingletError} Always definite.
@@ -160,8 +162,8 @@ export class AppliedIntents {
       yield* store;
       this.forget(intent);
     } catch (error) {
-      // If the new intent may have been stored, its transaction keeps the record and retries the
-      // write. Otherwise, the old intent is removed.
+      // After an indefinite error, the new intent may be stored, so the new transaction keeps the
+      // record and retries the write. After a definite error, the old intent is removed.
       if (isRingletError(error) && !error.definite) intent.isInDoubt = true;
       else this.removeInBackground(intent);
       throw error;
@@ -171,8 +173,8 @@ export class AppliedIntents {
   }
 
   /**
-   * Removes the stored intents of completed transactions that have a value for an item, so that no
-   * replay can resurrect it.
+   * Prevents crash recovery from resurrecting an item. It removes each completed transaction's
+   * stored intent if that intent has a value for the item.
    *
    * @throws {RingletError} Always definite.
    */

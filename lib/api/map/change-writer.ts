@@ -114,9 +114,8 @@ export class ChangeWriter {
     const { outageCount } = this.options.client;
     const replaced = yield* this.options.appliedIntents.take(expiringKeys, settings);
     const { location: record, context } = replaced ?? this.options.intents.allocate();
-    // The transaction's intent needs a fresh sequence number. While the index entries were being
-    // stored, another write to the intent's record may have used a higher number than the items
-    // have.
+    // The transaction's intent cannot reuse the sequence number of its items. Another write to the
+    // intent's record may have used a higher number while the index entries were being stored.
     const own = this.options.sequenceNumbers.take(sequenceNumber);
     const intent = { location: record, context, isStored: false, sequenceNumber: own, writes };
     const transaction = new Transaction(this.options.requests, intent, (context) => {

@@ -124,8 +124,9 @@ export class InDoubtWrites {
     const { requests, nextSequenceNumber, time } = this.options;
     const fromAll = yield* this.readAllReplicas(location, settings);
     const found = fromAll ?? (yield* requests.read(location, settings));
-    // The write that was found is the newest if all replicas responded, or if this process made it.
-    // In the latter case, it is newer than any in-doubt write on an unreachable node.
+    // If all replicas responded, the read has found the newest write. A write by this process is
+    // also known to be the newest, because any in-doubt write on an unreachable node comes from an
+    // earlier process.
     const isNewest = fromAll !== null || found.sequenceNumber > this.earlierMax;
     if (isNewest && found.isOnMajority) return found;
     if (isNewest) return yield* requests.store(location, found, found.context, settings);

@@ -1,4 +1,7 @@
-/** The types with which a caller describes a change of map items to its store. */
+/**
+ * The types that describe a change of map items. A map uses them to pass the change to the store (a
+ * cluster or a DynamoDB table).
+ */
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import type { Expiry } from './expiry.ts';
 import type { Indexer } from './index/item-indexes.ts';

@@ -45,9 +45,9 @@ export class ItemRequests {
   private readonly client: Pick<Client, 'startGet' | 'startPut' | 'ring'>;
   private readonly time: StepTime;
   /**
-   * The coordinator of the last write in each partition. It is preferred for the next write because
-   * it is close, and because each additional coordinator adds an entry to a record's version
-   * vector.
+   * The coordinator of the last write in each partition. The next write prefers the same node,
+   * because that node is close. Each additional coordinator would also add an entry to a record's
+   * version vector.
    */
   private readonly coordinators: (ActorAddress | undefined)[] = [];
 
@@ -57,8 +57,8 @@ export class ItemRequests {
   }
 
   /**
-   * Reads an item from R replicas. If any of them has lost records, it reads all replicas, because
-   * only one of the others may still have the latest write.
+   * Reads an item from R replicas. If one of those nodes has lost records, the item is read from
+   * all replicas instead. The latest write may then survive on only a single node.
    */
   *read(location: ItemLocation, settings: TimedSettings): Steps<FoundItem> {
     const found = yield* this.get(location, settings);
@@ -109,8 +109,9 @@ export class ItemRequests {
   }
 
   /**
-   * Ensures that a majority stores a write whose outcome is unknown. It must run before any newer
-   * write of the item, so a corrupt record cannot have held anything newer and is overwritten.
+   * Completes an in-doubt write by ensuring that a majority stores it. Call this before any newer
+   * write of the item. A corrupt record then cannot have held anything newer, so it is safe to
+   * overwrite.
    *
    * @param context The context of the first attempt.
    */
@@ -223,8 +224,8 @@ export class ItemRequests {
 }
 
 /**
- * True if a coordinator rejected the context, because it includes a write that the coordinator
- * itself made and has since lost. A retry with a new context then succeeds.
+ * True if a coordinator rejected a write's context. This happens if the context includes a write
+ * that the coordinator made and has since lost. A retry with a new context then succeeds.
  */
 function isUnknownDot(error: unknown): boolean {
   return isRingletError(error, 'RINGLET_CONTEXT_UNKNOWN_DOT');

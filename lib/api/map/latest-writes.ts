@@ -24,8 +24,8 @@ const BYTES_MIN = 4096;
 const COPIED_BYTES_MAX = 4096;
 
 /**
- * The cached latest write of an item. A change of the item marks it as taken, which counts as
- * removed, and the item's next write then reuses its space.
+ * The cached latest write of an item. When the item starts to change, this entry is marked with
+ * `isTaken` and counts as removed. The item's next write then reuses the entry's space.
  */
 interface CachedWrite {
   isTaken: boolean;

@@ -62,8 +62,8 @@ export function writeMany(
       const end = () => {
         inFlightCount--;
         bytes -= size;
-        // If the write completed synchronously, the loop that started it is still running and
-        // starts the next write, which avoids recursion.
+        // If this write completed synchronously, the loop in `advance` is still running and will
+        // start the next write. Calling `advance` again would recurse.
         if (!isBeginning) advance();
       };
       const onStored = () => {

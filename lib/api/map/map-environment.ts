@@ -21,9 +21,9 @@ export interface QueueSupport {
    */
   register(name: string): void;
   /**
-   * Opens a watch that immediately reports the writes made through this store object. It reports
-   * the writes of others, such as other processes, only with `isInitial`, and then once per
-   * `pollMs`.
+   * Opens a watch. Writes made through this store object are reported immediately. Other writes,
+   * such as those of other processes, are reported only if `isInitial` is set. The watch then polls
+   * for them once per `pollMs`.
    */
   readonly watch: ItemAccess['watch'];
 }

@@ -93,9 +93,9 @@ export function openItems(environment: AccessEnvironment): OwnItems {
 }
 
 /**
- * Returns a function that resumes a change in its caller's trace context. Otherwise the change
- * would continue in the context of whatever woke it, such as another caller's change of the same
- * key.
+ * Returns a function that resumes a change in its caller's trace context. Without this function, a
+ * change that had to wait would inherit the context of the code that woke it. That could be another
+ * caller's change of the same key.
  */
 function resumeIn(scope: Scope<unknown>): Resume {
   const store = scope.getStore();

@@ -59,9 +59,9 @@ export class Recovery {
         if (isFirst) this.begin(settings);
       });
       if (this.isDone) return this.extendDeadline(settings);
-      // Recovery has failed. The caller that started it may have had a shorter timeout, or may have
-      // started before the nodes were up again, so a caller that only waited retries. It gives up
-      // after a second failure, unless that was a timeout.
+      // Recovery has failed, but a caller that only waited for it tries again. The caller that
+      // started it may have had a shorter timeout, or may have started while nodes were still down.
+      // A waiting caller gives up after a second failure, unless that failure was a timeout.
       const mayTryAgain = isRingletError(error, 'RINGLET_TIMEOUT') || !hasWaited;
       const isLate = this.options.time.nowMs >= this.extendDeadline(settings).endMs;
       if (isFirst || isLate || !mayTryAgain || !isTransient(error)) throw error;
@@ -82,9 +82,9 @@ export class Recovery {
   }
 
   /**
-   * Extends the deadline of a request that waited for recovery, so that its timeout counts from the
-   * application's first yield to the event loop. An application may start thousands of requests
-   * before any response can be processed.
+   * Extends the deadline of a request that waited for recovery. Its timeout then counts from the
+   * application's first yield to the event loop. No response can be processed before that yield,
+   * and the application may start thousands of requests first.
    */
   private extendDeadline(settings: TimedSettings): TimedSettings {
     const endMs = this.firstYieldMs + settings.timeoutMs;

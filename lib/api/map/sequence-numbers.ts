@@ -112,9 +112,9 @@ export class SequenceNumbers {
       const isOwn = found.sequenceNumber === this.reserved;
       const atLeast = Math.floor(this.options.time.wallMs) * NUMBERS_PER_MS;
       const from = Math.max(this.last, atLeast, isOwn ? 0 : found.sequenceNumber);
-      // The first reservation learns the previous process's state from the stored record. A failed
-      // attempt of this process may have been stored anyway, and must not be mistaken for that
-      // state.
+      // On the first reservation, the stored record shows how the previous process ended. However,
+      // a failed reservation attempt of this process may have been stored anyway. Such a record is
+      // ignored, because it does not describe the previous process.
       if (this.reserved === 0 && (this.tried === 0 || found.sequenceNumber !== this.tried)) {
         this.earlierMax = from;
         this.isFirst = found.sequenceNumber === 0 && found.isOnMajority;
@@ -172,9 +172,9 @@ export class SequenceNumbers {
       return yield* this.findIntact(settings);
     }
     try {
-      // A majority has no record of reserved sequence numbers. If the replication factor used to be
-      // lower, a single replica node may still have it, so all are read within half of the
-      // remaining time.
+      // A majority of the replica nodes has no record of reserved sequence numbers. If the
+      // replication factor used to be lower, a single node may still have that record. All replica
+      // nodes are therefore read, within half of the remaining time.
       const { nowMs } = this.options.time;
       const endMs = nowMs + (settings.endMs - nowMs) / 2;
       return yield* requests.readAllReplicas(this.location, { ...settings, endMs });

@@ -209,8 +209,9 @@ export class Sequencer {
         : yield* this.requests.read(location, timed);
       if (found?.isOnMajority === true) return this.itemOf(found);
     }
-    // A write to the item is in flight or in doubt, so the read runs as a change that writes no new
-    // value. That takes the item's lock and completes the write first.
+    // A write to the item is in flight or in doubt, and must complete before the read. The read
+    // therefore runs as a change that writes nothing. Like any change, it locks the item and
+    // completes the earlier write.
     let item!: Item;
     const decide = ([present]: readonly Item[]) => {
       item = present!;
@@ -263,8 +264,8 @@ export class Sequencer {
       //    write.
       const latest = found ?? this.latest.takeVersion(recordKey);
       const write = this.writeOf(next, this.nextSequenceNumber(latest?.sequenceNumber ?? 0, timed));
-      // 5. Store the write on a majority. It replaces the previous write if that write's context is
-      //    cached, and otherwise all versions that the coordinator has.
+      // 5. Store the write on a majority. If the previous write's context is cached, the new write
+      //    replaces that write. Otherwise, it replaces all versions that the coordinator has.
       const cleanups =
         indexed && (yield* this.addEntries([{ location, write, before: found, ...next }], timed));
       const written = { location, write, before: found, seenMs };
@@ -311,8 +312,8 @@ export class Sequencer {
         const decided = decide(items);
         decision = 'then' in decided ? yield* awaited(decided) : decided;
       } catch (error) {
-        // The callback's error may depend on the values that it saw, so they must be on a majority
-        // of the replicas before that error is reported.
+        // The callback's error may depend on the values that the callback saw. Those values must
+        // therefore be on a majority of the replicas before the error is reported.
         yield* this.writeBack(locations, found, timed);
         throw error;
       }

@@ -43,8 +43,7 @@ export interface Intent {
 
 export class Transaction {
   /**
-   * The items that the first attempt to apply the transaction stored, which the sequencer can
-   * cache.
+   * The items as they were stored by the transaction's first attempt. The sequencer can cache them.
    */
   readonly firstStored: [RecordKey, FoundItem][] = [];
   private readonly requests: ItemRequests;
@@ -56,7 +55,10 @@ export class Transaction {
    */
   private state: 'no' | 'maybe' | 'yes' | 'done';
   private hasTried = false;
-  /** The context of the intent's record, which the next write to that record replaces. */
+  /**
+   * The context (version vector) for the next write to the record that holds the transaction's
+   * intent.
+   */
   private context: FoundItem['context'];
 
   /** @param onDone Called once, when all items are written, with the context of the intent's record. */
@@ -131,8 +133,8 @@ export class Transaction {
   }
 
   /**
-   * Retries storing a transaction's intent that some nodes may already have. If the intent's record
-   * has a newer write by now, that write is stored on a majority instead.
+   * Stores a transaction's intent again after an attempt with an unknown outcome. By now, the same
+   * record may hold a newer write. That newer write is then stored on a majority instead.
    */
   private *storeAgain(write: ItemWrite, settings: TimedSettings): Steps<FoundItem> {
     const { location } = this.intent;

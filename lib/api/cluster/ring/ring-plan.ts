@@ -392,9 +392,9 @@ export class RingPlan {
 }
 
 /**
- * Returns the steps that set each member's rack to its actual disk. They are needed when a cluster
- * gets its second data directory, and in a restored backup, whose racks still name the original
- * disks.
+ * Returns the steps that set each member's rack to its actual disk. A cluster needs these steps
+ * when it gets its second data directory. A restored backup needs them too, because its racks still
+ * name the original disks.
  */
 function movesToDisks(
   members: readonly RingMember[],

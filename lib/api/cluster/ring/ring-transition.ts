@@ -155,8 +155,9 @@ export class RingTransition {
   }
 
   /**
-   * Returns true if the latest request for this node is a leave or a removal, or if the node left
-   * before a later request to stay took effect.
+   * Returns true if this change takes the node out of the cluster. Normally, the latest request for
+   * the node is then a leave or a removal. The node may also have left before a request to keep it
+   * took effect.
    */
   private isLeaving({ address }: { readonly address: ActorAddress }): boolean {
     const types = this.changes.flatMap(({ request }) =>
@@ -327,8 +328,8 @@ function refused(problem: string, advice: string): RingletError {
 }
 
 /**
- * Returns the changes that have not taken effect, whoever requested them, and the leave requests of
- * nodes that are still members.
+ * Returns all ring changes in progress, whoever requested them. These are the changes that have not
+ * taken effect, plus the leave request of each node that is still a member.
  */
 function changesInProgress({ ring, changes, history }: MembershipState): ProposedChange[] {
   const leaving = ring.members.flatMap(({ address, weight }) => {

@@ -9,8 +9,8 @@ import { RingletError } from '../../../core/errors.ts';
 export interface MapIndex {
   readonly name: string;
   /**
-   * The index ID. An ID is reused only after 65,534 other indexes have been added to the map, by
-   * which time the entries of the dropped index that had it are gone.
+   * The index ID. A dropped index's ID is reused only after 65,534 other indexes have been added to
+   * the map. By then, the entries of the dropped index are gone.
    */
   readonly id: number;
   /** The paths of the indexed fields in the value, such as `owner.id`. */

@@ -130,8 +130,9 @@ export class MapIndexes {
   }
 
   /**
-   * Returns the map's current indexes. It declares those in the map's `indexes` option only until
-   * that has succeeded once, so that an index that was removed later is not created again.
+   * Returns the map's current indexes. Until it has succeeded once, this call also declares the
+   * indexes in the map's `indexes` option. Declaring them again would re-create any index that has
+   * since been removed.
    */
   private define(settings: RequestSettings, asked?: string): Promise<readonly MapIndex[]> {
     const wanted = this.isMissing ? this.wanted : [];
@@ -329,8 +330,8 @@ export async function* scanIndex(
   let { from, to, limit } = scan;
   while (limit > 0) {
     let [foundCount, entryCount] = [0, 0];
-    // A scan looks for the key `from` itself only in the partition `home`. Each iteration starts at
-    // a different key, so that partition is recomputed.
+    // `home` is the only partition in which the scan looks for its first key, `from`. That key
+    // changes with each iteration, so `home` is recomputed.
     const home = map.partitionOfEntry(index, from);
     const found = reader.keys({ ...scan, from, to, limit, home });
     for await (const part of inBatches(found, PARALLEL_COUNT)) {

@@ -41,8 +41,8 @@ export interface WrittenItem {
   /** The previous write, even if it has expired, or `null` if it was not read. */
   readonly before: FoundItem | null;
   /**
-   * The Unix time at which the previous write (`before`) was read. That write counts as expired if
-   * it had expired by this time.
+   * The Unix time at which the previous write (`before`) was read. This time decides whether the
+   * previous write counts as expired.
    */
   readonly seenMs: number;
 }

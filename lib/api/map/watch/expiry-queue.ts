@@ -1,8 +1,8 @@
 /**
  * A priority queue of the expiry times of watched items, served by a single timer.
  *
- * Invariant: the queue holds a bounded number of expiry times. When it is full, it evicts the
- * latest ones, and has them reloaded when the first of those is due
+ * Invariant: the queue holds a bounded number of expiry times. A full queue evicts the times that
+ * are furthest in the future. When the earliest evicted time is due, the queue requests a reload
  * ({@link ExpiryQueueOptions.onReloadNeeded}).
  */
 import type { RecordKey } from '../../../core/base/address.ts';

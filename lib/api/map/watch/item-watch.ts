@@ -67,8 +67,8 @@ export class ItemWatch {
   }
 
   /**
-   * Marks an item for rereading if the watch's initial scan has not reached it yet, and may miss it
-   * because of a delete in flight.
+   * Handles an item that the watch's initial scan may miss because a delete is in flight. The item
+   * is marked for rereading, unless the scan has already passed its key.
    */
   mayMiss(key: RecordKey): void {
     if (key > this.position) this.readAgain(key);

@@ -81,8 +81,9 @@ export class ItemWatches {
   private readonly all = new Set<OpenWatch>();
   private readonly expiries: ExpiryQueue;
   /**
-   * The key ranges in which no item expires. A write with an expiry time removes the ranges that
-   * contain its key from this list, and from the ranges that are being scanned (`beingRead`).
+   * The key ranges in which no item expires. When a key is written with an expiry time, every range
+   * that contains the key is removed from this list. The same applies to `beingRead`, the ranges
+   * that are being scanned.
    */
   private rangesWithoutExpiry: readonly Range[] = [];
   private beingRead: readonly Range[] = [];
@@ -169,8 +170,8 @@ export class ItemWatches {
         for (const recordKey of watch.endPartition()) {
           await new Promise<void>((onDone, onFailed) => {
             const show = (item: Item) => {
-              // The reread state is still current here. The item's next change may already hold its
-              // lock, but cannot have been applied yet.
+              // The item has not changed since it was reread. Its next change may already hold the
+              // item's lock, but cannot have been applied yet.
               watch.show(initialChange(recordKey, item));
               onDone();
             };
@@ -188,8 +189,8 @@ export class ItemWatches {
   private async listPartition(open: OpenWatch, home: PartitionId): Promise<void> {
     const { settings, watch, queue, sinceMs } = open;
     const scan = { ...scanOf(open, false), home, isHomeOnly: true };
-    // The scan evaluates expiry as of the watch's start, so items that have expired since then are
-    // still listed, and their expiry is reported afterward.
+    // The scan lists every item that was live when the watch started. If such an item has expired
+    // since, its expiry is reported afterward as a change.
     const time = { wallMs: sinceMs };
     const environment = { ...this.environment, ...this.readerFor(open, home), time };
     for await (const { key, partition, record } of scanItems(environment, scan, settings)) {
@@ -242,8 +243,8 @@ export class ItemWatches {
   private async loadExpiries(open: OpenWatch): Promise<boolean> {
     if (this.rangesWithoutExpiry.some((range) => covers(range, open))) return true;
     // Another watch that covers this range may already have loaded the expiry times, and keeps them
-    // current. Only loads that have already started are awaited, because a later load may be
-    // waiting for this one.
+    // current. This watch waits only for loads that have already started. A load that starts later
+    // may be waiting for this one, which would deadlock.
     const others = [...this.all].filter((other) => other !== open && covers(other, open));
     for (const areKnown of others.map(({ areExpiriesLoaded }) => areExpiriesLoaded)) {
       if (areKnown !== null && (await areKnown)) return true;
