@@ -30,8 +30,9 @@ export class AttemptSupervisor<Task> {
    */
   private deadlineMs = Number.POSITIVE_INFINITY;
   /**
-   * The time at which the shutdown's grace period ends and running jobs return to the queue, on a
-   * monotonic clock that skips suspensions. It is `null` until {@link stop}.
+   * The time at which the shutdown's grace period ends, or `null` until {@link stop} is called.
+   * Running jobs return to the queue at this time. It is measured on a monotonic clock that skips
+   * suspensions.
    */
   private graceEndMs: number | null = null;
   private sampledMs: number;
@@ -94,8 +95,10 @@ export class AttemptSupervisor<Task> {
   }
 
   /**
-   * Aborts attempts at their deadlines. After {@link stop}, it returns once the worker is idle, or
-   * at the latest twice {@link ABORT_GRACE_MS} after the grace period.
+   * Runs a loop that aborts attempts at their deadlines. After {@link stop}, the loop ends once the
+   * worker is idle. At the latest, it ends 2 × {@link ABORT_GRACE_MS} after the shutdown's grace
+   * period.
+   *
    * @param isIdle Returns true if the worker has stored the outcomes of all its jobs. Call
    * {@link stop} again when that becomes true.
    */

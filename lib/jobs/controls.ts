@@ -95,9 +95,9 @@ export class Controls<Task> {
 }
 
 /**
- * Returns the barrier, a record that blocks claims of an id, to store when its job is canceled or
- * removed. A running job is added to the barrier, so that the id cannot run again until its handler
- * has returned.
+ * Returns the barrier to store when a job is canceled or removed. A barrier is a record that blocks
+ * claims of a job id. If the job is running, it is added to the barrier. The id then cannot run
+ * again until the job's handler has returned.
  */
 function revoked(
   id: string,

@@ -118,8 +118,8 @@ export class Enqueuer<Task> {
   }
 
   /**
-   * Returns the value to store when `job` is added and its id currently has the value `present`. That
-   * is `present` itself if the job is not added.
+   * Returns the value to store when `job` is added. `present` is the value that is currently stored
+   * under the job's id. If the job is not added, the result is `present` itself.
    *
    * @throws {RingletError} RINGLET_VALUE_TOO_LARGE if a running job has no room for its successor
    */

@@ -111,8 +111,8 @@ export class WorkerRegistry<Task> {
   }
 
   /**
-   * This worker's index among the registered workers, and their number. They determine which subset
-   * of the jobs the worker prefers when workers compete for the same jobs.
+   * This worker's index among the registered workers, and the total number of workers. When workers
+   * compete for the same jobs, each uses these numbers to pick its own subset of the jobs.
    */
   get position(): { readonly index: number; readonly count: number } {
     const own = leaseName(this.worker);
@@ -129,9 +129,9 @@ export class WorkerRegistry<Task> {
   }
 
   /**
-   * Wakes the heartbeat loop if the job was canceled or removed while it ran, so that the loop
-   * removes the barrier that blocks its id. Call this whenever `isRunning` may have become false
-   * for the job.
+   * Lets the id of a canceled or removed job run again. If a barrier record blocks the id, this
+   * wakes the heartbeat loop, which removes the barrier. Call this whenever `isRunning` may have
+   * become false for the job.
    */
   onJobEnded(id: string): void {
     if (this.limiters.has(revokedBarrierName(id))) this.waiter.wake();
@@ -224,8 +224,8 @@ export class WorkerRegistry<Task> {
       } catch (error) {
         if (isFatal(error)) throw error;
         if (isClosed(error)) return;
-        // The outage may also block the other workers' heartbeats, so the time that their leases
-        // have gone without renewal is reset.
+        // The outage may also keep the other workers from renewing their leases. The countdown to
+        // the expiry of each lease therefore starts over.
         for (const peer of this.workers.values()) peer.silentMs = 0;
         const delayMs = Math.min(RETRY_DELAY_MS, this.store.settings.leaseMs / RENEWAL_COUNT);
         this.renewMs = time.nowMs + delayMs;
@@ -255,9 +255,12 @@ export class WorkerRegistry<Task> {
   }
 
   /**
-   * Deletes the expired leases of other workers, and releases the concurrency permits of workers
-   * that have no lease. It also unblocks the ids of canceled or removed jobs whose handlers have
-   * finished on this worker.
+   * Cleans up after dead workers and canceled jobs:
+   *
+   * - It deletes the expired leases of other workers.
+   * - It releases the concurrency permits of workers that have no lease.
+   * - It unblocks the id of a canceled or removed job once the job's handler has finished on this
+   *   worker.
    */
   private async reapDeadWorkers(): Promise<void> {
     const { store } = this;

@@ -66,9 +66,11 @@ export type ClaimResult<Task> =
    */
   | { readonly type: 'changed'; readonly job: Job<Task> | undefined }
   /**
-   * The named record blocks the claim: an exhausted concurrency or rate limit, a barrier (for a
-   * paused queue, or a canceled job that is still running), or the lease of the job's current
-   * worker.
+   * A record blocks the claim, and `name` identifies that record. It is one of these:
+   *
+   * - A concurrency or rate limit that is exhausted.
+   * - A barrier, which exists while the queue is paused or a canceled job is still running.
+   * - The lease of the job's current worker.
    */
   | { readonly type: 'blocked'; readonly name: string };
 
@@ -86,8 +88,9 @@ export const RELEASED: Outcome = { type: 'released' };
 export const ORDER_INDEX = 'line';
 
 /**
- * The name suffixes of a queue's other maps. Map names have a length limit, so no suffix may be
- * longer than the first.
+ * Besides its main map, a queue has three maps whose names are the queue's name plus a suffix. They
+ * hold dead jobs (`dead`), completed jobs (`done`), and leases and limiters (`held`). No suffix may
+ * exceed six bytes, because the longest queue name leaves only that much of a map name's 64 bytes.
  */
 export const DEAD_SUFFIX = ': dead';
 export const DONE_SUFFIX = ': done';
@@ -185,8 +188,8 @@ export class JobStore<Task> {
       result = { type: 'changed', job };
       if (job === undefined || sortKeyOf(id, job) !== ref.sortKey) return null;
       if (isRetry && job.worker === worker) {
-        // An earlier call claimed the job although it reported an error. That call set `sinceMs`
-        // only if the job had attempts left.
+        // An earlier call reported an error, but did claim the job. A missing `sinceMs` means that
+        // the job had no attempts left at that claim.
         result = { type: 'claimed', job, isExhausted: job.sinceMs === undefined };
         return null;
       }
@@ -220,10 +223,12 @@ export class JobStore<Task> {
   }
 
   /**
-   * Returns the name of a barrier that blocks the job, because the queue is paused or a canceled
-   * job with its id is still running. Barriers are read outside the claim's transaction, so that
-   * claims do not contend for them. That is safe because the job was seen before this read: if it
-   * is canceled or removed afterward, the claim finds it changed.
+   * Returns the name of a barrier record that blocks the job's claim. A barrier exists while the
+   * queue is paused, or while a canceled job with the same id is still running.
+   *
+   * Barriers are read outside the claim's transaction, so that claims do not contend for them. That
+   * is safe because the worker saw the job before this read. If the job is canceled or removed
+   * afterward, the claim finds that the job has changed.
    */
   private async findBarrier(ref: JobRef): Promise<string | undefined> {
     const names = barriersOf(ref);
@@ -269,8 +274,9 @@ export class JobStore<Task> {
         : [job, ...remaining, ...present];
     });
     if (isFound) return;
-    // The job may have moved to the dead-letter queue before its handler succeeded, so the success
-    // removes it from there. A canceled recurring job stays, so that it can be revived.
+    // The job may have moved to the dead-letter queue before its handler succeeded. It is then
+    // deleted from the dead-letter queue. A canceled recurring job stays there, so that it can be
+    // revived.
     await this.source.transaction([[this.dead, id], ...kept], ([dead, ...present]) =>
       dead !== undefined && dead.repeat === undefined && isSameTask(id, dead, claimed)
         ? [undefined, ...record]
@@ -370,8 +376,8 @@ export class JobStore<Task> {
   }
 
   /**
-   * Removes all of a worker's jobs from a concurrency limiter or from a record that blocks a job
-   * id, provided that the worker's lease is gone.
+   * Removes all of a dead worker's jobs from the named record. The record is a concurrency limiter,
+   * or a barrier that blocks a job id. Nothing changes if the worker still has its lease.
    */
   async releaseAllPermits(name: string, worker: string): Promise<void> {
     const items = [name, leaseName(worker)].map((one) => [this.held, heldKey(one)] as const);
@@ -384,8 +390,8 @@ export class JobStore<Task> {
   }
 
   /**
-   * Removes a canceled or removed job from the barrier record that blocks its id, unless
-   * `isRunning` says that its handler has not returned.
+   * Unblocks the id of a canceled or removed job, by removing the job from its barrier record.
+   * Nothing changes while `isRunning` reports that the job's handler is still running.
    */
   async liftBarrier(
     name: string,
@@ -529,8 +535,9 @@ function withoutWorker<Task>({ worker: _, progress: __, ...rest }: Job<Task>): J
 export function movedTo<Task>(id: string, job: Job<Task>, dueMs: number): Job<Task> {
   const sortKey = sortKeyOf(id, job);
   const everyMs = job.repeat?.everyMs;
-  // `scheduledMs` anchors the schedule one interval before the original due time. The anchor must
-  // already be in the past when the job runs, even if the job runs early.
+  // `scheduledMs` keeps a recurring job on its original schedule, because intervals are counted
+  // from it. It must be in the past when the job runs, even if the job runs early. It is therefore
+  // set one interval before the original due time.
   const moved =
     everyMs === undefined ? { ...job, dueMs } : { scheduledMs: job.dueMs - everyMs, ...job, dueMs };
   return sortKey === null ? moved : { priority: 0, ...moved, place: movedSortKey(sortKey, dueMs) };

@@ -46,8 +46,8 @@ export async function listLane<Task>(
   const page: PageItem[] = [];
   for await (const { key, value } of jobs.items(wanted)) {
     const id = String(key);
-    // A job that was ordered by its id alone keeps that id when it is rescheduled, but is then
-    // ordered through the index, so the scan by id must skip it.
+    // The scan by id must skip rescheduled jobs. Such a job keeps its generated id, but its order
+    // now comes from the index.
     const isInLane = isJob(value) && (value.priority ?? null) === priority;
     const sortKey = priority === null ? id.slice(PLAIN_PREFIX.length) : value.place!;
     page.push({ id, sortKey, job: isInLane ? { ...value, task: null } : undefined });

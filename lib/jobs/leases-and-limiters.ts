@@ -34,8 +34,8 @@ export interface Limiter {
   /** The running jobs that hold a permit of this limiter, with their workers. */
   readonly holders: readonly (readonly [job: string, worker: string])[];
   /**
-   * The rate limit's sliding window. Each entry is a time slot, with the time at which its attempts
-   * stop counting and their number.
+   * The rate limit's sliding window, divided into short time slots. For each slot, `count` is the
+   * number of attempts that started in it. They stop counting toward the limit at `endMs`.
    */
   readonly starts: readonly (readonly [endMs: number, count: number])[];
 }
@@ -74,9 +74,11 @@ export function keyLimiterName(key: string): string {
 }
 
 /**
- * Returns the name of the barrier, a record that blocks claims of an id, for a job that was
- * canceled or removed while it was running. The barrier lasts until the handler returns or times
- * out, or its worker is gone. The id is hashed because it may already be as long as a key can be. A
+ * Returns the name of the barrier record that blocks claims of a job id. The barrier is created
+ * when a running job is canceled or removed. It lasts until the job's handler returns or times out,
+ * or until the job's worker is gone.
+ *
+ * The name contains a hash of the id, because the id may already be as long as a key can be. A hash
  * collision would only delay a job.
  */
 export function revokedBarrierName(id: string): string {
@@ -88,8 +90,9 @@ export function isRevokedBarrier(name: string): boolean {
 }
 
 /**
- * Returns the names of the records whose existence blocks the claim of a job: one for a paused
- * queue, and one for a canceled job with the same id that is still running.
+ * Returns the names of the barriers that can block the claim of a job. A barrier is a record that
+ * blocks claims for as long as it exists. One exists while the queue is paused. The other exists
+ * while a canceled job with the same id is still running.
  */
 export function barriersOf({ id, sortKey }: { id: string; sortKey: string }): string[] {
   // An id that was generated from the job's sort key is unique, so no canceled or removed job with

@@ -36,8 +36,8 @@ export class LimiterRules {
   }
 
   /**
-   * Returns the time at which the oldest slot leaves the rate limit's window and frees permits, or
-   * `Infinity` if there is none.
+   * Returns the time at which the rate limit next frees permits, because its oldest attempts leave
+   * the sliding window. Returns `Infinity` if the window is empty.
    */
   nextRefillMs(limiter: Limiter = EMPTY_LIMITER): number {
     return Math.min(...this.startsOf(limiter).map(([endMs]) => endMs));
@@ -76,8 +76,9 @@ export class LimiterRules {
   }
 
   /**
-   * Returns the slots that still count toward the rate limit. It omits expired slots, and those
-   * written before the clock was set back by more than `rateMs`.
+   * Returns the entries of the rate limit's sliding window that still count. Expired entries are
+   * omitted. So are entries too far in the future, which remain if the clock is set back by more
+   * than `rateMs`.
    */
   private startsOf({ starts }: Limiter): Limiter['starts'] {
     const { wallMs, settings } = this;

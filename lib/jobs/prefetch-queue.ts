@@ -75,7 +75,9 @@ export type NextAction =
 export interface Shard {
   readonly index: number;
   readonly count: number;
-  /** The number of ready jobs that the worker searches for one that hashes to its own subset. */
+  /**
+   * How many ready jobs the worker examines when it looks for a job in its own hash-based subset.
+   */
   readonly lookahead: number;
 }
 
@@ -83,8 +85,9 @@ export interface PrefetchLimits {
   /** The maximum number of jobs in one page read. */
   readonly pageSize: number;
   /**
-   * Once this many jobs are cached, for example because they are blocked by a concurrency key or a
-   * lease, more are read only for priorities that have almost none cached.
+   * A soft limit on the number of cached jobs. At this limit, the worker reads more jobs only for
+   * priorities that have almost none cached. The cache can get this full if many jobs are blocked,
+   * for example by a concurrency key or a lease.
    */
   readonly countMax: number;
 }
@@ -92,8 +95,8 @@ export interface PrefetchLimits {
 export const prefetchLimits: PrefetchLimits = { pageSize: 1024, countMax: 100_000 };
 
 /**
- * The number of full pages by which one priority's cached jobs may grow between two reads before
- * some are evicted.
+ * Limits the growth of the cache between two reads. Each priority may gain this many full pages of
+ * jobs. Beyond that, its last jobs are evicted.
  */
 const SPARE_PAGE_COUNT = 2;
 const FIRST_PAGE_SIZE = 32;
@@ -177,8 +180,8 @@ export class PrefetchQueue {
    */
   private readonly blocked = new Map<string, EntryList>();
   /**
-   * The keys of `blocked` whose lease, limit or other obstacle has changed, so that their jobs must
-   * be checked again.
+   * The names of the leases, limits and other blockers that have changed. The jobs that wait for
+   * them in `blocked` must be checked again.
    */
   private readonly unblocked = new Set<string>();
   /** The jobs that other workers are running, keyed by the names of their limiters. */
@@ -202,9 +205,8 @@ export class PrefetchQueue {
   }
 
   /**
-   * Records that the store may have uncached jobs of this priority, so that they are read from the
-   * start. Without this call, the cache has only the jobs of that priority that the watch has
-   * reported.
+   * Makes the worker read this priority's jobs from the start, because the store may have uncached
+   * ones. Without this call, the cache learns of such jobs only through the watch.
    */
   markUnread(priority: number | null): void {
     this.truncate(this.laneOf(priority), '', 0);
@@ -220,16 +222,16 @@ export class PrefetchQueue {
   }
 
   /**
-   * Caches a waiting job that a failed claim has read, unless the cache has an entry for it, which
-   * may be newer.
+   * Caches a waiting job that was read during a failed claim. An existing entry for the job is
+   * kept, because it may be newer.
    */
   addIfUnknown(id: string, job: Job<unknown>, wallMs: number): void {
     if (!this.entries.has(id) && job.state === 'waiting') this.replace(id, job, wallMs);
   }
 
   /**
-   * Returns the worker of each cached job that is running under this limiter, with one element per
-   * job.
+   * Returns the workers that run jobs under this limiter, according to the cache. A worker appears
+   * once for each such job.
    */
   workersIn(limiter: string): string[] {
     return [...(this.running.get(limiter) ?? [])].map(({ worker }) => worker!);
@@ -244,8 +246,8 @@ export class PrefetchQueue {
   }
 
   /**
-   * Puts a job back into the cache after its claim failed, unless the cache has a newer entry for
-   * it or the entry came from another prefetch queue.
+   * Puts a job back into the cache after its claim failed. It does nothing if the cache has a newer
+   * entry for the job, or if `entry` came from another prefetch queue.
    */
   putBack(entry: Entry, dueMs: number): void {
     if (this.entries.has(entry.id) || this.lanes.get(entry.lane.priority) !== entry.lane) return;
@@ -282,9 +284,9 @@ export class PrefetchQueue {
   }
 
   /**
-   * Returns the first claimable job that hashes to this worker's subset (its shard), among the
-   * first `lookahead` ready jobs. The search stops at a job with another priority, a concurrency
-   * key or a worker, because those must not be reordered.
+   * Returns the first claimable job in this worker's hash-based subset of the jobs (its shard).
+   * Only the first `lookahead` ready jobs are examined. The search stops early at a job that must
+   * not be reordered: one with another priority, a concurrency key or a worker.
    */
   private firstInShard(
     shard: Shard,
@@ -332,8 +334,8 @@ export class PrefetchQueue {
     lane.pageSize = Math.min(4 * pageSize, this.limits.pageSize);
     const changedIds = new Set<string>();
     this.changedIds = changedIds;
-    // The page may miss a job that is added during the read, so until the read ends, the cache
-    // accepts changes from the watch regardless of their sort keys.
+    // The page may miss a job that is added during the read. Until the read ends, the cache
+    // therefore accepts every change from the watch, whatever the job's sort key.
     lane.readUpTo = END_OF_LANE;
     lane.countMax = lane.entries.size + SPARE_PAGE_COUNT * this.limits.pageSize;
     try {

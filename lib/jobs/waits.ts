@@ -21,9 +21,9 @@ import { watchWithRetry } from './watch-with-retry.ts';
 const AWAITED_COUNT = 1000;
 
 /**
- * A scan can miss both a job that finishes and the job that its handler has added. A DynamoDB table
- * does not report such changes by other processes, so the queue counts as empty only after this
- * many empty scans in a row.
+ * On a DynamoDB table, the queue counts as empty only after this many empty scans in a row. If a
+ * handler adds a job and then finishes during a scan, the scan can miss both jobs. A table does not
+ * report those changes if another process made them.
  */
 const EMPTY_SCAN_COUNT = 3;
 
@@ -70,8 +70,8 @@ async function waitFor<Task>(
       checkAborted(wait.name, given);
       if (hasEnded) break;
       try {
-        // This request takes the same route as the subscription to the map's changes (the watch),
-        // so its response proves that the subscription has started.
+        // This request only waits until the watch on the map has started. It takes the same route
+        // as the request for the watch, so its response proves that the watch is active.
         if (queues === undefined) await store.jobs.indexNames();
         if (await wait.check()) return;
       } catch (error) {
@@ -110,8 +110,8 @@ export function waitUntilEmpty<Task>(store: JobStore<Task>, options: WaitOptions
     }
   };
   const check = async () => {
-    // A scan can miss both a job that finishes and a job that its handler has added. The watch on
-    // the map then reports a change, and the scan is repeated.
+    // If a handler adds a job and then finishes during a scan, the scan can miss both jobs. The
+    // watch on the map reports such a change, and the scan is then repeated.
     do {
       isChanged = false;
       await list();
@@ -155,11 +155,11 @@ export async function waitForResult<Task>(
   options: WaitOptions,
 ): Promise<unknown> {
   const { source, jobs, dead, done } = store;
-  /** The job that had the id when it was first checked, which is the job to wait for. */
+  /** The job to wait for, which is the one that had the id at the first check. */
   let first: Job<Task> | undefined;
   /**
-   * The dead and completed records that earlier jobs with the same id had left when the awaited job
-   * was first read.
+   * The dead and completed records that already existed under this id at the first check. They
+   * belong to earlier jobs, not to the awaited job.
    */
   let earlier: (Pick<Job<Task>, 'place'> | undefined)[] = [];
   let result: unknown;

@@ -80,8 +80,8 @@ const RETRY_BACKOFF: Backoff = { firstMs: 20, maxMs: RETRY_DELAY_MS };
  */
 const CONTENTION_MS = 200;
 /**
- * The number of extra ready jobs per worker that are searched for one in this worker's hash-based
- * subset, because the hash spreads jobs unevenly.
+ * When workers compete, each searches the first ready jobs for one in its own hash-based subset.
+ * The hash spreads jobs unevenly, so the search covers this many extra jobs per worker.
  */
 const EXTRA_LOOKAHEAD = 4;
 /** A job that cannot be read or written is skipped for this long before it is tried again. */
@@ -96,8 +96,8 @@ export class Worker<Task> {
   private readonly polls: PollSchedule;
   private prefetch: PrefetchQueue;
   /**
-   * True if the prefetch queue must be reloaded, because a poll for other processes' changes has
-   * come due since it was last loaded.
+   * True if the prefetch queue must be reloaded. It is set when it is time to poll for the changes
+   * of other processes.
    */
   private isOutdated = false;
   /** True once the prefetch queue knows which priorities have stored jobs. */
@@ -112,8 +112,8 @@ export class Worker<Task> {
   /** For each limiter, the number of jobs whose handlers this worker is running. */
   private readonly holding = new Map<string, number>();
   /**
-   * The names of the leases, limiters and other records that blocked a claim although this worker's
-   * cached copies of them allowed it.
+   * The names of the leases, limiters and other records that unexpectedly blocked a claim. This
+   * worker's cached copy of each record would have allowed the claim.
    */
   private readonly unexpectedBlockers = new Set<string>();
   /** Aborted at the end of the shutdown, which stops all watches and retries. */
@@ -211,8 +211,8 @@ export class Worker<Task> {
 
   private async initPrefetch(prefetch: PrefetchQueue): Promise<void> {
     const { store } = this;
-    // This request takes the same route as the subscription to the map's changes (the watch), so
-    // its response also proves that the subscription has started.
+    // The response also proves that the watch on the map has started, because this request takes
+    // the same route as the request for the watch.
     if ((await store.jobs.indexNames()).includes(LEGACY_INDEX)) {
       await backfillSortKeys(store, this.shutdown.signal, true);
       // Jobs do not wait for the removal of the old index. If it fails, the next worker that starts
@@ -315,8 +315,8 @@ export class Worker<Task> {
   }
 
   /**
-   * Claims as many due jobs as possible. It returns the wall-clock time at which another job may
-   * become claimable through the passage of time alone.
+   * Claims as many due jobs as possible. Returns the wall-clock time at which to try again if
+   * nothing else changes, such as the due time of the next job.
    */
   private async claimDue(): Promise<number> {
     this.checkClock();
@@ -328,8 +328,8 @@ export class Worker<Task> {
       }
       if (!this.hasCapacity || !workerRegistry.isRegistered || this.isBlocked(PAUSE_BARRIER)) break;
       const isLimited = limitersOf(undefined, store.settings).length > 0;
-      // The time at which the rate limit next frees permits is read before the limit is checked.
-      // Otherwise the permits could be freed between the two, and the worker would have no wake-up
+      // The rate limit's next refill time must be read before the limit is checked. In the other
+      // order, the refill could happen between the two steps, and the worker would have no wake-up
       // time.
       const refillMs = isLimited
         ? store.rules.nextRefillMs(workerRegistry.limiter(QUEUE_LIMITER))
@@ -344,8 +344,8 @@ export class Worker<Task> {
   }
 
   /**
-   * Reloads the prefetch queue if the clock was set back, and periodically retries the jobs whose
-   * claims were blocked by a record that this worker's cache did not show.
+   * Reloads the prefetch queue if the clock was set back. It also periodically retries unexpectedly
+   * blocked claims, where this worker's cache did not show the blocking record.
    */
   private checkClock(): void {
     const { nowMs, wallMs } = this.store.environment.time;
@@ -363,9 +363,9 @@ export class Worker<Task> {
       return this.workerRegistry.limiter(name) !== undefined;
     const [acquiring, holding] = [this.acquiring.get(name) ?? 0, this.holding.get(name) ?? 0];
     if (name === SUSPECT_LIMITER) return acquiring + holding > 0;
-    // The concurrency limiter's record can undercount running jobs: it lacks the jobs of a worker
-    // that regained an expired lease, and a change to it can arrive before the change to the job.
-    // Running jobs are therefore also counted locally.
+    // Running jobs are also counted locally, because the concurrency limiter's record can
+    // undercount them. The record lacks the jobs of a worker that regained an expired lease. An
+    // update of the record can also arrive before the matching update of the job.
     const others = this.prefetch
       .workersIn(name)
       .filter((worker) => this.workerRegistry.has(leaseName(worker)));
