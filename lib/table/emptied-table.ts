@@ -24,9 +24,10 @@ import { type Attributes, createTableRing, isRecord, itemLocationOf } from './ta
 const OWN_PARTITION_KEY = /^maps$|^.+\/\d+(?:#\d+|~)?$/s;
 
 /**
- * Merges two catalog records of a map: the one that another store created after the table was
- * emptied, and the one that this store had cached. An index that only one record has may be missing
- * entries, so it gets a new id and is backfilled.
+ * Merges two catalog records of a map after the table was emptied. `found` is the new record that
+ * another store has created. `cached` is the old record from this store's cache. If an index is in
+ * only one of the records, it may be missing entries. Such an index gets a new id and is
+ * backfilled.
  *
  * @returns `found` itself if it needs no change
  */

@@ -35,9 +35,10 @@ export interface MapRecord extends DeclaredIndexes {
    */
   readonly hasEnds: boolean;
   /**
-   * Present if the map belongs to a job queue. A write that depends on an item's absence must then
-   * also check the item's archived tombstone. From this Unix time on, all writers know that, and
-   * tombstones may be moved to the archive (see `tombstone-archive.ts`).
+   * The Unix time from which the map's tombstones may be moved to the archive (see
+   * `tombstone-archive.ts`). Only the maps of job queues have this field. In such a map, a write
+   * that depends on an item's absence must also check the archive. By this time, all writers have
+   * learned that rule.
    */
   readonly archivesFromMs?: number;
 }
@@ -72,9 +73,9 @@ export const catalogScan: ItemScan = {
 const KNOWN_COUNT_MAX = 10_000;
 
 /**
- * The prefix of the catalog record of a map whose writers must check archived tombstones. A running
- * process that knows only format 1 cannot parse such a record, so its writes to the map fail
- * instead of bypassing that check.
+ * The prefix of a map's catalog record if the map's writers must check archived tombstones. The
+ * prefix locks out running processes that know only format 1. They cannot parse the record, so
+ * their writes to the map fail instead of skipping the check.
  */
 const GUARDED_PREFIX = 'Format 2: ';
 
@@ -141,8 +142,8 @@ export class MapCatalog {
   }
 
   /**
-   * Ensures before an item is written that its map's catalog record exists, and that the record
-   * shows whether the map has expiring items or belongs to a job queue.
+   * Prepares a map's catalog record for the write of an item. It creates the record if necessary.
+   * It also records whether the map has expiring items, and whether it belongs to a job queue.
    *
    * @throws {RingletError} Always definite.
    */
@@ -151,9 +152,9 @@ export class MapCatalog {
       map === NO_MAP || (hasExpiry && !map.hasEnds) || this.lacksGuards(name, map)
         ? { ...map, hasEnds: map.hasEnds || hasExpiry }
         : map;
-    // The cached record must be valid at the start of this call, not when its read finishes.
-    // Otherwise, if reads took longer than the cache lease, every record would have expired on
-    // arrival.
+    // The expiry of the cached record is compared with the start time of this call. With the
+    // current time, a read that took longer than the cache lease would always return an expired
+    // record.
     const { nowMs } = hostTime;
     const usable = () => {
       const known = this.recent(name, nowMs);
@@ -170,8 +171,8 @@ export class MapCatalog {
   }
 
   /**
-   * Returns the catalog record that was just read. If the table was emptied since this store last
-   * read that record, it returns a record that is restored from the cache instead.
+   * Normally returns `found`, the catalog record that was just read. If the table was emptied since
+   * this store's previous read, the result is instead restored from the cached record.
    */
   private async recover(name: string, found: MapRecord, call: Call): Promise<MapRecord> {
     const cached = this.known.get(name)?.map ?? NO_MAP;

@@ -198,13 +198,14 @@ export class TableItems {
     change.guess = undefined;
     const found = guess === undefined ? await records.getSnapshot(locations, call) : [guess];
     const { wallMs } = hostTime;
-    // If the change writes nothing, no write condition verifies the state that `decide` saw. A
-    // single item whose state was assumed, or read outside of a transaction, may therefore have to
-    // be read again.
+    // Verifies that `decide` saw the item's current state. A write's condition normally does that,
+    // so this check is for changes that write nothing. A single item may have to be read again if
+    // its state was only assumed, or was read outside of a transaction.
     const isConfirmed = async () => {
       if (locations.length === 1 && call.operation === 'transaction') {
-        // A plain GetItem can miss the write of a transaction whose other writes the caller has
-        // already seen, so the item is reread in isolation from transactions.
+        // The item is reread in isolation from transactions. The caller may already have seen part
+        // of a transaction, and a plain GetItem could still miss that transaction's write to this
+        // item.
         return (await records.getIsolated(locations, call))[0]!.etag === found[0]!.etag;
       }
       return guess === undefined || (await records.get(locations[0]!, call)).etag === guess.etag;
@@ -333,8 +334,8 @@ export class TableItems {
   }
 
   /**
-   * Adds an item's entries to new indexes, whose backfill may have missed the item because its
-   * write was slow.
+   * Adds an item's entries to any index that was created during a slow write of the item. The
+   * backfill of such an index may have missed the item.
    */
   private async catchUp(write: IndexedWrite, known: CachedMap | null, call: Call): Promise<void> {
     const { catalog, entries } = this.options;
@@ -351,8 +352,9 @@ export class TableItems {
   }
 
   /**
-   * Moves the tombstone of a deleted item to the archive, which scans do not read, if its map
-   * allows that. Otherwise it caches the written record.
+   * After a delete, moves the item's tombstone to the archive so that scans no longer read it. If
+   * the write is not a delete or the map does not allow archiving, the written record is cached
+   * instead.
    */
   private cacheOrArchive(
     write: RecordWrite,

@@ -175,9 +175,9 @@ export class TableRecords {
   }
 
   /**
-   * Returns the items together with a fingerprint of their etags. The fingerprint includes the
-   * archived tombstones of absent items, which reveal that an item was created and deleted between
-   * two reads.
+   * Returns the items together with a fingerprint of their etags. For an absent item, the
+   * fingerprint includes its archived tombstone. The fingerprint therefore changes even if an item
+   * is created and deleted between two reads.
    */
   private async withHistory(locations: readonly ItemLocation[], items: TableRecord[], call: Call) {
     const absent = locations.filter((_, at) => this.hasTransactions && items[at]!.etag === 0);
@@ -186,8 +186,9 @@ export class TableRecords {
   }
 
   /**
-   * Reads each record at a time when no transaction is writing it. The result includes all writes
-   * of a transaction that an earlier read has seen in part, but it is not a snapshot.
+   * Reads each record at a time when no transaction is writing it. If an earlier read has seen part
+   * of a transaction, this read sees all of that transaction's writes. The result is still not a
+   * snapshot.
    */
   async getIsolated(locations: readonly ItemLocation[], call: Call): Promise<TableRecord[]> {
     const records: TableRecord[] = [];

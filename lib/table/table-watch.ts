@@ -15,8 +15,8 @@ import type { StreamedWrite } from './stream-reader.ts';
 import { recordAsItem, type TableRecord } from './table-format.ts';
 
 /**
- * The sentinel that replaces an item's etag from the initial scan once the stream has reached that
- * version. All further stream records of the item are reported.
+ * Marks an item for which the stream has caught up with the watch's initial scan. This value is
+ * stored in place of the scanned etag. All further stream records of the item are reported.
  */
 const REACHED = -1;
 
@@ -33,8 +33,8 @@ export class TableWatch {
   readonly sinceMs = hostTime.wallMs;
   private readonly bytesMax: number;
   /**
-   * The etags of the items in the initial scan, or `null` once the stream can no longer deliver
-   * writes that predate the scan.
+   * The etag of each item in the initial scan, used to skip stream records that predate the scan.
+   * It becomes `null` once no such record can arrive anymore.
    */
   private listed: Map<RecordKey, number> | null;
   private listedMs = Number.POSITIVE_INFINITY;

@@ -182,9 +182,9 @@ export class TableWatches {
           advice: rewatchAdvice,
         });
       }
-      // After a failed poll, running watches lose no changes by waiting for the next one. Watches
-      // that have not started yet fail, because requests for their items are blocked until they
-      // start.
+      // After a failed poll, running watches simply wait for the next poll, and lose no changes.
+      // Watches that have not started yet are failed instead. Otherwise they would keep blocking
+      // all requests for their items.
       for (const watch of waiting) if (this.opening.has(watch)) watch.queue.close(error);
       return true;
     }

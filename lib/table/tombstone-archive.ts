@@ -73,8 +73,8 @@ export class TombstoneArchive {
     for (const check of checks) {
       if (check.before.etag !== 0) continue;
       const map = await this.mapOf(check.location, call);
-      // A map without a catalog record could become a job queue and archive tombstones immediately,
-      // so the archive must be checked for its absent items too.
+      // The archive must also be checked if the map has no catalog record yet. Such a map could
+      // become a job queue at any moment, and start archiving tombstones immediately.
       if (map === NO_MAP || map.archivesFromMs !== undefined) absent.push(check);
     }
     if (absent.length === 0) return { writes, checks };
@@ -132,8 +132,9 @@ export class TombstoneArchive {
     const write = { location: archivedAt(location), record };
     let archived = await records.put({ ...write, before: NO_RECORD }, call);
     while (archived !== null) {
-      // The archive already has a tombstone for this item. It is known to be older, and may be
-      // replaced, only if the record that is being moved is still in the item's partition.
+      // The archive already has a tombstone for this item, which may be replaced only if it is
+      // older than `ended`. That is certain only while `ended` is still stored in the item's
+      // partition.
       if ((await records.get(location, call)).etag !== ended.etag) return;
       archived = await records.put({ ...write, before: archived }, call);
     }
