@@ -276,8 +276,8 @@ export class ByteWriter {
     // buffer.
     if (length <= KEPT_BYTES_MAX) return bytes.slice(0, length);
     this.restart();
-    // Up to half of the buffer may be unused. It is trimmed, because sending large values between
-    // threads is slower with that unused space.
+    // The buffer is trimmed, because up to half of it may be unused. Unused space slows down
+    // sending large values between threads.
     return new Uint8Array(bytes.buffer.transfer(length));
   }
 

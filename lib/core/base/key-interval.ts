@@ -19,8 +19,9 @@ export const wholePartition: KeyInterval = Object.freeze({ after: null, through:
 const PADDING = '\xff'.repeat(16);
 
 /**
- * Returns an interval that contains all keys with a prefix. It may also contain a few other keys,
- * such as those with 16 consecutive 0xff bytes, which anti-entropy then compares too.
+ * Returns an interval that contains all keys with a prefix. The interval may also contain a few
+ * other keys, such as keys with 16 consecutive 0xff bytes. Anti-entropy then compares those keys
+ * too.
  */
 export function intervalOf(prefix: string): KeyInterval {
   if (prefix === '') return wholePartition;

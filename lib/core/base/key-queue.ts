@@ -20,8 +20,8 @@ export interface Caller {
   /** The deadline of the wait, on the queue's monotonic clock. @default no deadline */
   readonly endMs?: number;
   /**
-   * The stall timeout. When an earlier request on the key fails, this caller fails too if it has
-   * waited this long without any request on the key succeeding.
+   * Lets a waiting caller give up when the key is stalled. The caller fails if an earlier request
+   * on the key fails, and no request on the key has succeeded during this much of its wait.
    *
    * @default Infinity
    */
@@ -86,8 +86,9 @@ const UNCONTENDED: WaitList = Object.freeze({ first: null, last: null, succeeded
 const WAITING_COUNT_MAX = 100_000;
 
 /**
- * The rate limit for checking the deadlines of waiters. Each check scans all waiters that have a
- * deadline, so the interval between checks grows by 1 ms for each group of this many waiters.
+ * Limits the cost of checking the deadlines of waiters. Each check scans all waiters that have a
+ * deadline. For every group of this many waiters, the interval between checks therefore grows by 1
+ * ms.
  */
 const DEADLINE_CHECKS_PER_MS = 1000;
 

@@ -129,9 +129,9 @@ export function intendedName(name: string, known: readonly string[]): string | n
 }
 
 /**
- * Returns the known name that has the same words as `name`, or for which `name` is another
- * library's term. Unlike a misspelling, such a match is reliable enough to look for among unrelated
- * options.
+ * Returns the known name that means the same as `name`, or `null`. Either both names consist of the
+ * same words, or `name` is another library's term for the known name. This match is more reliable
+ * than a similar spelling, so it is safe to search unrelated options for one.
  */
 export function equivalentName(name: string, known: readonly string[]): string | null {
   if (name.length > NAME_LENGTH_MAX) return null;

@@ -1,8 +1,8 @@
 /**
- * The tag byte that identifies deleted items in the records of maps, indexes and transactions. In
- * these records, a delete is stored as an expired value (`lib/api/map/item.ts`). Nodes trust an
- * expiry only after a minute because of clock skew, whereas the tag lets them recognize a delete
- * immediately.
+ * The tag byte that marks deleted items in the records of maps, indexes and transactions. In these
+ * records, a delete is stored as an expired value (`lib/api/map/item.ts`). Because of clock skew,
+ * nodes treat a value as expired only a minute after its expiry time. The tag lets them recognize a
+ * delete immediately.
  */
 import { isBucketKey, type RecordKey } from '../base/address.ts';
 import { everySibling } from './version-set.ts';

@@ -105,9 +105,10 @@ export function recordAfter(
 }
 
 /**
- * True if `next` is `record` plus one write by an actor other than `self`, or is the key's first
- * write if there is no record. Merging the two would then yield `next`, so neither has to be
- * decoded. `false` is inconclusive, and the caller must decode and merge.
+ * True if merging `record` and `next` would simply yield `next`, so that neither has to be decoded.
+ * This holds if `next` adds exactly one write to `record`, by an actor other than `self`. If there
+ * is no record, that write must be the key's first. `false` is inconclusive, and the caller must
+ * decode and merge.
  */
 export function isNextWrite(record: Uint8Array | null, next: Uint8Array, self: ActorId): boolean {
   const isExpiring = next[0] === FORMAT + EXPIRING;
@@ -130,8 +131,9 @@ export function vectorCountOf(record: Uint8Array): number {
 }
 
 /**
- * Reads the version vector of a record that may be a key's first write.
- * @returns 0 (the entry's index) if the only entry belongs to an actor other than `self`, and -1
+ * Reads a record's version vector, and checks whether the record is the key's first write.
+ *
+ * @returns 0 (the entry's index) if the vector has a single entry whose actor is not `self`, and -1
  * otherwise
  */
 function indexOfFirst(after: ByteReader, self: ActorId): number {

@@ -123,8 +123,8 @@ export function resolveReplication(
 }
 
 /**
- * Validates the durable write quorum (DW), or applies its default. An omitted DW equals `w` if the
- * default DW equals the default W. Otherwise, it is the default DW, capped at `w`.
+ * Validates the durable write quorum (DW), or applies its default. If `defaults` has DW = W, an
+ * omitted DW equals `w`. If `defaults` has a lower DW, that value is used, capped at `w`.
  */
 function resolveDurableQuorum(value: number | undefined, w: number, defaults: Replication): number {
   const { dw = defaults.w } = defaults;

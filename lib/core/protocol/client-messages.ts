@@ -553,8 +553,9 @@ export const changeRing = message('client', 'node', 'data', (from) => ({
   timeoutMs: from.read(timeLimit),
   changes: from.read(proposedChanges),
   /**
-   * The last membership state that the client received, or `null`. The new changes are ordered
-   * after the changes in this state, even if the only member that knew those has since failed.
+   * The last membership state that the client received, or `null`. It lets the receiver order the
+   * new changes after the earlier ones. The receiver may not know the earlier changes, because the
+   * only member that knew them may have failed.
    */
   heard: from.read(optionalBytes),
 }));

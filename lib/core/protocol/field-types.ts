@@ -222,8 +222,8 @@ function readFlag(reader: ByteReader): boolean {
 
 /**
  * The epoch of tombstone garbage collection (GC), which counts the GC rounds of a partition. A
- * replica rejects a record that was read in an earlier epoch than its own, so that a deleted key
- * cannot be resurrected (see `actors/maintenance/collector.ts`).
+ * record is sent with the epoch in which it was read. A replica node in a later epoch rejects the
+ * record, because it could resurrect a deleted key (see `actors/maintenance/collector.ts`).
  */
 export type CollectionEpoch = number;
 

@@ -103,9 +103,10 @@ export const syncLeavesReply = message('replica', 'replica', 'data', (from) => (
 }));
 
 /**
- * The last step of anti-entropy. It lists all of the sender's keys that are in a key interval and
- * belong to the selected leaves, with their digests. The receiver sends back the records that are
- * missing or different at the sender. The reply is {@link SyncKeysReply}.
+ * The last step of anti-entropy, which compares individual keys. The sender lists its keys and
+ * their digests, limited to one key interval and to the selected Merkle tree leaves. The receiver
+ * sends back the records that are missing or different at the sender. The reply is
+ * {@link SyncKeysReply}.
  */
 export type SyncKeys = MessageOf<typeof syncKeys>;
 export const syncKeys = message('replica', 'replica', 'data', (from) =>
@@ -180,7 +181,8 @@ export const collectCheckReply = message('node', 'replica', 'data', (from) => ({
    */
   isClear: from.read(flag),
   /**
-   * A bitmap in which bit i is set if this node has no record of key i, or exactly the listed one.
+   * A bitmap of the deleted keys that this node agrees to remove. Bit i is set if the node's record
+   * of key i matches the request, or if the node has no such record.
    */
   confirmed: from.read(bytes),
 }));
@@ -230,8 +232,8 @@ export const transferOfferReply = message('replica', 'replica', 'data', (from) =
   requestId: from.read(idOfRequest),
   epoch: from.read(collectionEpoch),
   /**
-   * A bitmap in which bit i is set if the replica node lacks exactly the offered record of key i,
-   * and needs it to be sent.
+   * A bitmap of the offered records that the replica node wants to receive. Bit i is set unless the
+   * node already has an identical record for key i.
    */
   wanted: from.read(bytes),
 }));

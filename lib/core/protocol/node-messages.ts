@@ -42,8 +42,8 @@ export const pingReply = message('any', 'any', 'control', (from) => ({
   /** The incarnation and last commit of the replying node's store. */
   progress: from.read(storeProgress),
   /**
-   * The latest incarnation and commit of the requester's store that the replying node has seen, or
-   * `null`. The requester uses them to detect that it has lost commits.
+   * What the replying node last heard about the requester's store: its incarnation and commit
+   * number, or `null`. The requester compares this with its store to detect lost commits.
    */
   heard: from.read(optionalProgress),
 }));

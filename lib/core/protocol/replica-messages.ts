@@ -205,8 +205,9 @@ export interface ReplicaWrite {
    */
   readonly epoch: CollectionEpoch;
   /**
-   * The replica node for which the receiver stores the record as a hint (Dynamo §4.6), or `null` if
-   * the receiver is itself a replica node.
+   * If the receiver is a fallback node, the replica node that it stands in for. The receiver then
+   * stores the record as a hint for that node (Dynamo §4.6). It is `null` if the receiver is itself
+   * a replica node.
    */
   readonly hintFor: ActorAddress | null;
   readonly record: Uint8Array;
@@ -296,8 +297,8 @@ export const replicaPut = fastMessage('coordinator', 'replica', 'data', {
 });
 
 /**
- * The outcome of one write at a replica node. `stale` means that the node knows a later tombstone
- * GC epoch than the one in which the record was read, so the record could resurrect a deleted key.
+ * The outcome of one write at a replica node. `stale` means that the record could resurrect a
+ * deleted key. The record was read in an earlier tombstone GC epoch than the node's current one.
  */
 export type ReplicaWriteStatus = TypeOf<typeof replicaWriteStatus>;
 const replicaWriteStatus = oneOf('stored', 'disk-full', 'stale', 'overloaded');

@@ -44,14 +44,14 @@ const ROUND_COUNT_MAX = 24;
 /** The maximum number of partitions that are tried as the partner of one swap. */
 const CANDIDATE_COUNT_MAX = 1024;
 /**
- * The maximum number of rotations of a new partition layout that are tried to match it to the
- * previous ring, and the total work budget for them.
+ * A new partition layout is rotated around the ring to match the previous one. These constants
+ * limit the number of rotations that are tried, and the total work for them.
  */
 const ROTATION_COUNT_MAX = 32;
 const ROTATION_STEP_COUNT_MAX = 2 ** 21;
 /**
- * The number of rotations of a new layout that best match the previous ring and are then improved
- * by swaps.
+ * How many rotations of a new partition layout are improved further by swaps. The rotations that
+ * best match the previous ring are chosen.
  */
 const ROTATION_KEPT_COUNT = 4;
 
@@ -140,8 +140,8 @@ function mixNeighbors(owners: Uint16Array, seats: Seats, random: Prng): void {
     for (let seat = 0; seat < seatCount; seat++) {
       const partition = partitions[seat]!;
       exchangeIfSpaced(owners, partition, partitions[random.int(seatCount)]!, distance);
-      // With few owners, only swaps between nearby partitions keep each owner's partitions far
-      // enough apart, so a nearby partition is tried too.
+      // A swap with a nearby partition is tried too. With few owners, a swap with a distant
+      // partition would put two partitions of one owner too close together.
       const near = (seat + 1 + random.int(seatDistance)) % seatCount;
       exchangeIfSpaced(owners, partition, partitions[near]!, distance);
     }
@@ -221,8 +221,10 @@ function separate(owners: Uint16Array, before: Uint16Array, seats: Seats, random
 }
 
 /**
- * Returns the best swap partner for a partition that is too close to `nearCount` other partitions
- * of its owner, or `null` if every swap makes the spacing worse.
+ * Returns the best partition to swap with `partition`, or `null` if every swap makes the spacing
+ * worse.
+ *
+ * @param nearCount The number of partitions of the same owner that are too close to `partition`.
  */
 function bestExchange(
   owners: Uint16Array,

@@ -129,8 +129,9 @@ export class Membership {
   /** The cached {@link sum}, or `null` if the changes or the progress have been modified since. */
   private knownSum: number | null = null;
   /**
-   * The pending changes that this member is applying (its plan). These are all that it knows, or
-   * only the earlier ones once it has reported that it is ready for those.
+   * The pending changes that this member is applying (its plan). Normally, the plan has all changes
+   * that the member knows. Once the member has reported that it is ready for a plan, later changes
+   * are left out.
    */
   private plan: readonly RingChange[];
   private stage: Stage = Stage.writing;
@@ -146,7 +147,7 @@ export class Membership {
     readonly members: readonly ActorAddress[];
   } | null = null;
   /**
-   * True if this node has requested to depart, and will depart or has departed. It then holds no
+   * True from the time that this node requests its departure from the ring. The node then holds no
    * data and accepts none.
    */
   isDeparting = false;
@@ -327,9 +328,9 @@ export class Membership {
   }
 
   /**
-   * Records this member's current stage of the ring change for gossip, once all requests that began
-   * under earlier views of the ring have completed. Returns `true` if the stage is new to the other
-   * members.
+   * Records this member's current stage of the ring change, so that gossip spreads it. Nothing is
+   * recorded while requests that began under an earlier view of the ring are still in flight.
+   * Returns `true` if the stage is new to the other members.
    */
   private announce({ isDrained }: LocalState): boolean {
     if (this.isAnnounced || !isDrained(this.currentView)) return false;
@@ -344,8 +345,8 @@ export class Membership {
     const said = this.progress.get(this.self);
     // A node that is not a member announces nothing, because the others do not wait for it.
     if (!this.isKnown(this.self)) return false;
-    // After this member has lost data, the others may remember a later stage of it than it has now.
-    // Its announced stage must never go backward.
+    // A member's announced stage must never go backward. After a data loss, this member can be in
+    // an earlier stage than the other members remember.
     if (said !== undefined && compareProgress(own, said) <= 0) return false;
     this.recordProgress(this.self, own);
     return true;
@@ -482,8 +483,8 @@ function sumOf(changes: readonly RingChange[]): number {
 }
 
 /**
- * Returns a hash that identifies a change together with its issuer and time. If two members accept
- * the same request, the hashes differ, because the change then has two positions in the order.
+ * Returns a hash of a change's ID, issuer and time. If two members accept the same request, the
+ * change occurs twice in the order of changes. The two occurrences get different hashes.
  */
 function changeHash({ id, issuer, issuedMs }: RingChange): number {
   return (

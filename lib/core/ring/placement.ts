@@ -76,8 +76,8 @@ export function placePartitions(options: PlacementOptions): Uint16Array {
 }
 
 /**
- * Returns the minimum possible number of partitions that are followed by another partition of the
- * same owner within fewer than `distance` steps.
+ * Returns the lowest number of crowded partitions that a placement can achieve. A partition is
+ * crowded if its owner's next partition is fewer than `distance` steps ahead on the ring.
  */
 export function crowdedCountMin(
   ownerCount: number,

@@ -46,7 +46,7 @@ function cached<Value>(known: Map<string, Value>, key: string, create: () => Val
 }
 
 /**
- * The maximum number of cached rings. The nodes of a thread rarely use more at the same time, which
- * would cause repeated recomputation.
+ * The maximum number of cached rings. The nodes of a thread rarely use more rings at the same time.
+ * If they do, evicted results are recomputed repeatedly.
  */
 const RING_COUNT_MAX = 8;

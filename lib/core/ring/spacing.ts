@@ -27,8 +27,8 @@ export function countNear(
 }
 
 /**
- * Counts the partitions that are followed by another partition of the same owner within fewer than
- * `distance` steps. The result is 0 for a spaced ring.
+ * Counts the crowded partitions of a ring. A partition is crowded if its owner's next partition is
+ * fewer than `distance` steps ahead. The result is 0 for a well-spaced ring.
  */
 export function countCrowded(owners: Uint16Array, distance: number): number {
   assert(distance >= 1 && distance <= owners.length, 'distance');

@@ -44,8 +44,9 @@ export function partitionOfKeyspace(keyspaceId: KeyspaceId): PartitionId {
 }
 
 /**
- * Returns the lowest partition above `after` that has one of the given keyspaces in the table
- * `space`, or `null` if there is none. Pass `null` as `after` to get the lowest of all.
+ * Returns the lowest partition number above `after` among the given keyspaces, or `null` if there
+ * is none. Only keyspaces of the table `space` count. Pass `null` as `after` to get the lowest of
+ * all.
  */
 export function nextPartitionOf(
   keyspaceIds: Iterable<KeyspaceId>,

@@ -16,7 +16,7 @@ import { CORRUPT, type StoreEntry } from './partition-store.ts';
  */
 export const REMOVAL: Uint8Array = new Uint8Array(0);
 
-/** The number of entries up to which a scan's page size doubles while it skips removed records. */
+/** While a scan skips removed records, it doubles its page size up to this many entries. */
 const PAGE_COUNT_MAX = 64;
 
 export function isRemoval(record: Uint8Array): boolean {

@@ -21,9 +21,9 @@ export interface HighWaterMark {
 }
 
 /**
- * The entry in `cluster.json` that records that a store has been opened, and its commit number at
- * that time. It reveals data loss that also affects the high-water mark file, such as a directory
- * that was emptied or restored from a backup.
+ * A store's entry in `cluster.json`. It records that the store has been opened, and the store's
+ * commit number at that time. The entry reveals data loss even if the high-water mark file is
+ * affected too. That happens when a directory is emptied or restored from a backup.
  */
 export interface RecordedState {
   /** The number of a commit that was durable, or 0 if only the store's first start was recorded. */
@@ -93,8 +93,8 @@ export interface OpenReport {
   /** A description of the problem, or an empty string if there is none. */
   readonly detail: string;
   /**
-   * The durability level of the previous run, present if that level allowed a power loss to roll
-   * the store back.
+   * The durability level of the previous run. It is present only if a power loss may have rolled
+   * the store back at that level.
    */
   readonly durability?: SessionDurability;
 }
@@ -106,8 +106,8 @@ export function classifyFoundStore(found: FoundStore): OpenReport {
       detail: 'the file is older than the state recorded in cluster.json',
     };
   }
-  // The high-water mark file is written after the store's file, so an empty store without one means
-  // that the process died while creating the store.
+  // An empty store without a high-water mark file counts as new. The mark file is created second,
+  // so the process must have died while it was creating the store.
   const isNew = found.highWaterMark === null && found.lastNumber === 0 && found.damagedCount === 0;
   if (isNew) return { status: 'created', detail: '' };
   const problem = rollbackProblem(found);
@@ -153,17 +153,17 @@ function rollbackProblem({
 }
 
 /**
- * Returns true if there may have been a power loss while the store was open, and its durability
- * level allows that to lose the last commits.
+ * Returns true if a power loss may have discarded the store's last commits. That requires a
+ * possible power loss while the store was open, and a durability level other than `full`.
  */
 export function mayLackLastCommits(meta: SessionMeta, bootId: string): boolean {
   return meta.durability !== 'full' && hasLostPower(meta, bootId);
 }
 
 /**
- * Returns the last commit that is known to be durable without reading the write-ahead log. A later
- * commit that is corrupt or missing may simply never have reached the disk, even if subsequent ones
- * did. In that case, the log is treated as ending before it.
+ * Returns the last commit that is known to be durable without reading the write-ahead log. Later
+ * commits may have reached the disk out of order, or not at all. If one of them is corrupt or
+ * missing, the log is therefore treated as ending before that commit.
  */
 export function knownDurableNumber(
   meta: SessionMeta,
