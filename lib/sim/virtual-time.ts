@@ -36,8 +36,8 @@ const SETTLE_MS = 600_000;
 
 /**
  * The clusters that are advancing time, with one entry for each waiting caller. The most recently
- * opened cluster runs first, because a cluster must stay paused while its workload advances a copy
- * that it made with `fork()`.
+ * opened cluster runs first. A workload may advance a copy from `fork()`, and the original cluster
+ * must stay paused meanwhile.
  */
 const advancing: VirtualTime[] = [];
 

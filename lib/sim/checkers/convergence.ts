@@ -109,8 +109,8 @@ export class Convergence {
     const { world } = this.run;
     const owners = world.preferenceLists.of(partition, bucket.replication.n);
     const records = world.recordsOf(partition, key);
-    // A corrupt record has no readable replication factor, so a node keeps it if the node would be
-    // a replica node under any factor in use.
+    // A corrupt record has no readable replication factor. A node may therefore keep such a record
+    // if the node replicates the partition under the highest factor in use.
     const possibleOwners = world.preferenceLists.of(partition, this.factorMax);
     const isStray = records.some(({ node, record }) => {
       return record !== null && !(record === CORRUPT ? possibleOwners : owners).includes(node);

@@ -124,8 +124,8 @@ function writesBefore(put: CommittedPut, write: Write): Write[] {
 }
 
 /**
- * A node can store a key both as a replica and as a hint. This returns whichever of the two records
- * the put did not write.
+ * Returns the node's other record for the key of a put. A node can store a key both as a replica
+ * and as a hint. The result is the hint if the put wrote the replica, and vice versa.
  */
 function otherRecord(world: World, node: ActorAddress, put: CommittedPut): Uint8Array | null {
   const store = world.store(node);

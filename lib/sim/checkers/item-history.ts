@@ -73,8 +73,8 @@ export class ItemOperation {
   }
 
   /**
-   * Returns the ID of the operation whose value the key had after this operation, or -1 if it had
-   * no value.
+   * Identifies the value that the key had after this operation. Returns the ID of the operation
+   * that wrote the value, or -1 if the key had no value.
    */
   writerAt(key: RecordKey): number {
     if (this.deletes.includes(key)) return -1;
@@ -99,14 +99,14 @@ export class ItemOperation {
       return true;
     if (this.found === null || this.foundAt(key) >= known) return false;
     if (this.foundAt(key) > 0) return true;
-    // This operation found no item, which is not a stale read if the item may have been deleted and
-    // garbage collected, even while the operation was in flight.
+    // This operation found no item. That is not a stale read if the item may have been deleted and
+    // garbage collected. The delete may even have happened while this operation was in flight.
     return !other.leavesNothingAt(key) && !all.some((one) => this.mayFollowDelete(one, key, known));
   }
 
   /**
-   * Returns true if `other` is a delete of the key that may precede this operation and may have a
-   * sequence number greater than `above`.
+   * Returns true if this operation may have seen `other` delete the key. The delete must have begun
+   * before this operation ended. Its sequence number must be unknown or greater than `above`.
    */
   mayFollowDelete(other: ItemOperation, key: RecordKey, above: number): boolean {
     const isDelete = other !== this && other.outcome !== 'failed' && other.deletes.includes(key);
@@ -217,8 +217,8 @@ export class ItemHistory {
     const end = (beforeMs: number) => {
       for (; next < ended.length && ended[next]!.endedMs < beforeMs; next++) {
         const one = ended[next]!;
-        // An operation that began after another had ended is newer regardless of sequence numbers,
-        // because a garbage-collected item has lost its sequence number.
+        // If one operation began after another had ended, it is the newer one. Sequence numbers
+        // cannot decide this, because a garbage-collected item has lost its sequence number.
         const isLater = newest !== null && one.beganMs > newest.endedMs;
         if (newest === null || isLater || one.resultAt(key) > newest.resultAt(key)) newest = one;
       }
@@ -350,8 +350,9 @@ function findFracturedRead(
     if (found === null || keys.length < 2) continue;
     for (const [index, older] of keys.entries()) {
       const after = found[index]!.sequenceNumber;
-      // An item that was read without a sequence number may have been deleted by the transaction or
-      // before it, so it cannot show that the read saw only part of the transaction.
+      // An item without a sequence number cannot prove that the read saw only part of a
+      // transaction. The item may have been deleted by the transaction itself, or before the
+      // transaction.
       if (after === 0) continue;
       for (const [newerIndex, newer] of keys.entries()) {
         const last = found[newerIndex]!.sequenceNumber;

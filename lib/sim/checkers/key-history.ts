@@ -62,13 +62,12 @@ export class Write {
   /** The position of this write among the acknowledged writes of its key, or `NEVER`. */
   acknowledgedAt = NEVER;
   /**
-   * The position, among the key's acknowledged writes, of the first one that supersedes this write,
-   * or `NEVER`.
+   * The `acknowledgedAt` of the first acknowledged write that supersedes this write, or `NEVER`.
    */
   supersededAt = NEVER;
   /**
-   * The numbers of the last traversal of the causal graph that visited this write, and of the last
-   * one that searched for it without finding it.
+   * Traversals of the causal graph are numbered. `visitedIn` is the last traversal that visited
+   * this write. `wantedIn` is the last traversal that searched for this write without finding it.
    */
   visitedIn = 0;
   wantedIn = 0;
@@ -84,8 +83,9 @@ export class Write {
   /** True if the write replaces all siblings that its coordinator stores, as `bucket.set` does. */
   isReplacing = false;
   /**
-   * The tombstones that were this write's siblings when it was committed. The causal context in the
-   * write's response covers them although the client never read them, because they have no value.
+   * The tombstones that were this write's siblings when it was committed. The client never read
+   * them, but the causal context in the write's response still covers them. That is harmless,
+   * because tombstones have no value.
    */
   siblingTombstones: readonly Write[] = none;
   readonly history: KeyHistory;
@@ -120,8 +120,8 @@ export class Write {
   }
 
   /**
-   * The writes that the causal context in this write's response covers, which a later write with
-   * that context may replace.
+   * The writes that are covered by the causal context in this write's response. A later write with
+   * that context may replace them.
    */
   get coveredWrites(): readonly Write[] {
     return this.siblingTombstones.length === 0 ? [this] : [this, ...this.siblingTombstones];
@@ -187,10 +187,12 @@ export class KeyHistory {
   readonly key: string;
   readonly lastWriterWins: boolean;
   /**
-   * The writes that every future read with an overlapping quorum must return, unless it returns
-   * writes that supersede them. Normally, these are the acknowledged writes that no acknowledged
-   * write supersedes. With last-writer-wins, it is the acknowledged write with the greatest dot
-   * (version ID). The array is immutable, because each read keeps the one that it began with.
+   * The newest acknowledged writes of the key. A read with an overlapping quorum must return these
+   * writes, or writes that supersede them.
+   *
+   * Normally, an acknowledged write is in this array until another acknowledged write supersedes
+   * it. With last-writer-wins, the array holds only the acknowledged write with the greatest dot
+   * (version ID). The array is immutable, because each read keeps the array that it began with.
    */
   frontier: readonly Write[] = none;
   /**
@@ -257,19 +259,20 @@ export class KeyHistory {
   }
 
   /**
-   * Returns the newest writes that were acknowledged before the read began, and that the read
-   * neither returned nor saw superseded. If the read's quorum overlaps all write quorums, the
-   * result must be empty.
+   * Returns the writes that a read missed, among the newest acknowledged writes at its start. A
+   * write is not missed if the read returned it, or returned a write that supersedes it. If the
+   * read's quorum overlaps all write quorums, the result must be empty.
    */
   missedBy(read: Read): readonly Write[] {
     return this.expected(this.uncovered(read.seen, read.frontier));
   }
 
   /**
-   * Returns the writes that the read's session had already seen but that the read missed.
-   * @param missed The result of {@link missedBy}. If it is empty, the search is limited to writes
-   * that were neither acknowledged nor superseded before the read began. All other writes were seen
-   * by the read or garbage collected.
+   * Returns the writes that a read missed although its session had already seen them.
+   *
+   * @param missed The result of {@link missedBy}. If it is empty, the read has accounted for every
+   * write that was acknowledged or superseded before it began. Only the remaining writes are then
+   * searched.
    */
   forgottenBy(read: Read, missed: readonly Write[]): readonly Write[] {
     const { floor, beganAt, seen } = read;
@@ -300,8 +303,8 @@ export class KeyHistory {
 
   private setFloor(session: number, newest: readonly Write[], older: readonly Write[]): void {
     if (older.length === 0) this.floors[session] = newest;
-    // With last-writer-wins, a session remembers only the winning write. `older` holds an earlier
-    // write that `newest` does not beat, so that write remains the winner.
+    // With last-writer-wins, a session remembers only the winning write. Here that is the write in
+    // `older`, because `newest` does not beat it.
     else if (this.lastWriterWins) this.floors[session] = older;
     else this.floors[session] = [...newest, ...older].slice(0, FLOOR_COUNT_MAX);
   }
@@ -477,9 +480,9 @@ export class KeyHistory {
   }
 
   /**
-   * Returns the acknowledged writes that are lost if only `writes` remain, because neither `writes`
-   * nor another acknowledged write supersedes them. Each lost write is returned once, and is no
-   * longer expected afterward.
+   * Returns the acknowledged writes that are lost if only `writes` remain. A write is not lost if
+   * one of `writes` or another acknowledged write supersedes it. Each lost write is returned only
+   * once, and later checks no longer expect it.
    */
   takeLost(writes: readonly Write[]): readonly Write[] {
     const expected = this.lastWriterWins ? this.unsuperseded.filter(isCurrent) : this.frontier;

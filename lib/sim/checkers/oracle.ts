@@ -105,15 +105,15 @@ export class Oracle {
   failedWrites = 0;
   indefiniteWrites = 0;
   /**
-   * The number of acknowledged writes that were missing after recovery, and that no acknowledged or
-   * stored write superseded.
+   * The number of acknowledged writes that were missing after recovery. A missing write does not
+   * count if an acknowledged or stored write superseded it.
    */
   lostWrites = 0;
   /** The number of {@link lostWrites} that last-writer-wins discarded by design. */
   lostToLaterWriter = 0;
   /**
-   * The number of reads that missed a write that their session had seen, or that missed an
-   * acknowledged write despite overlapping quorums.
+   * The number of stale reads. A read is stale if it missed a write that its session had seen. It
+   * is also stale if it missed an acknowledged write despite overlapping quorums.
    */
   staleReads = 0;
 

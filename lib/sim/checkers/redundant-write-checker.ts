@@ -54,8 +54,8 @@ export class RedundantWriteChecker {
   private changeCount = 0;
   /**
    * The number of records that nodes have stored, excluding tombstones and hints. Hints are
-   * excluded because a delayed write can legitimately become one if its target is no longer a
-   * replica node.
+   * excluded because a delayed write can reach a node that is no longer a replica node. That node
+   * is right to store the write as a hint.
    */
   private recordChangeCount = 0;
 

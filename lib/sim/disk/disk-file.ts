@@ -191,8 +191,9 @@ export class DiskFile {
   }
 
   /**
-   * Truncates the write-ahead log at the first corrupt commit that is not known to have been
-   * fsynced, as crash recovery does. Call it when the file is opened. See `knownDurableNumber`.
+   * Simulates crash recovery by truncating the write-ahead log at the first corrupt commit. Commits
+   * that are known to have been fsynced are exempt (see `knownDurableNumber`). Call this when the
+   * file is opened.
    */
   endAtUnsynced(knownNumber: number): void {
     const intact = this.log.filter(({ isCorrupt: isDamaged }) => !isDamaged);

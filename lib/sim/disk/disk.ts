@@ -177,8 +177,8 @@ export class SimulatedDisk {
   // -------------------------------------------------------- Injecting faults while a store is open
 
   /**
-   * Whether the disk is full. While it is, commits throw, and background work or opening the store
-   * makes the store read-only until there is space again.
+   * Whether the disk is full. Commits throw on a full disk. If the store finds the disk full while
+   * it opens or does background work, it becomes read-only until there is space again.
    */
   get isFull(): boolean {
     return this.files.isFull;

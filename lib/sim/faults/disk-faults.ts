@@ -17,9 +17,9 @@ export class DiskFaults {
   /** The nodes that have an injected commit failure which has not triggered yet. */
   private readonly armed = new Map<ActorAddress, CommitFailure>();
   /**
-   * The nodes that are down and have lost commits, which they can detect only from their high-water
-   * mark (the separately stored number of the last commit). The mark is not fsynced, so a power
-   * loss could revert it and make the loss undetectable. Ringlet does not claim to tolerate that,
+   * The nodes that are down and have lost commits. Such a node can detect the loss only from its
+   * high-water mark (the separately stored number of the last commit). The mark is not fsynced, so
+   * a power loss could revert the mark and hide the loss. Ringlet does not claim to tolerate that,
    * so no power loss is injected while this set has members.
    */
   private readonly rolledBack = new Set<ActorAddress>();
@@ -95,8 +95,8 @@ export class DiskFaults {
     const image = disk.takeImage();
     const imageCount = disk.commitCount;
     this.scope.schedule(this.scope.durationMs(), () => {
-      // The restore is skipped if the snapshot lacks only commits that are not fsynced yet, because
-      // no real backup is that recent.
+      // The restore is skipped unless the disk has fsynced a commit since the snapshot. A real
+      // backup would never be so recent that it lacks only unsynced commits.
       if (!world.isUp(node) || !model.mayDegrade(node) || disk.durableCount <= imageCount) return;
       world.crash(node, 'restore');
       this.rolledBack.add(node);

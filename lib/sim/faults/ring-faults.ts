@@ -38,8 +38,9 @@ export class RingFaults {
   private readonly pending = new Map<number, ChangeRequest>();
   private readonly inFlight = new Set<number>();
   /**
-   * The requests with which nodes joined or were removed, by node. They are kept for resubmission,
-   * because the member that confirmed a change can be lost before it gossips the change.
+   * The request with which each node joined or was removed. The requests are kept so that they can
+   * be submitted again. A member can confirm a change and then be lost before it gossips the
+   * change.
    */
   private readonly joined = new Map<ActorAddress, ChangeRequest>();
   private readonly removed = new Map<ActorAddress, ChangeRequest>();

@@ -13,13 +13,13 @@ import { describeNodes, type FaultScope } from './fault-scope.ts';
 const kinds = ['full', 'hanging', 'gone', 'gone', 'empty', 'older'] as const;
 
 /**
- * The possible upper bounds for a fault's duration. The longest exceeds the timeout after which
- * writes stop waiting for an unresponsive disk.
+ * The possible upper bounds for a disk fault's duration. Writes wait for an unresponsive disk only
+ * until a timeout, and the longest bound exceeds that timeout.
  */
 const DURATIONS_MS_MAX = [50, 500, 2_000, 8_000];
 /**
- * The possible time windows within which the nodes of a failed disk crash. They crash at different
- * times, as each would on its next file access.
+ * The nodes of a failed disk crash at different times, as real nodes would on their next file
+ * access. The crashes are spread over one of these durations.
  */
 const CRASH_WINDOWS_MS = [0, 5, 1_000];
 

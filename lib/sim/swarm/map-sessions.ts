@@ -58,9 +58,9 @@ const FIRST_READ_COUNT = 12;
 /** The startup time of a process after a crash. */
 const START_MS = 5;
 /**
- * If the tombstone GC period is at most this long, the process that starts after a crash waits for
- * several periods before it uses its maps. Tombstones can then be garbage collected before it
- * replays the intent record of any interrupted transaction.
+ * If the tombstone GC period is at most this long, a restarted process waits several GC periods
+ * before it uses its maps. The wait lets the nodes garbage collect tombstones before crash recovery
+ * replays any interrupted transaction.
  */
 const IDLE_COLLECT_MS_MAX = 75;
 const IDLE_PERIOD_COUNT = 8;
@@ -227,8 +227,9 @@ export class MapSessions {
     const partitions = new Map(
       this.locations.map(({ recordKey, partition }) => [recordKey, partition] as const),
     );
-    // If faults stay within what the quorums tolerate, even keys that have lost a replica are
-    // checked, because nodes report lost records and reads then contact all replica nodes.
+    // If faults stay within what the quorums tolerate, every key is checked, even one that has lost
+    // a replica. Such a key must still be linearizable: a node reports that it has lost records,
+    // and reads then contact all replica nodes.
     const isChecked = (key: RecordKey) =>
       plan.isWithinModel || model.isIntact(partitions.get(key)!);
     const earlierMaxima = this.processes.map(({ sequencer }) => sequencer.earlierMax);

@@ -266,8 +266,8 @@ class Run {
     }
     if (this.isOver) return;
     // Runs with shared disks skip the isolated-node check, because a one-way partition would stall
-    // writes. A coordinator waits for a replica on a second disk as long as it receives messages
-    // from it, even if its own messages to that disk are dropped.
+    // writes. A coordinator keeps waiting for a replica node on a second disk as long as messages
+    // arrive from that node. It does so even if its own messages to that node are dropped.
     if (hasRecovery && !hasDisks(plan)) {
       const log = (line: string) => this.log(line);
       checkIsolatedNode({ ...shared, workload, random: this.split('cut off'), log });

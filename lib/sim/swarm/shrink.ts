@@ -160,8 +160,8 @@ type NumericField = {
 }[keyof Plan];
 
 /**
- * Returns the simplifications that lower a field of the plan: to its minimum, by half or a quarter
- * of the distance to its minimum, and by one.
+ * Returns four simplifications that lower a numeric field of the plan toward `least`. They move the
+ * field all the way, half of the way, a quarter of the way, and by one.
  */
 function downTo(name: NumericField, least: number): Move[] {
   const step: Move = (plan) =>

@@ -75,8 +75,8 @@ const LATE_MS_MAX = 11;
  */
 const FAILURE_BACKOFF_MS = 20;
 /**
- * The number of causal contexts that are kept for later writes with an outdated context: per
- * session, and in a pool that all sessions share.
+ * How many old causal contexts are kept, so that later writes can use an outdated one. The first
+ * limit is per session, and the second is for a pool that all sessions share.
  */
 const OWN_COUNT_MAX = 4;
 const SHARED_COUNT_MAX = 32;
@@ -310,8 +310,9 @@ class SwarmSession {
   }
 
   /**
-   * Returns the oracle's record of a read. If a replica may have lost data while the read was in
-   * flight, it returns a replacement that need not see all acknowledged writes.
+   * Returns the oracle's record of a read. A replica may have lost data while the read was in
+   * flight. In that case, the result is a weaker record, which does not require the read to see all
+   * acknowledged writes.
    */
   private downgradeIfDegraded(located: LocatedKey, read: Read): Read {
     const { oracle, model } = this.workload.options;
@@ -456,9 +457,9 @@ class SwarmSession {
     const { world, plan, report } = this.workload.options;
     this.workload.inFlightCount--;
     const lateMs = world.nowMs - this.startedMs - plan.timeoutMs;
-    // If a session's timeout excludes queueing, its request may wait in the client for as long as
-    // earlier requests get responses, so it cannot be late. A check after recovery verifies that it
-    // completes.
+    // A request cannot be late if its session's timeout excludes queueing. Such a request may wait
+    // in the client for as long as earlier requests get responses. A check after recovery verifies
+    // that it eventually completes.
     if (lateMs <= LATE_MS_MAX || !this.countsWaiting) return;
     report(
       'I13 deadline',

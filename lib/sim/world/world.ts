@@ -289,9 +289,9 @@ export class World {
   }
 
   /**
-   * The simulated disk monitor, which tracks whether each disk can fail without data loss, and
-   * tells clients to continue without the nodes of such a disk when it fails. It is `null` unless
-   * the nodes are assigned to disks.
+   * The simulated disk monitor, or `null` unless the nodes are assigned to disks. It tracks which
+   * disks can fail without data loss. When such a disk fails, the monitor tells clients to continue
+   * without that disk's nodes.
    */
   get diskWatch(): DiskWatch | null {
     return this.host.diskWatch;
