@@ -5,6 +5,7 @@
  */
 export { isBlank, problemOfLine } from '../lib/api/cluster/import.ts';
 export { inspectKey, type KeyHolder, type KeyReport } from '../lib/api/cluster/key-inspection.ts';
+export { resolveCommand } from '../lib/core/network/resolve-command.ts';
 export { spaceNames } from '../lib/core/store/keyspace-id.ts';
 export { acceptLosses } from './directory/accept-losses.ts';
 export { probeCluster } from './directory/cluster-search.ts';

@@ -14,6 +14,7 @@ import {
   FAILED_RANGE_COUNT_MAX,
   WriteHistory,
 } from '../../../lib/cli/bench/timeline/write-history.ts';
+import '../../helpers/runner/same-cases.ts';
 
 interface Write {
   readonly number: number;

@@ -1,6 +1,7 @@
 /** Checks a timeline against a cluster before the run, without changing the cluster. */
+
+import { resolveCommand } from '../../../../workers/internal.ts';
 import { shorten } from '../../../core/base/check.ts';
-import { resolveCommand } from '../../../core/network/resolve-command.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import type { ReplTarget } from '../../repl/command.ts';
 import { parseGroups } from '../../repl/parse.ts';
