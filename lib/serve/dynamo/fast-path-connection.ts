@@ -109,9 +109,9 @@ export class FastPathConnection implements RequestClient {
   private onData(bytes: Buffer): void {
     const { socket, chunks } = this;
     if (this.isBusy) {
-      // A pipelined request is pushed back into the socket until the current one has finished. The
-      // unread bytes keep the stream from ending, which matters because `node:http` cannot take
-      // over an ended stream.
+      // These bytes belong to a pipelined request, so they are pushed back into the socket until
+      // the current request has finished. Unread bytes also keep the stream from ending. That
+      // matters because `node:http` cannot take over an ended stream.
       socket.pause();
       socket.unshift(bytes);
       return;
@@ -174,8 +174,8 @@ export class FastPathConnection implements RequestClient {
 let readyConnections: FastPathConnection[] = [];
 
 /**
- * Batches the responses of one event loop iteration. Sent separately, each would wake the client
- * process again, which costs more than the rest of the request.
+ * Sends all responses of one event loop iteration together. If they were sent separately, each
+ * response would wake the client process. That wakeup costs more than the rest of the request.
  */
 function scheduleSend(connection: FastPathConnection): void {
   if (readyConnections.push(connection) === 1) setImmediate(sendResponses);

@@ -208,8 +208,8 @@ async function injectRejections(
 }
 
 /**
- * True if a write creates its item. No other client knows that item yet, so a conflict would be
- * unrealistic.
+ * True if the item that a write addresses does not exist yet. No other client knows a new item, so
+ * injecting a conflict on it would be unrealistic.
  */
 async function isNew({ record, items }: Table, request: NamedRequest): Promise<boolean> {
   const given = 'Key' in request ? request.Key : 'Item' in request ? request.Item : undefined;
@@ -232,8 +232,8 @@ export function chooseConsistency(
   const indexMs = isIndex && indexLagMs > 0 && mayInject('indexLagMs') ? indexLagMs : 0;
   const ms = Math.max(indexMs, draw('staleReads') ? STALE_MS : 0);
   if (ms > 0) return { copy: undefined, lag: openLag(ms) };
-  // With `staleReads`, only the randomly selected reads may be stale, so all others are strongly
-  // consistent.
+  // The `staleReads` fault selects at random which reads are stale. This read was not selected, so
+  // it must be strongly consistent while that fault is on.
   return staleReads ? STRONGLY_CONSISTENT : ANY_REPLICA;
 }
 

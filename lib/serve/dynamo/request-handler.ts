@@ -76,8 +76,8 @@ export async function handleRequest(
     if (!isOperation(name)) throw unsupported(name);
     checkSignature(headers);
     const reservation = memory.reserve(1, readBytesMaxOf(name, given));
-    // Memory is usually reserved synchronously, and the check for a number then avoids the cost of
-    // an `await`.
+    // `reserve` usually has memory available and returns a number instead of a promise. Skipping
+    // the `await` in that case saves time.
     const reservedBytes = typeof reservation === 'number' ? reservation : await reservation;
     let text = '';
     try {
@@ -94,8 +94,8 @@ export async function handleRequest(
     }
     if (!memory.hold(text.length)) {
       if (isRead(name, given)) throw memoryLimitError();
-      // The write was applied, so its response may exceed the budget. After an error the SDK would
-      // retry, and an `ADD` would be applied twice.
+      // The write has already been applied, so its response is sent even if it exceeds the memory
+      // budget. An error would make the SDK retry, which would apply an `ADD` twice.
       memory.change(text.length);
     }
     client.releaseWhenSent(text.length);

@@ -112,8 +112,8 @@ function tablesOf(request: ItemRequest): readonly string[] {
 }
 
 /**
- * Builds a PartiQL operation. Its statements determine the tables and whether it writes, so it
- * injects faults itself.
+ * Builds the handler of a PartiQL operation. Only the parsed statements show which tables the
+ * request uses and whether it writes. Fault injection is therefore left to `execute`.
  */
 function onStatements<T extends CapacityRequest>(
   shape: Shape<T>,
@@ -219,16 +219,17 @@ export function isOperation(name: string): boolean {
 }
 
 /**
- * The items of deleted tables are removed in batches, after this delay or after `CLEAR_WRITE_COUNT`
- * writes. Tests delete tables constantly, and the delay keeps the removal from slowing them down.
+ * The delay before the items of deleted tables are removed. Tests delete tables constantly, and
+ * removing the items immediately would slow the tests down. Removal starts earlier if the deleted
+ * tables had received `CLEAR_WRITE_COUNT` writes in total.
  */
 const CLEAR_DELAY_MS = 60_000;
 const CLEAR_WRITE_COUNT = 10_000;
 
 /**
- * The delay after startup until the items of tables that an earlier process deleted are removed. It
- * lets the first requests run first, but is short because those items would pile up if processes
- * are short-lived.
+ * An earlier process may have deleted tables without removing their items. Those items are removed
+ * this long after startup, so that the first requests are served first. The delay is short, because
+ * short-lived processes would otherwise let the items pile up.
  */
 const START_DELAY_MS = 100;
 

@@ -145,13 +145,13 @@ export class Connection {
   private slots: ReplySlot[] = [];
   /** The most recently parsed task, while it waits for conflicting tasks to finish. */
   private next: { readonly task: Task; readonly slot: ReplySlot } | null = null;
-  /** The total bytes held by {@link slots}. */
+  /** The total bytes held for the requests whose replies have not been sent yet. */
   private pendingBytes = 0;
   /** The part of `pendingBytes` that belongs to requests in flight. */
   private runningBytes = 0;
   /**
-   * The bytes that the connection has added since {@link count} last updated its charge to the
-   * memory budget.
+   * The held bytes that have not been charged to the shared memory budget yet. {@link count}
+   * charges them and resets this number.
    */
   private uncountedBytes = 0;
   /** The bytes currently charged to the memory budget, as of the last call of {@link count}. */
@@ -166,8 +166,8 @@ export class Connection {
   private isInputClosed = false;
   private isFlushing = false;
   /**
-   * True while reading from the socket is paused, because buffered requests may be waiting to
-   * start.
+   * True while the socket is paused. No more input is read, because requests that were already
+   * received may still be waiting to start.
    */
   private isPaused = false;
 
@@ -202,8 +202,9 @@ export class Connection {
     socket.on('data', (chunk: Buffer) => {
       if (this.client.isClosing) return;
       this.parser.push(chunk);
-      // Memory is checked before any request starts. Some clients retry a write if the connection
-      // closes before its reply, which would apply an `INCR` twice.
+      // The memory limit is checked before the new requests start, because exceeding it closes the
+      // connection. Some clients retry a write if the connection closes before the reply. An `INCR`
+      // that had already started would then be applied twice.
       this.enforceMemoryLimit();
       if (!this.isDisconnected) this.processRequests();
     });
@@ -335,9 +336,10 @@ export class Connection {
   }
 
   /**
-   * Queues a pub/sub message ahead of all replies that are not ready yet. It therefore follows the
-   * reply to `SUBSCRIBE`, and precedes the reply to the same client's `PUBLISH` or script. A client
-   * that does not read its messages is disconnected.
+   * Queues a pub/sub message for this client. The message goes before the first reply that is not
+   * ready yet. The client thus receives it after the reply to `SUBSCRIBE`. If the client's own
+   * `PUBLISH` or script sent the message, the message arrives before that reply. A client that does
+   * not read its messages is disconnected.
    */
   private push(message: ReplyPush): void {
     const slot = new ReplySlot(this, this.client.version);
@@ -361,8 +363,9 @@ export class Connection {
     const requestBytes = slot.bytes;
     this.runningBytes += requestBytes;
     const end = (reply: Reply) => {
-      // The memory budget is now charged for the reply instead of the values that were read. A
-      // write has already reserved its reply's memory before taking effect.
+      // The task has finished, so the values that it read are released and its reply is charged to
+      // the memory budget instead. A write reserved the memory for its reply before it took effect,
+      // so its reply is always sent.
       const hasRoom = this.hold(slot, requestBytes + sizeOfReply(reply) - slot.bytes);
       this.runningBytes -= slot.bytes;
       slot.reply = hasRoom || task.isWrite ? reply : outOfMemory();

@@ -239,8 +239,8 @@ export class DividedFields implements HashFields {
   }
 
   /**
-   * Requests all parts of the hash that hold these fields at once. The transaction restarts to load
-   * missing parts, and this way it restarts only once.
+   * Loads every part of the hash that holds one of these fields. Loading a missing part restarts
+   * the transaction, so requesting all parts together needs only one restart.
    */
   prefetch(names: readonly string[]): void {
     const { id, count } = this.layout;
@@ -309,8 +309,9 @@ export class DividedFields implements HashFields {
     }
     for (const [index, part] of changed) {
       const bytes = writePart(snapshot, partName(id, index), part, count);
-      // The whole hash can exceed the size limit only if some part exceeds an equal fraction of
-      // that limit, so only then are all parts read and measured.
+      // Measuring the whole hash requires reading all of its parts. That is needed only if this
+      // part is larger than the size limit divided by the maximum number of parts. If no part is
+      // that large, the hash cannot exceed the limit.
       if (bytes > snapshot.settings.valueBytesMax / PART_COUNT_MAX) {
         checkBytes(snapshot, encodeFields(this).length);
       }

@@ -120,8 +120,9 @@ export class Snapshot {
     return () => {
       while (this.undoLog.length > changeCount) this.changes!.set(...this.undoLog.pop()!);
       this.messages.length = messageCount;
-      // The counter of new hash IDs is rolled back too. Otherwise later commands would request the
-      // items for one hash ID, and then get a different ID after the transaction restarts.
+      // The counter of new hash IDs is rolled back too, so that a later command gets the same ID
+      // when the transaction restarts. With a different ID, the items that were loaded for that
+      // command would be the wrong ones.
       this.idCount = idCount;
     };
   }

@@ -55,8 +55,8 @@ interface JoinedWrite {
 }
 
 /**
- * A batch of writes to one key. They share one entry in the map's queue, and run in order in one
- * transaction.
+ * A batch of writes to one key (group commit). The batch waits in the map's queue as a single
+ * request, and its writes then run in order in one transaction.
  */
 interface WriteGroup {
   readonly writes: JoinedWrite[];
@@ -170,8 +170,9 @@ export class Keyspace {
   ): Promise<T> {
     const [part, ...others] = needed.filter((name) => !values.has(name));
     if (others.length > 0) return this.change(needed, decide);
-    // Reading a single part of a large hash needs no transaction. If the part is consistent with
-    // the hash's key, it was current at some point after the key was read.
+    // Only one part of a large hash is missing, so it is read without a transaction. If the part is
+    // consistent with the hash's key, the part was current at some time after the key was read.
+    // Otherwise the code below falls back to a transaction.
     values.set(part!, await this.readOne(part!));
     try {
       return decide(this.snapshot(values));

@@ -28,8 +28,8 @@ import { type Caller, type Task, withReplyReservation } from './task.ts';
 import { WatchedKeys } from './watched-keys.ts';
 
 /**
- * The commands that a subscribed RESP2 client may send. It could not distinguish other replies from
- * pub/sub messages.
+ * The only commands that a RESP2 client may send while it is subscribed. The client could not tell
+ * the replies to any other command apart from pub/sub messages.
  */
 const SUBSCRIBED = /^(?:[ps]?(?:un)?subscribe|ping|quit)$/;
 
@@ -150,8 +150,8 @@ export class Session {
     const keys = [...new Set(names)];
     const decide = (snapshot: Snapshot) => command.run(request, snapshot.in(database));
     if (!isWrite) {
-      // After `WATCH`, reads must be linearizable. `EXEC` may depend on the result, and would not
-      // detect that it was stale.
+      // After `WATCH`, reads must be linearizable. The client may base its transaction on the value
+      // that it reads, and `EXEC` would not detect that the value was stale.
       const run = (caller: Caller) =>
         keyspace.read(names, decide, caller, client.watched.isEmpty ? undefined : linearizableRead);
       return { keys, sharedAccess: 'read', isWrite, isPartial: false, run };

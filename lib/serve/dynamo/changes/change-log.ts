@@ -29,8 +29,8 @@ export interface NumberedChange extends Change {
 export const CHANGE_TTL_MS = 24 * 3_600_000;
 
 /**
- * The group (the first part of the map key) of all changes of a table. A group's items are stored
- * together in key order, which here is the order of sequence numbers.
+ * The first part of the map key (the group) of every change in a table's log. A map stores a
+ * group's items together in key order, so the changes are ordered by sequence number.
  */
 const GROUP = 'changes';
 

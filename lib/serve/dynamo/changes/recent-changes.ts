@@ -13,7 +13,10 @@ export interface RecentChange {
   readonly before: Item | undefined;
   readonly timeMs: number;
   readonly writer: Sender | null;
-  /** The indexes whose reads must see this change from now on. '' stands for the table. */
+  /**
+   * The names of the indexes in which this change is already visible, so later reads must not miss
+   * it. '' stands for the table itself.
+   */
   readonly visibleTo: Set<string>;
 }
 
@@ -81,8 +84,9 @@ export class RecentChanges {
   }
 
   /**
-   * Returns the oldest change of each item that a read misses, by key name. A read that sees a
-   * change also sees all earlier changes of that item.
+   * Finds the changes that a stale read misses. For each item, it returns the oldest missed change,
+   * keyed by the name of the item's key. If the read sees a change, it also sees all earlier
+   * changes of the same item.
    */
   read(lag: ReplicationLag): ReadonlyMap<string, RecentChange> {
     this.prune();

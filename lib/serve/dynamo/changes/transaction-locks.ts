@@ -33,7 +33,8 @@ export class TransactionLocks {
 
   /**
    * Checks that no other transaction has locked any of these items.
-   * @param onConflict Creates the error to throw, given for each item whether it is locked.
+   * @param onConflict Creates the error to throw. It receives one flag per item, which is true if
+   * that item is locked.
    * @returns the names of the items
    */
   checkAllUnlocked(refs: readonly ItemRef[], onConflict: OnConflict): readonly string[] {

@@ -220,8 +220,8 @@ function readContent({ PutRequest, DeleteRequest }: WriteRequest): Content {
 function readWrite({ record }: Table, content: Content): Write {
   if ('deleted' in content) return { key: readKey(record.keys, content.deleted), item: undefined };
   const { put: item } = content;
-  // In a batch, DynamoDB gives the same error for invalid key attributes in a put item as for an
-  // invalid `Key` parameter, so the item's key is validated like that parameter.
+  // The key of the put item is validated like a `Key` parameter. In a batch, DynamoDB reports the
+  // same error for both.
   const key = readKey(record.keys, keyOf(record.keys, item));
   checkIndexKeys(record.indexes, item);
   return { key, item };

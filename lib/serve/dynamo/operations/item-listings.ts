@@ -93,15 +93,15 @@ interface ViewOrder {
 interface Replacement {
   readonly item: Item | undefined;
   /**
-   * The change that a stale read misses, and that replaced this version. It is absent if the
-   * version comes from a partly visible transaction instead.
+   * The change that overwrote this version of the item. A stale read misses that change. The field
+   * is absent if the version comes from a partly visible transaction.
    */
   readonly missed?: RecentChange;
 }
 
 /**
- * Lists items in order, and merges in the versions that injected faults make visible instead of the
- * stored ones.
+ * Lists items in order, as a read sees them under injected faults. A stale read or a partly visible
+ * transaction replaces some stored items with older or newer versions.
  * @param list Lists the stored items, with its limit raised by `extraCount`.
  */
 async function* listVisible(

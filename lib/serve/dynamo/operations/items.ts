@@ -106,9 +106,9 @@ function isRetryObservable(
 }
 
 /**
- * True if the request has a condition, or returns something that depends on the old item. Otherwise
- * a PutItem can skip the read, unless its table has a change log. A DeleteItem always reads the
- * item.
+ * True if a write needs the old item, either for its condition or for its response. If false, a
+ * PutItem can skip reading the item, unless the table has a change log. A DeleteItem always reads
+ * the item.
  */
 function needsOldItem(request: Conditional): boolean {
   const { ConditionExpression, ReturnValues = 'NONE', ReturnConsumedCapacity } = request;

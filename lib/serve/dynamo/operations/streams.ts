@@ -155,8 +155,8 @@ export async function getRecords(catalog: Catalog, request: GetRecords): Promise
   let last = after;
   let bytes = 0;
   let hasMore = true;
-  // Clients treat an empty page as the current end of the stream. If all changes that were read are
-  // skipped, the loop therefore reads more of the log.
+  // Clients treat an empty page as the current end of the stream. The loop therefore keeps reading
+  // until it has a record to return, or reaches the end of the change log.
   while (records.length === 0 && hasMore) {
     hasMore = false;
     for await (const change of table.log.read(last, limit, lastNumber)) {

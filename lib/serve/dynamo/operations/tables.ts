@@ -39,7 +39,8 @@ export async function describeTable(
 export async function updateTable(catalog: Catalog, request: UpdateTable): Promise<object> {
   checkUpdate(request);
   const { record: old, log } = await findTable(catalog, request.TableName);
-  // A stream that this request disables must include all changes that were acknowledged before it.
+  // The request may disable the table's stream. The stream must then still include every change
+  // that was acknowledged before this request, so its last sequence number is read now.
   const lastNumber = request.StreamSpecification === undefined ? 0 : await log.last();
   const change = (present: TableRecord) => applyTableUpdate(present, request, lastNumber);
   const { record, counts } = await catalog.update(old.name, change);

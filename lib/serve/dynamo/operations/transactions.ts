@@ -99,8 +99,8 @@ export function prepareTransaction(
   const refs = planned.map(({ table: { items }, key }) => ({ items, key }));
   checkDistinct(refs);
   const { ClientRequestToken: token, ReturnConsumedCapacity: mode } = request;
-  // The digest excludes `ReturnConsumedCapacity`, which throttling may add to one attempt but not
-  // to its retry.
+  // A retry must have the same digest as the first attempt. Simulated throttling may add
+  // `ReturnConsumedCapacity` to only one of the two, so the digest excludes that parameter.
   const content = { ...request, ReturnConsumedCapacity: undefined };
   const digest = token === undefined ? '' : digestOf(content).toString('base64');
   const tables = [...new Set(planned.map(({ table }) => table.record))];

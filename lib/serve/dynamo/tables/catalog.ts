@@ -30,7 +30,8 @@ const ALL = 'all';
 
 /**
  * The number of deleted tables whose items are removed concurrently. It is small because all
- * requests listen to one abort signal, and adding a listener gets slower with their number.
+ * removal requests listen to one abort signal. The more listeners a signal has, the slower it is to
+ * add another.
  */
 const CLEAR_CONCURRENCY = 4;
 
@@ -68,7 +69,10 @@ export class Catalog {
   private readonly creating = new Map<string, number>();
   /** False once it is certain that no backups exist, so that clearing the tables can skip them. */
   mayHaveBackups = true;
-  /** The number of writes to the tables that were deleted since this counter was last reset. */
+  /**
+   * The total number of writes that recently deleted tables had received. It estimates how many
+   * items await removal, and is reset when a removal is scheduled.
+   */
   droppedWriteCount = 0;
   readonly cluster: DynamoCluster;
   private readonly environment: TablesEnvironment;
@@ -92,8 +96,8 @@ export class Catalog {
   /** True once the index maps of tables that an earlier release deleted have been cleared. */
   private areOldMapsGone = false;
   /**
-   * True once the cache has every table that may have items. A table cannot be written without
-   * being cached.
+   * True once every table that may have items is in the cache. Later writes keep this true, because
+   * a write first loads its table into the cache.
    */
   private areUsedTablesCached = false;
 
@@ -205,7 +209,8 @@ export class Catalog {
       if (cached !== undefined && !this.stale.has(name)) return cached;
       const { changeCount } = this;
       const record = await this.records.get([ALL, name]);
-      // A record changed during the read, which is retried so that a deleted table is not cached.
+      // A table record changed during the read, so the result may describe a deleted table. The
+      // read is retried to keep such a table out of the cache.
       if (changeCount !== this.changeCount) continue;
       this.stale.delete(name);
       if (cached !== undefined && cached.record.id !== record?.id) this.evict(cached);

@@ -43,8 +43,8 @@ export function segmentOf(partition: Uint8Array, segmentCount: number): number {
 }
 
 /**
- * Returns the key range of a segment, which contains the results of {@link withHash} for its
- * partition keys.
+ * Returns the range of map keys that one segment of a parallel scan covers. Map keys start with the
+ * hash of the partition key (see {@link withHash}), so the bounds are hash values.
  */
 export function segmentRange({ index, count }: Segment): { gte: Uint8Array; lt?: Uint8Array } {
   const gte = hashBytes(Math.ceil((index * HASH_COUNT) / count));

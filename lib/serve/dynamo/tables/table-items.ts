@@ -258,8 +258,9 @@ export async function changeItems(
   // The loop retries if the change log of one of the tables was enabled while this write waited in
   // the per-item queue.
   while (!isWritten) {
-    // Only writes that append to a change log use the per-item queue, so that log order matches
-    // write order. The cluster itself serializes all other writes.
+    // Writes to a table with a change log go through a per-item queue, so that the log has them in
+    // the order in which they were applied. Writes to tables without a log skip the queue, because
+    // the cluster already serializes them.
     const logged = changes.filter(({ items }) => items.isLogged);
     const names = logged.map(({ items, key }) => nameOfItem(items, key));
     const write = () => writeChanges(changes, logged, options);
@@ -270,9 +271,10 @@ export async function changeItems(
 }
 
 /**
- * Writes the changes and their log entries in one transaction.
- * @param logged The changes whose items are locked in the change queue. Only these may be logged.
- * @returns `false` if nothing was written, because another table now has a change log
+ * Writes the changes and their change log entries in one transaction.
+ * @param logged The changes whose items the caller has locked in the per-item queue. Only these
+ * changes may be logged.
+ * @returns `false` if nothing was written, because a change outside `logged` now needs a log entry
  */
 async function writeChanges(
   changes: readonly ItemChange[],

@@ -37,10 +37,12 @@ export interface KeyCommand extends CommandBase {
    */
   readonly merge?: (replies: readonly Reply[]) => Reply;
   /**
-   * Returns the value of a blind write, or `null` if the request needs the old value. If no other
-   * write to the key is in flight, the value is stored without calling {@link run}, and the reply
-   * is `OK`. Otherwise, and inside `MULTI`, `run` is called, which must have the same effect and
-   * reply.
+   * A fast path for blind writes, which do not depend on the old value. It returns the value to
+   * store, or `null` if the request needs the old value.
+   *
+   * The fast path applies outside `MULTI`, when no other write to the key is in flight. The value
+   * is then stored directly, and the reply is `OK`. In all other cases {@link run} is called, so
+   * both must have the same effect and reply.
    */
   readonly overwrite?: (request: Request, nowMs: number) => StoredValue | null;
   /**

@@ -82,8 +82,8 @@ function setAll(request: Request): (fields: HashFields) => number {
 }
 
 /**
- * A large hash is stored in several parts, and `HSCAN` reads whole parts. It assumes this many
- * fields in each to convert its `COUNT` into a number of parts.
+ * The assumed number of fields in each stored part of a large hash. `HSCAN` reads whole parts, so
+ * it divides its `COUNT` by this number to decide how many parts to read.
  */
 const PART_FIELD_COUNT = 128;
 

@@ -26,8 +26,9 @@ const unsubscribe = (kind: Kind) =>
   );
 
 /**
- * Defines a publish command. It waits for the client's earlier commands, because subscribers may
- * read what those wrote. It counts as a write, so the `lostAnswers` fault applies to it.
+ * Defines a publish command. The command waits for the client's earlier commands, so that a
+ * subscriber can read their writes when the message arrives. Publishing counts as a write, so the
+ * `lostAnswers` fault applies.
  */
 const publish = (kind: '' | 's') =>
   writing(

@@ -79,8 +79,8 @@ export async function runScan(request: Request, context: DatabaseContext): Promi
 }
 
 /**
- * Returns the page of keys, cached or newly fetched, at which a `SCAN` call starts, and the index
- * of its first key within that page.
+ * Finds where a `SCAN` call starts. It returns a page of keys, and the index of the first key to
+ * examine in that page. The page comes from the cache if possible, and is fetched otherwise.
  */
 async function readFrom(
   position: Position | undefined,

@@ -16,8 +16,9 @@ interface Expression {
   readonly code: string;
   readonly isMultiValue?: true;
   /**
-   * If functions are compiled to generators (deep mode), the code that creates this call without
-   * yielding it to the trampoline. A tail call returns that value.
+   * For a call expression in deep mode, the code that describes the call without executing it. In
+   * deep mode, functions are generators and a trampoline executes their calls. A tail call returns
+   * this description to the trampoline.
    */
   readonly later?: string;
   /** The assignment target, if the expression is assignable: a variable, or a table and a key. */
