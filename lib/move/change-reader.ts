@@ -158,9 +158,8 @@ export class ChangeReader {
       if (!next) hasEnded = true;
       if (next && last === undefined) this.iterators.set(id, next);
       else {
-        // The last record of an open stream shard shows up to which time its changes have been
-        // read. A closed shard gives no such time, because its child shards may hold further
-        // changes.
+        // For an open shard, all changes up to the time of its last record have now been read. A
+        // closed shard gives no such time, because its child shards may hold further changes.
         const seconds = next ? records.at(-1)!.dynamodb.ApproximateCreationDateTime : undefined;
         untilSeconds = Math.min(untilSeconds, seconds ?? 0);
         steps.push(() => {

@@ -98,8 +98,8 @@ export class MapMove {
   /** The number of source items that the latest scan has reached. */
   itemCount = 0;
   /**
-   * The number of times that an item which differs between source and target was not copied. An
-   * increase invalidates any earlier comparison of the two sides.
+   * Counts how often an item differed between source and target but was not copied. When this
+   * number increases, any earlier comparison of the two sides is invalid.
    */
   missCount = 0;
   private byteCount = 0;
@@ -109,7 +109,7 @@ export class MapMove {
   private readonly textOf: (key: ItemKey) => string;
   private watch: ItemChanges<Uint8Array> | null = null;
   /**
-   * True while the watch on the source map has run without a gap since the last full scan, so that
+   * True if the source map has been watched without a gap since the last full scan. In that case,
    * {@link changed} has every key that still needs to be copied.
    */
   private isListed = false;

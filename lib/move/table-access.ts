@@ -60,11 +60,11 @@ export class TableAccess {
   }
 
   /**
-   * Runs a parallel scan over those segments of the table in `range` that are not finished yet.
+   * Scans the table's unfinished segments in parallel. Only the segments in `range` are scanned.
    *
-   * @param handle Processes a page of items. It must record its results and call `advance`, which
-   * moves the segment's scan position, in one synchronous step, so that a checkpoint has both or
-   * neither.
+   * @param handle Processes a page of items. It must call `advance` to move the segment's scan
+   * position past the page. It must also record its results in the same synchronous step, so that a
+   * checkpoint contains both updates or neither.
    */
   async read(
     segments: readonly SegmentProgress[],

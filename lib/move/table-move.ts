@@ -22,8 +22,8 @@ import { creationOf, definitionDifferences, type TableDescription } from './tabl
 import { copySettings, expiryAttribute, findTable, untilActive } from './table-settings.ts';
 
 /**
- * The number of scan segments that are copied before the migration pauses to copy the changes from
- * the table's stream, which retains them for only 24 hours.
+ * After copying this many scan segments, the migration pauses to copy the changes from the table's
+ * stream. It cannot wait for the whole scan, because a stream retains changes for only 24 hours.
  */
 const STAGE_SEGMENT_COUNT = 16;
 /**
@@ -255,9 +255,11 @@ export class TableMove {
   }
 
   /**
-   * Deletes the target's items whose TTL has expired and that the source no longer has, and returns
-   * the remaining differences. Without a stream, the migration never learns of the source's TTL
-   * deletions. With a stream, they can still happen during a comparison.
+   * Resolves the differences that TTL expiry caused, and returns the remaining differences. An item
+   * is deleted from the target if it has expired and the source no longer has it.
+   *
+   * Such items remain because the migration cannot see the source's TTL deletions without a stream.
+   * Even with a stream, an item can expire during the comparison.
    */
   private async withoutExpired(differences: readonly Difference[]): Promise<Difference[]> {
     const extra = differences.filter(({ problem }) => problem === 'only there');

@@ -28,8 +28,8 @@ const READ_BYTES = 65_536 * DIGEST_BYTES;
 export class WrittenItems implements Disposable {
   private readonly path: string;
   /**
-   * The file descriptor, or -1 once closed. An interrupted migration may still try to write, and
-   * the number may have been reused by then.
+   * The file descriptor, or -1 once the file is closed. An interrupted migration may still try to
+   * write after that, when the old descriptor could already refer to another file.
    */
   private file: number;
   private readonly sets = new Map<number, Set<number>>();

@@ -5,8 +5,8 @@ import type { LinkView } from './view.ts';
 /** With more nodes than this, only the links that are down, slow or lossy are reported. */
 const ALL_LINKS_NODE_COUNT_MAX = 10;
 /**
- * A link is slow if its response time is at least `SLOW_MS`, and at least `SLOW_FACTOR` times that
- * of the fast links (the lower quartile).
+ * A link is slow if its response time reaches both `SLOW_MS` and `SLOW_FACTOR` times the baseline.
+ * The baseline is the lower quartile of the links' response times.
  */
 const SLOW_MS = 20;
 const SLOW_FACTOR = 4;
@@ -118,8 +118,9 @@ function sentCount({ sent, dropped }: LinkStats): number {
 }
 
 /**
- * Counts the messages that a link lost. Drops by rules are excluded, because rules target specific
- * messages on healthy links, such as anti-entropy while stale reads are injected.
+ * Counts the messages that a link lost. Messages that a drop rule discarded are not counted,
+ * because a rule targets specific messages on a healthy link. For example, a rule drops
+ * anti-entropy messages while stale reads are injected.
  */
 function lostCount({ dropped: { rule: _rule, ...byLink } }: LinkStats): number {
   return Object.values(byLink).reduce((sum, count) => sum + count, 0);

@@ -37,8 +37,8 @@ export interface Round {
 }
 
 /**
- * The candidate faults that are injected for one failed test in each of the two runs of a search
- * step.
+ * The candidate faults to inject next for one failed test. Each search step has two runs, so there
+ * is one list for each run.
  */
 type Probes = readonly [readonly Suspect[], readonly Suspect[]];
 
@@ -49,8 +49,8 @@ type Probes = readonly [readonly Suspect[], readonly Suspect[]];
 interface Case {
   readonly tests: readonly string[];
   /**
-   * The test names under which the requests of these failed tests were recorded, or
-   * {@link EVERY_TEST} if they have none.
+   * The test names that were recorded with the requests of these failed tests. It is
+   * {@link EVERY_TEST} if the requests could not be attributed to a test.
    */
   readonly recordedAs: readonly string[];
   /**
@@ -58,10 +58,14 @@ interface Case {
    * together. The likeliest group is first.
    */
   candidates: readonly (readonly Suspect[])[];
-  /** The faults that were first found to be causes by rerunning these tests. */
+  /**
+   * The faults that were identified as causes by rerunning these tests. A fault that another test's
+   * reruns identified first is not included.
+   */
   readonly causes: Cause[];
   /**
-   * The results of the runs in which none of the faults that make these tests fail was injected.
+   * The results of the control runs. In a control run, no fault that makes these tests fail is
+   * injected.
    */
   readonly without: Tally;
 }
@@ -77,17 +81,17 @@ export class CauseSearch {
   readonly causes: Cause[] = [];
   private readonly cases: readonly Case[];
   /**
-   * The keys of the faults, each with its call site, that were injected in the run in which the
-   * tests first failed.
+   * The faults that were injected in the original failing run. Each key identifies a fault and its
+   * call site.
    */
   private readonly injectedFirst: ReadonlySet<string>;
   private currentProbes = new Map<Case, Probes>();
 
   /**
-   * @param met The requests of the run in which the tests failed, with the faults that were
-   * injected.
-   * @param injectable The requests of the baseline run, with the faults that could be injected if
-   * no earlier fault ended their test.
+   * Starts a search for the faults that made the given tests fail.
+   * @param met The requests of the failing run, each with its injected faults.
+   * @param injectable The requests of the baseline run, each with the faults that apply to it. The
+   * failing run may lack some of these requests, because a fault can end a test early.
    * @param isLikely Returns true if a failed test's output mentions the suspect's call site.
    */
   constructor(
@@ -179,15 +183,15 @@ export class CauseSearch {
   }
 
   /**
-   * Narrows down the candidate faults of a failed test, after a run in which only the group
-   * `suspects` was injected.
-   * @param tests Those of the tests under investigation that failed in that run.
+   * Narrows down the candidate faults of a failed test, using the result of one run.
+   * @param suspects The only faults that the run injected into the test.
+   * @param tests The tests of `one` that failed in the run.
    */
   private evaluate(one: Case, suspects: readonly Suspect[], tests: readonly string[]): void {
     one.candidates = one.candidates.filter((group) => group !== suspects);
     if (tests.length === 0) {
-      // No fault in the group makes the test fail, so the run counts as a passing run without the
-      // fault that does.
+      // The test passed, so none of these faults is the cause. The run therefore counts as a
+      // passing run without the real cause.
       one.without.runs++;
       return;
     }
@@ -248,10 +252,7 @@ function suspectsOf(recorded: readonly RecordedRequest[]): Suspect[] {
   return found.filter((suspect) => suspect.place !== '' || !isKnown(suspect));
 }
 
-/**
- * True if the given fault was the only one that was injected into the first of the tests that it
- * makes fail.
- */
+/** True if no other fault than `suspect` was injected into the first test in `tests`. */
 export function wasOnlyFault(
   recorded: readonly RecordedRequest[],
   { suspect, tests: [first = WHOLE_RUN] }: Pick<Cause, 'suspect' | 'tests'>,
@@ -262,9 +263,10 @@ export function wasOnlyFault(
 }
 
 /**
- * True if a request that was recorded under the test name `recordedAs` belongs to the test that the
- * runner `printed`, or to a suite that contains it. The match is fuzzy because runners join suite
- * and test names in different ways, and some omit the suites.
+ * True if a recorded request belongs to a given test or to one of its suites. The match is fuzzy,
+ * because runners join suite and test names in different ways, and some omit the suites.
+ * @param recordedAs The test name that was recorded with the request.
+ * @param printed The test's name as the runner printed it.
  */
 export function isPartOf(recordedAs: string, printed: string): boolean {
   // A request that was sent outside of any test may affect every test.

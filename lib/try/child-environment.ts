@@ -70,13 +70,15 @@ function joined(first: string | undefined, separator: string, second: string): s
 }
 
 /**
- * Writes a loader for the preload module, and returns the Node.js option that runs it. Some tools
- * pass on `NODE_OPTIONS` but few other variables, so the loader restores the others. It is stored
- * next to the run's directory and is not deleted, because a process that outlives the run could not
- * start Node.js without it.
+ * Writes a loader script for the preload module, and returns the Node.js option that runs the
+ * loader.
  *
- * The source form needs a Node.js release that runs TypeScript. The package has a single file for
- * all releases.
+ * Some tools pass `NODE_OPTIONS` to their children but drop most other variables, so the loader
+ * restores the dropped variables. The loader is stored next to the run's directory and is never
+ * deleted. A process that outlives the run could not start Node.js without that file.
+ *
+ * In a source checkout, the preload module is TypeScript and needs a Node.js release that can run
+ * it. The published package has one CommonJS file that works on all releases.
  */
 function preloadOption(env: Environment, directory: string): [flag: string, value: string] {
   const isSource = import.meta.url.endsWith('.ts');

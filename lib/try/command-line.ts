@@ -21,8 +21,9 @@ export interface Launch {
 }
 
 /**
- * Inside quotes, cmd.exe has no escape for a percent sign. It does not rescan the value of a
- * variable, so a reference to this variable stands for one.
+ * The environment variable that holds a literal percent sign. Inside quotes, cmd.exe has no escape
+ * for that character, so arguments refer to this variable instead. This works because cmd.exe does
+ * not expand a variable's value a second time.
  */
 const PERCENT_VARIABLE = 'RINGLET_PERCENT';
 

@@ -22,8 +22,8 @@ import { type SuiteOptions, SuiteRunner } from './suite-runner.ts';
 import { keyOf, type RecordedRequest, type Suspect } from './trial/trial.ts';
 
 /**
- * A confirmed cause of a test failure, with the last run in which it was the only injected fault,
- * and the error that this run printed.
+ * A fault that is confirmed to make tests fail. `run` is the last run that injected only this
+ * fault, and `error` is the error that the run printed.
  */
 export interface Finding extends Cause {
   readonly plan: Plan;
@@ -206,8 +206,8 @@ export class PlanRunner {
   }
 
   /**
-   * Confirms failures under faults that cannot be traced to one request, by alternating runs with
-   * all of the plan's faults and with none.
+   * Confirms that cluster-wide faults make tests fail. Such faults cannot be traced to one request,
+   * so the method alternates between runs with all of the plan's faults and runs with none.
    */
   private async confirmClusterWide(
     plan: Plan,

@@ -16,8 +16,8 @@ import { corruptFile, wipeFiles } from './file-faults.ts';
 import { isRepaired, waitUntilRepaired } from './repair.ts';
 
 /**
- * The minimum and maximum durations of injected faults. Faults are scheduled by position in the
- * invoice file, and these limits apply however fast its lines are written.
+ * The minimum and maximum durations of injected faults. Faults start and end at positions in the
+ * invoice file, so without these limits their duration would depend only on the write speed.
  */
 const STEP_MS_MIN = 300;
 const PARTITION_MS_MAX = 3000;
@@ -56,8 +56,8 @@ interface ChaosOptions {
   /** Resolves when no write of an invoice line is in flight. */
   readonly drain: () => Promise<void>;
   /**
-   * Receives a description of each chaos event other than the network partitions, kills and
-   * restarts that `FaultInjector` reports itself.
+   * Receives a description of each chaos event. Network partitions, kills and restarts are
+   * excluded, because `FaultInjector` reports them itself.
    */
   readonly onEvent: (event: string) => void;
 }

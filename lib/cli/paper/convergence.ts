@@ -87,8 +87,9 @@ export async function convergence(
   const total = [...simulated, ...onThreads].reduce((sum, [, runs]) => sum + 2 * runs, 0);
   let doneCount = 0;
   /**
-   * Measures one cluster size with gossip alone and with a node that broadcasts ring changes. It
-   * returns a function that gives the median results for one of the times that `run` measures.
+   * Measures one cluster size in two modes: with gossip alone, and with a node that broadcasts ring
+   * changes. `run` measures several named times. The returned function takes one of those names,
+   * and gives its median in both modes.
    */
   const measure = async <Name extends string>(
     count: number,

@@ -25,10 +25,11 @@ const DEVIATION_COUNT_MIN = 4;
 const RELIEF_MIN = 0.05;
 
 /**
- * Returns the swap that removes the most work from the busiest node per copied record, or `null` if
- * the load is balanced or no swap helps. All nodes must have the same weight and no rack.
- * @param work For each partition, the work that it causes for its node (see `sumByOwner`).
- * @param sizes For each partition, the number of records that its node stores because of it.
+ * Chooses two partitions to swap, to relieve the busiest node. The best swap removes the most work
+ * per copied record. Returns `null` if the load is balanced or no swap helps. All nodes must have
+ * the same weight and no rack.
+ * @param work For each partition, the work that it brings to its node (see `sumByOwner`).
+ * @param sizes For each partition, the number of records that it brings to its node.
  */
 export function planExchange(
   { owners, members, replicationFactor, partitionCount }: Ring,
@@ -76,9 +77,9 @@ function isCrowding(owners: Uint16Array, a: number, b: number, distance: number)
 }
 
 /**
- * Returns, for each partition, the total work or record count that a node has because that
- * partition is assigned to it. The total covers the partition itself and the N - 1 preceding
- * partitions, because the node stores replicas of all of them.
+ * Computes how much work, or how many records, each partition brings to the node that it is
+ * assigned to. That node stores replicas of the partition and of the N - 1 partitions before it on
+ * the ring, so each total covers all N.
  * @param amountOf Returns a node's work or record count for the keys of a partition.
  */
 export function sumByOwner(

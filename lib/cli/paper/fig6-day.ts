@@ -52,8 +52,8 @@ const KEYS_PER_REQUEST = 0.4;
 /** The fraction of the active keys that are replaced by new ones in each interval. */
 const REPLACED_FRACTION = 0.25;
 /**
- * The skew of key popularity. The paper does not give it, but with this value its policy roughly
- * reproduces its figure.
+ * The skew of key popularity, which the paper does not state. With this value, the paper's routing
+ * policy roughly reproduces the paper's Figure 6.
  */
 const ZIPFIAN_THETA = 0.7;
 

@@ -74,8 +74,9 @@ const NUL_BYTES = 4096;
 const NUL_FRACTION_MIN = 1 / 4;
 
 /**
- * A file counts as UTF-16 only if at least this fraction of its NUL bytes are the high bytes of
- * code units. The fraction is below 1 because a few characters have a low byte of 0.
+ * In UTF-16 text, nearly all NUL bytes are the high bytes of code units. A file counts as UTF-16
+ * only if that holds for at least this fraction of its NUL bytes. The fraction is below 1 because a
+ * few characters have a low byte of 0.
  */
 const SIDE_FRACTION_MIN = 0.95;
 

@@ -60,9 +60,9 @@ const NO_TEXT = Buffer.of(0xff);
 const BYTE_ORDER_MARK = '\ufeff';
 
 /**
- * The maximum number of consecutive carriage returns after which line ending detection still waits
- * for a line feed. Some programs write several carriage returns before a line feed. A longer run is
- * treated as empty lines.
+ * The maximum number of carriage returns that count as one line ending together with a following
+ * line feed. Some programs write more than one. If there are more carriage returns than this, they
+ * are treated as empty lines.
  */
 const RETURNS_MAX = 8;
 
@@ -267,8 +267,9 @@ async function* splitLines(
   for await (let chunk of chunks) {
     const lines: Buffer[] = [];
     if (lineEnd === null) {
-      // If the previous chunk ended with a carriage return, the two chunks are joined to see
-      // whether a line feed follows. That is safe because no line has been yielded yet.
+      // If the previous chunk ended with a carriage return, it is joined with this chunk to see
+      // whether a line feed follows. Rescanning the previous chunk is safe, because no line has
+      // been yielded yet.
       if (pieces.at(-1)?.at(-1) === CR) {
         [chunk, pieces, length] = [Buffer.concat([...pieces, chunk]), [], 0];
       }

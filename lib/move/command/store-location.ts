@@ -44,8 +44,8 @@ export interface OpenedStore extends AsyncDisposable {
 interface Opening extends Terminal {
   readonly isTarget: boolean;
   /**
-   * How long to wait for an application that has exited to restart, before the command runs the
-   * nodes itself.
+   * How long the command waits for the application to restart after it has exited. After this time,
+   * the command runs the cluster's nodes itself.
    */
   readonly restartWaitMs: number;
 }
@@ -131,8 +131,9 @@ async function openDirectory(dataDir: string, opening: Opening): Promise<OpenedS
   };
   let isClient = await isServed(dataDir);
   let cluster = await open(!isClient);
-  // If this command hosts the data directory, an application that starts later connects to it as a
-  // client process, so the check looks for other processes instead of a host.
+  // Checks whether an application has the data directory open. If this command is a client, the
+  // application is the host process. If this command is the host, an application can only be one of
+  // the other connected processes.
   const isInUse = () => (isClient ? isServed(dataDir) : hasOtherProcesses(dataDir));
   return {
     get store() {

@@ -61,9 +61,9 @@ function codeOfValue(value: number | boolean | readonly string[]): string {
  */
 export function createFaultCalls(server: FaultInjectingServer | null, time: Clocks): FaultCalls {
   /**
-   * The sequence number of the next affected request. It starts from the current time, so that a
-   * browser that stays open across a server restart has a lower cursor and receives all new
-   * requests.
+   * The sequence number of the next request that a fault affects. Numbering starts from the current
+   * time, so it keeps increasing across server restarts. A browser that stayed open then has a
+   * lower cursor, and receives all new requests.
    */
   let next = time.wallMs * 1000;
   let newest: MetFault | undefined;
@@ -80,9 +80,9 @@ export function createFaultCalls(server: FaultInjectingServer | null, time: Cloc
       checkInteger('known', known, 0, Number.MAX_SAFE_INTEGER);
       const found = find();
       const { requestCount, counts, last } = found.faultsMet();
-      // The sequence number advances by the number of affected requests since the last poll. If the
-      // newest request of that poll is no longer listed, the faults were reset or the list has
-      // overflowed, so all listed requests are new.
+      // The sequence number advances by the number of newly affected requests. Those are listed
+      // after `newest`, which was the last request at the previous poll. If `newest` is no longer
+      // listed, the faults were reset or the list has overflowed, so all listed requests are new.
       next += last.length - 1 - (newest === undefined ? -1 : last.lastIndexOf(newest));
       newest = last.at(-1) ?? newest;
       const met = last.slice(Math.max(0, last.length - Math.max(0, next - known)));

@@ -39,9 +39,9 @@ export function openBucketStore(
   const findOne = async (key: Key) => first((await openOwn()).items({ gte: key, lte: key, r }));
 
   /**
-   * Opens the bucket with the application's replication factor and conflict mode, as inferred from
-   * its first record. With the cluster's defaults, reads of a bucket with fewer replicas would
-   * mostly go to nodes without data.
+   * Opens the bucket with the same replication factor and conflict mode that the application uses.
+   * Both are inferred from the bucket's first record. The cluster's defaults would not do: if the
+   * bucket has fewer replicas, most reads would go to nodes without its data.
    */
   async function openOwn(): Promise<Bucket<Uint8Array>> {
     const usual = open({ codec: bytes });

@@ -56,8 +56,8 @@ export interface ItemTarget {
 /** Access to the DynamoDB tables and Redis databases, which are stored in internal maps. */
 export interface ServedStores {
   /**
-   * Separates a list of map names into the tables and databases that they store, and the
-   * application's own maps.
+   * Sorts map names into two lists. `served` has the DynamoDB tables and Redis databases that are
+   * stored in internal maps. `maps` has the application's own maps.
    */
   split(
     maps: readonly string[],

@@ -94,9 +94,9 @@ function stepsOf(span: TraceSpan, firstMs: number): Draft[] {
     hasFailed: false,
   };
   if (endMs === null) {
-    // A trace span that has neither ended nor failed is drawn as a request without a response. That
-    // is normal for read repairs, and for a client's retries, because only its first attempt is
-    // recorded with a response.
+    // This trace span has neither ended nor failed, so it is drawn as a request without a response.
+    // That is normal for a read repair. It is also normal for a client's retry, because the trace
+    // records a response only for the first attempt.
     if (!hasFailed) return [request];
     return [{ ...request, text: `${text}: ${status.replace('dropped: ', '')}`, hasFailed }];
   }

@@ -95,9 +95,10 @@ function isMocked({ agent }: Options): boolean {
 const [first = ''] = markedServers(process.env);
 
 /**
- * Returns the URL to which a request is redirected, and its headers with the caller added.
- * @param address The host and port that the application addressed. They are sent along if they are
- * not the server's.
+ * Returns the URL and the headers for a redirected request. An added header identifies the
+ * request's caller.
+ * @param address The host and port that the application addressed. If they differ from the server's
+ * address, a second header passes them to the server.
  */
 function redirectOf(
   realm: Realm,

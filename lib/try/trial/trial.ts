@@ -87,8 +87,8 @@ export interface RecordedRequest extends Omit<Suspect, 'fault'> {
   readonly isKnown: boolean;
   count: number;
   /**
-   * For each fault, the number of requests that it was injected into, or in the baseline run that
-   * it applied to.
+   * For each fault, the number of requests that it was injected into. The baseline run injects
+   * nothing, and instead counts the requests that the fault applies to.
    */
   readonly met: Partial<Record<FaultName, number>>;
   /** The target of the most recent request with an injected fault, such as its table and key. */
@@ -119,9 +119,10 @@ export interface TrialReport {
 }
 
 /**
- * For each operation, the fault that a lost response would mask, because the SDK's retry would
- * succeed. These operations are idempotent, so a lost response alone is harmless and is not
- * injected alongside that fault.
+ * For each operation, the fault that a lost response would hide. After a lost response the SDK
+ * retries, and a successful retry keeps the application from seeing that fault. A lost response is
+ * therefore not injected if the listed fault may be injected too. These operations are idempotent,
+ * so a lost response alone would be harmless.
  */
 const hiddenByLoss: Readonly<Record<string, FaultName>> = {
   BatchWriteItem: 'partialBatches',
@@ -180,9 +181,9 @@ export class Trial implements FaultSelector {
   }
 
   /**
-   * Returns the table namespace for the address that a client used. A local port that is not in the
-   * project's settings gets its own namespace, because such a project expects a separate server per
-   * test process, as jest-dynalite starts them.
+   * Returns the table namespace for the address that a client used. Each local port that the
+   * project's settings do not list gets its own namespace. A project with such ports expects a
+   * separate server for each test process, as jest-dynalite provides.
    */
   readonly spaceOf = (address: string): string => {
     const [, port] = /^(?:localhost|127\.0\.0\.1|\[?::1\]?):(\d+)$/.exec(address) ?? [];
@@ -195,8 +196,8 @@ export class Trial implements FaultSelector {
       const key = keyOf({ fault, request, place: from });
       return ['', test].some((name) => this.wanted.has(JSON.stringify([key, name])));
     };
-    // A client that queues requests until it is connected loses their call sites, so a request
-    // without one matches any call site.
+    // A request without a call site matches any call site. Some clients queue requests until they
+    // are connected, and queued requests lose their call sites.
     return isThere(place) || (place === '' && isThere(ANY_CALL_SITE));
   }
 
@@ -306,8 +307,9 @@ export class Trial implements FaultSelector {
   private callOf(sender: Sender | null): string | null {
     const { call = '', places = [], calledCount = 0, test = '' } = sender?.caller ?? {};
     if (call !== '') return call;
-    // Only frames from the time of sending are used, because a call's column differs between
-    // synchronous and async stack traces.
+    // Only the stack frames that were captured when the request was sent are searched. Frames
+    // captured earlier are skipped, because synchronous and async stack traces give different
+    // columns for the same call.
     const from = places.slice(calledCount).find((place) => isInTest(this.relative(place)));
     return from === undefined ? null : `${test} ${from}`;
   }

@@ -11,15 +11,18 @@ import type { World } from '../../../simulator.ts';
 
 /** The minimum delay of a message. */
 const LINK_MS_MIN = 0.2;
-/** The range of the extra delay. A real network would retransmit a message that took longer. */
+/**
+ * The range of the random delay that is added to a message's minimum delay. A real network would
+ * retransmit a message that exceeded the upper bound.
+ */
 const EXTRA_MS_MIN = 0.06;
 const EXTRA_MS_MAX = 200;
 /** The exponent of the power law. A delay that is k times as long is k^1.2 times as rare. */
 const TAIL_INDEX = 1.2;
 
 /**
- * The possible delays of a message form an ascending list. This is the probability that a message
- * gets a given delay from the list, provided that it did not get a shorter one.
+ * A message's delay is drawn by stepping through a list of ever longer delays. This is the
+ * probability of stopping at each step.
  */
 const STEP_PROBABILITY = 0.1;
 

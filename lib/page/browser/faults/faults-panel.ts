@@ -88,8 +88,8 @@ export function createFaultsPanel(
 
   const wanted = (): FaultOptions => {
     const { killed, ...others } = keptFaults(present);
-    // The `killed` fault keeps only the nodes that are still down. Otherwise, applying the faults
-    // would kill a node again that has since been restarted.
+    // Nodes that are running again are removed from the `killed` fault. Otherwise, applying the
+    // faults would kill those nodes a second time.
     const dead = killed?.filter((id) => nodes().some((node) => node.id === id && isDown(node)));
     const entered = Object.assign({}, ...fields.map(({ read }) => read())) as FaultOptions;
     return { ...entered, ...others, ...(dead?.length ? { killed: dead } : {}) };
@@ -211,8 +211,8 @@ function createItem({ fault, operation, about, timeMs }: MetFault): HTMLElement 
 }
 
 /**
- * Creates the table row of one fault. Its input tracks the server's setting, except between an edit
- * by the user and the moment that edit is applied.
+ * Creates the table row of one fault. The row's input field shows the server's current setting.
+ * Once the user edits the field, it keeps the edited value until that value is applied.
  */
 function createFieldRow(name: EnteredFault) {
   const { text: unit, perUnit, max } = enteredFaults[name];
@@ -266,8 +266,8 @@ function createFieldRow(name: EnteredFault) {
 }
 
 /**
- * Returns the faults that have no input field in this panel, and that the Apply button therefore
- * leaves unchanged. For example, nodes are killed and isolated from the action bar instead.
+ * Returns the faults that have no input field in this panel. The Apply button leaves these faults
+ * unchanged. For example, nodes are killed and isolated from the action bar instead.
  */
 function keptFaults({ burstSeconds, killed, cutOff, retriesSucceed }: FaultOptions) {
   return {

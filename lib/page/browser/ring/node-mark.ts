@@ -21,8 +21,9 @@ export type SelectNodes = (ids: readonly string[], hasModifierKey: boolean) => v
 const FULL_RADIUS = 20;
 
 /**
- * The lowest message rate at which the arc that shows a node's load is drawn as full. Without this
- * floor, the background traffic of idle nodes would make the arcs jump.
+ * An arc around each node shows its message rate relative to the busiest node. A full arc stands
+ * for at least this rate. Without this minimum, the background traffic of idle nodes would make the
+ * arcs jump.
  */
 const FULL_MESSAGES_PER_SECOND_MIN = 100;
 
@@ -43,8 +44,8 @@ export function ownersOfHints({ hintCount, hintsFor }: NodeView): string {
 }
 
 /**
- * Returns the number of messages per second at which the arc that shows a node's load is drawn as
- * full.
+ * Returns the scale of the load arcs around the nodes: the number of messages per second that a
+ * full arc stands for.
  */
 export function fullLoadOf(nodes: readonly NodeView[]): number {
   const rates = nodes.map(({ messagesPerSecond }) => messagesPerSecond);

@@ -46,8 +46,8 @@ class RecentMoves {
   private readonly owners = new Map<string, { readonly id: string; readonly untilMs: number }>();
 
   /**
-   * Records which node stores the replica that a segment of the ring diagram represents. Returns
-   * true for `MOVED_MS` after the replica has moved to another node.
+   * Records that node `id` stores a replica. `segment` identifies the replica by its segment in the
+   * ring diagram. Returns true if the replica moved to that node within the last `MOVED_MS`.
    */
   note(segment: string, id: string): boolean {
     const before = this.owners.get(segment);
@@ -262,9 +262,9 @@ function describeLink({ isCut, replyMs, loss }: LinkView): string {
 }
 
 /**
- * Draws a line from each node that stores hints to each down or paused node that those hints are
- * for. A running node needs no line, because it receives its hints immediately unless the link is
- * broken, which the diagram already shows.
+ * Draws the pending hints. A line goes from the node that stores a hint to the hint's target, if
+ * the target is down or paused. A running target needs no line. It receives its hints immediately
+ * unless the link is broken, and the diagram already shows broken links.
  */
 function drawHints(
   nodes: readonly NodeView[],
