@@ -60,9 +60,9 @@ const NO_TEXT = Buffer.of(0xff);
 const BYTE_ORDER_MARK = '\ufeff';
 
 /**
- * The maximum number of carriage returns that count as one line ending together with a following
- * line feed. Some programs write more than one. If there are more carriage returns than this, they
- * are treated as empty lines.
+ * Some programs write several carriage returns before a line feed. If the input so far ends with at
+ * most this many carriage returns, line ending detection therefore waits for more input. If it ends
+ * with more, they are treated as empty lines.
  */
 const RETURNS_MAX = 8;
 
