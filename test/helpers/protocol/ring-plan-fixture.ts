@@ -87,7 +87,7 @@ export class PlannedRing {
   private readonly scope: RingPlanScope = {
     queue: new CommitQueue(),
     host: this.createHost(),
-    config: { replication, requestTimeoutMs: 1000 },
+    config: { zoneLatencyMs: 0, replication, requestTimeoutMs: 1000 },
     client: { changeRing: (changes) => this.answer(changes) },
     stats: async () => [
       {
