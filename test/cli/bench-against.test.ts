@@ -91,10 +91,7 @@ testWithRedis('Redis: Ctrl-C removes the keys, and a stopped server is reported'
   const { status, stdout, stderr } = await running;
   t.is(status, 1);
   t.regex(stdout, /durability +at most periodic snapshots/);
-  t.regex(
-    stderr,
-    /^ringlet: Redis [\d.:]+ failed: .*\n.*keys that match ringlet-bench-\w+:\*.*\n$/,
-  );
+  t.regex(stderr, /^ringlet: Redis [\d.:]+ failed: .*keys that match ringlet-bench-\w+:\*/s);
 
   const down = await runBriefly(args);
   t.like(down, { status: 2, stdout: '' });

@@ -31,6 +31,9 @@ import { cpuNotesOf, notesOf, tablesOf } from './tables.ts';
 /** A round is too short if its clients complete fewer operations than this, on average. */
 const OPERATIONS_PER_CLIENT_MIN = 10;
 
+/** How long the cleanup may take before the command says what it is waiting for. */
+const CLEANUP_NOTICE_MS = 2000;
+
 export async function runComparison(
   plan: BenchPlan,
   given: BenchArguments,
@@ -78,7 +81,10 @@ export async function runComparison(
 
 /** Closes the contestants, and returns false if one of them could not remove its records. */
 async function closeAll(contestants: readonly Contestant[], output: Output): Promise<boolean> {
+  const notice = "Removing the benchmark's records from the other stores...";
+  const timer = setTimeout(() => output.remark(notice), CLEANUP_NOTICE_MS);
   const results = await Promise.allSettled(contestants.map((contestant) => contestant.close()));
+  clearTimeout(timer);
   const failures = results.filter((result) => result.status === 'rejected');
   for (const { reason } of failures) output.remark(errorLine(reason));
   return failures.length === 0;
