@@ -10,6 +10,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { SettingFigures } from '../../lib/cli/bench/figures.ts';
 import { openDynamoDb } from '../../lib/cli/bench/stores/dynamodb.ts';
 import { commandLine, runBriefly, runCommand } from '../helpers/command/command.ts';
+import { askUntil } from '../helpers/runner/ask-until.ts';
 import { needing } from '../helpers/runner/wanting.ts';
 import { ask, hasRedis } from '../helpers/serve/real-redis.ts';
 import { temporaryFolder } from '../helpers/store/store-fixture.ts';
@@ -75,11 +76,10 @@ testWithRedis('Redis: Ctrl-C removes the keys, and a stopped server is reported'
   const { port, child } = await startRedis(t, ['--rename-command', 'CONFIG', '']);
   const args = [...SMALL, '--duration', '1h', '--against', `redis://127.0.0.1:${port}`];
   const keyCount = async () => Number(/\d+/.exec(await ask(port, [['DBSIZE'], ['QUIT']])));
-  const untilLoaded = async () => {
-    while ((await keyCount()) < 20);
-  };
+  const untilLoaded = () => askUntil(keyCount, (count) => count >= 20);
 
   const interrupted = spawn(process.execPath, commandLine(args).slice(1), { stdio: 'ignore' });
+  t.teardown(() => void interrupted.kill());
   await untilLoaded();
   interrupted.kill('SIGINT');
   t.deepEqual(await once(interrupted, 'exit'), [130, null]);

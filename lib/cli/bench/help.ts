@@ -68,6 +68,6 @@ Examples:
 
 ${exitStatuses({
   0: 'the benchmark finished',
-  1: 'every operation of a phase or of a compared side failed, a target of --against stopped or could not be cleaned up, no rate meets\nthe SLO, or a timeline had a lost write, a failed event or replicas\nthat did not converge',
+  1: 'every operation of a phase or of a compared side failed, a target of\n--against stopped or could not be cleaned up, no rate meets the SLO,\nor a timeline had a lost write, a failed event or replicas that did\nnot converge',
 })}`,
 };

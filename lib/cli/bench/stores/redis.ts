@@ -19,11 +19,13 @@ const WAIT_TIMEOUT_MS = REPLY_TIMEOUT_MS / 2;
 
 type Command = readonly (string | Uint8Array)[];
 
-const authenticationAdvice = 'Give the credentials in the URL, as in redis://:PASSWORD@HOST:PORT.';
+const CERTIFICATE_ADVICE =
+  "Check the server's TLS certificate. To trust a private CA, set NODE_EXTRA_CA_CERTS to its file.";
+const AUTHENTICATION_ADVICE = 'Give the credentials in the URL, as in redis://:PASSWORD@HOST:PORT.';
 const adviceByCode = new Map([
   ['DISCONNECTED', 'Check that a Redis server is running at that address.'],
-  ['NOAUTH', authenticationAdvice],
-  ['WRONGPASS', authenticationAdvice],
+  ['NOAUTH', AUTHENTICATION_ADVICE],
+  ['WRONGPASS', AUTHENTICATION_ADVICE],
   ['READONLY', 'Pass the URL of the primary.'],
 ]);
 
@@ -77,7 +79,8 @@ export async function openRedis(
     disconnect();
     signal.throwIfAborted();
     if (!(error instanceof StoreError)) throw error;
-    const advice = adviceByCode.get(error.code) ?? '';
+    const isUntrusted = /_CERT|_SIGNATURE/.test(error.message);
+    const advice = isUntrusted ? CERTIFICATE_ADVICE : (adviceByCode.get(error.code) ?? '');
     throw new InputError(`Cannot use ${label}: ${asSentence(error.message)} ${advice}`.trim());
   } finally {
     signal.removeEventListener('abort', disconnect);
