@@ -1,6 +1,7 @@
 /** Checks a timeline against a cluster before the run, without changing the cluster. */
 
 import { resolveCommand } from '../../../../workers/internal.ts';
+import type { ActorAddress } from '../../../core/base/address.ts';
 import { shorten } from '../../../core/base/check.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import type { ReplTarget } from '../../repl/command.ts';
@@ -87,7 +88,7 @@ function checkOrder(event: TimelineEvent, state: ClusterState): void {
 }
 
 function checkNetworkFault({ name, words }: TimelineEvent, nodeIds: readonly string[]): void {
-  const addressOf = (id: string) => nodeIds.indexOf(id);
+  const addressOf = (id: string) => nodeIds.indexOf(id) as ActorAddress;
   if (name === 'partition') {
     const groups = parseGroups(words[0]!).map((ids) => ids.map(addressOf));
     const twice = groups.flat().find((address, index, all) => all.indexOf(address) !== index);
