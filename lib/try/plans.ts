@@ -7,7 +7,7 @@ import type { FaultName, FaultOptions } from '../serve/fault-options.ts';
 
 /** A fault as it is named on the command line, with the server options that inject it. */
 export interface FaultKind {
-  /** The name for `--only`, such as `stale-reads`. */
+  /** The fault's name in `ringlet try --only`, which selects faults, such as `stale-reads`. */
   readonly name: string;
   readonly fault: FaultName;
   readonly options: FaultOptions;

@@ -12,8 +12,9 @@ import type { BackupCopy } from './backup-copy.ts';
 import { CopiedStore } from './copied-store.ts';
 
 /**
- * Saves the snapshot in a copy as a separate backup while the follower keeps running. This is safe
- * as long as the copy's store files stay unchanged and its logs only grow.
+ * Duplicates one of a continuous backup's copies of the cluster into a separate backup, while the
+ * follower keeps running. This is safe if that copy's store files stay unchanged and its logs only
+ * grow.
  *
  * @param directory The path of a new directory whose parent exists.
  * @returns `false` if the copy was changed in any other way during the save

@@ -1,7 +1,8 @@
 /**
  * Detects nodes whose disk stays full. A write normally waits for a replica on a second disk. It
- * may stop waiting only once the host must know that this disk is full (see `second-disk.ts`), so a
- * brief rejection is retried instead.
+ * stops waiting only after that disk has been full for {@link CONFIRMED_DOWN_MS}. By then, the
+ * cluster's main thread has noticed the full disk too (see `second-disk.ts`). Until then, a rejected
+ * write is retried.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import type { ReplicaWriteStatus } from '../../../lib/core/protocol/messages.ts';

@@ -54,8 +54,8 @@ interface Loop<Operation> extends Work<Operation> {
 }
 
 /**
- * Runs operations on demand with bounded concurrency. {@link runOperations} builds the open and
- * closed loops on it.
+ * Runs operations on demand with bounded concurrency. {@link runOperations} uses this class to
+ * generate open-loop and closed-loop load.
  */
 export class Runner<Operation> {
   /** The errors that `finish` has thrown. */
