@@ -80,11 +80,11 @@ test('comparison: writes that arrive during a commit share the next one', async 
 });
 
 test('comparison: a Redis reply is parsed only when it is complete', (t) => {
-  const bytes = Buffer.from('*4\r\n$4\r\na\r\nb\r\n$-1\r\n:7\r\n+OK\r\n');
+  const bytes = Buffer.from('*4\r\n$-1\r\n:7\r\n+OK\r\n$4\r\na\r\nb\r\n');
   for (let length = 0; length < bytes.length; length++) {
     t.is(parseReply(bytes.subarray(0, length), 0), null);
   }
-  const reply = [Buffer.from('a\r\nb'), null, 7, 'OK'];
+  const reply = [null, 7, 'OK', Buffer.from('a\r\nb')];
   t.deepEqual(parseReply(bytes, 0), { reply, end: bytes.length });
   t.throws(() => parseReply(Buffer.from('HTTP/1.1 400 Bad Request\r\n'), 0));
 });
