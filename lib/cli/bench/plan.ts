@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import { shorten } from '../../core/base/check.ts';
 import { quote } from '../../core/errors.ts';
-import type { ClusterConfig } from '../../index.ts';
+import type { ClusterConfig, Replication } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { type ClusterArguments, clusterSettings } from '../../terminal/options.ts';
 import { formatCount, type Output, plural, round } from '../../terminal/output.ts';
@@ -230,6 +230,13 @@ export function describeClients({ clients, targetPerSecond }: BenchPlan): string
   const loop =
     targetPerSecond === null ? 'closed loop' : `open loop at ${formatCount(targetPerSecond)} ops/s`;
   return `${clients}, ${loop}`;
+}
+
+/** Returns the quorums that the plan's operations use. A map uses majorities, regardless of R and W. */
+export function quorumsOf({ api }: Pick<BenchPlan, 'api'>, replication: Replication): Replication {
+  if (api === 'bucket') return replication;
+  const majority = Math.floor(replication.n / 2) + 1;
+  return { ...replication, r: majority, w: majority };
 }
 
 /** Returns the benchmark settings that `--json` prints. */

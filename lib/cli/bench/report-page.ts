@@ -9,6 +9,7 @@ import { cpus } from 'node:os';
 import { readVersion } from '../../../workers/system/version.ts';
 import type { ClusterConfig } from '../../index.ts';
 import { plural } from '../../terminal/output.ts';
+import { zonesText } from '../../terminal/zones.ts';
 import { Markup, markup } from '../charts/markup.ts';
 import { type BenchPlan, describeRecords, describeWorkload } from './plan.ts';
 import { reportStyle } from './report-style.ts';
@@ -101,8 +102,10 @@ function drawCell(cell: Cell | string): Markup {
 }
 
 function conditionsOf({ plan, config, conditions, omitsCluster }: Page): Condition[] {
+  const zones = zonesText(config);
   const cluster: Condition[] = [
     ['Cluster', `${plural(config.nodes.length, 'node')} on ${plural(config.threads, 'thread')}`],
+    ...(zones === null ? [] : [['Zones', zones] as const]),
     ['Durability', config.durability],
   ];
   const cores = cpus();

@@ -8,7 +8,13 @@ import { CoreWorkload } from '../workload/core-workload.ts';
 import { figuresOf } from './figures.ts';
 import { noticesOf } from './notices.ts';
 import { runLoad, runTransactions, runWarmup } from './phase.ts';
-import { type BenchArguments, type BenchPlan, describeLength, settingsOf } from './plan.ts';
+import {
+  type BenchArguments,
+  type BenchPlan,
+  describeLength,
+  quorumsOf,
+  settingsOf,
+} from './plan.ts';
 import { drawReport } from './report.ts';
 import { writeReportFile } from './report-file.ts';
 import { storeOf } from './store.ts';
@@ -26,7 +32,8 @@ export async function runOnce(
   const hasRun = given.loadOnly !== true;
   const store = storeOf(cluster, plan);
   const source = new CoreWorkload(plan.workload, config.seed);
-  announce(plan, clusterLine(config), output, hasRun ? describeLength(plan) : null);
+  const quorums = quorumsOf(plan, config.replication);
+  announce(plan, clusterLine(config, quorums), output, hasRun ? describeLength(plan) : null);
   const load = given.load ? await runLoad(plan, source, store, terminal) : null;
   const warmup = hasRun && !signal.aborted ? await runWarmup(plan, source, store, terminal) : null;
   const run =
@@ -46,7 +53,7 @@ export async function runOnce(
       config,
       measure,
       settings: figuresOf(
-        [ringletContestant(cluster, plan, replicationText(config.replication))],
+        [ringletContestant(cluster, plan, replicationText(quorums))],
         [[run]],
         measure,
       ),

@@ -5,13 +5,19 @@
 import { resolve } from 'node:path';
 import type { Cluster } from '../../../index.ts';
 import { ExitStatus } from '../../../terminal/exit.ts';
-import { clusterLine, clusterOptionsOf } from '../../../terminal/options.ts';
+import { clusterLine, clusterOptionsOf, replicationText } from '../../../terminal/options.ts';
 import { formatCount, type Output, plural } from '../../../terminal/output.ts';
 import { type Terminal, withCluster } from '../../../terminal/with-cluster.ts';
 import { CoreWorkload } from '../../workload/core-workload.ts';
 import { benchDefaults } from '../options.ts';
 import { type PhaseReport, runLoad, runWarmup } from '../phase.ts';
-import { type BenchArguments, type BenchPlan, describeLength, settingsOf } from '../plan.ts';
+import {
+  type BenchArguments,
+  type BenchPlan,
+  describeLength,
+  quorumsOf,
+  settingsOf,
+} from '../plan.ts';
 import { reproducingCommand } from '../report-command.ts';
 import { writeReportFile } from '../report-file.ts';
 import type { Condition } from '../report-page.ts';
@@ -71,7 +77,8 @@ async function runOnCluster(
   const slo = describeSlo(objectives);
   const length = `steps of ${describeLength(plan)}`;
   const loop = `open loop${clients === null ? '' : `, at most ${plural(clients, 'operation')} in flight`}`;
-  announce(plan, clusterLine(config), output, `${length}, to meet ${slo}`, loop);
+  const quorums = quorumsOf(plan, config.replication);
+  announce(plan, clusterLine(config, quorums), output, `${length}, to meet ${slo}`, loop);
 
   const load = given.load ? await runLoad(plan, source, store, terminal) : null;
   if (load !== null && (load.errors > 0 || signal.aborted)) printPhases(load, null, output);
@@ -80,6 +87,7 @@ async function runOnCluster(
   const conditions: Condition[] = [
     ['Run', length],
     ['Clients', loop],
+    ['Replication', replicationText(quorums)],
   ];
   if (peak !== null) {
     const text = `${formatCount(peak.opsPerSecond)} ops/s in a closed loop with ${plural(plan.clients, 'client')}`;

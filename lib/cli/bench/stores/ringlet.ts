@@ -13,7 +13,7 @@ import { type Terminal, withCluster } from '../../../terminal/with-cluster.ts';
 import { zonesText } from '../../../terminal/zones.ts';
 import { type ComparedSetting, clusterPartsOf, settingText } from '../compared-settings.ts';
 import type { Contestant } from '../contestant.ts';
-import type { BenchArguments, BenchPlan } from '../plan.ts';
+import { type BenchArguments, type BenchPlan, quorumsOf } from '../plan.ts';
 import { storeOf } from '../store.ts';
 
 const durabilityTexts: Readonly<Record<Durability, string>> = {
@@ -34,10 +34,8 @@ export function ringletContestant(
 ): Contestant {
   const { replication } = setting;
   const { nodes, threads, durability } = cluster.config;
-  const own = replication ?? cluster.config.replication;
   const zones = zonesText(cluster.config);
-  const { n } = own;
-  const { r, w } = plan.api === 'map' ? { r: majorityOf(n), w: majorityOf(n) } : own;
+  const { n, r, w } = quorumsOf(plan, replication ?? cluster.config.replication);
   return {
     label,
     durability: durabilityTexts[durability],
@@ -49,10 +47,6 @@ export function ringletContestant(
     store: storeOf(cluster, plan, collectionName(plan, setting), replication),
     close: async () => {},
   };
-}
-
-function majorityOf(n: number): number {
-  return Math.floor(n / 2) + 1;
 }
 
 function collectionName({ workload }: BenchPlan, { replication }: ComparedSetting): string {
@@ -77,10 +71,10 @@ export function checkSettings(plan: BenchPlan, given: BenchArguments): void {
       );
     }
     const { n, r, w } = replication;
-    const majority = majorityOf(n);
-    if (plan.api === 'map' && (r !== majority || w !== majority)) {
+    const used = quorumsOf(plan, replication);
+    if (r !== used.r || w !== used.w) {
       throw new InputError(
-        `A map always reads and writes a majority of its replicas, so it cannot use ${n},${r},${w}. Compare ${n},${majority},${majority} instead, or use --api bucket.`,
+        `A map always reads and writes a majority of its replicas, so it cannot use ${n},${r},${w}. Compare ${n},${used.r},${used.w} instead, or use --api bucket.`,
       );
     }
   }

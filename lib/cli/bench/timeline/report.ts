@@ -1,10 +1,11 @@
 /** Draws the HTML report of a timeline. */
 import type { ClusterConfig } from '../../../index.ts';
 import { summaryHead, summaryRow } from '../../../terminal/latencies.ts';
+import { replicationText } from '../../../terminal/options.ts';
 import { plural } from '../../../terminal/output.ts';
 import { markup } from '../../charts/markup.ts';
 import type { PhaseReport } from '../phase.ts';
-import { type BenchPlan, describeClients, describeLength } from '../plan.ts';
+import { type BenchPlan, describeClients, describeLength, quorumsOf } from '../plan.ts';
 import { reproducingCommand } from '../report-command.ts';
 import { drawPage, drawTables } from '../report-page.ts';
 import { drawTimelineChart } from './chart.ts';
@@ -22,7 +23,6 @@ export interface TimelineReport {
 export function drawTimelineReport(report: TimelineReport): string {
   const { plan, config, run, results, problems } = report;
   const { series, events } = results;
-  const { n, r, w } = config.replication;
   const totals = [
     summaryHead('operation'),
     ...Object.entries(run.byOperation).map(([kind, each]) => summaryRow(kind.toLowerCase(), each)),
@@ -53,7 +53,7 @@ ${drawTables(seriesTitle, [[SERIES_HEAD, ...series.map((point) => seriesRow(poin
     conditions: [
       ['Run', describeLength(plan)],
       ['Clients', describeClients(plan)],
-      ['Replication', `N=${n} R=${r} W=${w}`],
+      ['Replication', replicationText(quorumsOf(plan, config.replication))],
     ],
     command: reproducingCommand(
       plan,

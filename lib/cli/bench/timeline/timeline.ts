@@ -16,7 +16,7 @@ import { createRepl, type Repl } from '../../repl/repl.ts';
 import { CoreWorkload } from '../../workload/core-workload.ts';
 import { noticesOf } from '../notices.ts';
 import { type PhaseReport, runLoad, runTransactions, runWarmup } from '../phase.ts';
-import { type BenchArguments, type BenchPlan, settingsOf } from '../plan.ts';
+import { type BenchArguments, type BenchPlan, quorumsOf, settingsOf } from '../plan.ts';
 import { writeReportFile } from '../report-file.ts';
 import { type BenchStore, storeOf } from '../store.ts';
 import { announce, describeCpu, hasFailedEntirely, printPhases } from '../summary.ts';
@@ -83,7 +83,7 @@ export function runTimeline(
     const store = lossCheck.track(storeOf(cluster, plan));
     const source = new CoreWorkload(plan.workload, config.seed);
 
-    announce(plan, clusterLine(config), output);
+    announce(plan, clusterLine(config, quorumsOf(plan, config.replication)), output);
     const load = given.load ? await runLoad(plan, source, store, terminal) : null;
     const warmup = signal.aborted ? null : await runWarmup(plan, source, store, terminal);
     const run = signal.aborted ? null : await runWithEvents(session, source, store);
