@@ -1,4 +1,5 @@
 /** `ringlet bench --at` on real clusters: lost writes, coordinated omission and invalid timelines. */
+import path from 'node:path';
 import test from 'ava';
 import type { PhaseReport } from '../../lib/cli/bench/phase.ts';
 import { readTimeline } from '../../lib/cli/bench/timeline/events.ts';
@@ -7,6 +8,7 @@ import { checkEvents, checkTimes } from '../../lib/cli/bench/timeline/validation
 import { replTargetOf } from '../../lib/cli/repl/cluster-target.ts';
 import { Cluster } from '../../lib/index.ts';
 import { runCommand } from '../helpers/command/command.ts';
+import { temporaryFolder } from '../helpers/store/store-fixture.ts';
 
 async function bench(options: readonly string[], events: readonly string[]) {
   const { status, stdout, stderr } = await runCommand([
@@ -38,6 +40,17 @@ for (const [name, options] of Object.entries({
     t.is(replicated.status, 0);
   });
 }
+
+test.serial('with --no-load, the loss check covers the records of an earlier run', async (t) => {
+  const data = path.join(temporaryFolder(t), 'data');
+  const common = ['--data', data, '--replication', '1,1,1', '-P', 'workloadc', '--duration', '0.2'];
+  await bench(common, ['0s heal']);
+  const intact = await bench([...common, '--no-load'], ['0s heal']);
+  t.like(intact, { status: 0, timeline: { loss: { lostWrites: 0, checkedRecords: 200 } } });
+  const wiped = await bench([...common, '--no-load'], ['0s wipe b']);
+  t.is(wiped.status, 1);
+  t.true(wiped.timeline.loss!.missingRecords > 0);
+});
 
 test.serial('a pause of all nodes appears in the p99 of a rate-limited run', async (t) => {
   // With one client, only one of the 300 operations is in flight during the pause. The p99 therefore

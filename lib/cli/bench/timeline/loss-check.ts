@@ -20,7 +20,7 @@ export type StoredRecord = readonly [key: string, values: readonly Uint8Array[]]
 
 export interface LossReport {
   readonly acknowledgedWrites: number;
-  /** The number of records with at least one acknowledged write. */
+  /** The number of records with an acknowledged write, including those that `--no-load` found. */
   readonly checkedRecords: number;
   /** The number of records whose latest acknowledged write is lost. */
   readonly lostWrites: number;
@@ -34,6 +34,13 @@ export class LossCheck {
   private readonly runId = randomInt(2 ** 32);
   private readonly histories = new Map<string, WriteHistory>();
   private acknowledgedCount = 0;
+
+  /** Requires the records of an earlier run to survive too. Call it before the first write. */
+  async expect(records: AsyncIterable<StoredRecord>): Promise<void> {
+    for await (const [key, values] of records) {
+      if (values.length > 0) this.historyOf(key).acknowledge(0);
+    }
+  }
 
   /** Returns a store that stamps and records each write before it passes the write to `store`. */
   track(store: BenchStore): BenchStore {

@@ -84,6 +84,11 @@ export function runTimeline(
     const source = new CoreWorkload(plan.workload, config.seed);
 
     announce(plan, clusterLine(config, quorumsOf(plan, config.replication)), output);
+    if (!given.load) {
+      await lossCheck.expect(readBack(cluster, plan, signal)).catch((error: unknown) => {
+        if (!signal.aborted) throw error;
+      });
+    }
     const load = given.load ? await runLoad(plan, source, store, terminal) : null;
     const warmup = signal.aborted ? null : await runWarmup(plan, source, store, terminal);
     const run = signal.aborted ? null : await runWithEvents(session, source, store);

@@ -27,7 +27,6 @@ interface AcknowledgedWrite {
 /** The writes of one record. */
 export class WriteHistory {
   private lastStarted = 0;
-  private lastAcknowledged = 0;
   /** The acknowledged writes that are not superseded. There is at most one for each client. */
   private current: AcknowledgedWrite[] = [];
   /** The numbers of the failed writes as ascending ranges, or `null` if no write has failed. */
@@ -35,7 +34,7 @@ export class WriteHistory {
 
   /** True if at least one write was acknowledged, so the record must have a value. */
   get isAcknowledged(): boolean {
-    return this.lastAcknowledged > 0;
+    return this.current.length > 0;
   }
 
   /** The number of entries that the history keeps in memory. */
@@ -48,8 +47,8 @@ export class WriteHistory {
     return ++this.lastStarted;
   }
 
+  /** @param write The number of the write, or 0 for a value that existed before the first write. */
   acknowledge(write: number): void {
-    this.lastAcknowledged = Math.max(this.lastAcknowledged, write);
     this.current = this.current
       .filter(({ lastStarted }) => lastStarted >= write)
       .concat({ write, lastStarted: this.lastStarted });
