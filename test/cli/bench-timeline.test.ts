@@ -26,12 +26,16 @@ for (const [name, options] of Object.entries({
   'a map': ['--api', 'map'],
 })) {
   test.serial(`a wiped node loses writes of ${name} with N=1, but not with N=3`, async (t) => {
-    const common = [...options, '-P', 'workloada', '--duration', '1'];
-    const single = await bench([...common, '--replication', '1,1,1'], ['0s wipe b']);
+    const common = [...options, '--duration', '1'];
+    // This run only reads, because a fast machine could otherwise rewrite every lost record.
+    const single = await bench(
+      [...common, '-P', 'workloadc', '--replication', '1,1,1'],
+      ['0s wipe b'],
+    );
     t.is(single.status, 1);
     t.true(single.timeline.loss!.lostWrites > 0);
 
-    const replicated = await bench(common, ['0s wipe b']);
+    const replicated = await bench([...common, '-P', 'workloada'], ['0s wipe b']);
     t.like(replicated.timeline, {
       recovery: ['restart b'],
       convergence: { isConverged: true },
