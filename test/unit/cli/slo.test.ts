@@ -91,6 +91,16 @@ test('a step that meets its percentile fails if it has errors or falls behind', 
   t.deepEqual(failuresOf('p50<1s', { intervalMs: 1.05 }), ['rate']);
 });
 
+test('a steady mix of fast and slow operations does not count as falling behind', (t) => {
+  const recorder = new StepRecorder(parseSlo('p99<300ms'), 1000, 2);
+  const responses = Array.from({ length: 2000 }, (_, startMs) => {
+    const latencyMs = startMs % 2 === 0 ? 1 : 200;
+    return { latencyMs, nowMs: startMs + latencyMs };
+  }).sort((a, b) => a.nowMs - b.nowMs);
+  for (const { latencyMs, nowMs } of responses) recorder.record(latencyMs, false, nowMs);
+  t.deepEqual(recorder.verdict(0).failures, []);
+});
+
 test('a higher percentile needs more operations', (t) => {
   const counts = ['p50<1s', 'p99<1s', 'p50<1s,p99.9<1s'].map((slo) =>
     operationsNeeded(parseSlo(slo)),
