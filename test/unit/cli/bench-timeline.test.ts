@@ -157,6 +157,21 @@ test('the player records late, failed and skipped events, and does not wait for 
   );
 });
 
+test('the player ends with the run, so that faults are removed while a repair waits', async (t) => {
+  const player = new Player((await readTimeline({ at: ['0 repair'] }))!);
+  const repair = Promise.withResolvers<void>();
+  await player.play({
+    nowSeconds: () => 0,
+    hasEnded: () => false,
+    sleep: async () => {},
+    execute: () => repair.promise,
+  });
+  t.is(player.reports[0]!.finishedSeconds, null);
+  setImmediate(repair.resolve);
+  await player.drain();
+  t.is(player.reports[0]!.finishedSeconds, 0);
+});
+
 test('a timeline file can have comments, any order, UTF-16 and CRLF', async (t) => {
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-timeline-'));
   t.teardown(() => fs.rmSync(directory, { recursive: true }));

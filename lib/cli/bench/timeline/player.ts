@@ -35,6 +35,7 @@ export interface PlayerHost {
 export class Player {
   readonly reports: readonly EventReport[];
   private readonly events: readonly TimelineEvent[];
+  private readonly repairs: Promise<void>[] = [];
 
   constructor(events: readonly TimelineEvent[]) {
     this.events = events;
@@ -47,7 +48,10 @@ export class Player {
     }));
   }
 
-  /** Runs the events until the run ends, and waits for those that have started. It never rejects. */
+  /**
+   * Runs the events until the run ends, and waits for those that have started, except for `repair`.
+   * A backup must finish first, because restarting a node would discard it. It never rejects.
+   */
   async play(host: PlayerHost): Promise<void> {
     const started: Promise<void>[] = [];
     for (const [index, event] of this.events.entries()) {
@@ -56,10 +60,15 @@ export class Player {
       }
       if (host.hasEnded()) break;
       const running = runEvent(event, this.reports[index]!, host);
-      started.push(running);
+      (event.name === 'repair' ? this.repairs : started).push(running);
       if (!BACKGROUND_COMMANDS.includes(event.name)) await running;
     }
     await Promise.all(started);
+  }
+
+  /** Waits for the repairs that have started. It never rejects. */
+  async drain(): Promise<void> {
+    await Promise.all(this.repairs);
   }
 }
 

@@ -127,7 +127,7 @@ export function runTimeline(
   });
 }
 
-/** Runs the measured phase and the events together, and waits for the commands that have started. */
+/** Runs the measured phase and the events together, and waits for all commands but `repair`. */
 async function runWithEvents(
   { plan, terminal, repl, state, player, series }: Session,
   source: CoreWorkload,
@@ -175,7 +175,7 @@ function printRow(cells: readonly string[], output: Output): void {
  * or an error of the cluster, it returns the results of the steps that have finished.
  */
 async function recoverAndCheck(session: Session): Promise<Aftermath> {
-  const { plan, cluster, repl, state, lossCheck } = session;
+  const { plan, cluster, repl, state, player, lossCheck } = session;
   const { signal } = session.terminal;
   const recovery: string[] = [];
   let result: Aftermath = { recovery, convergence: null, loss: null, error: null };
@@ -187,6 +187,8 @@ async function recoverAndCheck(session: Session): Promise<Aftermath> {
       recovery.push(command);
     }
     signal.throwIfAborted();
+    // This follows the recovery, because `repair` waits for a timeout on each unreachable replica.
+    await untilAborted(player.drain(), signal);
     const convergence = await untilAborted(measureConvergence(cluster, startMs, signal), signal);
     result = { ...result, convergence };
     // A write that is still in a hint is not lost, so an unconverged cluster cannot be judged.
