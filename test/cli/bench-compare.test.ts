@@ -61,6 +61,12 @@ test.serial('a comparison is a table, and its report replaces an earlier one onl
   t.is(fs.readFileSync(out, 'utf8'), report);
 });
 
+test.serial('a comparison that is too short to be meaningful says so', async (t) => {
+  const args = ['bench', ...SMALL, ...COMPARE, '--records', '20', '--clients', '1', '--json'];
+  const { notices } = JSON.parse((await runBriefly(args)).stdout);
+  t.like(notices, [{ code: 'too-short' }]);
+});
+
 test.serial('records of a comparison serve the next one [slow]', async (t) => {
   const data = ['--data', path.join(folder, 'data'), '-p', 'recordcount=20'];
   const args = ['bench', ...SMALL, '--durability', 'normal', ...data, '--json'];

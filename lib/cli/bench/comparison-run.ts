@@ -16,6 +16,7 @@ import { clusterPartsOf, settingText } from './compared-settings.ts';
 import { type Comparison, compareContestants, ROUND_COUNT } from './comparison.ts';
 import type { Contestant, Side } from './contestant.ts';
 import { ROUND_COUNT_MIN } from './figures.ts';
+import { type Notice, noticesOf } from './notices.ts';
 import { type BenchArguments, type BenchPlan, describeLength, settingsOf } from './plan.ts';
 import { drawReport } from './report.ts';
 import { replicationOption, reproducingCommand } from './report-command.ts';
@@ -121,9 +122,10 @@ function report(comparison: Comparison, setup: Setup, { output, signal }: Termin
   const { settings, measure, roundCount, failure } = comparison;
   const { plan, given, config } = setup;
   const isPartial = roundCount < ROUND_COUNT;
+  const notices = lengthNoticesOf(comparison, plan);
   const problems = [
     ...(isPartial ? [describePartial(roundCount, signal.aborted)] : []),
-    ...describeShortRounds(comparison, plan),
+    ...notices.map(({ message }) => message),
   ];
   const command = commandOf(setup);
   if (roundCount > 0) printResults(comparison, output);
@@ -133,6 +135,7 @@ function report(comparison: Comparison, setup: Setup, { output, signal }: Termin
     rounds: roundCount,
     partial: isPartial,
     failure,
+    notices,
     workload: plan.name,
     settings: { ...settingsOf(plan, config), replication: undefined },
     command: command.join(' '),
@@ -165,6 +168,16 @@ function describePartial(roundCount: number, isInterrupted: boolean): string {
   if (roundCount === 0) return `${ended} before its first round ended, so there are no results.`;
   const limit = roundCount < ROUND_COUNT_MIN ? ' They are too few to establish a difference.' : '';
   return `${ended}, so these results cover only ${roundCount} of ${ROUND_COUNT} rounds.${limit}`;
+}
+
+/** Returns a notice if the rounds, or the comparison as a whole, are too short to be meaningful. */
+function lengthNoticesOf(comparison: Comparison, plan: BenchPlan): Notice[] {
+  const { settings, seconds } = comparison;
+  const [message] = describeShortRounds(comparison, plan);
+  if (message !== undefined) return [{ code: 'too-short', message }];
+  if (settings.length === 0) return [];
+  const operations = Math.min(...settings.map((setting) => setting.operations));
+  return noticesOf({ seconds, operations, notStarted: 0 }, plan.warmupSeconds, false);
 }
 
 /** Returns a warning if starting and draining the clients takes up much of a closed-loop round. */

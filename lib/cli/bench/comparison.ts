@@ -9,7 +9,7 @@
  */
 
 import { asSentence, messageOf } from '../../core/errors.ts';
-import { plural } from '../../terminal/output.ts';
+import { plural, round } from '../../terminal/output.ts';
 import { showProgress } from '../../terminal/progress.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
 import { CoreWorkload } from '../workload/core-workload.ts';
@@ -26,6 +26,8 @@ export interface Comparison {
   readonly measure: Measure;
   /** The number of completed rounds. It is below {@link ROUND_COUNT} if the results are partial. */
   readonly roundCount: number;
+  /** The shortest total time for which a contestant was measured. */
+  readonly seconds: number;
   /** A sentence that says which contestant failed and why, or `null` if none did. */
   readonly failure: string | null;
 }
@@ -60,7 +62,9 @@ export async function compareContestants(
   const measure = plan.targetPerSecond === null ? 'opsPerSecond' : 'p50';
   const byContestant = contestants.map((_, index) => rounds.map((reports) => reports[index]!));
   const settings = rounds.length === 0 ? [] : figuresOf(contestants, byContestant, measure);
-  return { settings, measure, roundCount: rounds.length, failure };
+  const totals = byContestant.map((own) => own.reduce((sum, { seconds }) => sum + seconds, 0));
+  const seconds = round(Math.min(...totals), 1);
+  return { settings, measure, roundCount: rounds.length, seconds, failure };
 }
 
 /** The error for a contestant that did not store all records, and so cannot be compared fairly. */

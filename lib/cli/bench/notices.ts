@@ -8,7 +8,7 @@ export interface Notice {
 }
 
 /** The shortest meaningful run after a warm-up. */
-const WARM_SECONDS_MIN = 5;
+export const WARM_SECONDS_MIN = 5;
 
 /** The shortest meaningful run without a warm-up, whose first seconds are slower than the rest. */
 const COLD_SECONDS_MIN = 20;

@@ -3,6 +3,7 @@ import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
 import { InvalidArgumentError } from 'commander';
 import { describeSlo, parseSlo } from '../../../lib/cli/bench/slo/objective.ts';
+import { notesOf } from '../../../lib/cli/bench/slo/outcome.ts';
 import { PRECISION, STEPS_MAX, searchRate } from '../../../lib/cli/bench/slo/search.ts';
 import {
   type Failure,
@@ -99,6 +100,13 @@ test('a steady mix of fast and slow operations does not count as falling behind'
   }).sort((a, b) => a.nowMs - b.nowMs);
   for (const { latencyMs, nowMs } of responses) recorder.record(latencyMs, false, nowMs);
   t.deepEqual(recorder.verdict(0).failures, []);
+});
+
+test('a result from short steps has a warning', (t) => {
+  const result = { rate: 100, failedRate: 105, isConfirmed: true, isInterrupted: false };
+  const outcome = { ...result, objectives: parseSlo('p50<1s'), steps: [] };
+  t.regex(notesOf({ ...outcome, stepSeconds: 1 }).join(), /too short/);
+  t.deepEqual(notesOf({ ...outcome, stepSeconds: 5 }), []);
 });
 
 test('a higher percentile needs more operations', (t) => {

@@ -1,6 +1,7 @@
 /** The outcome of an SLO search, and the texts that describe it in the terminal and the report. */
 import { addCounts } from '../../../terminal/latencies.ts';
 import { formatCount, formatMs, plural } from '../../../terminal/output.ts';
+import { WARM_SECONDS_MIN } from '../notices.ts';
 import { describeSlo, type Objective } from './objective.ts';
 import { type SearchResult, STEPS_MAX } from './search.ts';
 import type { Step } from './step.ts';
@@ -59,6 +60,11 @@ export function notesOf(outcome: Outcome): string[] {
   if (failed?.throttled === true) {
     notes.push(
       `At ${formatCount(failed.targetPerSecond)} ops/s, the load was throttled by the limit of ${plural(failed.clients, 'operation')} in flight, so the cluster may sustain a higher rate. The limit is set by --clients, and is at most 65,536.`,
+    );
+  }
+  if (outcome.rate !== null && outcome.stepSeconds < WARM_SECONDS_MIN) {
+    notes.push(
+      `Steps of ${outcome.stepSeconds} s are too short to show that the cluster can sustain this rate. Use a --duration of at least ${WARM_SECONDS_MIN}s.`,
     );
   }
   const errors = addCounts(steps.map(({ errorsByCode }) => errorsByCode));
