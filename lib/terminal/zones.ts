@@ -85,15 +85,14 @@ export function zonesText(config: ZoneConfig): string | null {
   return `${plural(zones, 'zone')}${zoneLatencyMs ? ` ${zoneLatencyMs} ms apart` : ''}`;
 }
 
-/** Warns if another process hosts the shared data directory with other zones than the requested ones. */
+/** Warns if another process hosts the shared data directory with another zone latency. */
 export function remarkOnIgnoredZones(
   { zones, zoneLatencyMs = 0 }: ClusterOptions,
   config: ZoneConfig,
   output: Output,
 ): void {
-  if (zones === undefined) return;
-  if (zones === zonesOf(config.nodes).size && zoneLatencyMs === config.zoneLatencyMs) return;
+  if (zones === undefined || zoneLatencyMs === config.zoneLatencyMs) return;
   output.remark(
-    `Warning: --zones and --zone-latency have no effect, because another process runs the nodes of this data directory with ${zonesText(config) ?? 'no zones'}.`,
+    `Warning: another process runs the nodes of this data directory, so its zone latency of ${config.zoneLatencyMs} ms applies instead of ${zoneLatencyMs} ms.`,
   );
 }

@@ -4,6 +4,7 @@
  */
 import path from 'node:path';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
+import { checkStoredZones } from '../../lib/core/config/zones.ts';
 import { quote } from '../../lib/core/errors.ts';
 import { diskOf } from '../../lib/core/ring/disks.ts';
 import type { ClusterShape } from './cluster-file.ts';
@@ -25,6 +26,8 @@ export interface ShapeOptions {
    * is rejected. For the remaining settings, its stored values are used.
    */
   readonly asked: readonly (keyof ClusterShape)[];
+  /** The number of zones, if the user gave it. */
+  readonly zones?: number | undefined;
   /** Whether to create a cluster if the directory has none. @default true */
   readonly create?: boolean;
   /** The ID of the cluster that the directory must contain, or `null` to accept any cluster. */
@@ -66,6 +69,11 @@ export function findMatchingCluster(name: string, options: ShapeOptions): FoundC
  * either the current members or the initial ones.
  */
 function checkShape({ cluster, home }: FoundCluster, options: ShapeOptions): void {
+  if (options.zones !== undefined) {
+    // The ring is used, because `cluster.members` has no rack for a node that has just left it.
+    const members = cluster.membership?.ring.members ?? cluster.members;
+    checkStoredZones(cluster.nodes, members, options.zones);
+  }
   // With several directories, racks are derived from disks and the user may list the nodes in any
   // order, so neither is compared.
   const hasDisks = [...cluster.nodes, ...cluster.members].some((node) => diskOf(node) !== null);

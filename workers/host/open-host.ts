@@ -16,7 +16,6 @@ import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { defaultReplication, resolveReplication } from '../../lib/core/config/replication.ts';
 import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
-import { checkStoredZones } from '../../lib/core/config/zones.ts';
 import { adviceOf, isRingletError, problemOf, RingletError } from '../../lib/core/errors.ts';
 import { initialMembership } from '../../lib/core/ring/membership.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
@@ -167,6 +166,7 @@ export function shapeOptionsOf(options: ClusterOptions): ShapeOptions {
   const { seed, partitions, nodes, replication, create } = config;
   return {
     create,
+    zones: options.zones,
     shape: { seed, partitions, nodes, replicationFactor: replication.n },
     asked: (['seed', 'partitions', 'nodes'] as const).filter((name) => options[name] !== undefined),
   };
@@ -195,9 +195,16 @@ export async function startHost(
   workers: ThreadWorker[],
 ): Promise<StartedHost> {
   try {
-    const { dataDir } = resolveConfig(options, machineDefaults());
+    const { dataDir, zoneLatencyMs, background } = resolveConfig(options, machineDefaults());
     const own = { dataDir: dataDir ?? undefined, ...optionsOf(directory, options) };
-    const config = resolveConfig({ ...options, ...own }, machineDefaults());
+    // The stored nodes already have their racks, so `zones` must not assign them again. The zone
+    // latency, and the background settings that depend on it, come from the user's options.
+    const stored = { ...options, ...own, zones: undefined, zoneLatencyMs: undefined };
+    const config = Object.freeze({
+      ...resolveConfig(stored, machineDefaults()),
+      zoneLatencyMs,
+      background,
+    });
     const { shape, found } = directory;
     const membership = found.membership ?? initialMembership(foundingRing(shape)).state;
     const { ring } = membership;
@@ -276,11 +283,10 @@ function linkError(error: RingletError): RingletError {
  */
 function optionsOf(
   { shape, found, directories }: DataDirectory,
-  { threads, zones, replication = {} }: ClusterOptions,
+  { threads, replication = {} }: ClusterOptions,
 ): ClusterOptions {
   const { seed, partitions } = shape;
   const staying = found.members.filter(({ weight }) => weight > 0);
-  checkStoredZones(staying, zones);
   const nodes = staying.map(({ id, weight, rack }) => {
     return {
       id,

@@ -77,15 +77,21 @@ export function checkZoneLatency(latencyMs: unknown, zones: number | undefined):
 }
 
 /**
- * Checks that the nodes of an existing data directory are in the requested number of zones. Opening
- * a directory never changes racks, because that would move data between nodes.
+ * Checks that an existing cluster has the requested number of zones, or was created with it. An
+ * application can therefore keep its options after a ring change. Opening a data directory never
+ * changes racks, because that would move data between nodes.
  *
  * @throws {RingletError} RINGLET_DATADIR_FOREIGN
  */
-export function checkStoredZones(nodes: readonly PlacedNode[], zones: number | undefined): void {
-  const stored = zonesOf(nodes).size;
-  if (zones === undefined || zones === stored) return;
-  const [found, advice] = nodes.some((node) => diskOf(node) !== null)
+export function checkStoredZones(
+  founders: readonly PlacedNode[],
+  members: readonly PlacedNode[],
+  zones: number,
+): void {
+  const stored = zonesOf(members).size;
+  const hasDisks = members.some((node) => diskOf(node) !== null);
+  if (zones === stored || (zones === zonesOf(founders).size && !hasDisks)) return;
+  const [found, advice] = hasDisks
     ? [
         'spreads its replicas across disks, so it cannot have zones',
         'Omit `zones`, or use a new data directory.',

@@ -82,6 +82,26 @@ test('a data directory keeps its zones, and rejects other zones [slow]', async (
   await t.throwsAsync(open('plain', { zones: 3 }), { message: /nodes that are not in a zone/ });
 });
 
+test('the original zone options still open a data directory after ring changes [slow]', async (t) => {
+  const dataDir = path.join(directory, 'changed');
+  const options = { dataDir, durability: 'normal', nodes: 4, zones: 4, zoneLatencyMs: 1 } as const;
+  {
+    await using cluster = await Cluster.open(options);
+    await (await cluster.plan().leave('d').commit()).done;
+  }
+  await using cluster = await Cluster.open(options);
+  t.deepEqual(await racksOf(cluster), { a: 'zone-1', b: 'zone-2', c: 'zone-3' });
+  t.is(cluster.config.zoneLatencyMs, 1);
+});
+
+test('a shared directory rejects zones with which a failover could not open it [slow]', async (t) => {
+  const dataDir = path.join(directory, 'shared');
+  const options = { dataDir, durability: 'normal', shared: true } as const;
+  await using _host = await Cluster.open({ ...options, nodes: 3 });
+  const opening = Cluster.open({ ...options, zones: 3 }).then((cluster) => cluster.close());
+  await t.throwsAsync(opening, { code: 'RINGLET_DATADIR_FOREIGN' });
+});
+
 test('impossible zone options are rejected', async (t) => {
   const cases: [ClusterOptions, RegExp][] = [
     [{ nodes: 2, zones: 3 }, /each zone needs a node/],
