@@ -68,7 +68,12 @@ export interface HostMethods {
      * client or as host.
      */
     readonly readsPacked?: boolean;
-  }): Promise<{ readonly takesBatches: boolean; readonly readsPacked?: boolean } | null>;
+  }): Promise<{
+    readonly takesBatches: boolean;
+    readonly readsPacked?: boolean;
+    /** Whether the host has `networkFaults` and `readHint`. Earlier builds have neither. */
+    readonly isInspectable?: boolean;
+  } | null>;
   call(request: {
     readonly method: ForwardedMethod;
     readonly parameters: readonly unknown[];

@@ -68,6 +68,7 @@ export class ProcessClient implements CurrentHost {
   areTransfersPaused!: boolean;
   private up!: HostView['up'];
   takesBatches = false;
+  private isInspectable = false;
   /** The notices after `open`, which are buffered until {@link listen} is called. */
   private waiting: ClientNotice[] = [];
   private takeNotice: ((notice: ClientNotice) => void) | null = null;
@@ -109,6 +110,7 @@ export class ProcessClient implements CurrentHost {
         { timeoutMs, signal },
       );
       client.takesBatches = joined?.takesBatches ?? false;
+      client.isInspectable = joined?.isInspectable === true;
       client.wire.mayPack = joined?.readsPacked === true;
       // The send buffer must hold a burst of writes until the host reads it. The limit is doubled,
       // because abandoned requests may still be in the buffer.
@@ -209,17 +211,30 @@ export class ProcessClient implements CurrentHost {
   readonly skewClock = this.forward('skewClock');
   readonly applyNetwork = this.forward('applyNetwork');
   readonly networkCounters = this.forward('networkCounters');
-  readonly networkFaults = this.forward('networkFaults');
+  readonly networkFaults = this.forwardInspection('networkFaults');
   readonly stats = this.forward('stats');
   readonly diskReport = this.forward('diskReport');
   readonly listRecords = this.forward('listRecords');
-  readonly readHint = this.forward('readHint');
+  readonly readHint = this.forwardInspection('readHint');
   readonly ringReports = this.forward('ringReports');
   readonly pauseTransfers = this.forward('pauseTransfers');
   readonly controlTransfer = this.forward('controlTransfer');
 
   private forward<Method extends ForwardedMethod>(method: Method): HostHandle[Method] {
     const call = (...parameters: readonly unknown[]) => this.call('call', { method, parameters });
+    return call as HostHandle[Method];
+  }
+
+  /** Forwards a call that the hosts of earlier builds do not support. */
+  private forwardInspection<Method extends ForwardedMethod>(method: Method): HostHandle[Method] {
+    const call = async (...parameters: readonly unknown[]) => {
+      if (this.isInspectable) return this.call('call', { method, parameters });
+      throw new RingletError(
+        'RINGLET_OTHER_RELEASE',
+        'The host process of the shared cluster runs an earlier build of Ringlet, which cannot report network faults or hints',
+        { advice: 'Restart that process with this build.' },
+      );
+    };
     return call as HostHandle[Method];
   }
 

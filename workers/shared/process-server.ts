@@ -174,7 +174,7 @@ export class ProcessServer {
           view: viewOf(started),
         } satisfies HostNotification);
         started.serveClient(new Relay(wire, items));
-        return { takesBatches: true, readsPacked: true };
+        return { takesBatches: true, readsPacked: true, isInspectable: true };
       },
       call: async ({ method, parameters }) => {
         checkForwardedCall(method, parameters, host());

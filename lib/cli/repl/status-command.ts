@@ -3,12 +3,16 @@
  * the web UI, a server or another process injected.
  */
 import { zonesOf } from '../../core/config/zones.ts';
+import { isRingletError } from '../../core/errors.ts';
 import type { LinkSettings, NetworkFault, RingProgress } from '../../index.ts';
 import { formatCount, formatTable, plural } from '../../terminal/output.ts';
 import type { ReplCommand, ReplTarget } from './command.ts';
 
 /** The maximum number of links that one line names. The rest are only counted. */
 const LINK_COUNT_MAX = 12;
+
+const FAULTS_UNKNOWN =
+  'Network faults cannot be listed, because the host process runs an earlier build of Ringlet.';
 
 export interface NodeStatus {
   readonly id: string;
@@ -34,11 +38,11 @@ export function statusCommand(target: ReplTarget): ReplCommand {
       const [{ nodes, hints }, links, faults, ringChange] = await Promise.all([
         readNodes(target),
         target.network.counters(),
-        target.network.faults(),
+        readFaults(target),
         readRingChange(target),
       ]);
       const findings = [
-        ...formatFaults(faults),
+        ...(faults === null ? [FAULTS_UNKNOWN] : formatFaults(faults)),
         ...formatHints(hints),
         ...formatChange(ringChange),
       ];
@@ -81,6 +85,16 @@ export async function readNodes(
       .map(({ id, hintCount }) => ({ holder, target: id, count: hintCount })),
   );
   return { nodes, hints };
+}
+
+/** Returns the active network faults, or `null` if the host process is too old to list them. */
+export async function readFaults({ network }: ReplTarget): Promise<NetworkFault[] | null> {
+  try {
+    return await network.faults();
+  } catch (error) {
+    if (isRingletError(error, 'RINGLET_OTHER_RELEASE')) return null;
+    throw error;
+  }
 }
 
 async function readRingChange(target: ReplTarget): Promise<RingChangeStatus | null> {
