@@ -88,7 +88,7 @@ export async function readNodes(
 }
 
 /** Returns the active network faults, or `null` if the host process is too old to list them. */
-export async function readFaults({ network }: ReplTarget): Promise<NetworkFault[] | null> {
+export async function readFaults({ network }: ReplTarget): Promise<readonly NetworkFault[] | null> {
   try {
     return await network.faults();
   } catch (error) {

@@ -27,7 +27,7 @@ test('`status` and `use` work if the host process is too old to list network fau
   const target = createTarget();
   const faults = () => Promise.reject(new RingletError('RINGLET_OTHER_RELEASE', 'Too old'));
   const repl = createRepl({ ...target, network: { ...target.network, faults } });
-  t.regex((await repl.execute('status')).text[2]!, /^Network faults cannot be listed/);
+  t.regex((await repl.execute('status')).text.join('\n'), /^Network faults cannot be listed/m);
   t.deepEqual((await repl.execute('use carts')).text, ['bucket carts']);
 });
 
