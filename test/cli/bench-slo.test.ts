@@ -57,7 +57,7 @@ function setupOf(perform: () => Promise<unknown>, clients: number | null): StepS
   const call = () => perform().then(() => undefined as never);
   return {
     objectives: parseSlo('p50<1s'),
-    seconds: 0.05,
+    seconds: 1,
     clients,
     source: new CoreWorkload(resolveWorkload(new Map([['recordcount', '10']])), 1),
     store: { read: call, insert: call, update: call, readModifyWrite: call, scan: call },
@@ -66,17 +66,18 @@ function setupOf(perform: () => Promise<unknown>, clients: number | null): StepS
 }
 
 test.serial('a step reports when --clients throttles its load', async (t) => {
-  t.like(await runStep(setupOf(setImmediate, 1), 100_000), { clients: 1, throttled: true });
+  t.like(await runStep(setupOf(setImmediate, 1), 5000), { clients: 1, throttled: true });
   t.like(await runStep(setupOf(setImmediate, null), 5000), { clients: 10_000, throttled: false });
 });
 
 test.serial('the next step waits while the store is still recovering', async (t) => {
-  // Each probe has three operations, so the probes see three, two, one and no errors.
-  const outcomes = [...'xxxxx.x.....'];
+  // A probe has 50 operations, so the probes see 50, 2, 0 and 0 errors. The first two alone would
+  // make at most 100 calls, and the margin allows for operations that a stall keeps from starting.
+  let callCount = 0;
   await settle(
     setupOf(async () => {
-      if (outcomes.shift() === 'x') throw new StoreError('BUSY', 'The store is busy.');
+      if (++callCount <= 52) throw new StoreError('BUSY', 'The store is busy.');
     }, null),
   );
-  t.false(outcomes.includes('x'));
+  t.true(callCount > 100, `${callCount} calls`);
 });

@@ -9,7 +9,7 @@ import { readFaults, readNodes } from './status-command.ts';
 type Kind = CollectionRef['kind'];
 
 /** The timeout of a listing while a fault may keep nodes from responding. */
-const FAULT_TIMEOUT_MS = 1000;
+const FAULT_TIMEOUT_MS = 3000;
 
 export interface ResolvedCollection {
   readonly collection: CollectionRef;
