@@ -5,7 +5,7 @@
 import { fstatSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { shorten } from '../core/base/check.ts';
-import { messageOf } from '../core/errors.ts';
+import { adviceOf, isRingletError, messageOf } from '../core/errors.ts';
 import { ExitStatus } from '../terminal/exit.ts';
 import { type ClusterArguments, clusterLine, clusterOptionsOf } from '../terminal/options.ts';
 import { openPage } from '../terminal/page.ts';
@@ -27,6 +27,9 @@ export interface StartArguments extends ClusterArguments, ServerArguments {
 
 /** The maximum number of existing maps and buckets that the REPL lists at startup. */
 const SHOWN_COUNT_MAX = 10;
+
+/** Replaces the library's advice after a timeout, which names calls that the REPL does not have. */
+const TIMEOUT_ADVICE = 'Type `status` to see the nodes that are down and the network faults.';
 
 /** The result of one REPL command, as `--json` prints it. */
 interface CommandRecord {
@@ -202,7 +205,9 @@ async function runCommand(
     for (const line of text) output.say(line);
     return { command, ...outcome };
   } catch (error) {
-    const message = messageOf(error);
+    const advice = isRingletError(error, 'RINGLET_TIMEOUT') ? adviceOf(error) : undefined;
+    const text = messageOf(error);
+    const message = advice === undefined ? text : text.replace(advice, TIMEOUT_ADVICE);
     // A script's error names its command, which an interactive user can already see. After Ctrl-C,
     // errors only result from the shutdown and are not printed.
     if (!signal.aborted) output.remark(isInteractive ? message : `${shorten(command)}: ${message}`);

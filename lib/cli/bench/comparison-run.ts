@@ -188,7 +188,7 @@ function describeShortRounds({ settings, roundCount }: Comparison, plan: BenchPl
   );
   if (plan.targetPerSecond !== null || labels.length === 0) return [];
   return [
-    `The rounds were too short to measure ${labels.join(', ')} reliably: each client completed fewer than ${OPERATIONS_PER_CLIENT_MIN} operations per round. Use a longer --duration.`,
+    `The rounds were too short to measure ${new Intl.ListFormat('en').format(labels)} reliably: each client completed fewer than ${OPERATIONS_PER_CLIENT_MIN} operations per round. Use a longer --duration.`,
   ];
 }
 

@@ -5,7 +5,7 @@
 import { zonesOf } from '../../core/config/zones.ts';
 import { isRingletError } from '../../core/errors.ts';
 import type { LinkSettings, NetworkFault, RingProgress } from '../../index.ts';
-import { formatCount, formatTable, plural } from '../../terminal/output.ts';
+import { formatCount, plural } from '../../terminal/output.ts';
 import type { ReplCommand, ReplTarget } from './command.ts';
 
 /** The maximum number of links that one line names. The rest are only counted. */
@@ -51,8 +51,9 @@ export function statusCommand(target: ReplTarget): ReplCommand {
       ).length;
       const { zoneLatencyMs = 0 } = target;
       const zones = Object.fromEntries(zonesOf(target.ring().members));
+      const idWidth = Math.max(...nodes.map(({ id }) => id.length));
       const text = [
-        ...formatTable(nodes.map(({ id, state }) => [id, shownState(state)])),
+        ...nodes.map(({ id, state }) => `${id.padEnd(idWidth)}  ${shownState(state)}`),
         ...formatZones(zones, zoneLatencyMs),
         ...(findings.length > 0 ? findings : ['No network faults, pending hints or ring changes.']),
         ...(lossyCount > 0

@@ -285,7 +285,7 @@ test('prompt: faults', async (t) => {
     'restart a',
     'a>b {"latencyMs":40,"loss":0.5,"ordered":true}',
   ]);
-  t.deepEqual((await run('status')).slice(0, 2), ['a  running', 'b     down']);
+  t.deepEqual((await run('status')).slice(0, 2), ['a  running', 'b  down']);
 });
 
 test('prompt: what is wrong with a command is said', async (t) => {
