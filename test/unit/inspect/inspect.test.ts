@@ -698,9 +698,9 @@ test('a store that changes while it is copied is copied again, a limited number 
     return renewLogWhile(`${source}-wal`, countMax, copy);
   };
   const fileBytes = BIG_BYTES;
-  t.like(await copyWhile(0), { isWhole: true, fileBytes, logBytes: null, mark: null });
-  t.like(await copyWhile(1), { isWhole: true, fileBytes, logBytes: 32 });
-  t.like(await copyWhile(Number.POSITIVE_INFINITY), { isWhole: false });
+  t.like(await copyWhile(0), { isConsistent: true, fileBytes, logBytes: null, mark: null });
+  t.like(await copyWhile(1), { isConsistent: true, fileBytes, logBytes: 32 });
+  t.like(await copyWhile(Number.POSITIVE_INFINITY), { isConsistent: false });
 });
 
 test('problems in an incomplete copy are not reported as damage', async (t) => {
