@@ -1,7 +1,7 @@
 /**
  * Schema combinators that validate the structure of values received from another process.
  */
-import { isNumber, isInteger } from '../../lib/core/base/check.ts';
+import { isInteger, isNumber } from '../../lib/core/base/check.ts';
 
 /** A predicate that is true for values that match the schema. */
 export type Schema = (value: unknown) => boolean;
