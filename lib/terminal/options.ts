@@ -220,6 +220,6 @@ export function parsePercent(text: string): number {
 }
 
 /** Collects the values of an option that may be repeated. */
-export function addValue(value: string, earlier: readonly string[]): readonly string[] {
+export function addValue(value: string, earlier: readonly string[] = []): readonly string[] {
   return [...earlier, value];
 }

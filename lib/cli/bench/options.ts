@@ -95,7 +95,7 @@ export function addBenchOptions(command: Command): Command {
         '--against <target>',
         'also run the workload on "sqlite", a Redis URL or a DynamoDB endpoint, in alternating rounds; repeatable',
       )
-        .argParser((target, earlier: readonly string[] = []) => addValue(target, earlier))
+        .argParser(addValue)
         .conflicts('loadOnly'),
     )
     .addOption(
@@ -111,7 +111,7 @@ export function addBenchOptions(command: Command): Command {
         '--at <event>',
         'run a REPL command during the run, such as "10s kill b"; repeatable',
       )
-        .argParser((event, earlier: readonly string[] = []) => [...earlier, event])
+        .argParser(addValue)
         .conflicts(NOT_WITH_TIMELINE),
     )
     .addOption(
