@@ -73,8 +73,8 @@ interface NodePartsOptions {
    */
   readonly isFounding: boolean;
   /**
-   * What the store may have lost since it was last open. A new store in an existing cluster counts
-   * as having lost everything.
+   * The kind of data loss that the store may have had since it was last open. A new store in an
+   * existing cluster counts as having lost everything.
    */
   readonly loss: StoreLoss;
   /** The delay between the node's start and its first scrub. @default 0 */

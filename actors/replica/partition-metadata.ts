@@ -66,7 +66,7 @@ interface PartitionMetadataOptions {
   readonly store: PartitionStore;
   readonly ring: Pick<RingView, 'firstFactor'>;
   readonly partitionCount: number;
-  /** What the store may have lost since it was last open. */
+  /** The kind of data loss that the store may have had since it was last open. */
   readonly loss: StoreLoss;
 }
 

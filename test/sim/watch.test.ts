@@ -1,4 +1,4 @@
-/** What `map.watch` tells, in virtual time. `lib/sim/checkers/watch-checker.ts` judges it while nodes fail. */
+/** The changes that `map.watch` reports, in virtual time. `lib/sim/checkers/watch-checker.ts` checks them under faults. */
 import test from 'ava';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { MessageKind } from '../../lib/core/protocol/messages.ts';

@@ -6,7 +6,7 @@
  *
  * Invariants:
  * 1. A directory has the label exactly while it may be removed. A directory that was opened by name
- *    has no label, whoever created it.
+ *    has no label, regardless of which process created it.
  * 2. An abandoned directory is removed only while this process holds its lock. Therefore no process
  *    in any container has it open, and a process that opens it right afterward keeps what it
  *    writes.

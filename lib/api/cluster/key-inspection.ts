@@ -28,7 +28,7 @@ export type InspectedKey =
   | { readonly kind: 'bucket'; readonly name: string; readonly key: Key }
   | { readonly kind: 'map'; readonly name: string; readonly key: ItemKey };
 
-/** What one node stores for a key, either as a replica or as a hint. */
+/** One node's replica of a key, or its hint for that key. */
 export interface KeyHolder<Value> {
   readonly node: string;
   /** A `stray` is a record on a node outside the preference list, as during a ring change. */

@@ -2,7 +2,7 @@
 import type { Durability, Replication } from '../../index.ts';
 import type { BenchStore } from './store.ts';
 
-/** What the results say about one side of a comparison. */
+/** The description of one side of a comparison, as it appears in the results. */
 export interface Side {
   /** A short name for tables and charts. It never contains a password. */
   readonly label: string;
@@ -34,7 +34,7 @@ export interface Contestant extends Side {
    */
   readonly failed?: AbortSignal;
   /**
-   * Removes the benchmark's records and releases the store. Whoever opened the contestant calls it.
+   * Removes the benchmark's records and releases the store. The code that opened the store calls it.
    * @throws an error that says what is left, if the records cannot be removed
    */
   close(): Promise<void>;

@@ -188,7 +188,7 @@ class SwarmSession {
   private readonly random: Prng;
   private readonly meanThinkMs: number;
   private readonly known: KnownContext[] = [];
-  /** What the session has seen of each key, or `null` if it does not use a session token. */
+  /** The versions of each key that the session has seen, or `null` without a session token. */
   private readonly states: Map<LocatedKey, SessionState> | null;
   private startedMs = 0;
   /**

@@ -48,7 +48,7 @@ testProp(
       t.deepEqual(buffer.entries(keyspaceId, null, 1000), model.entries(keyspaceId, null, 1000));
       t.is(buffer.get(keyspaceId, 'none' as RecordKey), null);
     }
-    // What was given out is as it was.
+    // Later writes have not modified the bytes that earlier reads returned.
     t.true(seen.every(({ found, copy }) => isDeepStrictEqual(found, copy)));
   },
   { numRuns: 100 },
