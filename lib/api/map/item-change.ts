@@ -13,6 +13,11 @@ export interface NewValue extends Expiry {
   readonly value: Uint8Array | null;
   /** Extracts the indexed fields from values. By default, the values are treated as raw bytes. */
   readonly indexer?: Indexer | undefined;
+  /**
+   * True if the caller guarantees that the key has never been used. An unconditional write then
+   * reads nothing, even if the map is watched or indexed. @default false
+   */
+  readonly isNew?: boolean | undefined;
 }
 
 /** The new value that deletes an item. */

@@ -51,6 +51,15 @@ export interface FoundItem extends ItemWrite {
   readonly isOnMajority: boolean;
 }
 
+/** The state of a key that has never been written. */
+export const NO_ITEM: FoundItem = Object.freeze({
+  sequenceNumber: 0,
+  value: null,
+  expiresMs: 0,
+  context: EMPTY_VECTOR,
+  isOnMajority: true,
+});
+
 const writer = new ByteWriter();
 
 /**

@@ -55,6 +55,7 @@ import {
   type Item,
   type ItemWrite,
   itemAt,
+  NO_ITEM,
   removalWith,
   writeAsItem,
 } from './item.ts';
@@ -258,7 +259,9 @@ export class Sequencer {
       // 3. Read the old value if watches must report it, or if its index entries must be removed.
       const indexed = this.indexes.of(recordKey);
       const needsOldValue = indexed !== null || this.changes.isWatched(recordKey);
-      const found = needsOldValue ? yield* this.currentUnlessCorrupt(location, timed) : null;
+      let found = next.isNew === true ? NO_ITEM : null;
+      if (found === null && needsOldValue)
+        found = yield* this.currentUnlessCorrupt(location, timed);
       const seenMs = this.environment.time.wallMs;
       // 4. Assign a sequence number greater than all earlier ones, which makes this the newest
       //    write.
