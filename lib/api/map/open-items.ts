@@ -41,7 +41,12 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     return promise;
   };
   const items: ItemAccess = {
-    read: (...request) => promised(sequencer.read(...request)),
+    read: (location, settings) =>
+      new Promise((resolve) => {
+        const onFailed = (error: unknown) => resolve(rejected(error));
+        const resume = traceScope && resumeIn(traceScope);
+        sequencer.reads.start(location, settings, { onDone: resolve, onFailed, resume });
+      }),
     set: (...request) => promised(sequencer.set(...request)),
     setMany: (writes, settings, firstIndex = 0) => {
       const resume = traceScope && resumeIn(traceScope);

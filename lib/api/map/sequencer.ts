@@ -18,8 +18,8 @@
  *    crash.
  *
  * A read takes no lock, unless the item has an unfinished change, may have an in-doubt write from
- * an earlier process, or has a newest write that is not yet on a majority. The first request of a
- * process waits for crash recovery (`recovery.ts`).
+ * an earlier process, or has a newest write that is not yet on a majority
+ * (`linearizable-reads.ts`). The first request of a process waits for crash recovery (`recovery.ts`).
  *
  * Invariants:
  *
@@ -62,6 +62,7 @@ import {
 import type { Decide, Decision, NewValue } from './item-change.ts';
 import { type ItemLocation, ItemRequests, type TimedSettings } from './item-requests.ts';
 import { LatestWrites } from './latest-writes.ts';
+import { LinearizableReads } from './linearizable-reads.ts';
 import { majorityOf } from './quorum.ts';
 import { Recovery } from './recovery.ts';
 import { SequenceNumbers } from './sequence-numbers.ts';
@@ -115,6 +116,7 @@ export class Sequencer {
   private readonly latest: LatestWrites;
   private readonly inDoubtWrites: InDoubtWrites;
   private readonly recovery: Recovery;
+  readonly reads: LinearizableReads;
   readonly indexes: ItemIndexes;
   /** The indexer for writes that do not provide one, such as writes of raw bytes. */
   private readonly bytesIndexer: Indexer;
@@ -192,6 +194,17 @@ export class Sequencer {
       inDoubtWrites: this.inDoubtWrites,
       settings,
     });
+    this.reads = new LinearizableReads({
+      client,
+      time,
+      requests,
+      latest: this.latest,
+      unfinished: this.unfinished,
+      inDoubtWrites: this.inDoubtWrites,
+      recovery: this.recovery,
+      withDeadline: (settings) => this.withDeadline('get', settings),
+      change: (location, decide, settings) => this.changeByDeadline([location], decide, settings),
+    });
   }
 
   /**
@@ -199,35 +212,8 @@ export class Sequencer {
    *
    * @throws {RingletError} The same errors as `bucket.get()`.
    */
-  *read(location: ItemLocation, settings: RequestSettings): Steps<Item> {
-    const called = this.withDeadline('get', settings);
-    const timed = this.recovery.isDone ? called : yield* this.recovery.complete(called);
-    if (!this.unfinished.has(location.recordKey)) {
-      const latest = this.latest.peek(location.recordKey);
-      if (latest !== null && (yield* this.recall(location, timed))) return this.itemOf(latest);
-      const found = this.inDoubtWrites.mayBeIn(location.partition)
-        ? yield* this.inDoubtWrites.readAllReplicas(location, timed)
-        : yield* this.requests.read(location, timed);
-      if (found?.isOnMajority === true) return this.itemOf(found);
-    }
-    // A write to the item is in flight or in doubt, and must complete before the read. The read
-    // therefore runs as a change that writes nothing. Like any change, it locks the item and
-    // completes the earlier write.
-    let item!: Item;
-    const decide = ([present]: readonly Item[]) => {
-      item = present!;
-      return [null];
-    };
-    yield* this.changeByDeadline([location], decide, timed);
-    return item;
-  }
-
-  private recall({ partition }: ItemLocation, settings: TimedSettings): Steps<boolean> {
-    const { client } = this.environment;
-    return wait((onDone) => {
-      if (client.recall === undefined) onDone(false);
-      else client.recall(partition, settings, onDone);
-    });
+  read(location: ItemLocation, settings: RequestSettings): Steps<Item> {
+    return wait((onDone, onFailed) => this.reads.start(location, settings, { onDone, onFailed }));
   }
 
   /**
@@ -636,10 +622,6 @@ export class Sequencer {
     const expiryMs = Math.min(expiresMs, wallMs + ttlMs);
     if (value === null || expiryMs <= wallMs) return removalWith(sequenceNumber, wallMs);
     return { sequenceNumber, value, expiresMs: Math.ceil(expiryMs) };
-  }
-
-  private itemOf(found: ItemWrite): Item {
-    return itemAt(found, this.environment.time.wallMs);
   }
 
   /** Returns the settings for a background request, which uses majority quorums. */

@@ -7,6 +7,7 @@ const writer = 'lib/api/map/change-writer.ts';
 const indexes = 'lib/api/map/index/item-indexes.ts';
 const inDoubtWrites = 'lib/api/map/in-doubt-writes.ts';
 const requests = 'lib/api/map/item-requests.ts';
+const reads = 'lib/api/map/linearizable-reads.ts';
 const queue = 'lib/core/base/key-queue.ts';
 const recovery = 'lib/api/map/recovery.ts';
 const transaction = 'lib/api/map/transaction.ts';
@@ -55,19 +56,27 @@ export const mapMutants: readonly Mutant[] = [
     seedCountMax: 200,
   },
   {
+    id: 'read-trusts-a-minority',
+    bug: 'a read returns a write that only a minority of the replicas holds',
+    checkers: ['I19'],
+    changes: [{ file: reads, replace: 'else if (!isAgreed) ', by: 'else if (false) ' }],
+    plan: items,
+    seedCountMax: 200,
+  },
+  {
     id: 'read-recalls-a-replaced-write',
     bug: 'a read returns the cached write that an earlier read found, although the item has changed since',
     checkers: ['I19'],
     changes: [
       {
-        file: sequencer,
-        replace: 'export class Sequencer {',
-        by: 'export class Sequencer {\n  private readonly firstReads: Record<string, FoundItem | null> = {};',
+        file: reads,
+        replace: 'export class LinearizableReads {',
+        by: 'export class LinearizableReads {\n  private readonly firstReads: Record<string, FoundItem | null> = {};',
       },
       {
-        file: sequencer,
-        replace: 'const latest = this.latest.peek(location.recordKey);',
-        by: 'const latest = (this.firstReads[location.recordKey] ??= this.latest.peek(location.recordKey));',
+        file: reads,
+        replace: 'latest.peek(location.recordKey);',
+        by: '(this.firstReads[location.recordKey] ??= latest.peek(location.recordKey));',
       },
     ],
     plan: { ...items, faults: ['pause'], loss: 0 },

@@ -1,0 +1,158 @@
+/**
+ * The sequencer's linearizable reads of single items. A read uses the first of these sources that
+ * applies:
+ *
+ * 1. The cache of latest writes, if all of the item's replica nodes would respond.
+ * 2. A majority of the replicas, if they agree. The client may find their records in the
+ *    shared-memory read cache.
+ * 3. A change that writes nothing. It locks the item and completes the write that is in flight or
+ *    in doubt.
+ *
+ * The first two cases use callbacks, because coroutines would cost more than the read itself.
+ *
+ * Invariant: a read returns only a write that a majority of the replicas holds, so later reads see
+ * that write or a newer one.
+ */
+import type { StepTime } from '../../core/base/time.ts';
+import type { Client, GetResult, RequestSettings } from '../client/client.ts';
+import type { InDoubtWrites } from './in-doubt-writes.ts';
+import { type FoundItem, findItem, type Item, itemAt } from './item.ts';
+import type { Decide } from './item-change.ts';
+import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
+import type { LatestWrites } from './latest-writes.ts';
+import type { Recovery } from './recovery.ts';
+import { type Resume, run, type Steps } from './steps.ts';
+import type { UnfinishedChanges } from './unfinished-changes.ts';
+
+interface LinearizableReadsOptions {
+  readonly client: Pick<Client, 'startGet'> & Partial<Pick<Client, 'recall'>>;
+  readonly time: StepTime;
+  readonly requests: ItemRequests;
+  readonly latest: LatestWrites;
+  readonly unfinished: UnfinishedChanges;
+  readonly inDoubtWrites: InDoubtWrites;
+  readonly recovery: Recovery;
+  /** Adds a deadline to the settings of a read. */
+  readonly withDeadline: (settings: RequestSettings) => TimedSettings;
+  /** Runs a change of one item. */
+  readonly change: (
+    location: ItemLocation,
+    decide: Decide,
+    settings: TimedSettings,
+  ) => Steps<unknown>;
+}
+
+/** The caller of a read. Exactly one of its callbacks is called, exactly once. */
+export interface ReadCaller {
+  readonly onDone: (item: Item) => void;
+  readonly onFailed: (error: unknown) => void;
+  /** Restores the caller's async context before the read sends another request. */
+  readonly resume?: Resume | undefined;
+}
+
+export class LinearizableReads {
+  private readonly options: LinearizableReadsOptions;
+
+  constructor(options: LinearizableReadsOptions) {
+    this.options = options;
+  }
+
+  /** Starts a read. It fails with the same errors as `bucket.get()`. */
+  start(location: ItemLocation, settings: RequestSettings, caller: ReadCaller): void {
+    const { client, latest, time } = this.options;
+    const cached = this.mustWait(location) ? null : latest.peek(location.recordKey);
+    if (cached === null || client.recall === undefined) {
+      this.readFromNodes(location, settings, caller);
+      return;
+    }
+    client.recall(location.partition, settings, (isRecalled) => {
+      if (isRecalled) caller.onDone(itemAt(cached, time.wallMs));
+      else this.readFromNodes(location, settings, caller);
+    });
+  }
+
+  /** True if recovery or an unfinished change of the item must complete before it is read. */
+  private mustWait({ recordKey }: ItemLocation): boolean {
+    const { recovery, unfinished } = this.options;
+    return !recovery.isDone || unfinished.has(recordKey);
+  }
+
+  private readFromNodes(
+    location: ItemLocation,
+    settings: RequestSettings,
+    caller: ReadCaller,
+  ): void {
+    const { client, inDoubtWrites, withDeadline } = this.options;
+    const { partition, recordKey } = location;
+    const timed = withDeadline(settings);
+    if (this.mustWait(location) || inDoubtWrites.mayBeIn(partition)) {
+      continueWith(this.readUnsettled(location, timed), caller);
+      return;
+    }
+    const onResult = ({ record, isWhole, isAgreed }: GetResult) => {
+      if (!isWhole) continueWith(this.readAfterLoss(location, timed), caller);
+      else if (!isAgreed) continueWith(this.readLocked(location, timed), caller);
+      else this.deliver(record, caller);
+    };
+    client.startGet(partition, recordKey, 'quorum', timed, onResult, caller.onFailed);
+  }
+
+  /** Passes the item in a record to the caller. The record must be on a majority. */
+  private deliver(record: Uint8Array | null, { onDone, onFailed }: ReadCaller): void {
+    let found: FoundItem;
+    try {
+      found = findItem(record, true);
+    } catch (error) {
+      onFailed(error);
+      return;
+    }
+    onDone(itemAt(found, this.options.time.wallMs));
+  }
+
+  /** Reads an item during recovery, or one that may have an unfinished or in-doubt write. */
+  private *readUnsettled(location: ItemLocation, called: TimedSettings): Steps<Item> {
+    const { recovery, unfinished, inDoubtWrites, requests } = this.options;
+    const timed = recovery.isDone ? called : yield* recovery.complete(called);
+    if (unfinished.has(location.recordKey)) return yield* this.readLocked(location, timed);
+    const found = inDoubtWrites.mayBeIn(location.partition)
+      ? yield* inDoubtWrites.readAllReplicas(location, timed)
+      : yield* requests.read(location, timed);
+    return yield* this.confirm(location, found, timed);
+  }
+
+  /**
+   * Reads all replicas, because a node of the majority has lost records. The latest write may then
+   * survive on only a single node.
+   */
+  private *readAfterLoss(location: ItemLocation, settings: TimedSettings): Steps<Item> {
+    const found = yield* this.options.requests.readAllReplicas(location, settings);
+    return yield* this.confirm(location, found, settings);
+  }
+
+  /** Returns the item that was found if a majority holds it, and otherwise reads it under its lock. */
+  private *confirm(
+    location: ItemLocation,
+    found: FoundItem | null,
+    settings: TimedSettings,
+  ): Steps<Item> {
+    if (found?.isOnMajority === true) return itemAt(found, this.options.time.wallMs);
+    return yield* this.readLocked(location, settings);
+  }
+
+  /** Reads an item with a change that writes nothing, which first completes any earlier write. */
+  private *readLocked(location: ItemLocation, settings: TimedSettings): Steps<Item> {
+    let item!: Item;
+    const decide = ([present]: readonly Item[]) => {
+      item = present!;
+      return [null];
+    };
+    yield* this.options.change(location, decide, settings);
+    return item;
+  }
+}
+
+/** Finishes a read with a coroutine, which runs in the caller's async context. */
+function continueWith(steps: Steps<Item>, { onDone, onFailed, resume }: ReadCaller): void {
+  if (resume === undefined) run(steps, onDone, onFailed);
+  else resume(() => run(steps, onDone, onFailed, resume));
+}
