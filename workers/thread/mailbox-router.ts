@@ -43,6 +43,18 @@ import { FramePort, type FramePortLimits } from '../transport/frame-port.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import type { ThreadTask } from '../transport/thread-messages.ts';
 
+/**
+ * The longest time for which deferrable messages to another thread wait to share a frame with an
+ * urgent one. Batching matters because each frame wakes its receiver.
+ */
+const THREAD_DEFER_MS = 4;
+
+/**
+ * The same limit for deferred acknowledgments to a client. It is longer, because the client only
+ * needs them to notice a replica that has missed a write.
+ */
+const CLIENT_DEFER_MS = 20;
+
 /** The mailboxes of the nodes on this thread, which the turn runner owns. */
 type Mailboxes = Pick<TurnRunner, 'deliver'>;
 
@@ -99,7 +111,7 @@ export class MailboxRouter {
   }
 
   attachThread(threadIndex: number, port: MessageLink): void {
-    this.threads.set(threadIndex, this.openFramePort(port));
+    this.threads.set(threadIndex, this.openFramePort(port, THREAD_DEFER_MS));
   }
 
   detachThread(threadIndex: number): void {
@@ -110,8 +122,11 @@ export class MailboxRouter {
   attachClient(address: ActorAddress, port: MessageLink): void {
     // A request's time in transit counts as time in the mailbox, so the node rejects late requests.
     // The client has already timed them out, and a late write could overwrite a newer one.
-    const clientPort: FramePort = this.openFramePort(port, (source, target, message, size) =>
-      this.enqueue(source, target, message, size, clientPort.delayMs),
+    const clientPort: FramePort = this.openFramePort(
+      port,
+      CLIENT_DEFER_MS,
+      (source, target, message, size) =>
+        this.enqueue(source, target, message, size, clientPort.delayMs),
     );
     this.clients.set(address, clientPort);
   }
@@ -123,14 +138,13 @@ export class MailboxRouter {
 
   private openFramePort(
     port: MessageLink,
+    deferMs: number,
     deliver: FrameSink['deliver'] = this.enqueue,
   ): FramePort {
-    return new FramePort(port, this.limits, {
-      deliver,
-      malformed: () => {
-        this.droppedCount++;
-      },
-    });
+    const malformed = () => {
+      this.droppedCount++;
+    };
+    return new FramePort(port, this.limits, { deliver, malformed }, deferMs);
   }
 
   /** Closes the ports to all other threads and clients. */
@@ -193,6 +207,7 @@ export class MailboxRouter {
   get dueMs(): number {
     let dueMs = this.network.canBypass ? Number.POSITIVE_INFINITY : this.network.dueMs();
     for (const port of this.threads.values()) dueMs = Math.min(dueMs, port.dueMs);
+    for (const port of this.clients.values()) dueMs = Math.min(dueMs, port.dueMs);
     return dueMs;
   }
 

@@ -291,7 +291,7 @@ export class NodeThread {
       const { messageCount } = runner;
       nowMs = performance.now();
       router.arrivalMs = null;
-      if (nowMs >= ringNotifier.dueMs) ringNotifier.send(nowMs, runner.all());
+      ringNotifier.send(nowMs, runner);
       router.releaseDue(nowMs);
       if (this.isLight) this.fsyncScheduler.isBatching = true;
       runner.run(nowMs, hostTime.wallMs);

@@ -7,6 +7,7 @@
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { MembershipState, MembershipView } from '../../lib/core/ring/membership.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
+import type { TurnRunner } from '../../lib/core/runtime/turn.ts';
 import { nodeOf } from './open-node.ts';
 
 /**
@@ -28,33 +29,47 @@ export class RingNotifier {
     isAtRest: boolean,
   ) => void;
   private readonly notified = new Map<ActorAddress, RingNotice>();
-  /** The time at which {@link send} should next check the nodes for ring changes. */
-  dueMs = 0;
+  /** The nodes that the current round of checks has not reached, because an fsync was pending. */
+  private readonly postponed = new Set<ActorAddress>();
+  private nextRoundMs = 0;
 
   constructor(notify: RingNotifier['notify']) {
     this.notify = notify;
   }
 
   /**
-   * Reports each node whose ring state has changed. Call this before a turn. Nodes with a commit
-   * that is not durable yet wait for a later call.
+   * Reports each node whose ring state has changed. Call this before every turn. A node with a
+   * pending fsync is checked again on each call, because under a steady stream of deferred writes
+   * its store is durable only for a moment after each fsync.
    */
-  send(nowMs: number, cells: Iterable<NodeCell>): void {
-    this.dueMs = nowMs + CHECK_INTERVAL_MS;
-    for (const cell of cells) {
-      const { self: address, store, hasStarted } = cell;
-      if (store.durableNumber < store.commitNumber || !hasStarted) continue;
-      const actor = nodeOf(cell);
-      const view = actor.ring.current;
-      const notified = this.notified.get(address);
-      // A node that has completed its ring change stays in that state until its view changes, so
-      // the slow check below is skipped.
-      if (notified?.view === view && notified.isAtRest) continue;
-      const isAtRest = actor.isRingAtRest;
-      if (notified?.view === view && !isAtRest) continue;
-      this.notified.set(address, { view, isAtRest });
-      this.notify(address, actor.gossip.record.state, isAtRest);
+  send(nowMs: number, nodes: Pick<TurnRunner, 'all'>): void {
+    const isNewRound = nowMs >= this.nextRoundMs;
+    if (isNewRound) {
+      this.nextRoundMs = nowMs + CHECK_INTERVAL_MS;
+      this.postponed.clear();
+    } else if (this.postponed.size === 0) return;
+    for (const cell of nodes.all()) {
+      if (isNewRound || this.postponed.delete(cell.self)) this.check(cell);
     }
+  }
+
+  private check(cell: NodeCell): void {
+    const { self: address, store, hasStarted } = cell;
+    if (!hasStarted) return;
+    const actor = nodeOf(cell);
+    const view = actor.ring.current;
+    const notified = this.notified.get(address);
+    // A node that has completed its ring change stays in that state until its view changes, so the
+    // slow check below is skipped.
+    if (notified?.view === view && notified.isAtRest) return;
+    if (store.durableNumber < store.commitNumber) {
+      this.postponed.add(address);
+      return;
+    }
+    const isAtRest = actor.isRingAtRest;
+    if (notified?.view === view && !isAtRest) return;
+    this.notified.set(address, { view, isAtRest });
+    this.notify(address, actor.gossip.record.state, isAtRest);
   }
 
   /**

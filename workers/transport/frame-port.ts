@@ -36,12 +36,6 @@ export interface FramePortLimits {
 const ACKNOWLEDGE_FRACTION = 0.25;
 
 /**
- * The longest time for which deferrable messages wait to share a frame with an urgent one. Batching
- * matters because each frame wakes its receiver.
- */
-const WAIT_MS_MAX = 4;
-
-/**
  * Frames up to this size go to another thread as strings, and larger ones as transferred buffers. A
  * buffer is allocated outside the heap, which costs more than copying a short string twice.
  */
@@ -51,6 +45,7 @@ export class FramePort {
   private readonly port: MessageLink;
   private readonly limits: FramePortLimits;
   private readonly sink: FrameSink;
+  private readonly deferMs: number;
   private readonly builder = new FrameBuilder();
   /** The remaining send credit in bytes. The last frame may overdraw it. */
   private creditBytes: number;
@@ -76,7 +71,12 @@ export class FramePort {
    */
   delayMs = 0;
 
-  constructor(port: MessageLink, limits: FramePortLimits, sink: FrameSink) {
+  /**
+   * @param deferMs The longest time for which deferrable messages wait to share a frame with an
+   * urgent one. If it is not 0, the caller must call {@link flush} at {@link dueMs}.
+   */
+  constructor(port: MessageLink, limits: FramePortLimits, sink: FrameSink, deferMs = 0) {
+    this.deferMs = deferMs;
     this.port = port;
     this.limits = limits;
     this.sink = sink;
@@ -108,7 +108,7 @@ export class FramePort {
    */
   get dueMs(): number {
     const isDue = this.isWaiting && this.builder.count > 0 && this.creditBytes > 0;
-    return isDue ? this.firstMs + WAIT_MS_MAX : Number.POSITIVE_INFINITY;
+    return isDue ? this.firstMs + this.deferMs : Number.POSITIVE_INFINITY;
   }
 
   /**

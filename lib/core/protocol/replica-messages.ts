@@ -253,8 +253,8 @@ const replicaWrites: FieldType<readonly ReplicaWrite[]> = {
  *
  * - `synced`: After an fsync, which starts immediately.
  * - `early`: After the commit, without waiting for an fsync.
- * - `late`: After an fsync, which may be deferred by a few milliseconds because no request is
- *   waiting for it.
+ * - `late`: After an fsync, which may be deferred and shared with later writes because no request
+ *   is waiting for it.
  */
 export type AckMode = TypeOf<typeof ackModeType>;
 const ackModeType = oneOf('synced', 'early', 'late');

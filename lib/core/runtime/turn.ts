@@ -22,7 +22,7 @@
  * handler, commit or fsync fails, the node is stopped, its store is discarded, and the messages in
  * its outbox are dropped.
  */
-import type { ActorAddress } from '../base/address.ts';
+import { type ActorAddress, isClientAddress } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
 import { isRingletError } from '../errors.ts';
 import { messageBytes } from '../protocol/frame.ts';
@@ -78,6 +78,13 @@ const LATE_MS_MIN = 1;
  * that fsync.
  */
 const FSYNC_DELAY_MS_MAX = 5;
+
+/**
+ * The maximum delay of the fsync if only deferred acknowledgments to clients depend on it. Such a
+ * write gets its quorum from other replicas. A coordinator needs the shorter delay, because it keeps
+ * a request open for each write and soon turns to a fallback node.
+ */
+const CLIENT_FSYNC_DELAY_MS_MAX = 50;
 
 export class TurnRunner {
   private readonly environment: TurnEnvironment;
@@ -295,7 +302,7 @@ export class TurnRunner {
     cell.endTurn(heldCount);
     if (cell.awaitsFsync) requestFsync(cell);
     else if (durableNumber >= store.commitNumber) cell.fsyncDueMs = Number.POSITIVE_INFINITY;
-    else cell.fsyncDueMs = Math.min(cell.fsyncDueMs, cell.nowMs + FSYNC_DELAY_MS_MAX);
+    else cell.fsyncDueMs = Math.min(cell.fsyncDueMs, cell.nowMs + fsyncDelayOf(cell));
   }
 
   /** Runs one time slice of the store's background work. */
@@ -346,6 +353,12 @@ export class TurnRunner {
     cell.store.discard();
     this.environment.onCellFailed(cell, error);
   }
+}
+
+/** Returns how long the node's fsync may be deferred, given the messages that its outbox holds. */
+function fsyncDelayOf({ outboxTargets }: NodeCell): number {
+  const isForClients = outboxTargets.length > 0 && outboxTargets.every(isClientAddress);
+  return isForClients ? CLIENT_FSYNC_DELAY_MS_MAX : FSYNC_DELAY_MS_MAX;
 }
 
 function requestFsync(cell: NodeCell): void {

@@ -2,12 +2,20 @@
  * Messages between threads: credit always comes back, backlogs are worked off, and values of every
  * size pass.
  */
+import { once } from 'node:events';
 import { MessageChannel } from 'node:worker_threads';
 import type { ExecutionContext } from 'ava';
-import type { ActorAddress, RequestId } from '../../../lib/core/base/address.ts';
+import {
+  type ActorAddress,
+  clientAddress,
+  type RequestId,
+} from '../../../lib/core/base/address.ts';
+import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
 import { type Message, MessageKind, ping } from '../../../lib/core/protocol/messages.ts';
 import { type Bucket, string } from '../../../lib/index.ts';
+import { MailboxRouter } from '../../../workers/thread/mailbox-router.ts';
 import { FramePort, type FramePortLimits } from '../../../workers/transport/frame-port.ts';
+import type { ThreadTask } from '../../../workers/transport/thread-messages.ts';
 import { keysOf, openThreads, outcomeOf } from '../../helpers/cluster/cluster-threads.ts';
 import { samples } from '../../helpers/protocol/samples.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
@@ -17,6 +25,7 @@ const [SOURCE, TARGET] = [1 as ActorAddress, 2 as ActorAddress];
 /** The size of a frame's header, and of a ping in a frame. */
 const HEADER_SIZE = 20;
 const PING_SIZE = 8 + 9;
+const DEFER_MS = 4;
 
 /** Opens both ends of a link. `received` lists the numbers of the pings that arrived. */
 function openLink(t: ExecutionContext, limits: FramePortLimits) {
@@ -26,8 +35,8 @@ function openLink(t: ExecutionContext, limits: FramePortLimits) {
     received.push(message.kind === MessageKind.Ping ? message.requestId : 0);
   };
   const malformed = () => t.fail('malformed');
-  const near = new FramePort(port1, limits, { deliver: () => {}, malformed });
-  const far = new FramePort(port2, limits, { deliver, malformed });
+  const near = new FramePort(port1, limits, { deliver: () => {}, malformed }, DEFER_MS);
+  const far = new FramePort(port2, limits, { deliver, malformed }, DEFER_MS);
   t.teardown(() => near.close());
   const until = (count: number) =>
     askUntil(
@@ -75,6 +84,31 @@ test('messages that may wait leave with one that may not, or after some time', a
   near.flush();
   await until(3);
   t.deepEqual(received, [0, 0, 1], 'with a single flush');
+});
+
+test('the router asks for a timer to send a deferred acknowledgment to a client', async (t) => {
+  const config = resolveConfig({}, { coreCount: 1, randomSeed: 1 });
+  const router = new MailboxRouter(
+    { config, threadIndex: 0, threadOf: [0] } as ThreadTask,
+    () => {},
+  );
+  t.teardown(() => router.close());
+  const { port1, port2 } = new MessageChannel();
+  router.attachClient(clientAddress(0), port1);
+  router.route(SOURCE, clientAddress(0), { ...samples.ReplicaPutReply, answer: 'late' });
+  t.true(router.dueMs < performance.now() + 100);
+  while (Number.isFinite(router.dueMs)) router.flush();
+  await once(port2, 'message');
+});
+
+test('a port without a delay sends deferrable messages with the first flush', (t) => {
+  const { port1 } = new MessageChannel();
+  const limits = { linkCreditBytes: 1e6, linkBacklogBytes: 1e6 };
+  const port = new FramePort(port1, limits, { deliver: () => {}, malformed: () => {} });
+  t.teardown(() => port.close());
+  port.send(SOURCE, TARGET, { ...samples.ReplicaPut, answer: 'late' });
+  port.flush();
+  t.is(port.dueMs, Number.POSITIVE_INFINITY);
 });
 
 test('messages that may wait keep no credit from coming back', async (t) => {

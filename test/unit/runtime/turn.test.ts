@@ -539,6 +539,33 @@ test('late answers wait for a sync, but the next turn does not wait for them', (
   t.is(rig.runner.dueMs, Number.POSITIVE_INFINITY);
 });
 
+test('late acknowledgments to a client share one fsync for 50 ms, unless a node waits for one too', (t) => {
+  const rig = createRig();
+  const [client, peer, target] = [clientAddress(0), nodeAddress(0), nodeAddress(1)];
+  const late = { ...samples.ReplicaPutReply, answer: 'late' } as const;
+  const node = addLaggingNode(rig, target, () => late);
+  let fsyncCount = 0;
+  node.cell.store.requestSync = () => {
+    fsyncCount++;
+  };
+  const write = (source: ActorAddress, nowMs: number) => {
+    rig.runner.deliver(source, target, numbered(nowMs), 1, nowMs);
+    rig.runner.run(nowMs, 0);
+  };
+  for (let nowMs = 100; nowMs < 150; nowMs += 5) write(client, nowMs);
+  t.is(fsyncCount, 0);
+  t.is(rig.runner.dueMs, 150);
+  rig.runner.run(150, 0);
+  t.is(fsyncCount, 1);
+  t.false(isSent(rig), 'no acknowledgment is sent before the fsync completes');
+  node.endSync(10);
+  t.is(rig.sent.length, 10);
+
+  write(client, 200);
+  write(peer, 210);
+  t.is(rig.runner.dueMs, 215);
+});
+
 test('a late answer leaves with the first sync that somebody else waits for', (t) => {
   const rig = createRig();
   const [asker, target] = [nodeAddress(0), nodeAddress(1)];
