@@ -329,7 +329,7 @@ export function createReplicaParts(
     clockSkewMsMax: CLOCK_SKEW_MS_MAX,
   });
   const copies = memory?.copies ?? null;
-  const { siblingCountMax, spentCountMax } = limits;
+  const { siblingCountMax } = limits;
   const deletedRanges = new DeletedRanges(store);
   const records = new OwnRecords({
     store,
@@ -338,7 +338,6 @@ export function createReplicaParts(
     count,
     search,
     deletedRanges,
-    spentCountMax,
   });
   const collected = new CollectedRecords();
   const removal = new RecordRemoval({ store, records, hints, metadata, floor, collected });

@@ -19,32 +19,34 @@ export const KEEP_MS = 5000;
 const COUNT_MAX = 1024;
 
 interface Collected {
+  readonly partition: PartitionId;
   readonly digest: Digest;
   readonly collectedMs: number;
 }
 
 export class CollectedRecords {
-  private readonly records = new Map<string, Collected>();
-  /** True until the first record is added. */
-  isEmpty = true;
+  private readonly records = new Map<RecordKey, Collected>();
+  /** The time at which the newest entry expires. */
+  private untilMs = Number.NEGATIVE_INFINITY;
 
   add(partition: PartitionId, key: RecordKey, record: Uint8Array, collectedMs: number): void {
-    const name = nameOf(partition, key);
-    this.isEmpty = false;
-    this.records.delete(name);
-    this.records.set(name, { digest: recordDigest(key, record), collectedMs });
+    this.untilMs = collectedMs + KEEP_MS;
+    this.records.delete(key);
+    this.records.set(key, { partition, digest: recordDigest(key, record), collectedMs });
     if (this.records.size <= COUNT_MAX) return;
     const [oldest] = this.records.keys();
     this.records.delete(oldest!);
   }
 
+  /** Returns true if all entries have expired, so that writes can skip the lookup. */
+  isEmptyAt(nowMs: number): boolean {
+    return nowMs >= this.untilMs;
+  }
+
   has(partition: PartitionId, key: RecordKey, record: Uint8Array, nowMs: number): boolean {
-    const collected = this.records.get(nameOf(partition, key));
-    if (collected === undefined || nowMs - collected.collectedMs >= KEEP_MS) return false;
+    const collected = this.records.get(key);
+    if (collected?.partition !== partition || nowMs - collected.collectedMs >= KEEP_MS)
+      return false;
     return isEqualDigest(collected.digest, recordDigest(key, record));
   }
-}
-
-function nameOf(partition: PartitionId, key: RecordKey): string {
-  return `${partition} ${key}`;
 }

@@ -7,7 +7,6 @@
  * end of each turn.
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
-import { isPermanentValue } from '../../lib/core/clock/version-set.ts';
 import type { ReadCache } from '../../lib/core/runtime/read-cache.ts';
 import type { PartitionStore, StoredRecord } from '../../lib/core/store/partition-store.ts';
 import type { DeletedRanges } from './deleted-ranges.ts';
@@ -23,11 +22,6 @@ interface OwnRecordsOptions {
   readonly count: Pick<RecordCount, 'onChange'>;
   readonly search: Pick<TombstoneSearch, 'onChange'>;
   readonly deletedRanges: Pick<DeletedRanges, 'onChange'>;
-  /**
-   * The number of unused entries that a version vector may have before garbage collection prunes
-   * them.
-   */
-  readonly spentCountMax: number;
 }
 
 export class OwnRecords {
@@ -49,7 +43,7 @@ export class OwnRecords {
     before: StoredRecord,
     after: Uint8Array | null,
   ): boolean {
-    const { store, copies, trees, count, search, deletedRanges, spentCountMax } = this.options;
+    const { store, copies, trees, count, search, deletedRanges } = this.options;
     const isDone = after === null ? store.remove(partition, key) : store.put(partition, key, after);
     if (!isDone) return false;
     // The cached record is invalidated now, so that no client reads it after the write is
@@ -59,8 +53,7 @@ export class OwnRecords {
     count.onChange(before, after);
     if (after === null) return true;
     deletedRanges.onChange(partition, key, after);
-    // Tombstones and expiring values are candidates for garbage collection.
-    if (!isPermanentValue(after, spentCountMax)) search.onChange(partition, after);
+    search.onChange(partition, after);
     return true;
   }
 }

@@ -28,6 +28,12 @@ export class PartitionTrees {
   bytes = 0;
   /** The tree for each of the {@link factors}, at the same index. */
   private readonly trees: HashTree[] = [];
+  /**
+   * The first of the {@link factors} (-1 if there is none) and its tree. Every write needs them, and
+   * reaching them through both arrays would cost four more CPU cache misses.
+   */
+  private firstFactor = -1;
+  private firstTree = emptyTree;
   private corruptKeys: Set<RecordKey> | null = null;
   /** True if a record with a new replication factor was added. */
   hasNewRange = false;
@@ -38,31 +44,40 @@ export class PartitionTrees {
    * original content.
    */
   change(key: RecordKey, before: StoredRecord, after: Uint8Array | null): boolean {
-    if (before === CORRUPT) {
-      if (!this.removeCorruptKey(key)) return false;
-    } else if (before !== null) {
-      this.toggle(key, before);
+    if (before === CORRUPT) return this.removeCorruptKey(key) && this.change(key, null, after);
+    if (before !== null && after !== null && this.treeFor(before) === this.treeFor(after)) {
+      this.treeFor(after).replace(key, before, after);
+      this.bytes += after.length - before.length;
+      return true;
+    }
+    if (before !== null) {
+      this.treeFor(before).toggle(key, before);
       this.count--;
       this.bytes -= before.length;
     }
     if (after !== null) {
-      this.toggle(key, after);
+      this.treeFor(after).toggle(key, after);
       this.count++;
       this.bytes += after.length;
     }
     return true;
   }
 
-  /** Adds a record to the tree of its range, or removes it if it is already included. */
-  private toggle(key: RecordKey, record: Uint8Array): void {
+  /** Returns the tree of a record's range, and creates it if necessary. */
+  private treeFor(record: Uint8Array): HashTree {
     const replicationFactor = replicationFactorOf(record);
-    let index = this.factors.indexOf(replicationFactor);
-    if (index < 0) {
-      index = this.factors.push(replicationFactor) - 1;
-      this.trees.push(new HashTree());
-      this.hasNewRange = true;
-    }
-    this.trees[index]!.toggle(key, record);
+    if (replicationFactor === this.firstFactor) return this.firstTree;
+    return this.trees[this.factors.indexOf(replicationFactor)] ?? this.addTree(replicationFactor);
+  }
+
+  private addTree(replicationFactor: number): HashTree {
+    const tree = new HashTree();
+    this.factors.push(replicationFactor);
+    this.trees.push(tree);
+    this.firstFactor = this.factors[0]!;
+    this.firstTree = this.trees[0]!;
+    this.hasNewRange = true;
+    return tree;
   }
 
   treeOf(replicationFactor: number): HashTree {

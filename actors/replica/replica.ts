@@ -399,7 +399,7 @@ export class Replica {
     const own = store.get(partition, key);
     if (own instanceof Uint8Array) hintFor = null;
     const stored = hintFor === null ? own : hints.read(partition, key);
-    if (!collected.isEmpty && stored !== CORRUPT) {
+    if (!collected.isEmptyAt(context.nowMs) && stored !== CORRUPT) {
       const isCollected = collected.has(partition, key, record, context.nowMs);
       context.probe.sometimes('replica: a copy of what was collected comes late', isCollected);
       // A recently collected record is ignored, with one exception. GC may only have pruned the

@@ -20,6 +20,7 @@ import { backoffMs } from '../../lib/core/base/backoff.ts';
 import {
   decodeVersionSet,
   expiryOf,
+  expiryOfOnlyValue,
   NO_EXPIRY,
   unusedEntryCount,
   type VersionSet,
@@ -142,8 +143,14 @@ export class TombstoneSearch {
 
   /** Schedules a scan if a changed local record is collectable or will expire. */
   onChange(partition: PartitionId, after: Uint8Array): void {
-    if (!this.led.has(partition) || this.candidates.has(partition)) return;
     const { limits, background } = this.options;
+    const expiryMs = expiryOfOnlyValue(after, limits.spentCountMax);
+    if (expiryMs === NO_EXPIRY || !this.led.has(partition) || this.candidates.has(partition))
+      return;
+    if (expiryMs !== null) {
+      this.trackExpiry(partition, expiryMs);
+      return;
+    }
     const set = decodeVersionSet(after);
     if (isCollectable(set, 0, limits)) {
       // The delay lets a new tombstone reach the other replica nodes before it is collected.
@@ -151,11 +158,10 @@ export class TombstoneSearch {
       // remains.
       const readyMs = this.tickedMs + 2 * background.collectMs;
       this.candidates.set(partition, { readyMs, failureCount: 0 });
-    } else this.trackExpiry(partition, set);
+    } else this.trackExpiry(partition, expiryOf(set));
   }
 
-  private trackExpiry(partition: PartitionId, set: VersionSet): void {
-    const expiryMs = expiryOf(set);
+  private trackExpiry(partition: PartitionId, expiryMs: number): void {
     const known = this.expiring.get(partition);
     if (expiryMs >= (known?.firstMs ?? NO_EXPIRY)) return;
     const { readyMs, rescanMs } = known ?? { readyMs: 0, rescanMs: RESCAN_MS_MIN };
@@ -263,7 +269,7 @@ export class TombstoneSearch {
       if (!(record instanceof Uint8Array)) continue;
       const set = decodeVersionSet(record);
       if (!isCollectable(set, expiredMs, limits)) {
-        this.trackExpiry(scan.partition, set);
+        this.trackExpiry(scan.partition, expiryOf(set));
         continue;
       }
       scan.foundCount++;

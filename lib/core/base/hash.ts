@@ -144,10 +144,29 @@ const ENTRY_SEED: HashSeed = { high: 0x52656331, low: 0x6f726432 };
 
 /**
  * Computes the 64-bit hash of a key and its record in one pass, and writes the high half and then
- * the low half to `target`. This is a hot path (see `bench/micro/hash-tree.bench.ts`).
+ * the low half to `target`.
  */
 export function hashEntry(target: Uint32Array, text: string, bytes: Uint8Array): void {
+  hashEntryKey(text);
+  hashEntryRecord(target, bytes);
+}
+
+/**
+ * Runs the first step of {@link hashEntry}, so that several records of one key need only one pass
+ * over the key.
+ *
+ * @returns a 32-bit hash of the key alone
+ */
+export function hashEntryKey(text: string): number {
   absorbKey(text, ENTRY_SEED);
+  return finish(lanes[0]! + lanes[1]!, text.length);
+}
+
+/**
+ * Completes {@link hashEntry} for the key of the last call to {@link hashEntryKey}. No other key
+ * may have been hashed since. This is a hot path (see `bench/micro/hash-tree.bench.ts`).
+ */
+export function hashEntryRecord(target: Uint32Array, bytes: Uint8Array): void {
   let high = lanes[0]!;
   let low = lanes[1]!;
   const end = bytes.length & ~3;

@@ -399,20 +399,22 @@ export function replicationFactorOf(bytes: Uint8Array): number {
 }
 
 /**
- * True if an encoded set has exactly one value, which never expires, and at most `unusedCountMax`
- * unused vector entries. `false` is inconclusive, and the caller must decode the set.
+ * Returns the expiry time of an encoded set that has exactly one value and at most `unusedCountMax`
+ * unused vector entries. For any other set it returns `null`, and the caller must decode the set.
  */
-export function isPermanentValue(bytes: Uint8Array, unusedCountMax: number): boolean {
-  const flags = bytes[0]! - FORMAT;
-  if (flags !== 0 && flags !== LAST_WRITER_WINS) return false;
+export function expiryOfOnlyValue(bytes: Uint8Array, unusedCountMax: number): number | null {
   const reader = new ByteReader(bytes, 2);
   const entryCount = reader.varint();
-  if (entryCount > unusedCountMax + 1) return false;
+  if (entryCount > unusedCountMax + 1) return null;
   for (let index = 0; index < 2 * entryCount; index++) reader.varint();
-  if (reader.varint() !== 1) return false;
+  if (reader.varint() !== 1) return null;
   reader.varint();
   reader.varint();
-  return reader.varint() > 0;
+  const size = reader.varint();
+  if (size === 0) return null;
+  if (((bytes[0]! - FORMAT) & EXPIRING) === 0) return NO_EXPIRY;
+  reader.skip(size - 1);
+  return reader.varint();
 }
 
 /**

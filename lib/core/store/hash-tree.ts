@@ -12,7 +12,7 @@
  */
 import type { RecordKey } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
-import { hashBytes, hashEntry, hashKeyHigh } from '../base/hash.ts';
+import { hashBytes, hashEntryKey, hashEntryRecord } from '../base/hash.ts';
 import { DIGEST_BYTES, type Digest } from './digest.ts';
 
 export const LEAF_COUNT = 256;
@@ -23,17 +23,15 @@ export const LEAVES_BYTES = LEAF_COUNT * DIGEST_BYTES;
 /** The size in bytes of a bitmap of leaves, in which bit i of byte j represents leaf 8j + i. */
 const LEAF_SET_BYTES = LEAF_COUNT / 8;
 
-/**
- * The seed of the hash that assigns keys to Merkle tree leaves. It differs from the ring's seed, so
- * that a key's leaf is independent of its partition.
- */
-const LEAF_SEED = { high: 0x4c656131, low: 0x66732132 };
 const ROOT_SEED_HIGH = 0x526f6f31;
 const ROOT_SEED_LOW = 0x74732132;
 
-/** Returns the index of the leaf that a key belongs to. */
+/**
+ * Returns the index of the leaf that a key belongs to. The hash has a different seed than the ring,
+ * so a key's leaf is independent of its partition.
+ */
 export function leafOf(key: RecordKey): number {
-  return hashKeyHigh(key, LEAF_SEED) % LEAF_COUNT;
+  return hashEntryKey(key) & (LEAF_COUNT - 1);
 }
 
 /** Returns a bitmap that selects all leaves. */
@@ -56,16 +54,28 @@ export class HashTree {
   /** The cached {@link root}, or `null` if a record has changed since it was computed. */
   private knownRoot: Digest | null = null;
 
+  /** Adds a record to the tree, or removes it if it is already there. */
+  toggle(key: RecordKey, record: Uint8Array): void {
+    this.toggleLastKey(leafOf(key), record);
+  }
+
   /**
-   * Adds a record to the tree, or removes it if it is already there. This is a hot path (see
+   * Replaces a record that is in the tree, and hashes the key only once. This is a hot path (see
    * `bench/micro/hash-tree.bench.ts`).
    */
-  toggle(key: RecordKey, record: Uint8Array): void {
+  replace(key: RecordKey, before: Uint8Array, after: Uint8Array): void {
+    const leaf = leafOf(key);
+    this.toggleLastKey(leaf, before);
+    this.toggleLastKey(leaf, after);
+  }
+
+  /** Toggles a record of the key that {@link leafOf} has just hashed. */
+  private toggleLastKey(leaf: number, record: Uint8Array): void {
     const { view } = this;
-    hashEntry(digest, key, record);
-    const offset = leafOf(key) * DIGEST_BYTES;
-    view.setUint32(offset, view.getUint32(offset, true) ^ digest[0]!, true);
-    view.setUint32(offset + 4, view.getUint32(offset + 4, true) ^ digest[1]!, true);
+    const offset = leaf * DIGEST_BYTES;
+    hashEntryRecord(digest, record);
+    view.setInt32(offset, view.getInt32(offset, true) ^ digest[0]!, true);
+    view.setInt32(offset + 4, view.getInt32(offset + 4, true) ^ digest[1]!, true);
     this.knownRoot = null;
   }
 

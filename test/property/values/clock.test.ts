@@ -16,9 +16,9 @@ import {
   emptyVersionSet,
   encodeVersionSet,
   expiryOf,
+  expiryOfOnlyValue,
   isDeleted,
   isEqualVersionSet,
-  isPermanentValue,
   mergeRecords,
   mergeVersionSets,
   NO_EXPIRY,
@@ -384,13 +384,13 @@ testProp(
 );
 
 testProp(
-  'what is seen to be a lasting value has one, and no more unused entries',
+  'the expiry time is read without decoding only from a set with one value and few unused entries',
   [threeRelatedSets, fc.nat(3)],
   (t, sets, unusedCountMax) => {
     for (const set of sets) {
       const isSimple = siblingsOf(set).length === 1 && unusedEntryCount(set) <= unusedCountMax;
-      const isExpected = isSimple && expiryOf(set) === NO_EXPIRY;
-      t.is(isPermanentValue(encodeVersionSet(set), unusedCountMax), isExpected);
+      const expected = isSimple && expiryOf(set) > 0 ? expiryOf(set) : null;
+      t.is(expiryOfOnlyValue(encodeVersionSet(set), unusedCountMax), expected);
     }
   },
   { numRuns: 500 },
