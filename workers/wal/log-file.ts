@@ -74,6 +74,10 @@ interface RowNumbers {
   readonly syncedNumber: number;
 }
 
+/** The scratch space for a row's header, which saves creating a `DataView` for every commit. */
+const headBytes = new Uint8Array(ROW_HEAD_BYTES);
+const headView = new DataView(headBytes.buffer);
+
 /**
  * Writes the header and checksum of a row whose records are complete.
  *
@@ -85,12 +89,13 @@ export function sealRow(
   salt: number,
   { commitNumber, syncedNumber }: RowNumbers,
 ): void {
-  const head = new DataView(row.buffer, row.byteOffset, ROW_HEAD_BYTES);
-  head.setUint32(LENGTH, row.length, true);
-  head.setUint32(SALT, salt, true);
-  head.setUint32(UNSYNCED, Math.min(UINT32_MAX, commitNumber - syncedNumber), true);
-  head.setFloat64(COMMIT_NUMBER, commitNumber, true);
-  head.setUint32(0, crc32(row.subarray(LENGTH), seed), true);
+  headView.setUint32(LENGTH, row.length, true);
+  headView.setUint32(SALT, salt, true);
+  headView.setUint32(UNSYNCED, Math.min(UINT32_MAX, commitNumber - syncedNumber), true);
+  headView.setFloat64(COMMIT_NUMBER, commitNumber, true);
+  row.set(headBytes);
+  headView.setUint32(0, crc32(row.subarray(LENGTH), seed), true);
+  row.set(headBytes);
 }
 
 /** Returns the length of the row at `start`, without verifying its checksum. */

@@ -311,29 +311,30 @@ export class ByteWriter {
 }
 
 /**
+ * The scratch space in which readers assemble a float. Creating a `DataView` for each input would
+ * cost more than reading all the numbers of a small frame.
+ */
+const floatView = new DataView(new ArrayBuffer(8));
+
+function int32At(bytes: Uint8Array, start: number): number {
+  return (
+    bytes[start]! | (bytes[start + 1]! << 8) | (bytes[start + 2]! << 16) | (bytes[start + 3]! << 24)
+  );
+}
+
+/**
  * A bounds-checked reader of bytes. One is created for every frame and record, so its fields use
  * `declare` to avoid being initialized twice.
  */
 export class ByteReader {
-  /**
-   * The view for fixed-size numbers. It is created lazily, because most small inputs contain none.
-   */
-  declare private dataView: DataView | null;
   declare readonly bytes: Uint8Array;
   declare offset: number;
   declare readonly end: number;
 
   constructor(bytes: Uint8Array, start = 0, end = bytes.length) {
-    this.dataView = null;
     this.bytes = bytes;
     this.offset = start;
     this.end = end;
-  }
-
-  private get view(): DataView {
-    const { buffer, byteOffset, byteLength } = this.bytes;
-    this.dataView ??= new DataView(buffer, byteOffset, byteLength);
-    return this.dataView;
   }
 
   /** Skips `size` bytes and returns the offset of the first one. */
@@ -357,15 +358,19 @@ export class ByteReader {
   }
 
   uint16(): number {
-    return this.view.getUint16(this.skip(2), true);
+    const start = this.skip(2);
+    return this.bytes[start]! | (this.bytes[start + 1]! << 8);
   }
 
   uint32(): number {
-    return this.view.getUint32(this.skip(4), true);
+    return int32At(this.bytes, this.skip(4)) >>> 0;
   }
 
   float64(): number {
-    return this.view.getFloat64(this.skip(8), true);
+    const start = this.skip(8);
+    floatView.setInt32(0, int32At(this.bytes, start), true);
+    floatView.setInt32(4, int32At(this.bytes, start + 4), true);
+    return floatView.getFloat64(0, true);
   }
 
   varint(): number {

@@ -125,15 +125,16 @@ export class NodeCell implements Context {
    * Clears the turn's handled messages, and truncates the outbox to its first `heldCount` messages.
    */
   endTurn(heldCount: number): void {
-    // Most nodes of a thread are idle in a given turn, and even truncating an empty array has a
-    // cost.
-    if (this.outboxMessages.length > heldCount) {
-      this.outboxTargets.length = heldCount;
-      this.outboxMessages.length = heldCount;
-      this.outboxCommits.length = heldCount;
+    // Assigning `length` would call into the engine and free the array's storage, which the next
+    // turn would then allocate again.
+    while (this.outboxMessages.length > heldCount) {
+      this.outboxTargets.pop();
+      this.outboxMessages.pop();
+      this.outboxCommits.pop();
     }
-    if (this.takenMessages.length === 0) return;
-    this.takenSources.length = 0;
-    this.takenMessages.length = 0;
+    while (this.takenMessages.length > 0) {
+      this.takenSources.pop();
+      this.takenMessages.pop();
+    }
   }
 }
