@@ -30,8 +30,9 @@ import type { NodeStats } from '../workers/transport/thread-messages.ts';
 import { contentSuffixes } from '../workers/wal/file-names.ts';
 import { positive, readArguments } from './harness/command.ts';
 import { createDataset, type Dataset, indexAt, valueAt } from './harness/dataset.ts';
-import { numbers, OPEN_LOOP_COUNT_MAX, performAll, timerClock } from './harness/phase.ts';
+import { numbers, OPEN_LOOP_COUNT_MAX, performAll } from './harness/phase.ts';
 import { backlogOf, untilIdle } from './harness/rest.ts';
+import { timerClock } from './harness/timer-clock.ts';
 
 const BUCKET = 'bench';
 const NODE = 'c';

@@ -39,15 +39,8 @@ interface TableRow {
 
 const row = (label: string, unit: string, ...names: string[]): TableRow => ({ label, unit, names });
 
-const web = 'CPU time per web request';
-const sqlite = '× SQLite';
-
 /** The figures that help a reader choose a store. The commands themselves print many more. */
 const wanted: readonly TableRow[] = [
-  row(`${web}, durability \`normal\``, sqlite, 'web.normal'),
-  row(`${web}, durability \`full\``, sqlite, 'web.full'),
-  row(`${web}, durability \`normal\`, two processes`, sqlite, 'web.sharedNormal'),
-  row(`${web}, durability \`full\`, two processes`, sqlite, 'web.sharedFull'),
   row('Put latency (p50), one request in flight, durability `normal`', ' ms', 'oneInFlightMs.put'),
   row('Get latency (p50), one request in flight', ' ms', 'oneInFlightMs.get'),
   row('Time to open a new cluster of 5 nodes', ' ms', 'openMs.nodes5'),

@@ -24,6 +24,7 @@ import {
   median,
   metrics,
   type Row,
+  summarizeRow,
 } from './harness/measurement.ts';
 import { checkWritable } from './harness/results.ts';
 import {
@@ -55,15 +56,19 @@ const LOADS_DEFAULT = [50, 80];
 const help = `
 The standard suite compares a cluster with plain SQLite and with clusters of
 other sizes, and prints each figure next to the project's goal for it. It takes
-about 20 minutes on two idle cores. Each figure is the median of the trials.
+about 30 minutes on two idle cores. Each figure is the median of the trials.
 
 Parts of the standard suite, for --only:
-  web      a web server with sessions, a rate limit and a cart, on maps and on
-           SQLite, in one process and in two
+  cost     the next five parts, which \`npm run bench -- cost --help\` describes
+  web      CPU time of a web request relative to SQLite
+  jobs     CPU time of a job relative to a minimal queue on SQLite
+  reads    CPU time of gets, group scans and index queries relative to SQLite
+  writes   CPU time of updates and transactions relative to SQLite
+  latency  latency of web requests and map updates at half the peak rate
   sqlite   puts and gets on plain SQLite, the baseline for full and normal
   full     puts and gets on a cluster with durability full
   normal   puts and gets on a cluster with durability normal
-  maps     map updates, indexes, scans, watches, transactions and bulk inserts
+  maps     map updates, indexes, watches, transactions and bulk inserts
   open     startup time with 5 and 100 nodes
   nodes    throughput with 100 nodes relative to 6
   keys     throughput with 1 and 5 million keys relative to 100,000
@@ -74,7 +79,6 @@ Parts of the standard suite, for --only:
   rest     CPU usage of an idle cluster
   rates    CPU time at 500 and 2,000 requests/s, compared with SQLite and LMDB
   growth   bytes written per put as the data grows (writes 3 million values)
-  jobs     the job queue, compared with a minimal queue on SQLite
   disks    puts on two disks relative to one
 
 The macro suite measures clusters with the settings that you choose. Its options
@@ -256,15 +260,6 @@ async function benchMacro(given: BenchArguments, run: Run, output: Output): Prom
     partSeconds,
     rows: rows.map(summarizeRow),
   });
-}
-
-/** Converts a row for `--json` output, with the median, minimum and maximum of each metric. */
-function summarizeRow({ name, settings, figures }: Row) {
-  const summaries = Object.entries(figures).map(([metric, values]) => [
-    metric,
-    { median: median(values), min: Math.min(...values), max: Math.max(...values) },
-  ]);
-  return { name, settings, ...Object.fromEntries(summaries) };
 }
 
 function sayRows(rows: readonly Row[], output: Output): void {

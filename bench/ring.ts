@@ -35,8 +35,8 @@ import { createOutput, formatCount, formatMs, formatTable, round } from '../lib/
 import { openHost } from '../workers/host/open-host.ts';
 import type { NodeStats } from '../workers/transport/thread-messages.ts';
 import { positive, readArguments } from './harness/command.ts';
-import { timerClock } from './harness/phase.ts';
 import { untilIdle } from './harness/rest.ts';
+import { timerClock } from './harness/timer-clock.ts';
 
 /** The interval at which the progress of a membership change is polled. */
 const POLL_MS = 100;

@@ -6,6 +6,7 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { compareResults } from '../bench/compare.ts';
+import { caseNames } from '../bench/cost/cases.ts';
 import { withFigures } from '../bench/document.ts';
 import { checkGoal } from '../bench/harness/goals.ts';
 import { base, matrixPoints, type Point } from '../bench/harness/matrix.ts';
@@ -58,8 +59,8 @@ test.serial('the standard suite gives one object with every figure', async (t) =
     openMs,
     map,
     host,
-    jobs,
-    web,
+    cost,
+    latency,
     goals,
     rows,
     commit,
@@ -80,12 +81,13 @@ test.serial('the standard suite gives one object with every figure', async (t) =
     oneInFlightMs,
     openMs,
     ownMap,
-    jobs.processes1,
-    jobs.processes4,
-    web,
+    ...Object.values<object>(latency),
   ]) {
     for (const [name, value] of Object.entries(figures)) t.true((value as number) > 0, name);
   }
+  t.deepEqual([...Object.keys(cost), ...Object.keys(latency)], [...caseNames]);
+  for (const name of Object.keys(cost)) t.true(cost[name].cold > 0 && cost[name].warm > 0, name);
+  t.true(cost['web-shared'].floor > 0 && cost['job-1'].floor > 0);
   // Rates cannot be kept for so short a time, and a cluster at rest may take no time at all.
   t.true(host.processMegabytes > 0);
   const rowOf = (name: string) => rows.find((row: { name: string }) => row.name === name);
@@ -121,7 +123,7 @@ test.serial('points of the macro matrix run, and their results become a page', a
 test('nonsense is named, and nothing is measured', async (t) => {
   const cases: [string, string[], RegExp][] = [
     ['main.ts', ['--keys', '10'], /--keys applies only to --suite macro/],
-    ['main.ts', ['--only', 'sqlite,x'], /Expected one or more of web, sqlite,/],
+    ['main.ts', ['--only', 'sqlite,x'], /Expected one or more of cost, web, jobs,/],
     ['compare.ts', [path.join(folder, 'none'), 'x'], /Cannot read .*none/],
     ['report.ts', [import.meta.filename], /test\.ts:1 is not a benchmark result/],
     ['ycsb/main.ts', ['--workloads', 'a,z'], /Expected one or more of a, b, c/],
@@ -191,10 +193,9 @@ test('a goal that is missed is shown as missed, and one that is reached as reach
   const goals = checkGoals(summary);
   const namesOf = (verdict: string) =>
     goals.filter((goal) => goal.verdict === verdict).map(({ name }) => name);
-  t.deepEqual(namesOf('missed'), ['ratio.put', 'cpuMicros.put', 'ratio.keys5M']);
-  const reached = ['steady.ratio.put', 'ratio.get', 'steady.cpuMicros.put', 'cpuMicros.get'];
-  t.deepEqual(namesOf('reached'), [...reached, 'ratio.keys1M']);
-  t.is(namesOf('not measured').length, goals.length - 8);
+  t.deepEqual(namesOf('missed'), ['ratio.put', 'ratio.keys5M']);
+  t.deepEqual(namesOf('reached'), ['steady.ratio.put', 'ratio.keys1M']);
+  t.is(namesOf('not measured').length, goals.length - 4);
 
   const fewer = checkGoals(
     summarize([row('small cluster', 100), row('many keys', 99, { keys: 1e6 })]),
@@ -246,28 +247,25 @@ test('what a cluster costs its program is compared with the goals', (t) => {
   );
 });
 
-test('the cost of a job is compared with that in SQLite, and with that in a short queue', (t) => {
-  const row = (store: string, processes: number, inFlight: number, cpu: number, waiting = 100) => ({
-    name: 'job',
-    settings: { store, processes, inFlight, waiting },
-    figures: { cpuMicros: [cpu] },
+test("a cost goal applies to the median of this checkout's warm ratios", (t) => {
+  const row = (name: string, store: string, ...cpuRatio: number[]) => ({
+    name,
+    settings: { store },
+    figures: { cpuRatio, coldCpuRatio: [9], cpuMicros: cpuRatio.map((ratio) => ratio * 100) },
   });
-  const rows = [
-    row('cluster', 1, 50, 117, 100_000),
-    ...[row('SQLite', 1, 1, 110), row('SQLite', 1, 50, 100)],
-    ...[row('cluster', 1, 1, 220), row('cluster', 1, 50, 90)],
-    ...[row('SQLite', 4, 1, 200), row('SQLite', 4, 50, 150)],
-    ...[row('cluster', 4, 1, 500), row('cluster', 4, 50, 165)],
-  ];
-  const goals = checkGoals(summarize(rows)).filter(({ verdict }) => verdict !== 'not measured');
+  const summary = summarize([
+    ...[row('web-normal', 'SQLite', 1, 1, 1), row('web-normal', 'floor', 0.6)],
+    ...[row('web-normal', '../before', 2.5), row('web-normal', 'Ringlet', 3, 1.4, 1.5)],
+    ...[row('job-1', 'floor', 1.7), row('job-1', 'Ringlet', 5.1, 5.2, 1)],
+  ]);
+  const web = { sqliteMicros: 100, floor: 0.6, cold: 9, warm: 1.5, trials: 3 };
+  t.deepEqual(summary.cost['web-normal'], web);
+  const goals = checkGoals(summary).filter(({ verdict }) => verdict !== 'not measured');
   t.deepEqual(
     goals.map(({ name, value, verdict }) => [name, value, verdict]),
     [
-      ['jobs.processes1.inFlight1', 2, 'reached'],
-      ['jobs.processes1.inFlight50', 0.9, 'reached'],
-      ['jobs.processes4.inFlight1', 2.5, 'missed'],
-      ['jobs.processes4.inFlight50', 1.1, 'missed'],
-      ['jobs.backlogRatio', 1.3, 'missed'],
+      ['cost.web-normal.warm', 1.5, 'reached'],
+      ['cost.job-1.warm', 5.1, 'missed'],
     ],
   );
 });
@@ -292,7 +290,7 @@ test('measured goals get into the document, and nothing else of it changes', (t)
     { label: 'Puts', unit: '× SQLite', names: ['ratio.put'] },
     { label: 'Gets', unit: ' ms', names: ['ratio.get'] },
   ];
-  const unasked = { ...check, name: 'map.listMs' };
+  const unasked = { ...check, name: 'map.indexRatio' };
   const goals = [check, warm, absent, unasked];
   const filled = withFigures(document, [{ ...environment, trials: 3, goals }], told);
   t.true(filled.endsWith(`b\n${place('peers')}`));

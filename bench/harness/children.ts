@@ -2,15 +2,19 @@
  * Helpers for the child processes of a trial. A child sends one IPC message when it is ready, and
  * then one response to each command.
  */
-import { type ChildProcess, fork } from 'node:child_process';
+import { type ChildProcess, type ForkOptions, fork } from 'node:child_process';
 import { once } from 'node:events';
 
 /**
  * Forks a child process and waits until it is ready.
  * @param setup Passed to the child as a JSON command-line argument.
  */
-export async function startChild(file: URL, setup: object): Promise<ChildProcess> {
-  const child = fork(file, [JSON.stringify(setup)]);
+export async function startChild(
+  file: URL,
+  setup: object,
+  options: ForkOptions,
+): Promise<ChildProcess> {
+  const child = fork(file, [JSON.stringify(setup)], options);
   child.once('exit', (code, signal) => {
     if (code !== 0) throw new Error(`A child process of the trial exited with ${code ?? signal}`);
   });

@@ -14,7 +14,18 @@ interface Metric {
 
 export const metrics = {
   opsPerSecond: { label: 'ops/s', better: 'more' },
+  peakPerSecond: { label: 'peak ops/s', better: 'more' },
   cpuMicros: { label: 'CPU µs/op', better: 'less' },
+  coldCpuRatio: { label: 'cold CPU ratio', better: 'less' },
+  cpuRatio: { label: 'warm CPU ratio', better: 'less' },
+  nodeTurns: { label: 'turns/op', better: 'less' },
+  nodeMessages: { label: 'messages/op', better: 'less' },
+  postMessages: { label: 'postMessage/op', better: 'less' },
+  fileReads: { label: 'read/op', better: 'less' },
+  fileWrites: { label: 'write/op', better: 'less' },
+  fsyncs: { label: 'fsync/op', better: 'less' },
+  threadWakes: { label: 'wakeups/op', better: 'less' },
+  socketWrites: { label: 'socket writes/op', better: 'less' },
   corePercent: { label: 'CPU % of a core', better: 'less' },
   wakes: { label: 'total wakeups/s', better: 'less' },
   mainWakes: { label: 'main thread wakeups/s', better: 'less' },
@@ -80,6 +91,15 @@ export function gatherRows(measurements: readonly Measurement[]): Row[] {
   });
 }
 
+/** Converts a row for `--json` output, with the median, minimum and maximum of each metric. */
+export function summarizeRow({ name, settings, figures }: Row) {
+  const summaries = Object.entries(figures).map(([metric, values]) => [
+    metric,
+    { median: median(values), min: Math.min(...values), max: Math.max(...values) },
+  ]);
+  return { name, settings, ...Object.fromEntries(summaries) };
+}
+
 /**
  * Returns a grouping key for a measurement's name and settings. The order of the settings does not
  * affect it.
@@ -117,7 +137,6 @@ const rowTitles = new Map([
   ['change beside changes with an index', 'map update without an index'],
   ['change of one key', 'map update of one hot key'],
   ['change read', 'watch event'],
-  ['list of a group', 'group scan'],
   ['many new items', 'bulk insert'],
   ['slowest writes', 'write tail latency'],
   ['at rest', 'idle cluster'],

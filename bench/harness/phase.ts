@@ -3,29 +3,14 @@
  * a fixed time in a closed loop (fixed concurrency) or an open loop (fixed rate). An open loop
  * measures latency from each operation's scheduled start, which avoids coordinated omission.
  */
-import { setTimeout } from 'node:timers/promises';
 import { runOperations } from '../../lib/core/base/runner.ts';
-import type { Timing } from '../../lib/core/base/time.ts';
 import { isRingletError, messageOf } from '../../lib/core/errors.ts';
 import { Latencies } from '../../lib/terminal/latencies.ts';
 import { round } from '../../lib/terminal/output.ts';
 import type { Measurement } from './measurement.ts';
 import { startMeter } from './meter.ts';
+import { timerClock } from './timer-clock.ts';
 import { countWakeups } from './wakes.ts';
-
-/**
- * A clock that waits with timers only. An open loop can therefore start an operation up to 1 ms
- * late, which counts as latency. The clock of `ringlet bench` is more precise, but it busy-waits on
- * a core that the nodes could use.
- */
-export const timerClock: Timing = {
-  get nowMs() {
-    return performance.now();
-  },
-  async sleep(durationMs) {
-    if (durationMs > 0) await setTimeout(Math.ceil(durationMs));
-  },
-};
 
 /** The default number of operations in flight in a closed loop. */
 export const IN_FLIGHT = 256;

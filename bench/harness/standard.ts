@@ -4,6 +4,8 @@
  * depend less on the machine.
  */
 import { formatCount, plural, round } from '../../lib/terminal/output.ts';
+import { caseNames, cases, groups } from '../cost/cases.ts';
+import { type CostSummary, costGoals, costPart, summarizeCost } from '../cost/parts.ts';
 import {
   type HostSummary,
   hostGoals,
@@ -12,14 +14,12 @@ import {
   remarksOnStores,
   summarizeHost,
 } from '../host/parts.ts';
-import { type JobSummary, jobGoals, jobParts, summarizeJobs } from '../jobs/parts.ts';
 import { hasClients } from '../peers/presence.ts';
-import { summarizeWeb, type WebSummary, webGoals, webParts } from '../web/parts.ts';
 import { checkGoal, type Goal, type GoalCheck } from './goals.ts';
 import { base, type Point, trialOf } from './matrix.ts';
 import { type MetricName, median, type Row, type Settings } from './measurement.ts';
 import { STEADY, STEADY_AFTER } from './phase.ts';
-import type { Part } from './suite.ts';
+import { buildPart, type Part } from './suite.ts';
 
 /** The number of keys in the benchmarks that compare a cluster with plain SQLite. */
 const KEY_COUNT = 100_000;
@@ -40,7 +40,8 @@ const SEED_COUNT = 200;
 
 /** The names that `--only` accepts. Each name selects one or more parts of the suite. */
 export const partNames = [
-  'web',
+  'cost',
+  ...groups,
   'sqlite',
   'full',
   'normal',
@@ -55,7 +56,6 @@ export const partNames = [
   'rest',
   'rates',
   'growth',
-  'jobs',
   'disks',
 ] as const;
 type PartName = (typeof partNames)[number];
@@ -115,14 +115,14 @@ export function standardParts({ seconds, largeKeys, scale, only }: StandardOptio
     return { names: [name], label, trial, isOnce: true };
   };
   const building: StandardPart = {
-    names: ['open', 'memory', 'host', 'jobs', 'web'],
-    label: 'building the package',
-    trial: { file: '../macro/build.ts', options: {} },
-    isOnce: true,
+    ...buildPart,
+    names: ['open', 'memory', 'host', 'cost', ...groups],
   };
   const parts: StandardPart[] = [
     ...(isSmoke ? [] : [building]),
-    ...webParts(scaled, !isSmoke),
+    ...caseNames.map(
+      (name): StandardPart => ({ ...costPart(name, scale), names: ['cost', cases[name].group] }),
+    ),
     {
       names: ['sqlite'],
       label: 'plain SQLite',
@@ -166,14 +166,13 @@ export function standardParts({ seconds, largeKeys, scale, only }: StandardOptio
     once('buffer', 'object buffer', { file: '../macro/buffer.ts', options: { isSmoke } }),
     once('memory', 'memory', trialOf(memory, 0, [])),
     ...hostParts({ seconds, scaled, isBuilt: !isSmoke }),
-    ...jobParts({ seconds, scaled, isBuilt: !isSmoke }),
   ];
   return parts.filter(
     ({ names }) => only === undefined || names.some((name) => only.includes(name)),
   );
 }
 
-interface Summary {
+interface Summary extends CostSummary {
   /**
    * Performance relative to a baseline, as throughput ratios unless stated otherwise. The list of
    * goals describes each baseline.
@@ -220,8 +219,6 @@ interface Summary {
     readonly changeRatio: number;
     /** The throughput of map updates that all go to one hot key. */
     readonly hotChangesPerSecond: number;
-    /** The median time to scan a group of 100 items. */
-    readonly listMs: number;
     /** The median latency of a four-key transaction relative to a single update. */
     readonly transactionRatio: number;
     /** The update throughput of a map with an index relative to a map without one. */
@@ -242,9 +239,6 @@ interface Summary {
   };
   /** The CPU and memory overhead for an application that embeds a cluster. */
   readonly host: HostSummary;
-  /** The CPU cost of the job queue, with durability `full`. */
-  readonly jobs: JobSummary;
-  readonly web: WebSummary;
   readonly memoryBytesPerKey: number;
   readonly simulatorMessagesPerSecond: number;
   /** The number of acknowledged writes per second that `ringlet sim` simulates and checks. */
@@ -279,6 +273,7 @@ export function summarize(rows: readonly Row[]): Summary {
     round(rate('many keys', { keys }) / rate('small cluster'), 3);
   const manyNodes = rows.find(({ settings }) => Number(settings.nodes) >= MANY_NODES_MIN);
   return {
+    ...summarizeCost(rows),
     ratio: {
       put: ratioOfPuts(full),
       putNormal: ratioOfPuts(normal),
@@ -311,7 +306,6 @@ export function summarize(rows: readonly Row[]): Summary {
     map: {
       changeRatio: round(rate('change', { inFlight: 256 }) / rate('put beside changes'), 3),
       hotChangesPerSecond: rate('change of one key'),
-      listMs: alone('list of a group'),
       transactionRatio: round(alone('transaction') / alone('change'), 3),
       indexRatio: round(
         rate('change with an index') / rate('change beside changes with an index'),
@@ -330,8 +324,6 @@ export function summarize(rows: readonly Row[]): Summary {
       firstSet: value('open', 'firstSetMs', { nodes: 5 }),
     },
     host: summarizeHost(value),
-    jobs: summarizeJobs(value),
-    web: summarizeWeb(value),
     memoryBytesPerKey: value('memory', 'bytesPerKey'),
     simulatorMessagesPerSecond: value('simulator', 'messagesPerSecond'),
     simulatorWritesPerSecond: value('simulated seeds', 'writesPerSecond'),
@@ -343,7 +335,6 @@ function hasAll(row: Row, settings: Settings): boolean {
 }
 
 const puts = 'put throughput relative to SQLite';
-const cpu = 'CPU time per put';
 const half = 'p99.9 latency at 50% load, ms';
 const loop = 'p99.9 latency at 50% load relative to a no-op loop';
 
@@ -352,7 +343,7 @@ const loop = 'p99.9 latency at 50% load relative to a no-op loop';
  * {@link Summary}.
  */
 const goals: readonly Goal[] = [
-  ...webGoals,
+  ...costGoals,
   { name: 'ratio.put', atLeast: 1.5, what: `${puts}, durability full`, state: 'first seconds' },
   { name: 'steady.ratio.put', atLeast: 1.5, what: `${puts}, durability full`, state: 'warmed up' },
   {
@@ -367,32 +358,6 @@ const goals: readonly Goal[] = [
     what: `${puts}, durability normal`,
     state: 'warmed up',
   },
-  { name: 'ratio.get', atLeast: 1.7, what: 'get throughput relative to SQLite' },
-  {
-    name: 'cpuMicros.put',
-    atMost: 20,
-    what: `${cpu}, durability full, µs`,
-    state: 'first seconds',
-  },
-  {
-    name: 'steady.cpuMicros.put',
-    atMost: 20,
-    what: `${cpu}, durability full, µs`,
-    state: 'warmed up',
-  },
-  {
-    name: 'cpuMicros.putNormal',
-    atMost: 15,
-    what: `${cpu}, durability normal, µs`,
-    state: 'first seconds',
-  },
-  {
-    name: 'steady.cpuMicros.putNormal',
-    atMost: 15,
-    what: `${cpu}, durability normal, µs`,
-    state: 'warmed up',
-  },
-  { name: 'cpuMicros.get', atMost: 6, what: 'CPU time per get, µs' },
   {
     name: 'oneInFlightMs.put',
     atMost: 0.12,
@@ -409,7 +374,6 @@ const goals: readonly Goal[] = [
     atLeast: 2000,
     what: 'map update throughput on one hot key, ops/s',
   },
-  { name: 'map.listMs', atMost: 1, what: 'time to scan a group of 100 items, ms' },
   {
     name: 'map.transactionRatio',
     atMost: 2,
@@ -462,7 +426,6 @@ const goals: readonly Goal[] = [
     what: 'simulator throughput per core, messages/s',
   },
   ...hostGoals,
-  ...jobGoals,
 ];
 
 /**
@@ -482,13 +445,18 @@ export function checkGoals(summary: Summary): GoalCheck[] {
   });
 }
 
-/** Looks up a result in the summary by a dotted path such as `ratio.put`. */
+/**
+ * Looks up a result in the summary by a dotted path such as `ratio.put`. The result is NaN for a
+ * case of the cost benchmark that was not run.
+ */
 function figureOf(summary: object, name: string): number {
-  const figure = name
-    .split('.')
-    .reduce<unknown>((part, member) => (part as Record<string, unknown>)[member], summary);
-  if (typeof figure !== 'number') throw new Error(`The summary has no figure for the goal ${name}`);
-  return figure;
+  let part: unknown = summary;
+  for (const member of name.split('.')) {
+    if (part === undefined) return Number.NaN;
+    part = (part as Record<string, unknown>)[member];
+  }
+  if (typeof part !== 'number') throw new Error(`The summary has no figure for the goal ${name}`);
+  return part;
 }
 
 /** Returns warnings about skipped stores and about options that reduce the suite's data size. */

@@ -17,6 +17,13 @@ export interface Part {
   readonly isOnce?: boolean;
 }
 
+/** The part that must precede the parts that measure the built package. */
+export const buildPart: Part = {
+  label: 'building the package',
+  trial: { file: '../macro/build.ts', options: {} },
+  isOnce: true,
+};
+
 interface SuiteOptions {
   readonly suite: string;
   readonly rounds: number;

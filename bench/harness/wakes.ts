@@ -45,6 +45,11 @@ export function countWakeups(): () => Measurement['figures'] {
   };
 }
 
+/** Returns the wakeups of all live threads since they started, or 0 on systems other than Linux. */
+export function totalWakeups(): number {
+  return [...readThreads().values()].reduce((sum, { wakeCount }) => sum + wakeCount, 0);
+}
+
 function readThreads(): Map<string, Thread> {
   const threads = new Map<string, Thread>();
   if (process.platform !== 'linux') return threads;

@@ -31,7 +31,7 @@ const MORE_KEYS = 1_250_000;
  */
 const GROWTH_PUT_COUNT = 875_000;
 
-/** The request rate to which the goals for CPU time per put apply. */
+/** The request rate at which the summary reports the CPU time per put. */
 const PER_SECOND = 2000;
 
 interface HostPart extends Part {
@@ -174,12 +174,8 @@ export function summarizeHost(
   };
 }
 
-const put = 'CPU time per put at 2,000 ops/s';
-
 export const hostGoals: readonly Goal[] = [
   { name: 'host.restPercent', atMost: 0.2, what: 'idle CPU usage, % of a core' },
-  { name: 'host.putMicros', atMost: 150, what: `${put}, durability full, µs` },
-  { name: 'host.putNormalMicros', atMost: 90, what: `${put}, durability normal, µs` },
   { name: 'host.twoDisks', atMost: 1, what: 'CPU time per put on two disks relative to one' },
   {
     name: 'host.processMegabytes',

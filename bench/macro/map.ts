@@ -1,6 +1,6 @@
 /**
  * The map benchmarks. They measure updates relative to plain puts, updates with an index, updates
- * of one hot key, watches, group scans, and transactions relative to single updates.
+ * of one hot key, watches, and transactions relative to single updates.
  */
 import { bytes, type ClusterMap, type ItemKey } from '../../lib/index.ts';
 import { createDataset, keyAt, valueAt } from '../harness/dataset.ts';
@@ -14,7 +14,6 @@ const NODES = 6;
 const THREADS = 2;
 const DURABILITY = 'normal';
 
-const GROUP_SIZE = 100;
 const TRANSACTION_SIZE = 4;
 
 /**
@@ -61,16 +60,9 @@ await runAsTrial(async ({ keys, seconds }: MapTrialOptions) => {
     const items = numbers.map((number) => [map, keyAt(dataset, number)] as const);
     await cluster.transaction(items, () => numbers.map((number) => valueAt(dataset, number)));
   };
-  const list = async () => {
-    let count = 0;
-    for await (const _ of map.entries({ group: 'group' })) count++;
-    if (count !== GROUP_SIZE)
-      throw new Error(`The group scan returned ${count} items instead of ${GROUP_SIZE}`);
-  };
 
   await performAll(numbers(0, keys), (index) => client.load(index));
   await performAll(numbers(0, keys), change);
-  await performAll(numbers(0, GROUP_SIZE), (index) => changeKey(['group', `${index}`], index));
 
   const common = { nodes: NODES, threads: THREADS, durability: DURABILITY, keys };
   const measurements: Measurement[] = [];
@@ -106,7 +98,6 @@ await runAsTrial(async ({ keys, seconds }: MapTrialOptions) => {
   }
   measurements.push(await readChanges(plain, common));
   await measure('change of one key', (number) => changeKey('hot', number), IN_FLIGHT);
-  await measure('list of a group', list, 1);
   await measure('change', change, 1);
   await measure('transaction', changeTogether, 1);
   return measurements;

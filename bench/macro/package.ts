@@ -1,22 +1,27 @@
 /** Imports Ringlet's public entry points from either the built package or the sources. */
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import type * as Jobs from '../../lib/adapters/jobs.ts';
 import type * as Ringlet from '../../lib/index.ts';
+
+/** The root directory of the checkout that contains this file. */
+export const OWN_CHECKOUT = fileURLToPath(new URL('../../', import.meta.url));
 
 /**
  * Imports the entry point `ringlet`.
  * @param isBuilt True for the built package, or false for the sources, whose types Node.js must
  * strip first.
+ * @param checkout The root directory of the checkout to import from.
  */
-export function importPackage(isBuilt: boolean): Promise<typeof Ringlet> {
-  return importEntry('lib/index', isBuilt);
+export function importPackage(isBuilt: boolean, checkout = OWN_CHECKOUT): Promise<typeof Ringlet> {
+  return importEntry('lib/index', isBuilt, checkout);
 }
 
 /** Imports the entry point `ringlet/jobs`, for use with a cluster from {@link importPackage}. */
-export function importJobs(isBuilt: boolean): Promise<typeof Jobs> {
-  return importEntry('lib/adapters/jobs', isBuilt);
+export function importJobs(isBuilt: boolean, checkout = OWN_CHECKOUT): Promise<typeof Jobs> {
+  return importEntry('lib/adapters/jobs', isBuilt, checkout);
 }
 
-function importEntry<Entry>(name: string, isBuilt: boolean): Promise<Entry> {
-  const file = isBuilt ? `../../dist/${name}.js` : `../../${name}.ts`;
-  return import(new URL(file, import.meta.url).href);
+function importEntry<Entry>(name: string, isBuilt: boolean, checkout: string): Promise<Entry> {
+  const file = isBuilt ? `dist/${name}.js` : `${name}.ts`;
+  return import(pathToFileURL(`${checkout}/${file}`).href);
 }

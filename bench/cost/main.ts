@@ -1,0 +1,209 @@
+/**
+ * `npm run bench -- cost`: runs selected cases of the cost benchmark, optionally with other
+ * checkouts as additional sides. The standard suite runs the same cases.
+ */
+import fs from 'node:fs';
+import path from 'node:path';
+import { Argument, Command, InvalidArgumentError, Option } from 'commander';
+import { ExitStatus } from '../../lib/terminal/exit.ts';
+import { exitStatuses } from '../../lib/terminal/help-format.ts';
+import { integer } from '../../lib/terminal/options.ts';
+import { createOutput, formatTable } from '../../lib/terminal/output.ts';
+import { positive, runCommand } from '../harness/command.ts';
+import { checkGoal } from '../harness/goals.ts';
+import {
+  formatFigure,
+  gatherRows,
+  type MetricName,
+  median,
+  metrics,
+  type Row,
+  summarizeRow,
+} from '../harness/measurement.ts';
+import { checkWritable } from '../harness/results.ts';
+import { remarksOnRows } from '../harness/standard.ts';
+import { buildPart, runSuite } from '../harness/suite.ts';
+import { type Case, type CaseName, caseNames, cases, groups } from './cases.ts';
+import { costGoals, costPart, ROUND_COUNT, summarizeCost } from './parts.ts';
+import { labels } from './sides.ts';
+
+interface CostArguments {
+  readonly checkout?: readonly string[];
+  readonly steps?: boolean;
+  readonly profile?: string;
+  readonly trials: number;
+  readonly rounds?: number;
+  readonly rate?: number;
+  readonly durability?: Case['durability'];
+  readonly inFlight?: number;
+  readonly floor: boolean;
+  readonly build: boolean;
+  readonly scale?: number;
+  readonly json?: boolean;
+  readonly out?: string;
+}
+
+/** The metrics of the three tables that the command prints. */
+const tables = {
+  cpu: ['opsPerSecond', 'cpuMicros', 'coldCpuRatio', 'cpuRatio'],
+  steps: [
+    'nodeTurns',
+    'nodeMessages',
+    'postMessages',
+    'fileReads',
+    'fileWrites',
+    'fsyncs',
+    'threadWakes',
+    'socketWrites',
+  ],
+  latency: ['peakPerSecond', 'opsPerSecond', 'cpuMicros', 'p50Ms', 'p99Ms', 'p999Ms'],
+} as const satisfies Readonly<Record<string, readonly MetricName[]>>;
+
+const help = `
+The sides of a case are SQLite, the floor (a minimal store with three replicas),
+each --checkout and this checkout. They take short turns in alternation. Ratios
+are CPU time relative to SQLite. The latency cases run an open loop, by default
+at half the peak rate of the slowest checkout. Each figure is the median of the
+trials. Without a name, the command runs the cases that have a goal relative to
+SQLite.
+
+Cases:
+${formatTable(caseNames.map((name) => [name, cases[name].group]))
+  .map((line, index) => `  ${line}  ${cases[caseNames[index]!].title.replaceAll('`', '')}`)
+  .join('\n')}
+
+Examples:
+  npm run bench -- cost
+  npm run bench -- cost web-normal jobs --checkout ../before --steps --trials 1
+  npm run bench -- cost latency --checkout ../before
+
+${exitStatuses({ 0: 'all trials ran, even if a goal was missed', 1: 'a trial failed' })}`;
+
+function addCheckout(directory: string, earlier: readonly string[] = []): readonly string[] {
+  if (fs.existsSync(path.join(directory, 'dist/lib/index.js'))) return [...earlier, directory];
+  throw new InvalidArgumentError('Expected a checkout in which `npm run build` has been run.');
+}
+
+function selectCases(names: readonly string[]): CaseName[] {
+  return caseNames.filter((name) => {
+    const { group, goal, baselineSize } = cases[name];
+    if (names.length === 0) return goal !== undefined && baselineSize === undefined;
+    return names.includes(name) || names.includes(group);
+  });
+}
+
+async function measure(names: string[], given: CostArguments, signal: AbortSignal): Promise<void> {
+  const { durability, inFlight, rounds, scale = 1 } = given;
+  if (given.out !== undefined) checkWritable(given.out);
+  const output = createOutput(given.json ?? false);
+  const overrides = { ...(durability && { durability }), ...(inFlight && { inFlight }) };
+  const parts = selectCases(names).map((name) =>
+    costPart(name, scale, {
+      definition: { ...cases[name], ...overrides },
+      checkouts: given.checkout ?? [],
+      hasFloor: given.floor,
+      countsSteps: given.steps ?? false,
+      perSecond: given.rate,
+      profileDirectory: given.profile && path.resolve(given.profile),
+      ...(rounds && { rounds }),
+    }),
+  );
+  const { results, failures, partSeconds, environment } = await runSuite(
+    given.build && scale === 1 ? [buildPart, ...parts] : parts,
+    {
+      suite: 'cost',
+      rounds: given.trials,
+      file: given.out ?? null,
+      say: (text) => {
+        if (!output.isJson) process.stderr.write(text);
+      },
+      signal,
+    },
+  );
+  if (failures.length > 0) process.exitCode = ExitStatus.Failed;
+
+  // The goals and the published summary apply only to the cases as they are defined.
+  const isAsDefined = scale === 1 && Object.keys(overrides).length === 0;
+  const rows = gatherRows(results);
+  const remarks = remarksOnRows(rows);
+  for (const line of [...formatRows(rows, isAsDefined), ...remarks]) output.say(line);
+  output.result({
+    ...(isAsDefined && summarizeCost(rows)),
+    remarks,
+    failures,
+    ...environment,
+    trials: given.trials,
+    partSeconds,
+    rows: rows.map(summarizeRow),
+  });
+}
+
+function formatRows(rows: readonly Row[], hasGoals: boolean): string[] {
+  const having = (metric: MetricName) => rows.filter(({ figures }) => metric in figures);
+  const cpuNotes = (row: Row) => [rangeOf(row, 'cpuRatio'), hasGoals ? verdictOf(row) : ''];
+  return [
+    ...formatMetrics(having('cpuRatio'), tables.cpu, cpuNotes),
+    ...formatMetrics(having('threadWakes'), tables.steps, () => []),
+    ...formatMetrics(having('p999Ms'), tables.latency, (row) => [rangeOf(row, 'p999Ms')]),
+  ];
+}
+
+/** Formats a table of medians, in which each row ends with the cells that `notesOf` returns. */
+function formatMetrics(
+  rows: readonly Row[],
+  names: readonly MetricName[],
+  notesOf: (row: Row) => string[],
+): string[] {
+  if (rows.length === 0) return [];
+  const head = ['', ...names.map((name) => metrics[name].label)];
+  const body = rows.map((row) => [
+    `${row.name}, ${row.settings.store}`,
+    ...names.map((name) => (name in row.figures ? formatFigure(median(row.figures[name]!)) : '')),
+    ...notesOf(row),
+  ]);
+  return ['', ...formatTable([head, ...body])];
+}
+
+function rangeOf({ figures }: Row, metric: MetricName): string {
+  const [min, max] = [Math.min(...figures[metric]!), Math.max(...figures[metric]!)];
+  return min === max ? '' : `(${formatFigure(min)} to ${formatFigure(max)})`;
+}
+
+function verdictOf({ name, settings, figures }: Row): string {
+  const goal = costGoals.find((candidate) => candidate.name === `cost.${name}.warm`);
+  if (goal === undefined || settings.store !== labels.own) return '';
+  const check = checkGoal(goal, median(figures.cpuRatio!));
+  return `goal ${check.goal}: ${check.verdict}`;
+}
+
+await runCommand((signal) =>
+  new Command('npm run bench -- cost')
+    .description('Compare the CPU time per operation with that of SQLite and of other checkouts.')
+    .addArgument(
+      new Argument('[names...]', 'the cases or groups to run').choices([...groups, ...caseNames]),
+    )
+    .option('--checkout <dir>', 'add a built checkout as a side (repeatable)', addCheckout)
+    .option('--steps', 'count turns, messages, system calls and wakeups per operation')
+    .option('--profile <dir>', 'write a CPU profile of each thread of this checkout')
+    .option('--trials <count>', 'number of times to run each case', integer(1, 100), 3)
+    .option(
+      '--rounds <count>',
+      `number of measured turns of each side (default: ${ROUND_COUNT})`,
+      integer(1, 1000),
+    )
+    .option('--rate <count>', 'operations per second in the latency cases', positive(1_000_000))
+    .addOption(
+      new Option('--durability <mode>', "replace the cases' durability").choices([
+        'full',
+        'normal',
+      ]),
+    )
+    .option('--in-flight <count>', "replace the cases' concurrency", integer(1, 256))
+    .option('--no-floor', 'do not measure the floor')
+    .option('--no-build', 'measure the existing build of this checkout')
+    .option('--scale <fraction>', 'use this fraction of the work, as a smoke test', positive(1))
+    .option('--json', 'print the result as one JSON object')
+    .option('--out <file>', 'append each measurement to this file as a line of JSON')
+    .addHelpText('after', help)
+    .action((names: string[], given: CostArguments) => measure(names, given, signal)),
+);

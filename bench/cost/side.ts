@@ -1,0 +1,136 @@
+/**
+ * A side of a comparison: one store that runs a workload in its own processes and its own
+ * directory. The processes live for the whole trial, and are idle between the side's turns.
+ *
+ * Invariant: all CPU time that the processes use after the side has started is charged to one of
+ * its turns. A store therefore gains nothing by deferring work until a turn has ended.
+ */
+import type { ChildProcess } from 'node:child_process';
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import { ask, closeChildren, startChild } from '../harness/children.ts';
+import type { Parameters } from './cases.ts';
+import { generateLoad, type Load } from './load.ts';
+import type { Command, ProcessSetup, Steps, Store } from './side-process.ts';
+import { WebClient } from './workloads/web-client.ts';
+
+export interface SideSetup {
+  readonly label: string;
+  readonly store: Store;
+  readonly parameters: Parameters;
+  /** The Node.js options of the side's processes. */
+  readonly execArgv: readonly string[];
+}
+
+/** The result of one turn of one side. */
+export interface Turn {
+  /** The number of operations. */
+  readonly count: number;
+  readonly seconds: number;
+  /** The CPU time of all threads of all processes since the side's previous turn. */
+  readonly cpuMicros: number;
+  /** The latency of each operation of an open loop. A closed loop records no latencies. */
+  readonly latenciesMs: readonly number[];
+}
+
+/** The pause after a turn, in which a store finishes its work before the next side starts. */
+const SETTLE_MS = 20;
+
+/**
+ * The maximum number of operations in flight in an open loop. Further operations are queued, and
+ * their wait counts as latency.
+ */
+const OPEN_LOOP_IN_FLIGHT = 256;
+
+export class Side {
+  readonly setup: SideSetup;
+  private readonly children: readonly ChildProcess[];
+  /** The client that sends the load if the processes are web servers. */
+  private client: WebClient | null = null;
+  private nextOperation = 0;
+  private chargedMicros = 0;
+
+  private constructor(setup: SideSetup, children: readonly ChildProcess[]) {
+    this.setup = setup;
+    this.children = children;
+  }
+
+  /** Starts the side's processes, and waits until the workload's data is loaded. */
+  static async start(setup: SideSetup): Promise<Side> {
+    const { store, parameters, execArgv } = setup;
+    const file = new URL('./side-process.ts', import.meta.url);
+    const env = { ...process.env, TMPDIR: fs.mkdtempSync(path.join(os.tmpdir(), 's')) };
+    const start = (isFirst: boolean) => {
+      const given: ProcessSetup = { ...parameters, store, isFirst };
+      return startChild(file, given, { env, execArgv: [...execArgv] });
+    };
+    const first = await start(true);
+    const others = Array.from({ length: parameters.processes - 1 }, () => start(false));
+    const side = new Side(setup, [first, ...(await Promise.all(others))]);
+    if (parameters.workload === 'web') {
+      side.client = new WebClient(await side.askAll({ kind: 'port' }), parameters.size);
+    }
+    await side.takeCpuMicros();
+    return side;
+  }
+
+  get pids(): number[] {
+    return this.children.map(({ pid }) => pid!);
+  }
+
+  /**
+   * Performs about `count` operations, which are divided equally among the processes.
+   * @param perSecond The rate of an open loop. Without a rate, the turn is a closed loop.
+   */
+  async takeTurn(count: number, perSecond?: number): Promise<Turn> {
+    const { processes, inFlight: closedInFlight } = this.setup.parameters;
+    const generatorCount = this.client === null ? processes : 1;
+    const load: Load = {
+      first: this.nextOperation,
+      count: Math.ceil(count / generatorCount),
+      inFlight: perSecond === undefined ? closedInFlight : OPEN_LOOP_IN_FLIGHT,
+      perSecond: perSecond && perSecond / generatorCount,
+    };
+    this.nextOperation += load.count;
+    const startMs = performance.now();
+    const latenciesMs =
+      this.client === null
+        ? (await this.askAll<number[]>({ kind: 'run', load })).flat()
+        : await generateLoad(load, this.client.perform);
+    const seconds = (performance.now() - startMs) / 1000;
+    const cpuMicros = await this.takeCpuMicros();
+    return { count: load.count * generatorCount, seconds, cpuMicros, latenciesMs };
+  }
+
+  /** Returns the steps of all processes since they started. */
+  async countSteps(): Promise<Steps> {
+    const total: Record<string, number> = {};
+    for (const steps of await this.askAll<Steps>({ kind: 'steps' })) {
+      for (const [name, count] of Object.entries(steps)) total[name] = (total[name] ?? 0) + count;
+    }
+    return total;
+  }
+
+  /** Verifies the stored data, and ends the processes. */
+  async finish(): Promise<void> {
+    this.client?.close();
+    await this.askAll({ kind: 'stop' });
+    await ask(this.children[0]!, { kind: 'verify' } satisfies Command);
+    await closeChildren(this.children);
+  }
+
+  /** Lets the store settle, and returns the CPU time that has not been charged to a turn yet. */
+  private async takeCpuMicros(): Promise<number> {
+    await setTimeout(SETTLE_MS);
+    const before = this.chargedMicros;
+    const times = await this.askAll<number>({ kind: 'cpu' });
+    this.chargedMicros = times.reduce((sum, micros) => sum + micros, 0);
+    return this.chargedMicros - before;
+  }
+
+  private askAll<Answer>(command: Command): Promise<Answer[]> {
+    return Promise.all(this.children.map((child) => ask<Answer>(child, command)));
+  }
+}
