@@ -11,6 +11,7 @@ import type { ItemReads } from '../api/map/item-reads.ts';
 import { MapAccess, type MapStore } from '../api/map/map-access.ts';
 import type { QueueSupport, StoreEnvironment } from '../api/map/map-environment.ts';
 import type { ItemOptions } from '../api/map/options.ts';
+import { hostServices } from '../api/map/services.ts';
 import { INDEXED_PREFIX, keyAfter } from '../core/base/address.ts';
 import {
   checkBoolean,
@@ -272,6 +273,7 @@ export class TableStore extends MapAccess implements MapStore {
       // A table cannot detect that a process has exited, so ephemeral items are never deleted. Only
       // missed heartbeats reveal an exit.
       setEphemeral: async () => ({ term: 0, isBeside: false }),
+      callService: hostServices(() => this.mapEnvironment),
     };
     this.table = config.table;
     this.requests = requests;

@@ -9,6 +9,7 @@ import type { Decide, NewValue } from './item-change.ts';
 import type { ItemLocation } from './item-requests.ts';
 import { type PlannedWrite, writeMany } from './many-writes.ts';
 import { Sequencer } from './sequencer.ts';
+import type { CallService } from './services.ts';
 import type { ChangeSource, WatchRequest } from './watch/change-source.ts';
 
 /**
@@ -56,6 +57,12 @@ export interface ItemAccess {
     isEphemeral: boolean,
     settings: RequestSettings,
   ): Promise<SequencerEpoch>;
+  /**
+   * Calls a service in the sequencer's thread (see `services.ts`). The request and the response are
+   * JSON values. If `settings.timeoutMs` is `Infinity`, the call waits for as long as the service
+   * needs.
+   */
+  readonly callService?: CallService;
 }
 
 /**
@@ -75,7 +82,7 @@ export interface SequencerEpoch {
  * Item access in the sequencer's own thread, with the extra operations needed to shut down and to
  * serve remote clients.
  */
-export interface OwnItems extends ItemAccess {
+export interface OwnItems extends Required<ItemAccess> {
   /**
    * A counting Bloom filter in shared memory (see `mayHaveKey`) of the keys whose writes are in
    * doubt or only partly applied. Clients must read these items through the sequencer, or they

@@ -7,6 +7,7 @@ import type { Ring } from '../../core/ring/ring.ts';
 import type { Client } from '../client/client.ts';
 import type { ItemAccess } from './item-access.ts';
 import type { ItemReads } from './item-reads.ts';
+import type { ChangeFeed } from './watch/change-feed.ts';
 
 /**
  * The services for job queues on a DynamoDB table. These queues poll for changes, because the
@@ -37,6 +38,8 @@ export interface MapServices {
   /** The recommended maximum number of items in one transaction. @default 256 */
   readonly transactionItemCountMax?: number;
   readonly queues?: QueueSupport;
+  /** The sequencer's change feed. Only the maps of a service have it (see `services.ts`). */
+  readonly changes?: Pick<ChangeFeed, 'add' | 'remove'>;
   readonly random: Prng;
   readonly time: HostTime;
 }

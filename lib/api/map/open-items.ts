@@ -10,13 +10,17 @@ import { openIndexes } from './index/index-access.ts';
 import type { ItemAccess, OwnItems } from './item-access.ts';
 import { REMOVAL } from './item-change.ts';
 import { type ItemWriter, writeMany } from './many-writes.ts';
+import type { MapEnvironment } from './map-environment.ts';
 import { Sequencer, type SequencerEnvironment } from './sequencer.ts';
+import { hostServices } from './services.ts';
 import { type Resume, run, runInBackground, type Steps } from './steps.ts';
 import { ItemWatches } from './watch/item-watches.ts';
 
-interface AccessEnvironment extends SequencerEnvironment {
+interface AccessEnvironment
+  extends SequencerEnvironment,
+    Pick<MapEnvironment, 'random' | 'requestTimeoutMs'> {
   readonly client: SequencerEnvironment['client'] & Pick<Client, 'get' | 'scan'>;
-  readonly limits: SequencerEnvironment['limits'] & Pick<Limits, 'watchBytesMax'>;
+  readonly limits: Limits;
   readonly time: HostTime;
   /** The async context that identifies the trace of the running code. */
   readonly traceScope?: Scope<unknown>;
@@ -40,7 +44,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     run(steps, resolve, (error) => resolve(rejected(error)), traceScope && resumeIn(traceScope));
     return promise;
   };
-  const items: ItemAccess = {
+  const items: Required<ItemAccess> = {
     read: (location, settings) =>
       new Promise((resolve) => {
         const onFailed = (error: unknown) => resolve(rejected(error));
@@ -64,6 +68,9 @@ export function openItems(environment: AccessEnvironment): OwnItems {
       await items.ready(settings);
       return { term: sequencer.earlierMax, isBeside: true };
     },
+    callService: hostServices(
+      (): MapEnvironment => ({ ...environment, items, changes: sequencer.changes }),
+    ),
   };
   let keepsEphemeral = false;
   const watches = new ItemWatches({ client, ring, limits, time }, sequencer, items);
