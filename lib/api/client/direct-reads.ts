@@ -45,8 +45,12 @@ export class DirectReads {
    */
   areResponsive(owners: readonly ActorAddress[], ringEpoch: number): boolean {
     const { gate } = this;
-    for (const node of owners) if (!gate.isAt(node, ringEpoch) || gate.isPaused(node)) return false;
-    return gate.isOpen;
+    if (!gate.isOpen) return false;
+    for (let index = 0; index < owners.length; index++) {
+      const node = owners[index]!;
+      if (!gate.isAt(node, ringEpoch) || gate.isPaused(node)) return false;
+    }
+    return true;
   }
 
   /**

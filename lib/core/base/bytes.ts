@@ -55,7 +55,18 @@ export function writeBinaryString(target: Uint8Array, offset: number, text: stri
   for (let index = 0; index < text.length; index++) target[offset + index] = text.charCodeAt(index);
 }
 
+/**
+ * A reusable array of character codes for each length up to 24. Building such a short string from
+ * its codes is faster than calling the native conversion (see `bench/micro/bytes.bench.ts`).
+ */
+const codesByLength = Array.from({ length: 25 }, (_, length) => Array.from({ length }, () => 0));
+
 export function readBinaryString(source: Uint8Array, start: number, end: number): string {
+  if (end - start < codesByLength.length) {
+    const codes = codesByLength[end - start]!;
+    for (let index = 0; index < codes.length; index++) codes[index] = source[start + index]!;
+    return String.fromCharCode.apply(null, codes);
+  }
   if (latin1 !== null) return latin1.latin1Slice.call(source, start, end);
   let text = '';
   for (let index = start; index < end; index++) text += String.fromCharCode(source[index]!);
@@ -101,7 +112,7 @@ function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {
 
 const SLAB_SIZE = 64 * 1024;
 const SHARED_BYTES_MAX = SLAB_SIZE / 16;
-let slab = new Uint8Array(0);
+let slab = new ArrayBuffer(0);
 let slabUsed = 0;
 
 /**
@@ -111,11 +122,11 @@ let slabUsed = 0;
  */
 export function allocateBytes(size: number): Uint8Array {
   if (size > SHARED_BYTES_MAX) return new Uint8Array(size);
-  if (slabUsed + size > slab.length) {
-    slab = new Uint8Array(SLAB_SIZE);
+  if (slabUsed + size > slab.byteLength) {
+    slab = new ArrayBuffer(SLAB_SIZE);
     slabUsed = 0;
   }
-  const bytes = slab.subarray(slabUsed, slabUsed + size);
+  const bytes = new Uint8Array(slab, slabUsed, size);
   slabUsed += size;
   return bytes;
 }

@@ -42,17 +42,21 @@ export class ReadGate {
     this.words = new Int32Array(buffer);
   }
 
+  /**
+   * True if no node keeps the gate closed. Read it before {@link isAt} and {@link isPaused}. Its
+   * atomic load makes all earlier changes visible to their plain loads, which are much cheaper.
+   */
   get isOpen(): boolean {
     return Atomics.load(this.words, 0) === 0;
   }
 
   /** Returns true if the node allows cached reads and uses the ring with this epoch. */
   isAt(node: ActorAddress, ringEpoch: number): boolean {
-    return Atomics.load(this.words, 1 + node) === 1 + ringEpoch;
+    return this.words[1 + node] === 1 + ringEpoch;
   }
 
   isPaused(node: ActorAddress): boolean {
-    return Atomics.load(this.words, PAUSES + node) === 1;
+    return this.words[PAUSES + node] === 1;
   }
 
   setPaused(node: ActorAddress, isPaused: boolean): void {
