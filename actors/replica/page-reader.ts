@@ -21,6 +21,7 @@ import {
   type RecordKey,
 } from '../../lib/core/base/address.ts';
 import { hasNoValue } from '../../lib/core/clock/item-tag.ts';
+import { isSameWrite } from '../../lib/core/clock/sibling-cursor.ts';
 import { mergeRecords, withoutValues } from '../../lib/core/clock/version-set.ts';
 import { emptyPage, type PageRequest, type RecordPage } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
@@ -40,6 +41,9 @@ import type { TombstoneSearch } from './tombstone-search.ts';
  * included.
  */
 const READ_BYTES_MAX = 1024 * 1024;
+
+/** The size of the pages in which a scan reads the store. Most scans need only one of them. */
+const STORE_PAGE = { bytes: 64 * 1024, countMax: 128 };
 
 /** The page that one replica node contributes to a scan. */
 export interface OwnerPage {
@@ -75,7 +79,10 @@ export class PageReader {
   constructor(options: PageReaderOptions) {
     const { replica, hints } = options;
     this.options = options;
-    this.own = { walk: new RecordWalk(replica), read: (...args) => replica.read(...args) };
+    this.own = {
+      walk: new RecordWalk(replica, STORE_PAGE),
+      read: (...args) => replica.read(...args),
+    };
     const entries: RecordSource['entries'] = (...range) =>
       hints
         .entries(...range)
@@ -251,19 +258,33 @@ function isOmitted(key: RecordKey, begin: RecordKey, order: KeyOrder): boolean {
  */
 export function mergePages(pages: readonly RecordPage[], order: KeyOrder): RecordPage {
   const through = nearestEnd(pages, order);
-  const merged = new Map<RecordKey, Uint8Array | null>();
-  for (const { keys, records } of pages) {
-    for (const [index, key] of keys.entries()) {
-      if (through !== null && isBefore(through, key, order)) break;
-      const record = records[index]!;
-      const known = merged.get(key);
-      merged.set(key, known === undefined ? record : mergeTwo(known, record));
-    }
+  const [first = emptyPage, ...others] = pages;
+  return others.reduce((merged, page) => mergeTwoPages(merged, page, through, order), first);
+}
+
+/** Merges two sorted pages in one pass, up to the key `through`. */
+function mergeTwoPages(
+  a: RecordPage,
+  b: RecordPage,
+  through: RecordKey | null,
+  order: KeyOrder,
+): RecordPage {
+  const keys: RecordKey[] = [];
+  const records: (Uint8Array | null)[] = [];
+  let indexA = 0;
+  let indexB = 0;
+  while (indexA < a.keys.length || indexB < b.keys.length) {
+    const keyA = indexA < a.keys.length ? a.keys[indexA]! : null;
+    const keyB = indexB < b.keys.length ? b.keys[indexB]! : null;
+    const isInBoth = keyA === keyB;
+    const isInA = isInBoth || keyB === null || (keyA !== null && isBefore(keyA, keyB, order));
+    const key = isInA ? keyA! : keyB;
+    if (through !== null && isBefore(through, key, order)) break;
+    keys.push(key);
+    if (isInBoth) records.push(mergeTwo(a.records[indexA++]!, b.records[indexB++]!));
+    else records.push(isInA ? a.records[indexA++]! : b.records[indexB++]!);
   }
-  // The default sort compares UTF-16 code units, which is byte order for these binary strings.
-  const keys = [...merged.keys()].sort();
-  if (order === 'descending') keys.reverse();
-  return { through, keys, records: keys.map((key) => merged.get(key)!) };
+  return { through, keys, records };
 }
 
 function nearestEnd(pages: readonly RecordPage[], order: KeyOrder): RecordKey | null {
@@ -280,14 +301,17 @@ function nearestEnd(pages: readonly RecordPage[], order: KeyOrder): RecordKey | 
  * `null`, because the other record may be older.
  */
 function mergeTwo(a: Uint8Array | null, b: Uint8Array | null): Uint8Array | null {
-  return a === null || b === null ? null : mergeRecords(a, b);
+  if (a === null || b === null) return null;
+  return isSameWrite(a, b) ? a : mergeRecords(a, b);
 }
 
 /** Returns the page without its deleted keys. */
-export function withoutDeleted({ through, keys, records }: RecordPage): RecordPage {
+export function withoutDeleted(page: RecordPage): RecordPage {
+  const { through, keys, records } = page;
   const isLeft = records.map(
     (record, index) => record === null || !hasNoValue(keys[index]!, record, 0),
   );
+  if (!isLeft.includes(false)) return page;
   return {
     through,
     keys: keys.filter((_, index) => isLeft[index]),

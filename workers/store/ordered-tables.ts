@@ -42,7 +42,7 @@ import {
   sealRecord,
   unsealRecord,
 } from './sealed-record.ts';
-import { RowOrderError } from './store-errors.ts';
+import { TablePages } from './table-pages.ts';
 
 /**
  * Returns the statement that creates an ordered table, exactly as it appears in the file's schema.
@@ -55,7 +55,6 @@ export function createTableSql(space: SpaceName): string {
   );
 }
 
-type Row = [key: Buffer, sealed: Buffer];
 type PartitionRow = [partition: number, key: Buffer, sealed: Buffer];
 
 /** A row of an ordered table or run, which may be corrupt. */
@@ -138,7 +137,7 @@ export class OrderedTables implements Layer {
     const space = spaceOf(keyspaceId);
     if (this.emptyTables.has(space)) return null;
     const sealed = this.statements[space].select.get(partitionOfKeyspace(keyspaceId), keyBytes);
-    if (sealed !== undefined) return this.unseal(keyspaceId, keyBytes, sealed as Buffer);
+    if (sealed !== undefined) return this.unseal(keyspaceId, key, sealed as Buffer);
     // A key that is not found is certainly absent if the table's row order has been verified.
     // Otherwise the neighboring rows are checked for corruption that could have misled the search.
     return this.order.verified.has(space) ? null : this.absent(keyspaceId, keyBytes);
@@ -185,12 +184,9 @@ export class OrderedTables implements Layer {
   ): StoreEntry[] {
     const { runs } = this.runs;
     const layers = this.emptyTables.has(spaceOf(keyspaceId)) ? runs : [...runs, this.rest];
-    const entries =
-      runs.length === 0
-        ? this.sealedEntries(keyspaceId, after, countMax, order)
-        : mergedPage(layers, keyspaceId, after, countMax, order ?? 'ascending');
+    const entries = mergedPage(layers, keyspaceId, after, countMax, order ?? 'ascending');
     return entries.map(({ key, record: sealed }) => {
-      const record = this.unseal(keyspaceId, Buffer.from(key, 'latin1'), sealed as Buffer);
+      const record = this.unseal(keyspaceId, key, sealed as Uint8Array);
       if (record === CORRUPT) this.hasListedCorruption = true;
       return { key, record };
     });
@@ -203,25 +199,16 @@ export class OrderedTables implements Layer {
     order: KeyOrder = 'ascending',
   ): StoreEntry[] {
     const space = spaceOf(keyspaceId);
-    const { selectFirst, selectAfter } = this.statements[space][order];
+    const partition = partitionOfKeyspace(keyspaceId);
     const afterBytes = after === null ? null : Buffer.from(after, 'latin1');
-    const rows = (
-      afterBytes === null
-        ? selectFirst.all(partitionOfKeyspace(keyspaceId), countMax)
-        : selectAfter.all(partitionOfKeyspace(keyspaceId), afterBytes, countMax)
-    ) as Row[];
-    checkOrder(order === 'ascending' ? rows : rows.toReversed());
+    const entries = this.statements[space].pages.read(partition, afterBytes, countMax, order);
     if (!this.order.verified.has(space)) {
       // A corrupt row may have made the scan start or end too early, so the rows at both ends are
       // checked.
-      for (const key of [afterBytes ?? NO_KEY, rows.at(-1)?.[0] ?? NO_KEY]) {
-        this.order.around(space, partitionOfKeyspace(keyspaceId), key);
-      }
+      this.order.around(space, partition, afterBytes ?? NO_KEY);
+      this.order.around(space, partition, Buffer.from(entries.at(-1)?.key ?? '', 'latin1'));
     }
-    return rows.map(([key, sealed]) => ({
-      key: key.toString('latin1') as RecordKey,
-      record: sealed,
-    }));
+    return entries;
   }
 
   nextPartition(space: SpaceName, after: PartitionId | null): PartitionId | null {
@@ -311,7 +298,7 @@ export class OrderedTables implements Layer {
 
   private unseal(
     keyspaceId: KeyspaceId,
-    key: Buffer,
+    key: RecordKey,
     sealed: Uint8Array,
   ): Uint8Array | typeof CORRUPT {
     const record = this.find(keyspaceId, key, sealed);
@@ -330,19 +317,25 @@ export class OrderedTables implements Layer {
    * Returns the record in a row, `null` if the row is corrupt, or `REMOVAL` if it is a run's
    * removal marker.
    */
-  private find(keyspaceId: KeyspaceId, key: Buffer, sealed: Uint8Array): Uint8Array | null {
+  private find(
+    keyspaceId: KeyspaceId,
+    key: Buffer | RecordKey,
+    sealed: Uint8Array,
+  ): Uint8Array | null {
     const record = unsealRecord(keyspaceId, key, sealed);
     if (record === null) return isRemovalSealed(keyspaceId, key, sealed) ? REMOVAL : null;
     if (!isRemoval(record)) return record;
-    const apart = this.large.get(keyspaceId, key);
+    const apart = this.large.get(
+      keyspaceId,
+      typeof key === 'string' ? Buffer.from(key, 'latin1') : key,
+    );
     const found = apart === undefined ? null : unsealRecord(keyspaceId, key, apart);
     return found === null || isRemoval(found) ? null : found;
   }
 
-  private recordMisplaced(keyspaceId: KeyspaceId, keyBytes: Buffer): void {
+  private recordMisplaced(keyspaceId: KeyspaceId, key: RecordKey): void {
     if (this.misplaced.size >= MISPLACED_COUNT_MAX) return;
     this.hasMisplaced = true;
-    const key = keyBytes.toString('latin1') as RecordKey;
     this.misplaced.set(`${keyspaceId} ${key}`, { keyspaceId, key });
   }
 }
@@ -353,33 +346,6 @@ function isPossible(partition: number): partition is PartitionId {
   return partition >= 0 && partition < PARTITION_COUNT_MAX;
 }
 
-/**
- * Throws if the rows are not sorted. SQLite returns rows in stored order, and its searches would
- * miss some rows that are out of order.
- */
-function checkOrder(rows: readonly Row[]): void {
-  for (const [index, [key]] of rows.entries()) {
-    const isKey = key instanceof Uint8Array;
-    if (!isKey || (index > 0 && Buffer.compare(rows[index - 1]![0], key) >= 0)) {
-      throw new RowOrderError();
-    }
-  }
-}
-
-function preparePages(
-  database: Database.Database,
-  table: string,
-  comparison: '<' | '>',
-  direction: 'ASC' | 'DESC',
-) {
-  const select = `SELECT key, sealed FROM ${table} WHERE partition = ?`;
-  const page = `ORDER BY key ${direction} LIMIT ?`;
-  return {
-    selectFirst: database.prepare(`${select} ${page}`).raw(),
-    selectAfter: database.prepare(`${select} AND key ${comparison} ? ${page}`).raw(),
-  };
-}
-
 type TableStatements = ReturnType<typeof prepareStatements>;
 
 function prepareStatements(database: Database.Database, space: SpaceName) {
@@ -387,8 +353,7 @@ function prepareStatements(database: Database.Database, space: SpaceName) {
   return {
     select: database.prepare(`SELECT sealed FROM ${table} WHERE partition = ? AND key = ?`).pluck(),
     find: database.prepare(`SELECT 1 FROM ${table} WHERE partition = ? AND key = ?`).pluck(),
-    ascending: preparePages(database, table, '>', 'ASC'),
-    descending: preparePages(database, table, '<', 'DESC'),
+    pages: new TablePages(database, table),
     selectAll: database.prepare(`SELECT partition, key, sealed FROM ${table}`).raw(),
     nextPartition: database
       .prepare(

@@ -48,13 +48,13 @@ export function sealRecord(
  */
 export function unsealRecord(
   keyspaceId: KeyspaceId,
-  keyBytes: Uint8Array,
+  key: Uint8Array | RecordKey,
   sealed: unknown,
 ): Uint8Array | null {
   if (!(sealed instanceof Uint8Array) || sealed.length < SEAL_BYTES) return null;
   const record = sealed.subarray(SEAL_BYTES);
-  const checksum = new DataView(sealed.buffer, sealed.byteOffset).getUint32(0, true);
-  return checksum === recordChecksum(keyspaceId, keyBytes, record) ? record : null;
+  const checksum = (sealed[0]! | (sealed[1]! << 8) | (sealed[2]! << 16) | (sealed[3]! << 24)) >>> 0;
+  return checksum === recordChecksum(keyspaceId, key, record) ? record : null;
 }
 
 /** Returns the empty row that stands for a record in the overflow table. */
@@ -73,12 +73,12 @@ export function sealRemoval(keyspaceId: KeyspaceId, keyBytes: Uint8Array): Uint8
 /** Returns true if `sealed` is a removal marker from {@link sealRemoval}. */
 export function isRemovalSealed(
   keyspaceId: KeyspaceId,
-  keyBytes: Uint8Array,
+  key: Uint8Array | RecordKey,
   sealed: Uint8Array,
 ): boolean {
   return (
     sealed.length === SEAL_BYTES &&
-    unsealRecord(removalKeyspaceId(keyspaceId), keyBytes, sealed) !== null
+    unsealRecord(removalKeyspaceId(keyspaceId), key, sealed) !== null
   );
 }
 
@@ -89,6 +89,31 @@ function removalKeyspaceId(keyspaceId: KeyspaceId): KeyspaceId {
   return (keyspaceId + KEYSPACE_COUNT) as KeyspaceId;
 }
 
-function recordChecksum(keyspaceId: KeyspaceId, keyBytes: Uint8Array, record: Uint8Array): number {
-  return crc32(record, crc32(keyBytes, keyspaceId));
+function recordChecksum(
+  keyspaceId: KeyspaceId,
+  key: Uint8Array | RecordKey,
+  record: Uint8Array,
+): number {
+  return crc32(
+    record,
+    typeof key === 'string' ? crc32OfKey(key, keyspaceId) : crc32(key, keyspaceId),
+  );
+}
+
+/** The CRC-32 remainder of each byte. */
+const crcTable = Int32Array.from(
+  { length: 256 },
+  (_, byte) => ~crc32(Uint8Array.of(byte), 0xffffffff),
+);
+
+/**
+ * Works like `crc32` on the bytes of a binary string. Keys are short, so this loop is cheaper than
+ * converting them to bytes.
+ */
+function crc32OfKey(key: RecordKey, seed: number): number {
+  let crc = ~seed;
+  for (let index = 0; index < key.length; index++) {
+    crc = crcTable[(crc ^ key.charCodeAt(index)) & 0xff]! ^ (crc >>> 8);
+  }
+  return ~crc >>> 0;
 }

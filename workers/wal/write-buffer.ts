@@ -24,7 +24,7 @@ import {
 } from '../../lib/core/store/keyspace-id.ts';
 import type { Layer } from '../../lib/core/store/layers.ts';
 import type { StoreEntry } from '../../lib/core/store/partition-store.ts';
-import { keysAfter } from '../../lib/core/store/sorted-records.ts';
+import { pageOfSorted } from '../../lib/core/store/sorted-records.ts';
 import { RECORD_HEAD_BYTES_MAX, ROW_HEAD_BYTES } from './log-file.ts';
 
 /**
@@ -68,6 +68,18 @@ const RECORD_LENGTH = 7;
  */
 const UNSORTED_COUNT_MAX = 256;
 
+/** The cached key order of a keyspace that has been scanned. */
+interface SortedKeyspace {
+  readonly keys: RecordKey[];
+  /**
+   * The offset of each key's index entry, so that a scan needs no hash lookups. It is -1 until a
+   * scan has reached the key.
+   */
+  readonly entries: number[];
+  /** The keys that have arrived out of order since the last scan. */
+  readonly unsorted: RecordKey[];
+}
+
 /** Holds the newest record of each recently written key. A removed key has the record `REMOVAL`. */
 export class WriteBuffer implements Layer {
   /** The number of distinct keys in the buffer. */
@@ -108,11 +120,7 @@ export class WriteBuffer implements Layer {
 
   /** The number of the newest index entry in each keyspace. */
   private readonly lastOf = new Map<KeyspaceId, number>();
-  /**
-   * For each keyspace that has been scanned, its sorted keys and those that have arrived out of
-   * order since.
-   */
-  private readonly sorted = new Map<KeyspaceId, { keys: RecordKey[]; unsorted: RecordKey[] }>();
+  private readonly sorted = new Map<KeyspaceId, SortedKeyspace>();
 
   /**
    * The memory blocks with numbers below this one are being emptied of live records, so that they
@@ -137,9 +145,12 @@ export class WriteBuffer implements Layer {
   // ------------------------------------------------------------ Reading and writing records by key
 
   get(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
-    const { table } = this;
     const entry = this.find(keyspaceId, key);
-    if (entry < 0) return null;
+    return entry < 0 ? null : this.recordAt(entry);
+  }
+
+  private recordAt(entry: number): Uint8Array {
+    const { table } = this;
     const start = table[entry + RECORD_START]!;
     const block = this.blocks[table[entry + BLOCK]!]!;
     return block.subarray(start, start + table[entry + RECORD_LENGTH]!);
@@ -238,8 +249,10 @@ export class WriteBuffer implements Layer {
     if (sorted === undefined) return entry;
     // The keyspace's cached sorted keys are updated instead of discarded, because a partition
     // transfer writes keys in order and scans between its batches.
-    if (sorted.keys.at(-1)! < key) sorted.keys.push(key);
-    else if (sorted.unsorted.push(key) > UNSORTED_COUNT_MAX) this.sorted.delete(keyspaceId);
+    if (sorted.keys.at(-1)! < key) {
+      sorted.keys.push(key);
+      sorted.entries.push(entry);
+    } else if (sorted.unsorted.push(key) > UNSORTED_COUNT_MAX) this.sorted.delete(keyspaceId);
     return entry;
   }
 
@@ -355,15 +368,24 @@ export class WriteBuffer implements Layer {
 
   /** Returns the keys of one keyspace in ascending order. */
   sortedKeys(keyspaceId: KeyspaceId): readonly RecordKey[] {
-    const known = this.sorted.get(keyspaceId);
-    if (known !== undefined) {
-      for (const key of known.unsorted.splice(0))
-        known.keys.splice(upperBound(known.keys, key), 0, key);
-      return known.keys;
+    return this.sortedKeyspace(keyspaceId)?.keys ?? [];
+  }
+
+  /** Brings the cached order of a keyspace up to date. Returns `null` if it has no keys. */
+  private sortedKeyspace(keyspaceId: KeyspaceId): SortedKeyspace | null {
+    let sorted = this.sorted.get(keyspaceId);
+    if (sorted === undefined) {
+      if (!this.lastOf.has(keyspaceId)) return null;
+      const keys = this.keysOf(keyspaceId);
+      sorted = { keys, entries: keys.map(() => -1), unsorted: [] };
+      this.sorted.set(keyspaceId, sorted);
     }
-    const keys = this.keysOf(keyspaceId);
-    if (keys.length > 0) this.sorted.set(keyspaceId, { keys, unsorted: [] });
-    return keys;
+    for (const key of sorted.unsorted.splice(0)) {
+      const index = upperBound(sorted.keys, key);
+      sorted.keys.splice(index, 0, key);
+      sorted.entries.splice(index, 0, -1);
+    }
+    return sorted;
   }
 
   private keysOf(keyspaceId: KeyspaceId): RecordKey[] {
@@ -403,8 +425,13 @@ export class WriteBuffer implements Layer {
     countMax: number,
     order: KeyOrder = 'ascending',
   ): StoreEntry[] {
-    const keys = keysAfter(this.sortedKeys(keyspaceId), after, countMax, order);
-    return keys.map((key) => ({ key, record: this.get(keyspaceId, key)! }));
+    const sorted = this.sortedKeyspace(keyspaceId);
+    if (sorted === null) return [];
+    const { keys, entries } = sorted;
+    return pageOfSorted(keys, after, countMax, order, (index) => {
+      if (entries[index]! < 0) entries[index] = this.find(keyspaceId, keys[index]!);
+      return this.recordAt(entries[index]!);
+    });
   }
 
   nextPartition(space: SpaceName, after: PartitionId | null): PartitionId | null {

@@ -394,6 +394,17 @@ export class ByteReader {
     throw new MalformedError('number out of range');
   }
 
+  /** Skips `count` varints without computing their values. */
+  skipVarints(count: number): void {
+    const { bytes, end } = this;
+    let { offset } = this;
+    for (let leftCount = count; leftCount > 0; offset++) {
+      if (offset >= end) throw new MalformedError('unexpected end of data');
+      if (bytes[offset]! < 0x80) leftCount--;
+    }
+    this.offset = offset;
+  }
+
   binaryString(): string {
     const length = this.varint();
     const start = this.skip(length);

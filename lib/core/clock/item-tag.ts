@@ -5,7 +5,7 @@
  * delete immediately.
  */
 import { isBucketKey, type RecordKey } from '../base/address.ts';
-import { everySibling } from './version-set.ts';
+import { SiblingCursor } from './sibling-cursor.ts';
 
 /**
  * The first byte of each value in a map's record, which tells whether the item is deleted or
@@ -19,12 +19,11 @@ export const ItemTag = { deleted: 0, held: 1 } as const;
  * @param record An encoded record that still has its values (see `withoutValues`).
  */
 export function hasNoValue(key: RecordKey, record: Uint8Array, expiredMs: number): boolean {
-  const isOfBucket = isBucketKey(key);
-  return everySibling(
-    record,
-    (firstByte, expiresMs) =>
-      firstByte === null ||
-      expiresMs <= expiredMs ||
-      (!isOfBucket && firstByte === ItemTag.deleted),
-  );
+  for (const sibling = new SiblingCursor(record); sibling.next(); ) {
+    const { valueStart, valueLength, expiresMs } = sibling;
+    if (valueLength < 0 || expiresMs <= expiredMs) continue;
+    if (valueLength === 0 || record[valueStart] !== ItemTag.deleted || isBucketKey(key))
+      return false;
+  }
+  return true;
 }

@@ -418,31 +418,6 @@ export function expiryOfOnlyValue(bytes: Uint8Array, unusedCountMax: number): nu
 }
 
 /**
- * True if `check` holds for every sibling of an encoded set. The siblings are not decoded into
- * objects.
- * @param check Receives a sibling's expiry time and the first byte of its value, which is `null`
- * for a tombstone and `undefined` for an empty value.
- */
-export function everySibling(
-  bytes: Uint8Array,
-  check: (firstByte: number | null | undefined, expiresMs: number) => boolean,
-): boolean {
-  const isExpiring = ((bytes[0]! - FORMAT) & EXPIRING) !== 0;
-  const reader = new ByteReader(bytes, 2);
-  for (let left = 2 * reader.varint(); left > 0; left--) reader.varint();
-  for (let left = reader.varint(); left > 0; left--) {
-    reader.varint();
-    reader.varint();
-    const size = reader.varint();
-    const start = reader.skip(Math.max(0, size - 1));
-    const expiresMs = isExpiring ? reader.varint() || NO_EXPIRY : NO_EXPIRY;
-    const firstByte = size === 0 ? null : size === 1 ? undefined : bytes[start];
-    if (!check(firstByte, expiresMs)) return false;
-  }
-  return true;
-}
-
-/**
  * Raises the replication factor of an encoded set.
  * @returns `bytes` itself if its factor is already high enough
  */

@@ -57,12 +57,15 @@ export function layeredEntries(
   // Removal markers often occur in long runs, so the page size doubles to skip them quickly.
   for (let pageCount = countMax; found.length < countMax; ) {
     const page = mergedPage(layers, keyspaceId, last, pageCount, order);
-    found.push(...page.filter(({ record }) => record === CORRUPT || !isRemoval(record)));
+    for (const entry of page) {
+      if (entry.record !== CORRUPT && isRemoval(entry.record)) continue;
+      if (found.push(entry) === countMax) return found;
+    }
     if (page.length < pageCount) break;
     last = page.at(-1)!.key;
     pageCount = Math.max(pageCount, Math.min(PAGE_COUNT_MAX, 2 * pageCount));
   }
-  return found.slice(0, countMax);
+  return found;
 }
 
 /**
@@ -109,12 +112,18 @@ export function mergedPage(
   countMax: number,
   order: KeyOrder,
 ): StoreEntry[] {
+  if (countMax === 0) return [];
   // Each layer of the store usually supplies only some of a page's entries. It is therefore first
-  // asked for an equal share of them, and later for more if needed.
-  const firstCount = Math.ceil(countMax / layers.length);
-  const readers = layers.map(
-    (layer) => new LayerReader(layer, keyspaceId, after, firstCount, order),
-  );
+  // asked for an equal share of those that the layers above it left open, and later for more.
+  const readers: LayerReader[] = [];
+  let openCount = countMax;
+  for (const [index, layer] of layers.entries()) {
+    const share = Math.max(1, Math.ceil(openCount / (layers.length - index)));
+    const reader = new LayerReader(layer, keyspaceId, after, share, order);
+    openCount -= reader.page.length;
+    if (reader.entry !== undefined) readers.push(reader);
+  }
+  if (readers.length === 1 && (openCount === 0 || readers[0]!.isLastPage)) return readers[0]!.page;
   const merged: StoreEntry[] = [];
   while (merged.length < countMax) {
     let next: StoreEntry | null = null;
@@ -135,10 +144,11 @@ export function mergedPage(
 class LayerReader {
   /** The current entry, or `undefined` at the end of the layer. */
   entry: StoreEntry | undefined;
+  /** The entries that were fetched last. */
+  page: StoreEntry[];
+  isLastPage: boolean;
   private readonly readPage: (after: RecordKey | null, countMax: number) => StoreEntry[];
-  private page: readonly StoreEntry[];
   private position = 0;
-  private isLastPage: boolean;
 
   constructor(
     layer: Layer,

@@ -50,28 +50,34 @@ export class SortedRecords<Content extends StoreEntry['record']> {
 
   /** Lists records in key order, with the same paging as `RecordSpace.entries`. */
   entries(after: RecordKey | null, countMax: number, order: KeyOrder): StoreEntry[] {
-    const keys = keysAfter(this.keys(), after, countMax, order);
-    return keys.map((key) => ({ key, record: this.records.get(key)! }));
+    const keys = this.keys();
+    return pageOfSorted(keys, after, countMax, order, (index) => this.records.get(keys[index]!)!);
   }
 }
 
 /**
- * Returns up to `countMax` keys that follow `after` in the given order, or the first keys if
- * `after` is `null`.
+ * Returns the entries of up to `countMax` keys that follow `after` in the given order, or of the
+ * first keys if `after` is `null`.
  *
  * @param sorted Distinct keys in ascending order.
+ * @param recordAt Returns the record of the key at an index of `sorted`.
  */
-export function keysAfter(
+export function pageOfSorted(
   sorted: readonly RecordKey[],
   after: RecordKey | null,
   countMax: number,
   order: KeyOrder,
-): RecordKey[] {
-  if (order === 'ascending') {
-    const start = after === null ? 0 : upperBound(sorted, after);
-    return sorted.slice(start, start + countMax);
+  recordAt: (index: number) => StoreEntry['record'],
+): StoreEntry[] {
+  const step = order === 'ascending' ? 1 : -1;
+  let index = step === 1 ? 0 : sorted.length - 1;
+  if (after !== null) {
+    index = upperBound(sorted, after);
+    if (step === -1) index -= index > 0 && sorted[index - 1] === after ? 2 : 1;
   }
-  let end = after === null ? sorted.length : upperBound(sorted, after);
-  if (end > 0 && sorted[end - 1] === after) end--;
-  return sorted.slice(Math.max(0, end - countMax), end).reverse();
+  const page: StoreEntry[] = [];
+  for (; index >= 0 && index < sorted.length && page.length < countMax; index += step) {
+    page.push({ key: sorted[index]!, record: recordAt(index) });
+  }
+  return page;
 }

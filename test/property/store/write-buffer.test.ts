@@ -39,6 +39,10 @@ testProp(
       row = [];
       // Keys that come after a list are put into it.
       t.deepEqual(buffer.sortedKeys(keyspaceId), model.sortedKeys(keyspaceId));
+      // A scan remembers where it found each key, and later puts must not invalidate that.
+      const order = key.length % 2 === 0 ? 'ascending' : 'descending';
+      const page = [keyspaceId, key, 5, order] as const;
+      t.true(isDeepStrictEqual(buffer.entries(...page), model.entries(...page)));
     }
     t.is(buffer.count, model.count);
     t.is(buffer.bytes, model.bytes);
