@@ -28,7 +28,7 @@ export function openTableReads(
       for await (const found of lists.list({ ...scan, keysOnly, isConsistent }, settings)) {
         const item = recordAt(found.record, hostTime.wallMs);
         if (item.value === null) continue;
-        yield { key: found.key, partition: found.partition, item, isKnownToExist: true };
+        yield [{ key: found.key, partition: found.partition, item, isKnownToExist: true }];
         if (++count === scan.limit) return;
       }
     }

@@ -2,6 +2,7 @@
  * The `ringlet/dynamodb` entry point: maps that are stored in a DynamoDB table, which any number of
  * machines can share.
  */
+
 import { randomInt } from 'node:crypto';
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { hostTime } from '../../workers/system/host-time.ts';
@@ -13,6 +14,7 @@ import type { QueueSupport, StoreEnvironment } from '../api/map/map-environment.
 import type { ItemOptions } from '../api/map/options.ts';
 import { hostServices } from '../api/map/services.ts';
 import { INDEXED_PREFIX, keyAfter } from '../core/base/address.ts';
+import { flatten } from '../core/base/batches.ts';
 import {
   checkBoolean,
   checkNumber,
@@ -313,7 +315,7 @@ export class TableStore extends MapAccess implements MapStore {
     // The names of cached maps are included, because after the table was emptied, a map can have
     // items before its catalog record is restored.
     const all = new Set(this.catalog.names.map((name) => publicKey(name) as string));
-    for await (const { key } of this.reads.readerOf(undefined, own).keys(catalogScan)) {
+    for await (const { key } of flatten(this.reads.readerOf(undefined, own).keys(catalogScan))) {
       all.add(publicKey(key.slice(INDEXED_PREFIX.length)) as string);
     }
     const names: string[] = [];

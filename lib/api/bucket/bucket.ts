@@ -5,6 +5,7 @@
  */
 
 import { type ActorAddress, splitRecordKey } from '../../core/base/address.ts';
+import { type Batches, flatten } from '../../core/base/batches.ts';
 import {
   checkBoolean,
   checkFunction,
@@ -82,7 +83,7 @@ import {
   type ScannedRecord,
   type ScanOptions,
   scanOptionNames,
-  scanRecords,
+  scanRecordBatches,
 } from './scan.ts';
 import { ValueFormat } from './value-format.ts';
 
@@ -483,7 +484,7 @@ export class Bucket<T> {
           positionBytesMax,
         },
         list: (after, count) =>
-          this.records({ ...rangeAfter(scan, prefix, after), limit: count }, settings),
+          flatten(this.records({ ...rangeAfter(scan, prefix, after), limit: count }, settings)),
         positionOf: ({ key }) => key.slice(prefix.length),
       },
       { cursor, limit },
@@ -504,9 +505,11 @@ export class Bucket<T> {
     options: ScanOptions,
     view: (located: Located, found: ScannedRecord) => Listed | null,
   ): AsyncGenerator<Listed, void, void> {
-    for await (const found of this.scan(options, false)) {
-      const listed = view(this.format.locateRecord(found.key, found.partition), found);
-      if (listed !== null) yield listed;
+    for await (const batch of this.scan(options, false)) {
+      for (const found of batch) {
+        const listed = view(this.format.locateRecord(found.key, found.partition), found);
+        if (listed !== null) yield listed;
+      }
     }
   }
 
@@ -517,7 +520,9 @@ export class Bucket<T> {
    * @example for await (const key of carts.keys({ limit: 10 })) console.log(key);
    */
   async *keys(options: ScanOptions = noOptions): AsyncGenerator<Key, void, void> {
-    for await (const { key } of this.scan(options, true)) yield publicKey(splitRecordKey(key).key);
+    for await (const batch of this.scan(options, true)) {
+      for (const { key } of batch) yield publicKey(splitRecordKey(key).key);
+    }
   }
 
   /**
@@ -576,7 +581,7 @@ export class Bucket<T> {
     return this.requests.read(located, fanout, settings, (result) => this.entryOf(located, result));
   }
 
-  private scan(options: ScanOptions, keysOnly: boolean): AsyncIterable<ScannedRecord> {
+  private scan(options: ScanOptions, keysOnly: boolean): Batches<ScannedRecord> {
     const { scan, settings } = this.planScan(options);
     return this.records({ ...scan, keysOnly }, settings);
   }
@@ -587,12 +592,9 @@ export class Bucket<T> {
     return { scan, settings: this.settingsOf({ ...request, pr: 0, strict: true }) };
   }
 
-  private async *records(
-    scan: Scan,
-    settings: Settings,
-  ): AsyncGenerator<ScannedRecord, void, void> {
+  private async *records(scan: Scan, settings: Settings): Batches<ScannedRecord> {
     try {
-      yield* scanRecords(this.environment, scan, settings);
+      yield* scanRecordBatches(this.environment, scan, settings);
     } catch (error) {
       throw withCaller(error);
     }

@@ -20,11 +20,13 @@ import {
   type RecordKey,
   SEQUENCE_KEY,
 } from '../../core/base/address.ts';
+import { type Batches, flatten } from '../../core/base/batches.ts';
 import { checkBoolean, checkInteger, checkSignal, readOptions } from '../../core/base/check.ts';
 import { binaryKey, type Key } from '../../core/base/key.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import type { HostTime } from '../../core/base/time.ts';
-import { decodeVersionSet, expiryOf } from '../../core/clock/version-set.ts';
+import { expiryOfRecord } from '../../core/clock/sibling-cursor.ts';
+import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import type { Given } from '../../core/config/option-group.ts';
@@ -238,29 +240,67 @@ interface Cursor {
 type FoundRecord = Omit<ScannedRecord, 'record'> & { readonly record: Uint8Array | null };
 
 /**
- * Yields the live keys of a range in order.
+ * Yields the live keys of a range in order. The signal and each key's expiry are checked when the
+ * consumer reaches the key, which may be long after its page was fetched.
  *
  * @throws {RingletError} the errors of `Client.scan`, and RINGLET_RECORD_CORRUPT for a key whose
  * replicas are all corrupt
  */
-export async function* scanRecords(
+export async function* scanRecordBatches(
+  environment: ScanEnvironment,
+  scan: Scan,
+  settings: RequestSettings,
+): Batches<ScannedRecord> {
+  if (scan.from >= scan.to || scan.limit === 0) return;
+  const reader = new ScanReader(environment, scan, settings);
+  const progress = { leftCount: scan.limit };
+  while (!reader.isComplete) {
+    for (const batch of splitAtOmitted(await reader.read())) {
+      const first = batch[0]!;
+      checkAborted('Scan', settings.signal);
+      if (first.record === null) batch[0] = { ...first, record: await reader.readAlone(first) };
+      yield liveRecords(batch, progress, environment.time, settings.signal);
+      if (progress.leftCount === 0) return;
+    }
+  }
+}
+
+/** Works like {@link scanRecordBatches}, but yields one key at a time. */
+export function scanRecords(
   environment: ScanEnvironment,
   scan: Scan,
   settings: RequestSettings,
 ): AsyncGenerator<ScannedRecord, void, void> {
-  const { limit } = scan;
-  if (scan.from >= scan.to || limit === 0) return;
-  const reader = new ScanReader(environment, scan, settings);
-  let count = 0;
-  while (!reader.isComplete) {
-    for (const found of await reader.read()) {
-      checkAborted('Scan', settings.signal);
-      const record = found.record ?? (await reader.readAlone(found));
-      if (record === null || expiryOf(decodeVersionSet(record)) <= environment.time.wallMs)
-        continue;
-      yield { ...found, record };
-      if (++count === limit) return;
-    }
+  return flatten(scanRecordBatches(environment, scan, settings));
+}
+
+/**
+ * Splits entries into batches in which only the first record may have to be fetched. Such a record
+ * can be large, so a scan holds only one of them at a time.
+ */
+function* splitAtOmitted(found: readonly FoundRecord[]): Iterable<FoundRecord[]> {
+  let start = 0;
+  for (let end = 1; end <= found.length; end++) {
+    if (end < found.length && found[end]!.record !== null) continue;
+    yield found.slice(start, end);
+    start = end;
+  }
+}
+
+/** Yields the entries that have a live value, and counts them toward the scan's limit. */
+function* liveRecords(
+  batch: readonly FoundRecord[],
+  progress: { leftCount: number },
+  time: ScanEnvironment['time'],
+  signal: AbortSignal | null,
+): Iterable<ScannedRecord> {
+  for (const found of batch) {
+    checkAborted('Scan', signal);
+    if (found.record === null) continue;
+    const expiresMs = expiryOfRecord(found.record);
+    if (expiresMs !== NO_EXPIRY && expiresMs <= time.wallMs) continue;
+    yield found as ScannedRecord;
+    if (--progress.leftCount === 0) return;
   }
 }
 
@@ -329,9 +369,10 @@ class ScanReader {
       !isComplete && found.length <= this.countMax / 2;
     await inParallel(this.cursors.filter(isLow), PARALLEL_COUNT, (cursor) => this.fill(cursor));
     this.countMax = Math.min(this.pageCountMax, 2 * this.countMax);
+    const isSorted = this.cursors.length === 1;
     const taken = this.take();
     this.cursors = this.cursors.filter(({ isComplete, found }) => !isComplete || found.length > 0);
-    return taken.sort((a, b) => (isBefore(a.key, b.key, this.order) ? -1 : 1));
+    return isSorted ? taken : taken.sort((a, b) => (isBefore(a.key, b.key, this.order) ? -1 : 1));
   }
 
   private async fill(cursor: Cursor): Promise<void> {
@@ -340,8 +381,8 @@ class ScanReader {
     const wanted = { partition, from, to, order, countMax, bytesMax, keysOnly };
     const { page, coordinator } = await this.ask(() => this.client.scan(wanted, this.settings));
     const { through, keys, records } = page;
-    for (const [index, key] of keys.entries()) {
-      found.push({ key, partition, record: records[index]!, coordinator });
+    for (let index = 0; index < keys.length; index++) {
+      found.push({ key: keys[index]!, partition, record: records[index]!, coordinator });
     }
     if (through === null) cursor.isComplete = true;
     else if (order === 'ascending') cursor.from = keyAfter(through);
@@ -362,10 +403,12 @@ class ScanReader {
   }
 
   private takeWhile(isNext: (key: RecordKey) => boolean): FoundRecord[] {
-    return this.cursors.flatMap(({ found }) => {
+    const taken: FoundRecord[] = [];
+    for (const { found } of this.cursors) {
       const end = found.findIndex(({ key }) => !isNext(key));
-      return found.splice(0, end < 0 ? found.length : end);
-    });
+      taken.push(...found.splice(0, end < 0 ? found.length : end));
+    }
+    return taken;
   }
 
   /**

@@ -7,7 +7,8 @@
  * a majority of its replica nodes is up, whereas a bucket stays writable with fewer.
  */
 
-import { keyAfter, type RecordKey } from '../../core/base/address.ts';
+import { keyAfter } from '../../core/base/address.ts';
+import { type Batches, regroup } from '../../core/base/batches.ts';
 import {
   checkBoolean,
   checkFunction,
@@ -22,7 +23,7 @@ import { inspect } from '../../core/base/console.ts';
 import { json } from '../../core/base/json.ts';
 import type { GroupedKey, ItemKey } from '../../core/base/key.ts';
 import { checkEach, withIndex } from '../../core/base/lists.ts';
-import { inBatches, inParallel } from '../../core/base/parallel.ts';
+import { inParallel } from '../../core/base/parallel.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { checkTtl } from '../../core/config/durations.ts';
 import {
@@ -33,7 +34,7 @@ import {
   withCaller,
 } from '../../core/errors.ts';
 import { nothingReturned, rejectPromise } from '../bucket/entry.ts';
-import { type Listing, type Page, readPage } from '../bucket/page.ts';
+import { type Page, readPage } from '../bucket/page.ts';
 import { ValueFormat } from '../bucket/value-format.ts';
 import type { RequestSettings } from '../client/client.ts';
 import {
@@ -43,10 +44,9 @@ import {
   splitExpiry,
   type ValueWithExpiry,
 } from './expiry.ts';
-import type { Indexer } from './index/item-indexes.ts';
 import { checkIndexes, type WantedIndex } from './index/map-index.ts';
-import { MapIndexes } from './index/map-indexes.ts';
-import { hasFields, indexerOf } from './index/value-indexer.ts';
+import { type IndexListing, MapIndexes } from './index/map-indexes.ts';
+import { hasFields, indexerOf, type LocalIndexer } from './index/value-indexer.ts';
 import type { Item } from './item.ts';
 import type { ItemAccess } from './item-access.ts';
 import { type NewValue, REMOVAL } from './item-change.ts';
@@ -129,7 +129,7 @@ export class ClusterMap<T> {
   private readonly valueFormat: ValueFormat<T>;
   /** The default expiry of values that are written without one. */
   private readonly expiry: Expiry;
-  private readonly indexer: Indexer;
+  private readonly indexer: LocalIndexer;
   private readonly wantedIndexes: readonly WantedIndex[];
   private ownIndexes: MapIndexes | null = null;
   private readonly reads: MapReads;
@@ -437,10 +437,10 @@ export class ClusterMap<T> {
    * @throws {RingletError} The iterator throws the same errors as {@link get}.
    */
   entries(options?: ItemListOptions | IndexQuery): AsyncGenerator<[ItemKey, T], void, void>;
-  async *entries(
+  entries(
     options: ItemListOptions | IndexQuery = noOptions,
   ): AsyncGenerator<[ItemKey, T], void, void> {
-    for await (const { key, value } of this.items(options)) yield [key, value];
+    return this.list(options, (key, value) => [key, value]);
   }
 
   /**
@@ -452,12 +452,10 @@ export class ClusterMap<T> {
    *   console.log(key, expiresMs === null ? 'stays' : new Date(expiresMs));
    * }
    */
-  async *items(
+  items(
     options: ItemListOptions | IndexQuery = noOptions,
   ): AsyncGenerator<ListedItem<T>, void, void> {
-    for await (const { key, item } of this.listed(options)) {
-      if (item.value !== null) yield this.listedItem(key, item, item.value);
-    }
+    return this.list(options, listedItem);
   }
 
   /**
@@ -475,7 +473,7 @@ export class ClusterMap<T> {
   async page(options: MapPageOptions = noOptions): Promise<Page<ListedItem<T>>> {
     try {
       const page = await this.recordPage(options);
-      const items = page.items.map(({ key, item }) => this.listedItem(key, item, item.value!));
+      const items = page.items.map((found) => this.decodeListed(found, listedItem));
       return { items, cursor: page.cursor };
     } catch (error) {
       throw withCaller(error);
@@ -491,14 +489,10 @@ export class ClusterMap<T> {
     return readPage(this.reads.listing(scan), { cursor, limit });
   }
 
-  private listedItem(recordKey: RecordKey, item: Item, value: Uint8Array): ListedItem<T> {
-    const key = this.format.keyOf(recordKey);
-    return {
-      key,
-      value: this.valueFormat.decode(value, key),
-      version: versionOf(item.ticket),
-      expiresMs: item.expiresMs === NO_EXPIRY ? null : item.expiresMs,
-    };
+  /** Decodes the key and the value of an existing item, and passes them to `view`. */
+  private decodeListed<Listed>(found: ListedRecord, view: ItemView<T, Listed>): Listed {
+    const key = this.format.keyOf(found.key);
+    return view(key, this.valueFormat.decode(found.item.value!, key), found.item);
   }
 
   /**
@@ -522,12 +516,14 @@ export class ClusterMap<T> {
     if (isQuery(options) || options.copy !== undefined) {
       // A keys-only scan is not enough here. The `copy` option compares replicas and an index query
       // verifies its entries, and both require the values.
-      for await (const [key] of this.entries(options)) yield key;
+      yield* this.list(options, (key) => key);
       return;
     }
-    for await (const { key, isKnownToExist } of this.reads.scan(options, listKeys)) {
-      const itemKey = this.format.keyOf(key);
-      if (isKnownToExist || (await this.has(itemKey))) yield itemKey;
+    for await (const batch of this.reads.scan(options, listKeys)) {
+      for (const { key, isKnownToExist } of batch) {
+        const itemKey = this.format.keyOf(key);
+        if (isKnownToExist || (await this.has(itemKey))) yield itemKey;
+      }
     }
   }
 
@@ -537,8 +533,8 @@ export class ClusterMap<T> {
    * @throws {RingletError} The same errors as {@link entries}.
    * @example for await (const order of orders.values({ group: 'ann' })) console.log(order);
    */
-  async *values(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<T, void, void> {
-    for await (const [, value] of this.entries(options)) yield value;
+  values(options: ItemListOptions | IndexQuery = noOptions): AsyncGenerator<T, void, void> {
+    return this.list(options, (_, value) => value);
   }
 
   /**
@@ -613,7 +609,7 @@ export class ClusterMap<T> {
     let count = 0;
     let begunCount = 0;
     try {
-      for await (const found of inBatches(this.reads.scan(given, listKeys), CLEARED_COUNT)) {
+      for await (const found of regroup(this.reads.scan(given, listKeys), CLEARED_COUNT)) {
         begunCount += found.length;
         await inParallel(found, found.length, async ({ key: recordKey, partition }) => {
           if (await this.remove({ recordKey, partition }, settings)) count++;
@@ -670,24 +666,31 @@ export class ClusterMap<T> {
     return `ClusterMap(${this.name}, codec ${this.valueFormat.codec.name})`;
   }
 
-  private listed(options: ItemListOptions | IndexQuery): AsyncIterable<ListedRecord> {
-    if (isQuery(options)) return this.queried(options);
-    return this.reads.scan(options, (reader, scan) => reader.list(scan));
+  /** Runs a scan or an index query, and yields `view`'s result for each item. */
+  private async *list<Listed>(
+    options: ItemListOptions | IndexQuery,
+    view: ItemView<T, Listed>,
+  ): AsyncGenerator<Listed, void, void> {
+    const batches = isQuery(options) ? this.queried(options) : this.reads.scan(options, listItems);
+    for await (const batch of batches) {
+      for (const found of batch)
+        if (found.item.value !== null) yield this.decodeListed(found, view);
+    }
   }
 
-  private async *queried(options: IndexQuery): AsyncGenerator<ListedRecord, void, void> {
+  private async *queried(options: IndexQuery): Batches<ListedRecord> {
     const given = readOptions('query option', options, queryOptionNames);
     const { limit = Number.POSITIVE_INFINITY, ...query } = given;
     if (limit !== Number.POSITIVE_INFINITY)
       checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER);
     try {
-      yield* (await this.queryListing(query)).list(null, limit);
+      yield* (await this.queryListing(query)).batches(null, limit);
     } catch (error) {
       throw withCaller(error);
     }
   }
 
-  private queryListing(options: Omit<IndexQuery, 'limit'>): Promise<Listing<ListedRecord>> {
+  private queryListing(options: Omit<IndexQuery, 'limit'>): Promise<IndexListing> {
     const { timeoutMs, signal, copy, ...query } = options;
     const settings = this.reads.settingsOf({ timeoutMs, signal });
     const waitMs = timeoutMs ?? Number.POSITIVE_INFINITY;
@@ -731,6 +734,18 @@ export class ClusterMap<T> {
       given === noOptions ? this.expiry : checkExpiry(given, this.expiry);
     return { value: this.valueFormat.encode(value), ttlMs, expiresMs, indexer: this.indexer };
   }
+}
+
+/** Builds the result that a listing yields for an item. */
+type ItemView<T, Listed> = (key: ItemKey, value: T, item: Item) => Listed;
+
+function listedItem<T>(key: ItemKey, value: T, { ticket, expiresMs }: Item): ListedItem<T> {
+  const version = versionOf(ticket);
+  return { key, value, version, expiresMs: expiresMs === NO_EXPIRY ? null : expiresMs };
+}
+
+function listItems(reader: ItemReader, scan: ItemScan) {
+  return reader.list(scan);
 }
 
 function listKeys(reader: ItemReader, scan: ItemScan) {

@@ -3,6 +3,7 @@
  * table.
  */
 import type { PartitionId, RecordKey } from '../../core/base/address.ts';
+import type { Batches } from '../../core/base/batches.ts';
 import type { Scan } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
 import type { Item } from './item.ts';
@@ -21,9 +22,9 @@ export type ItemScan = Omit<Scan, 'keysOnly'>;
 
 /** Reads items and index entries. Scans yield the existing ones in key order. */
 export interface ItemReader {
-  list(scan: ItemScan): AsyncIterable<ListedRecord>;
+  list(scan: ItemScan): Batches<ListedRecord>;
   /** Scans only the keys, without their values. */
-  keys(scan: ItemScan): AsyncIterable<ListedKey>;
+  keys(scan: ItemScan): Batches<ListedKey>;
   read(location: ItemLocation): Promise<Item>;
   /**
    * Reads several items independently, so the result is not a snapshot.

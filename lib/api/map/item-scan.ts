@@ -7,14 +7,14 @@
  * write.
  */
 
-import { inBatches } from '../../core/base/parallel.ts';
+import { type Batches, flatten, regroup } from '../../core/base/batches.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { decodeVersionSet, expiryOf } from '../../core/clock/version-set.ts';
 import {
   type Scan,
   type ScanEnvironment,
   type ScannedRecord,
-  scanRecords,
+  scanRecordBatches,
 } from '../bucket/scan.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import type { ItemAccess } from './item-access.ts';
@@ -30,15 +30,15 @@ const PARALLEL_COUNT = 64;
 /**
  * Yields the records of all existing items in key order.
  *
- * @throws The same errors as {@link scanRecords}.
+ * @throws The same errors as {@link scanRecordBatches}.
  */
-export async function* scanItems(
+export async function* scanItemBatches(
   environment: ItemScanEnvironment,
   scan: Scan,
   settings: RequestSettings,
-): AsyncGenerator<ScannedRecord, void, void> {
+): Batches<ScannedRecord> {
   if (await environment.items.ready(settings)) {
-    yield* scanRecords(environment, scan, settings);
+    yield* scanRecordBatches(environment, scan, settings);
     return;
   }
   const { limit } = scan;
@@ -49,15 +49,23 @@ export async function* scanItems(
   };
   const all = { ...scan, limit: Number.POSITIVE_INFINITY, keysOnly: true };
   const readOne = (found: ScannedRecord) => readItem(environment, found, settings);
-  const keys = scanRecords({ ...environment, client }, all, settings);
-  let count = 0;
-  for await (const part of inBatches(keys, PARALLEL_COUNT)) {
-    for (const found of await Promise.all(part.map(readOne))) {
-      if (found === null) continue;
-      yield found;
-      if (++count === limit) return;
-    }
+  const keys = scanRecordBatches({ ...environment, client }, all, settings);
+  let leftCount = limit;
+  for await (const part of regroup(keys, PARALLEL_COUNT)) {
+    const existing = (await Promise.all(part.map(readOne))).filter((found) => found !== null);
+    yield existing.slice(0, leftCount);
+    leftCount -= existing.length;
+    if (leftCount <= 0) return;
   }
+}
+
+/** Works like {@link scanItemBatches}, but yields one record at a time. */
+export function scanItems(
+  environment: ItemScanEnvironment,
+  scan: Scan,
+  settings: RequestSettings,
+): AsyncGenerator<ScannedRecord, void, void> {
+  return flatten(scanItemBatches(environment, scan, settings));
 }
 
 /**

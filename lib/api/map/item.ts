@@ -8,7 +8,13 @@
  */
 import { ByteReader, ByteWriter, equalBytes, MalformedError } from '../../core/base/bytes.ts';
 import { ItemTag } from '../../core/clock/item-tag.ts';
-import { contextOf, decodeVersionSet, siblingsOf } from '../../core/clock/version-set.ts';
+import { SiblingCursor } from '../../core/clock/sibling-cursor.ts';
+import {
+  contextOf,
+  decodeVersionSet,
+  NO_EXPIRY,
+  siblingsOf,
+} from '../../core/clock/version-set.ts';
 import { EMPTY_VECTOR, type VersionVector } from '../../core/clock/version-vector.ts';
 
 export interface ItemValue {
@@ -92,6 +98,31 @@ export function findItem(record: Uint8Array | null, isOnMajority: boolean): Foun
     newest = { sequenceNumber, value: held, expiresMs };
   }
   return { ...newest, context: contextOf(set), isOnMajority };
+}
+
+/**
+ * Returns the item in a record as of now. It works like {@link findItem} and {@link itemAt}, but
+ * skips the version vector, which only a write needs. The value is a view into `record`.
+ *
+ * @throws {MalformedError}
+ */
+export function currentItem(record: Uint8Array, time: { readonly wallMs: number }): Item {
+  let ticket = 0;
+  let value: Uint8Array | null = null;
+  let expiresMs = 0;
+  for (const sibling = new SiblingCursor(record); sibling.next(); ) {
+    const { valueStart, valueLength } = sibling;
+    if (valueLength < 0) throw new MalformedError('an item without a ticket');
+    const reader = new ByteReader(record, valueStart, valueStart + valueLength);
+    const isHeld = reader.uint8() === ItemTag.held;
+    const sequenceNumber = reader.varint();
+    if (sequenceNumber <= ticket) continue;
+    ticket = sequenceNumber;
+    value = isHeld ? reader.raw(reader.remaining) : null;
+    expiresMs = sibling.expiresMs;
+  }
+  const isLive = expiresMs === NO_EXPIRY || expiresMs > time.wallMs;
+  return { ticket, value: isLive ? value : null, expiresMs };
 }
 
 /** Returns a write that deletes an item. */

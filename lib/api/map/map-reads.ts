@@ -1,5 +1,6 @@
 /** Validates the options of a map's reads and scans, and passes the requests to its store. */
 
+import type { Batches } from '../../core/base/batches.ts';
 import { checkSignal, conflictingOptions, noOptions, readOptions } from '../../core/base/check.ts';
 import { GROUP_SEPARATOR, type ItemKey, type Key } from '../../core/base/key.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
@@ -55,8 +56,8 @@ export class MapReads {
    */
   async *scan<Found>(
     options: ItemListOptions,
-    list: (reader: ItemReader, scan: ItemScan) => AsyncIterable<Found>,
-  ): AsyncGenerator<Found, void, void> {
+    list: (reader: ItemReader, scan: ItemScan) => Batches<Found>,
+  ): Batches<Found> {
     const given = readOptions('scan option', options, listOptionNames);
     const { group, timeoutMs, signal, copy, ...bounds } = given;
     const settings = this.settingsOf({ timeoutMs, signal });
@@ -97,12 +98,14 @@ export class MapReads {
     let rest = range;
     while (rest.limit > 0) {
       let [recordCount, itemCount, last] = [0, 0, ''];
-      for await (const found of reader.list(this.withHome(rest))) {
-        recordCount++;
-        last = found.key;
-        if (found.item.value === null) continue;
-        itemCount++;
-        yield found;
+      for await (const batch of reader.list(this.withHome(rest))) {
+        for (const found of batch) {
+          recordCount++;
+          last = found.key;
+          if (found.item.value === null) continue;
+          itemCount++;
+          yield found;
+        }
       }
       if (recordCount < rest.limit) return;
       rest = { ...rangeAfter(rest, '', last), limit: rest.limit - itemCount };

@@ -2,17 +2,19 @@
  * Implements the reads and scans of maps in a cluster. Linearizable reads go through the sequencer,
  * and reads with the `copy` option go directly to a single replica.
  */
+import { isIndexKey } from '../../core/base/address.ts';
+import { type Batches, mapBatches } from '../../core/base/batches.ts';
 import { requestEach } from '../../core/base/lists.ts';
-import { decodeVersionSet, siblingCount } from '../../core/clock/version-set.ts';
+import { SiblingCursor } from '../../core/clock/sibling-cursor.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { withCaller } from '../../core/errors.ts';
 import type { Ring } from '../../core/ring/ring.ts';
-import { type Scan, type ScannedRecord, scanRecords } from '../bucket/scan.ts';
+import { type Scan, type ScannedRecord, scanRecordBatches } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
-import { findItem, type Item, itemAt } from './item.ts';
-import type { ItemReader, ItemReads } from './item-reads.ts';
+import { currentItem, findItem, type Item, itemAt } from './item.ts';
+import type { ItemReader, ItemReads, ListedKey } from './item-reads.ts';
 import type { ItemLocation } from './item-requests.ts';
-import { scanItems } from './item-scan.ts';
+import { scanItemBatches } from './item-scan.ts';
 import type { MapEnvironment } from './map-environment.ts';
 import { majorityOf } from './quorum.ts';
 import { type CopyChoice, SingleReplicaReads } from './single-replica-reads.ts';
@@ -48,7 +50,7 @@ export class NodeReads implements ItemReads {
     const { environment } = this;
     if (copy === undefined) {
       return this.readerFrom(
-        (scan) => scanItems(environment, scan, settings),
+        (scan) => scanItemBatches(environment, scan, settings),
         (location) => environment.items.read(location, settings),
         false,
       );
@@ -69,33 +71,33 @@ export class NodeReads implements ItemReads {
     };
     // Comparing replicas needs their sequence numbers, which are stored in the values.
     const records = (scan: Scan) =>
-      scanRecords({ ...environment, client }, { ...scan, keysOnly: false }, settings);
+      scanRecordBatches({ ...environment, client }, { ...scan, keysOnly: false }, settings);
     return this.readerFrom(records, read, true);
   }
 
   private readerFrom(
-    records: (scan: Scan) => AsyncIterable<ScannedRecord>,
+    records: (scan: Scan) => Batches<ScannedRecord>,
     read: (location: ItemLocation) => Promise<Item>,
     mayBeStale: boolean,
   ): ItemReader {
     const { time } = this.environment;
     return {
-      async *list(scan) {
-        for await (const { key, record } of records({ ...scan, keysOnly: false })) {
-          yield { key, item: itemAt(findItem(record, true), time.wallMs) };
-        }
-      },
-      async *keys(scan) {
-        for await (const { key, partition, record } of records({ ...scan, keysOnly: true })) {
-          // If the record has siblings, a keys-only scan cannot tell whether the newest one is a
-          // delete.
-          yield { key, partition, isKnownToExist: siblingCount(decodeVersionSet(record)) === 1 };
-        }
-      },
+      list: (scan) =>
+        mapBatches(records({ ...scan, keysOnly: false }), ({ key, record }) => ({
+          key,
+          item: currentItem(record, time),
+        })),
+      // Index entries have empty values, so removing those would cost time and save nothing.
+      keys: (scan) => mapBatches(records({ ...scan, keysOnly: !isIndexKey(scan.from) }), listedKey),
       read,
       readMany: (locations, name) =>
         name === null ? Promise.all(locations.map(read)) : requestEach(name, locations, read),
       mayBeStale,
     };
   }
+}
+
+function listedKey({ key, partition, record }: ScannedRecord): ListedKey {
+  // If the record has siblings, a keys-only scan cannot tell whether the newest one is a delete.
+  return { key, partition, isKnownToExist: new SiblingCursor(record).count === 1 };
 }

@@ -117,6 +117,11 @@ export function isBucketKey(key: RecordKey): boolean {
   return key.charCodeAt(0) <= MAP_MARK;
 }
 
+/** Returns true if the key belongs to a secondary index. */
+export function isIndexKey(key: RecordKey): boolean {
+  return key.startsWith(INDEX_START);
+}
+
 /** Joins a bucket's prefix and a binary key. Record keys sort by bucket, then by key. */
 export function recordKey(prefix: string, key: string): RecordKey {
   return (prefix + key) as RecordKey;
@@ -148,7 +153,7 @@ export function splitRecordKey(key: RecordKey): RecordNames {
   if (key.startsWith(INTENT_PREFIX)) {
     return { kind: key === SEQUENCE_KEY ? 'tickets' : 'transaction', name: '', key: key.slice(1) };
   }
-  if (key.startsWith(INDEX_START)) {
+  if (isIndexKey(key)) {
     const end = 2 + key.charCodeAt(1);
     return { kind: 'index', name: key.slice(2, end), key: key.slice(end) };
   }

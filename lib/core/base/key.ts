@@ -110,15 +110,22 @@ export function publicNames(recordKey: RecordKey): PublicNames {
 
 /** Converts a stored map key to its public form, applying {@link publicKey} to each part. */
 export function publicItemKey(stored: string): ItemKey {
-  const [first, second] = itemKeyParts(stored).map(publicKey);
-  return second === undefined ? first! : [first!, second];
+  const end = stored.indexOf(GROUP_SEPARATOR);
+  if (end < 0) return publicKey(unescaped(stored));
+  const own = stored.slice(end + GROUP_SEPARATOR.length);
+  return [publicKey(unescaped(stored.slice(0, end))), publicKey(own)];
 }
 
 /** Splits a stored map key into `[key]` or `[group, key]`. */
 function itemKeyParts(stored: string): string[] {
   const end = stored.indexOf(GROUP_SEPARATOR);
-  const start = (end < 0 ? stored : stored.slice(0, end)).replaceAll('\0\xff', '\0');
-  return end < 0 ? [start] : [start, stored.slice(end + GROUP_SEPARATOR.length)];
+  if (end < 0) return [unescaped(stored)];
+  return [unescaped(stored.slice(0, end)), stored.slice(end + GROUP_SEPARATOR.length)];
+}
+
+/** Removes the byte 255 that follows each zero byte in a stored group or ungrouped key. */
+function unescaped(stored: string): string {
+  return stored.includes('\0') ? stored.replaceAll('\0\xff', '\0') : stored;
 }
 
 /**

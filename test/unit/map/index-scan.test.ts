@@ -31,7 +31,7 @@ test('a limit counts matching items and not stale entries, in both directions', 
       const found = entries.filter((key) => key >= from && key < to);
       if (order === 'descending') found.reverse();
       for (const key of found.slice(0, limit)) {
-        yield { key, partition, isKnownToExist: true };
+        yield [{ key, partition, isKnownToExist: true }];
       }
     },
     readMany: async (locations) =>
@@ -58,7 +58,7 @@ test('a limit counts matching items and not stale entries, in both directions', 
     for (const limit of [0, 1, 7, 39, 40, 41, Number.POSITIVE_INFINITY]) {
       const scan = { ...range, order, limit };
       const found: string[] = [];
-      for await (const { key } of scanIndex(
+      for await (const batch of scanIndex(
         environment,
         map,
         index,
@@ -66,7 +66,7 @@ test('a limit counts matching items and not stale entries, in both directions', 
         reader as ItemReader,
         {} as never,
       )) {
-        found.push(splitRecordKey(key).key);
+        found.push(...batch.map(({ key }) => splitRecordKey(key).key));
       }
       t.deepEqual(found, wanted.slice(0, limit), `${order}, ${limit}`);
     }

@@ -15,11 +15,12 @@ import {
   type RecordKey,
   recordKey,
 } from '../../../core/base/address.ts';
+import { type Batches, flatten, regroup } from '../../../core/base/batches.ts';
 import { checkBoolean, noOptions, show } from '../../../core/base/check.ts';
 import type { Codec } from '../../../core/base/codec.ts';
 import type { CursorScope } from '../../../core/base/cursor.ts';
 import { binaryKey } from '../../../core/base/key.ts';
-import { inBatches, inParallel } from '../../../core/base/parallel.ts';
+import { inParallel } from '../../../core/base/parallel.ts';
 import { suggestion } from '../../../core/base/suggestion.ts';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
 import { checkAborted, indefinite, RingletError } from '../../../core/errors.ts';
@@ -37,15 +38,14 @@ import type { MapReads } from '../map-reads.ts';
 import type { IndexQuery } from '../options.ts';
 import { entryBytesMax, entryPartition, entryRange, splitEntry } from './entry-keys.ts';
 import type { IndexAccess } from './index-access.ts';
-import type { Indexer } from './item-indexes.ts';
 import type { MapIndex, WantedIndex } from './map-index.ts';
-import { checkReadable } from './value-indexer.ts';
+import { checkReadable, type LocalIndexer } from './value-indexer.ts';
 
 /** The properties of a map that index queries and backfills need. */
 interface ScannedMap {
   /** The map's name as it is encoded in record keys. */
   readonly name: string;
-  readonly indexer: Indexer;
+  readonly indexer: LocalIndexer;
   /** Returns the partition of an item's record key. */
   readonly partitionOf: (key: RecordKey) => PartitionId;
   /** Returns the partition of an index entry. */
@@ -55,6 +55,12 @@ interface ScannedMap {
 /** An item that a query found, and the key of the index entry that led to it. */
 export interface IndexedRecord extends ListedRecord {
   readonly entryKey: RecordKey;
+}
+
+/** A prepared query. */
+export interface IndexListing extends Listing<IndexedRecord> {
+  /** Works like `list`, but yields the items in batches. */
+  batches(after: string | null, limit: number): Batches<IndexedRecord>;
 }
 
 /** An index entry and the location of the item that it points to. */
@@ -87,7 +93,7 @@ export class MapIndexes {
     environment: MapServices,
     format: MapFormat,
     codec: Codec<never>,
-    indexer: Indexer,
+    indexer: LocalIndexer,
     wanted: readonly WantedIndex[],
     reads: MapReads,
   ) {
@@ -190,21 +196,23 @@ export class MapIndexes {
     waitMs: number,
     reader: ItemReader,
     settings: RequestSettings,
-  ): Promise<Listing<IndexedRecord>> {
+  ): Promise<IndexListing> {
     const { index: name, reverse = false, ...bounds } = query;
     const { keyBytesMax } = this.environment.limits;
     const order = checkBoolean('reverse', reverse) ? 'descending' : 'ascending';
     const index = await this.awaitComplete(name, waitMs, settings);
     const { start, ...range } = entryRange(this.map.name, index, bounds, keyBytesMax);
     const scopeOf = () => this.scopeOf(index, start, order);
+    const batches: IndexListing['batches'] = (after, limit) =>
+      this.scan(index, rangeAfter({ ...range, order, limit }, start, after), reader, settings);
     return {
       // The scope ties a page cursor to this query. Only pagination needs it, so it is computed
       // lazily.
       get scope() {
         return scopeOf();
       },
-      list: (after, limit) =>
-        this.scan(index, rangeAfter({ ...range, order, limit }, start, after), reader, settings),
+      batches,
+      list: (after, limit) => flatten(batches(after, limit)),
       positionOf: ({ entryKey }) => entryKey.slice(start.length),
     };
   }
@@ -228,7 +236,7 @@ export class MapIndexes {
     scan: ItemScan,
     reader: ItemReader,
     settings: RequestSettings,
-  ): AsyncGenerator<IndexedRecord, void, void> {
+  ): Batches<IndexedRecord> {
     const isAll = yield* scanIndex(this.environment.items, this.map, index, scan, reader, settings);
     // The index may have been dropped during the scan, together with entries that were not read
     // yet.
@@ -296,7 +304,8 @@ function find(indexes: readonly MapIndex[], name: string, id?: number): MapIndex
 }
 
 /**
- * Yields the items that a range of index entries points to. Stale entries are skipped and removed.
+ * Yields the items that a range of index entries points to, in batches. Stale entries are skipped and
+ * removed.
  *
  * @param scan The range of entries. Its limit counts items, not entries.
  * @returns `true` if the range is exhausted.
@@ -308,18 +317,16 @@ export async function* scanIndex(
   scan: ItemScan,
   reader: ItemReader,
   settings: RequestSettings,
-): AsyncGenerator<IndexedRecord, boolean, void> {
+): AsyncGenerator<IndexedRecord[], boolean, void> {
   const entryOf = ({ key: entryKey, partition }: ListedKey): Entry => {
     const { values, itemKey } = splitEntry(map.name, index, entryKey);
     const key = recordKey(mapPrefix(map.name), itemKey);
     const location = { partition: map.partitionOf(key), recordKey: key };
     return { entryLocation: { partition, recordKey: entryKey }, values, location };
   };
-  const isRight = async (
-    { entryLocation, values, location }: Entry,
-    item: Item,
-  ): Promise<boolean> => {
-    const [entries = []] = (item.value && (await map.indexer(item.value, [index]))) ?? [];
+  const indexList = [index];
+  const isRight = ({ entryLocation, values, location }: Entry, { value }: Item): boolean => {
+    const entries = (value && map.indexer(value, indexList))?.[0] ?? [];
     if (entries.includes(values)) return true;
     // The index entry looks stale, but its item may be in the middle of a write. The store
     // therefore verifies the entry again before it deletes it.
@@ -334,16 +341,22 @@ export async function* scanIndex(
     // changes with each iteration, so `home` is recomputed.
     const home = map.partitionOfEntry(index, from);
     const found = reader.keys({ ...scan, from, to, limit, home });
-    for await (const part of inBatches(found, PARALLEL_COUNT)) {
+    for await (const part of regroup(found, PARALLEL_COUNT)) {
       const entries = part.map(entryOf);
       const locations = entries.map(({ location }) => location);
       const items = await reader.readMany(locations, null);
-      const areRight = await Promise.all(entries.map((entry, at) => isRight(entry, items[at]!)));
-      for (const [at, item] of items.entries()) {
-        if (!areRight[at]) continue;
-        yield { key: locations[at]!.recordKey, item, entryKey: part[at]!.key };
-        foundCount++;
+      const batch: IndexedRecord[] = [];
+      for (const [at, entry] of entries.entries()) {
+        const item = items[at]!;
+        if (!isRight(entry, item)) continue;
+        batch.push({
+          key: entry.location.recordKey,
+          item,
+          entryKey: entry.entryLocation.recordKey,
+        });
       }
+      foundCount += batch.length;
+      yield batch;
       entryCount += part.length;
       const last = part.at(-1)!.key;
       if (scan.order === 'ascending') from = keyAfter(last);
@@ -394,7 +407,7 @@ async function eachRecord(
   const range = { from: prefix as RecordKey, to: keyAfterPrefix(prefix) as RecordKey };
   const limit = Number.POSITIVE_INFINITY;
   const keys = reader.keys({ ...range, order: 'ascending', limit });
-  for await (const part of inBatches(keys, PARALLEL_COUNT)) {
+  for await (const part of regroup(keys, PARALLEL_COUNT)) {
     await inParallel(part, PARALLEL_COUNT, ({ key, partition }) =>
       work({ partition, recordKey: key }),
     );

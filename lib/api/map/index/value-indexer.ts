@@ -6,8 +6,11 @@ import { bytes, string } from '../../../core/base/codecs.ts';
 import { json } from '../../../core/base/json.ts';
 import { RingletError } from '../../../core/errors.ts';
 import { entriesOf } from './entry-keys.ts';
-import type { Indexer } from './item-indexes.ts';
+import type { ItemEntries } from './item-indexes.ts';
 import type { MapIndex } from './map-index.ts';
+
+/** An `Indexer` whose codec is in this thread, so that it returns its result synchronously. */
+export type LocalIndexer = (value: Uint8Array, indexes: readonly MapIndex[]) => ItemEntries | null;
 
 const usual = json<unknown>();
 
@@ -28,7 +31,7 @@ export function hasFields(codec: Codec<never>): boolean {
  * @param codec The codec that the map was opened with. The REPL, the web UI and imports write raw
  * bytes.
  */
-export function indexerOf<T>(codec: Codec<T>, keyBytesMax: number): Indexer {
+export function indexerOf<T>(codec: Codec<T>, keyBytesMax: number): LocalIndexer {
   return (value, indexes) => {
     // All indexes of a map use the same codec.
     const reader = readerFor(codec as Codec<unknown>, indexes[0]!);

@@ -1,0 +1,33 @@
+/**
+ * Tests listings whose consumer pauses in the middle of a page. The layers of a scan pass on whole
+ * pages, but expiry, cancellation and the limit must still apply to each item when it is yielded.
+ */
+import test from 'ava';
+import { SimulatedCluster } from '../../lib/sim/simulated-cluster.ts';
+
+async function openGroup() {
+  const cluster = SimulatedCluster.open({ partitions: 8 });
+  const map = cluster.map<string>('m');
+  for (const key of ['a', 'b', 'c', 'd']) {
+    await cluster.settle(map.set(['group', key], key, key === 'b' ? { ttlMs: 5000 } : {}));
+  }
+  return { cluster, map };
+}
+
+test('an item that expires after its page was fetched is skipped and does not count toward the limit', async (t) => {
+  const { cluster, map } = await openGroup();
+  const values = map.values({ group: 'group', limit: 2 });
+  const next = async () => (await cluster.settle(values.next())).value;
+  t.is(await next(), 'a');
+  await cluster.run(6000);
+  t.deepEqual([await next(), await next()], ['c', undefined]);
+});
+
+test('an abort ends a listing in the middle of a page', async (t) => {
+  const { cluster, map } = await openGroup();
+  const aborter = new AbortController();
+  const values = map.values({ group: 'group', signal: aborter.signal });
+  t.is((await cluster.settle(values.next())).value, 'a');
+  aborter.abort();
+  await t.throwsAsync(cluster.settle(values.next()), { code: 'RINGLET_ABORTED' });
+});
