@@ -20,7 +20,7 @@ import { RingletError } from '../../lib/core/errors.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import { randomNumber } from '../system/random.ts';
 import { ClientEndpoint } from '../transport/client-endpoint.ts';
-import { serveItems } from '../transport/item-server.ts';
+import { ItemServer } from '../transport/item-server.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import type { ClientNotice, ClientStart } from '../transport/thread-messages.ts';
 import type { HostedNodes } from './host-state.ts';
@@ -36,14 +36,19 @@ interface HostClientsOptions {
   readonly memory: SharedMemory | null;
 }
 
+/** The host's side of a client in another thread or process. */
+interface Remote {
+  readonly port: MessageLink;
+  readonly server: ItemServer;
+}
+
 const CLIENT_COUNT_MAX = 1024;
 const CLIENT_ADDRESS_COUNT = ADDRESS_MAX - CLIENT_ADDRESS_MIN + 1;
 
 export class HostClients {
   private readonly options: HostClientsOptions;
   private readonly endpoints = new Map<ActorAddress, ClientEndpoint>();
-  /** The host's end of the link to each client in another thread or process. */
-  private readonly remotes = new Map<ActorAddress, MessageLink>();
+  private readonly remotes = new Map<ActorAddress, Remote>();
   private next = 0;
   /**
    * Serves the map operations of clients in other threads and processes. The cluster sets it right
@@ -110,14 +115,14 @@ export class HostClients {
       links.map((one) => one.port),
     );
     for (const notice of this.exclusionNotices()) port.postMessage(notice);
-    serveItems(port, items);
+    const server = new ItemServer(port, items, state.ring.partitionCount);
     port.once('close', () => {
       this.remotes.delete(address);
       this.options.threads.notifyAll('detachClient', address);
     });
     // An idle client must not keep the process running.
     port.unref();
-    this.remotes.set(address, port);
+    this.remotes.set(address, { port, server });
   }
 
   /**
@@ -183,19 +188,20 @@ export class HostClients {
     }
     for (const [address, remote] of this.remotes) {
       const port = this.link(thread, address);
-      remote.postMessage({ type: 'attach', threadIndex, port } satisfies ClientNotice, [port]);
+      remote.port.postMessage({ type: 'attach', threadIndex, port } satisfies ClientNotice, [port]);
     }
   }
 
   /** Sends a notice to all local and remote clients. */
   notify(notice: ClientNotice): void {
     for (const endpoint of this.endpoints.values()) endpoint.onNotice(notice);
-    for (const port of this.remotes.values()) port.postMessage(notice);
+    for (const { port } of this.remotes.values()) port.postMessage(notice);
   }
 
   close(): void {
     for (const endpoint of this.endpoints.values()) endpoint.close();
+    for (const { server } of this.remotes.values()) server.flush();
     this.notify({ type: 'close' });
-    for (const port of this.remotes.values()) port.close();
+    for (const { port } of this.remotes.values()) port.close();
   }
 }

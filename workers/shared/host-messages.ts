@@ -1,13 +1,26 @@
 /**
  * The control protocol between the host process of a shared cluster and its client processes. It
- * covers everything except frames for nodes and map operations. Different builds exchange these
- * messages, so their names must not change.
+ * covers everything except frames for nodes and map operations. All processes run the same
+ * release. Only the `join` call and its failure also travel between different releases, so their
+ * encoding must not change.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
 import type { BackupResult } from '../host/cluster-backup.ts';
+import { readVersion } from '../system/version.ts';
 import type { BackupProgress } from '../transport/thread-messages.ts';
 import type { ForwardedMethod } from './call-validator.ts';
+
+/**
+ * The version of all messages between processes. It tells builds apart that have the same package
+ * version, so raise it with every incompatible change.
+ */
+const PROTOCOL = 2;
+
+/** Returns the name of this release, which must be the same in the host and in its clients. */
+export function releaseName(): string {
+  return `${readVersion()} (protocol ${PROTOCOL})`;
+}
 
 /** The fixed channel numbers of a {@link Wire}. The channels for links to threads follow them. */
 export const ITEMS_CHANNEL = 0;
@@ -41,9 +54,9 @@ export type HostNotification =
       readonly type: 'leaving';
       /**
        * How long the client processes wait for a new process to replace the host. After this time,
-       * one of the clients takes over. Earlier builds omit the field.
+       * one of the clients takes over.
        */
-      readonly replacementMs?: number;
+      readonly replacementMs: number;
     }
   | { readonly type: 'view'; readonly view: HostView }
   | { readonly type: 'event'; readonly event: HostEvent }
@@ -52,28 +65,18 @@ export type HostNotification =
 
 export interface HostMethods {
   /**
-   * The handshake, which must be the first call. Earlier builds respond with `null`, and do not
-   * accept batched reads.
+   * The handshake, which must be the first call.
    *
    * @throws {RingletError} RINGLET_OTHER_RELEASE
    */
   join(request: {
+    /** The client's {@link releaseName}. */
     readonly version: string;
-    /** Whether the process may become the host. Earlier builds omit this field, and always may. */
-    readonly mayHost?: boolean;
+    /** Whether the process may become the host. */
+    readonly mayHost: boolean;
     /** How long the client process has had the directory open. */
-    readonly ageMs?: number;
-    /**
-     * Whether the process can decode the format of `packed-values.ts`. Earlier builds cannot, as
-     * client or as host.
-     */
-    readonly readsPacked?: boolean;
-  }): Promise<{
-    readonly takesBatches: boolean;
-    readonly readsPacked?: boolean;
-    /** Whether the host has `networkFaults` and `readHint`. Earlier builds have neither. */
-    readonly isInspectable?: boolean;
-  } | null>;
+    readonly ageMs: number;
+  }): Promise<void>;
   call(request: {
     readonly method: ForwardedMethod;
     readonly parameters: readonly unknown[];

@@ -567,7 +567,6 @@ class SharedDirectory implements ItemSource {
     const { endpoint, items, receive } = attachClient(client.items, open, {
       onClose: () => client.close(),
       former,
-      takesBatches: client.takesBatches,
     });
     client.listen(receive);
     former?.arrive(open);

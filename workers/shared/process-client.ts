@@ -5,6 +5,7 @@
  */
 import path from 'node:path';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { isBytes } from '../../lib/core/base/bytes.ts';
 import { readOptions } from '../../lib/core/base/check.ts';
 import { abortError, RingletError } from '../../lib/core/errors.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
@@ -12,7 +13,6 @@ import { checkName } from '../directory/directory-names.ts';
 import { connectIn } from '../directory/socket-path.ts';
 import type { HostHandle } from '../host/open-host.ts';
 import { randomNumber } from '../system/random.ts';
-import { readVersion } from '../system/version.ts';
 import { type CallMessage, CallPort } from '../transport/call-port.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import type { AbandonReason, CallWait } from '../transport/pending-calls.ts';
@@ -30,6 +30,7 @@ import {
   type HostView,
   ITEMS_CHANNEL,
   NOTIFICATION_CHANNEL,
+  releaseName,
 } from './host-messages.ts';
 import type { CurrentHost } from './shared-host.ts';
 import { Wire } from './wire.ts';
@@ -39,6 +40,9 @@ import { Wire } from './wire.ts';
  * finishes or the host exits.
  */
 const BACKUP_MS_MAX = 7 * 86_400_000;
+
+/** A notice from the host, or a batch of messages for map items. */
+type HostMessage = ClientNotice | Uint8Array;
 
 interface JoinOptions {
   /** Whether this process may become the host after a failover. */
@@ -67,11 +71,9 @@ export class ProcessClient implements CurrentHost {
   isRingAtRest!: boolean;
   areTransfersPaused!: boolean;
   private up!: HostView['up'];
-  takesBatches = false;
-  private isInspectable = false;
   /** The notices after `open`, which are buffered until {@link listen} is called. */
-  private waiting: ClientNotice[] = [];
-  private takeNotice: ((notice: ClientNotice) => void) | null = null;
+  private waiting: HostMessage[] = [];
+  private takeNotice: ((notice: HostMessage) => void) | null = null;
   /** The number of processes that precede this one in the failover order. */
   successorRank = 0;
   /**
@@ -104,14 +106,7 @@ export class ProcessClient implements CurrentHost {
     if (socket === null) return null;
     const client = new ProcessClient(new Wire(socket), timeoutMs);
     try {
-      const joined = await client.call(
-        'join',
-        { version: readVersion(), mayHost, ageMs, readsPacked: true },
-        { timeoutMs, signal },
-      );
-      client.takesBatches = joined?.takesBatches ?? false;
-      client.isInspectable = joined?.isInspectable === true;
-      client.wire.mayPack = joined?.readsPacked === true;
+      await client.call('join', { version: releaseName(), mayHost, ageMs }, { timeoutMs, signal });
       // The send buffer must hold a burst of writes until the host reads it. The limit is doubled,
       // because abandoned requests may still be in the buffer.
       client.wire.waitingBytesMax = 2 * client.open.config.limits.clientHeldBytesMax;
@@ -127,20 +122,22 @@ export class ProcessClient implements CurrentHost {
     this.wire = wire;
     this.wait = { timeoutMs, signal: null };
     this.closed = wire.closed;
-    this.items = wire.open(ITEMS_CHANNEL, 'plain');
+    this.items = wire.open(ITEMS_CHANNEL, 'batches');
     const port = wire.open(HOST_CHANNEL, 'values');
     this.calls = new CallPort(port, {});
     port.on('message', (message: CallMessage) => this.calls.receive(message));
-    this.items.on('message', (sent: ClientNotice<number>) => {
-      const notice = withPorts(sent, (channel) => wire.open(channel, 'bytes'));
-      if (notice.type === 'open') this.open = notice;
+    this.items.on('message', (sent: ClientNotice<number> | Uint8Array) => {
+      const notice = isBytes(sent)
+        ? sent
+        : withPorts(sent, (channel) => wire.open(channel, 'bytes'));
+      if (!isBytes(notice) && notice.type === 'open') this.open = notice;
       else if (this.takeNotice === null) this.waiting.push(notice);
       else this.takeNotice(notice);
     });
     wire.open(NOTIFICATION_CHANNEL, 'values').on('message', (notification: HostNotification) => {
       if (notification.type === 'view') Object.assign(this, notification.view);
       if (notification.type === 'heirs') this.successorRank = notification.count;
-      if (notification.type === 'leaving') this.replacementMs = notification.replacementMs ?? 0;
+      if (notification.type === 'leaving') this.replacementMs = notification.replacementMs;
       if (notification.type === 'backup') this.onBackupProgress(notification.progress);
       if (notification.type === 'view' || notification.type === 'heirs') {
         for (const listener of [...this.ringListeners]) listener();
@@ -153,7 +150,7 @@ export class ProcessClient implements CurrentHost {
   /**
    * Sets the callback for all notices after {@link open}, and passes it those that were buffered.
    */
-  listen(take: (notice: ClientNotice) => void): void {
+  listen(take: (notice: HostMessage) => void): void {
     this.takeNotice = take;
     for (const notice of this.waiting.splice(0)) take(notice);
   }
@@ -211,30 +208,17 @@ export class ProcessClient implements CurrentHost {
   readonly skewClock = this.forward('skewClock');
   readonly applyNetwork = this.forward('applyNetwork');
   readonly networkCounters = this.forward('networkCounters');
-  readonly networkFaults = this.forwardInspection('networkFaults');
+  readonly networkFaults = this.forward('networkFaults');
   readonly stats = this.forward('stats');
   readonly diskReport = this.forward('diskReport');
   readonly listRecords = this.forward('listRecords');
-  readonly readHint = this.forwardInspection('readHint');
+  readonly readHint = this.forward('readHint');
   readonly ringReports = this.forward('ringReports');
   readonly pauseTransfers = this.forward('pauseTransfers');
   readonly controlTransfer = this.forward('controlTransfer');
 
   private forward<Method extends ForwardedMethod>(method: Method): HostHandle[Method] {
     const call = (...parameters: readonly unknown[]) => this.call('call', { method, parameters });
-    return call as HostHandle[Method];
-  }
-
-  /** Forwards a call that the hosts of earlier builds do not support. */
-  private forwardInspection<Method extends ForwardedMethod>(method: Method): HostHandle[Method] {
-    const call = async (...parameters: readonly unknown[]) => {
-      if (this.isInspectable) return this.call('call', { method, parameters });
-      throw new RingletError(
-        'RINGLET_OTHER_RELEASE',
-        'The host process of the shared cluster runs an earlier build of Ringlet, which cannot report network faults or hints',
-        { advice: 'Restart that process with this build.' },
-      );
-    };
     return call as HostHandle[Method];
   }
 

@@ -11,9 +11,9 @@ import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import { hostClosedError } from '../host/host-state.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
 import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
-import { readVersion } from '../system/version.ts';
 import { type CallMessage, CallPort } from '../transport/call-port.ts';
 import type { MessageLink } from '../transport/message-link.ts';
+import { nonNegative } from '../transport/schemas.ts';
 import { checkForwardedCall } from './call-validator.ts';
 import { DirectoryListener } from './directory-listener.ts';
 import {
@@ -23,9 +23,9 @@ import {
   type HostView,
   ITEMS_CHANNEL,
   NOTIFICATION_CHANNEL,
+  releaseName,
 } from './host-messages.ts';
 import { Relay } from './relay.ts';
-import { nonNegative } from './schemas.ts';
 import { Successors } from './successors.ts';
 import { FRAME_BYTES_MAX, Wire } from './wire.ts';
 
@@ -142,7 +142,7 @@ export class ProcessServer {
     wire.frameBytesMax = JOIN_BYTES_MAX;
     this.wires.add(wire);
     wire.unref();
-    const items = wire.open(ITEMS_CHANNEL, 'plain');
+    const items = wire.open(ITEMS_CHANNEL, 'batches');
     const notifications = wire.open(NOTIFICATION_CHANNEL, 'values');
     const port = wire.open(HOST_CHANNEL, 'values');
     let joined: ThreadHost | null = null;
@@ -155,9 +155,9 @@ export class ProcessServer {
       );
     };
     const calls = new CallPort<HostMethods, Record<never, never>>(port, {
-      join: async ({ version, mayHost = true, ageMs, readsPacked }) => {
+      join: async ({ version, mayHost, ageMs }) => {
         checkVersion(version);
-        const openedMs = hostTime.nowMs - (nonNegative(ageMs) ? ageMs! : 0);
+        const openedMs = hostTime.nowMs - (nonNegative(ageMs) ? ageMs : 0);
         const started = await this.started.promise;
         if (joined !== null) throw new Error('The client process has already joined');
         // The client may have disconnected during the wait, and then nothing would ever clean up
@@ -165,7 +165,6 @@ export class ProcessServer {
         if (!this.wires.has(wire)) throw new Error('The client process has disconnected');
         joined = started;
         wire.frameBytesMax = FRAME_BYTES_MAX;
-        wire.mayPack = readsPacked === true;
         this.notificationLinks.set(wire, notifications);
         if (mayHost) this.successors.add(wire, openedMs);
         this.rankSuccessors();
@@ -174,7 +173,6 @@ export class ProcessServer {
           view: viewOf(started),
         } satisfies HostNotification);
         started.serveClient(new Relay(wire, items));
-        return { takesBatches: true, readsPacked: true, isInspectable: true };
       },
       call: async ({ method, parameters }) => {
         checkForwardedCall(method, parameters, host());
@@ -188,12 +186,15 @@ export class ProcessServer {
       },
       backUp: (name, signal) =>
         host().backUp(name, {
-          signal,
+          signal: signal ?? undefined,
           onProgress: (progress) =>
             notifications.postMessage({ type: 'backup', progress } satisfies HostNotification),
         }),
     });
     port.on('message', (message: CallMessage) => calls.receive(message));
+    items.on('message', () => {
+      if (joined === null) wire.close();
+    });
     void wire.closed.then(() => {
       calls.close();
       this.wires.delete(wire);
@@ -248,7 +249,7 @@ export class ProcessServer {
  * RINGLET_OTHER_RELEASE
  */
 function checkVersion(version: string): void {
-  const own = readVersion();
+  const own = releaseName();
   if (version === own) return;
   const problem = `The host process of the shared cluster runs Ringlet ${own}, but this process runs ${version}`;
   const advice = 'Use the same release of Ringlet in all processes that share the data directory.';

@@ -3,11 +3,11 @@
  */
 import type { MessagePort } from 'node:worker_threads';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
+import { isBytes } from '../../lib/core/base/bytes.ts';
 import { bytesOfFrame } from '../../lib/core/protocol/frame.ts';
-import type { CallMessage } from '../transport/call-port.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import { type ClientNotice, withPorts } from '../transport/thread-messages.ts';
-import { CallValidator, checkClientFrame } from './call-validator.ts';
+import { checkClientFrame } from './call-validator.ts';
 import { FIRST_LINK_CHANNEL } from './host-messages.ts';
 import type { Wire } from './wire.ts';
 
@@ -21,20 +21,17 @@ export class Relay implements MessageLink {
   private readonly wire: Wire;
   private readonly link: MessageLink;
   private lastChannel = FIRST_LINK_CHANNEL - 1;
-  /** The client's address and validator, which are set by the `open` notice. */
+  /** The client's address, which is set by the `open` notice. */
   private address!: ActorAddress;
-  private validator!: CallValidator;
 
   constructor(wire: Wire, link: MessageLink) {
     this.wire = wire;
     this.link = link;
   }
 
-  postMessage(message: ClientNotice<MessagePort>): void {
-    if (message.type === 'open') {
-      this.address = message.address;
-      this.validator = new CallValidator(message.ring.partitionCount);
-    } else if ('id' in message) this.validator.onSent(message);
+  postMessage(message: ClientNotice<MessagePort> | Uint8Array): void {
+    if (isBytes(message)) return this.link.postMessage(message);
+    if (message.type === 'open') this.address = message.address;
     this.link.postMessage(withoutMemory(withPorts(message, (port) => this.relay(port))));
   }
 
@@ -52,11 +49,8 @@ export class Relay implements MessageLink {
     return channel;
   }
 
-  on(event: 'message', listener: (message: CallMessage) => void): void {
-    this.link.on(event, (message: CallMessage) => {
-      this.validator.check(message);
-      listener(message);
-    });
+  on(event: 'message', listener: (message: unknown) => void): void {
+    this.link.on(event, listener);
   }
 
   once(event: 'close', listener: () => void): void {

@@ -15,6 +15,8 @@ import type { HostTime } from '../../lib/core/base/time.ts';
 export interface HostTimer {
   /** Lets the process exit even though the timer is pending. */
   unref(): HostTimer;
+  /** Undoes {@link unref}. */
+  ref(): HostTimer;
 }
 
 interface TimerFunctions {
@@ -95,7 +97,7 @@ function engineTimers(): TimerFunctions {
   const never = new Int32Array(new SharedArrayBuffer(4));
   const cleared = new WeakSet<HostTimer>();
   const start = (callback: () => void, delayMs: number): HostTimer => {
-    const timer: HostTimer = { unref: () => timer };
+    const timer: HostTimer = { unref: () => timer, ref: () => timer };
     const { value } = Atomics.waitAsync(never, 0, 0, Math.max(1, delayMs));
     Promise.resolve(value).then(() => {
       if (!cleared.has(timer)) callback();

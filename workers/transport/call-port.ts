@@ -8,7 +8,8 @@
  * Invariants:
  * 1. Every call settles exactly once: with its response, at its deadline, when its signal is
  *    aborted, or when the link closes (`pending-calls.ts`).
- * 2. A method's signal is aborted when its caller has stopped waiting.
+ * 2. A method's signal is aborted when its caller has stopped waiting. A call that is not
+ *    cancelable has no signal, which saves the cost of creating one.
  */
 import { decodeError, type ErrorData, encodeError } from '../../lib/core/error-serialization.ts';
 import type { MessageLink } from './message-link.ts';
@@ -20,11 +21,18 @@ export type CallMessage =
       readonly type: 'call';
       readonly id: number;
       readonly method: string;
+      /** See {@link CallWait.isCancelable}. */
+      readonly isCancelable?: boolean | undefined;
       readonly request: unknown;
     }
   /** Cancels a call whose caller has stopped waiting. */
   | { readonly type: 'abandon'; readonly id: number }
-  | { readonly type: 'answer'; readonly id: number; readonly value: unknown }
+  | {
+      readonly type: 'answer';
+      readonly id: number;
+      readonly method: string;
+      readonly value: unknown;
+    }
   | { readonly type: 'failure'; readonly id: number; readonly error: ErrorData };
 
 /** A set of remote methods, each of which takes plain data and resolves to plain data. */
@@ -32,13 +40,13 @@ export type CallMessage =
 type Methods<Names> = { [Name in keyof Names]: (request: any) => Promise<unknown> };
 
 /**
- * The implementations of remote methods. Each also gets a signal that is aborted when the caller
- * stops waiting.
+ * The implementations of remote methods. For a cancelable call, each also gets a signal that is
+ * aborted when the caller stops waiting.
  */
 type Served<Offered extends Methods<Offered>> = {
   [Name in keyof Offered]: (
     request: Parameters<Offered[Name]>[0],
-    signal: AbortSignal,
+    signal: AbortSignal | null,
   ) => ReturnType<Offered[Name]>;
 };
 
@@ -73,7 +81,10 @@ export class CallPort<Offered extends Methods<Offered>, Called extends Methods<C
     request: Parameters<Called[Method]>[0],
     wait: CallWait,
   ): Promise<Awaited<ReturnType<Called[Method]>>> {
-    return this.pending.make(wait, (id) => this.post({ type: 'call', id, method, request }));
+    const { isCancelable } = wait;
+    return this.pending.make(wait, (id) =>
+      this.post({ type: 'call', id, method, isCancelable, request }),
+    );
   }
 
   /** Handles a message from the other side. */
@@ -83,12 +94,13 @@ export class CallPort<Offered extends Methods<Offered>, Called extends Methods<C
     if (message.type === 'answer') this.pending.resolve(id, message.value);
     else if (message.type === 'failure') this.pending.reject(id, decodeError(message.error));
     else if (message.type === 'abandon') this.served.get(id)?.abort();
-    else void this.serve(id, message.method as keyof Offered, message.request);
+    else void this.serve(message);
   }
 
-  private async serve(id: number, method: keyof Offered, request: unknown): Promise<void> {
-    const aborter = new AbortController();
-    this.served.set(id, aborter);
+  private async serve(call: Extract<CallMessage, { type: 'call' }>): Promise<void> {
+    const { id, method, isCancelable = true, request } = call;
+    const aborter = isCancelable ? new AbortController() : null;
+    if (aborter !== null) this.served.set(id, aborter);
     let response: CallMessage;
     try {
       // The method is deferred, because messages are also read in the middle of other work, where
@@ -96,11 +108,12 @@ export class CallPort<Offered extends Methods<Offered>, Called extends Methods<C
       await null;
       if (!Object.hasOwn(this.methods, method))
         throw new Error(`Unknown remote method ${String(method)}`);
-      response = { type: 'answer', id, value: await this.methods[method](request, aborter.signal) };
+      const value = await this.methods[method as keyof Offered](request, aborter?.signal ?? null);
+      response = { type: 'answer', id, method, value };
     } catch (error) {
       response = { type: 'failure', id, error: encodeError(error) };
     }
-    this.served.delete(id);
+    if (aborter !== null) this.served.delete(id);
     this.post(response);
   }
 

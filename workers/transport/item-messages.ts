@@ -1,7 +1,6 @@
 /**
- * The RPC messages for map items between a remote client (`remote-items.ts`) and the cluster's
- * thread (`item-server.ts`). They also travel between processes, so their field and method names
- * must not change.
+ * The remote calls for map items between a client in another thread or process (`remote-items.ts`)
+ * and the cluster's thread (`item-server.ts`). `item-formats.ts` defines their encoding.
  */
 
 import type { IndexAccess } from '../../lib/api/map/index/index-access.ts';
@@ -12,64 +11,24 @@ import type { NewValue } from '../../lib/api/map/item-change.ts';
 import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
 import type { StoredChange } from '../../lib/api/map/watch/change-feed.ts';
 import type { WatchRequest } from '../../lib/api/map/watch/change-source.ts';
-import { withOwnBuffer } from '../../lib/core/base/bytes.ts';
 import type { Replication } from '../../lib/core/config/replication.ts';
-import type { ErrorData } from '../../lib/core/error-serialization.ts';
 
-export interface ItemRequest {
+/** A request to the sequencer. The type of `body` depends on the method. */
+export interface ItemRequest<Body = unknown> {
   /** The name of the map operation, for error messages. */
   readonly operation: string;
   readonly locations: readonly ItemLocation[];
   readonly replication: Replication;
   readonly timeoutMs: number;
-  /**
-   * The time at which the timeout started, by the client's clock. Client processes with earlier
-   * releases omit it.
-   */
-  readonly sentMs?: number;
+  /** The time at which the timeout started, by the client's clock. */
+  readonly sentMs: number;
   readonly coordinator: string | undefined;
-}
-
-/**
- * A {@link NewValue} as it is sent to the cluster's thread, with its `indexer` function replaced by
- * an ID.
- */
-export interface SentValue extends Omit<NewValue, 'indexer'> {
-  readonly indexer: number | undefined;
-}
-
-export interface SetRequest extends ItemRequest {
-  readonly next: SentValue;
-}
-
-export interface SetManyRequest extends ItemRequest {
-  /** The new value for each item that the request names. */
-  readonly next: readonly SentValue[];
   /**
-   * The index of this message's first write within the whole `setMany` call, for error messages.
+   * The ID under which the client has registered the request's callbacks, or 0 if it has none. The
+   * sequencer passes it to the {@link ClientMethods}.
    */
-  readonly firstIndex: number;
-}
-
-export interface ChangeRequest extends ItemRequest {
-  /**
-   * The client's ID for this update. The sequencer passes it back when it asks the client for the
-   * new values ({@link ClientMethods.decide}).
-   */
-  readonly change: number;
-}
-
-export interface ReadManyRequest extends ItemRequest {
-  /** The client's ID for this batch, which is passed back to {@link ClientMethods.endReads}. */
-  readonly batch: number;
-}
-
-/** The results of some or all reads of a batch, in the compact encoding of `read-batches.ts`. */
-export interface ReadResults {
-  readonly numbers: readonly number[];
-  /** The concatenated values of the items. */
-  readonly values: Uint8Array;
-  readonly failures: readonly { readonly index: number; readonly error: ErrorData }[];
+  readonly callbacks: number;
+  readonly body: Body;
 }
 
 export interface ItemResponse<Result> {
@@ -81,40 +40,62 @@ export interface ItemResponse<Result> {
   readonly isSettled: boolean;
 }
 
-/**
- * The item methods that the cluster's thread offers. Writes return the sequence numbers of their
- * items.
- */
-export interface ItemMethods {
-  read(request: ItemRequest): Promise<ItemResponse<Item>>;
-  readMany(request: ReadManyRequest): Promise<ItemResponse<ReadResults>>;
-  set(request: SetRequest): Promise<ItemResponse<number>>;
-  setMany(request: SetManyRequest): Promise<ItemResponse<void>>;
-  change(request: ChangeRequest): Promise<ItemResponse<readonly number[]>>;
-  ready(request: ItemRequest): Promise<ItemResponse<boolean>>;
-  index(request: IndexRequest): Promise<ItemResponse<unknown>>;
-  /** Marks or unmarks an item as ephemeral, and returns the sequencer's epoch. */
-  tie(request: TieRequest): Promise<ItemResponse<number>>;
+/** A {@link NewValue} whose `indexer` function is replaced by its number within the request. */
+export interface SentValue extends Omit<NewValue, 'indexer'> {
+  readonly indexer: number | undefined;
 }
 
-export interface TieRequest extends ItemRequest {
-  readonly isTied: boolean;
+/** The new value for each item of a change, or `null` to leave that item unchanged. */
+export type SentDecision = readonly (SentValue | null)[];
+
+export interface ManyValues {
+  /** The new value for each item that the request names. */
+  readonly next: readonly SentValue[];
+  /** The index of the first value within the whole `setMany` call, for error messages. */
+  readonly firstIndex: number;
 }
 
 /** A remote call of a method of {@link IndexAccess}. */
-export interface IndexRequest extends ItemRequest {
+export interface IndexCall {
   readonly method: keyof IndexAccess;
   readonly parameters: readonly unknown[];
-  /** The ID of the client's indexer function, or `null` if the method takes none. */
+  /** The number of the client's indexer function, or `null` if the method takes none. */
   readonly indexer: number | null;
 }
 
-/** The watch methods that the cluster's thread offers. The client assigns an ID to each watch. */
-export interface WatchMethods {
+export interface ServiceCall {
+  readonly service: string;
+  /** The request, encoded with `serviceCodec`. */
+  readonly bytes: Uint8Array;
+}
+
+export interface WatchStart {
+  /** The ID that the client has assigned to the watch. */
+  readonly watch: number;
+  readonly wanted: WatchRequest;
+}
+
+/**
+ * The methods of the cluster's thread that have a deadline. Writes return the sequence numbers of
+ * their items.
+ */
+export interface ItemMethods {
+  read(request: ItemRequest<null>): Promise<ItemResponse<Item>>;
+  set(request: ItemRequest<SentValue>): Promise<ItemResponse<number>>;
+  setMany(request: ItemRequest<ManyValues>): Promise<ItemResponse<void>>;
+  change(request: ItemRequest<null>): Promise<ItemResponse<readonly number[]>>;
+  ready(request: ItemRequest<null>): Promise<ItemResponse<boolean>>;
+  index(request: ItemRequest<IndexCall>): Promise<ItemResponse<unknown>>;
+  /** Marks or unmarks an item as ephemeral, and returns the sequencer's epoch. */
+  setEphemeral(request: ItemRequest<boolean>): Promise<ItemResponse<number>>;
+  /** Calls a service, and returns its encoded response. The timeout may be infinite. */
+  callService(request: ItemRequest<ServiceCall>): Promise<ItemResponse<Uint8Array>>;
+}
+
+/** All methods that the cluster's thread offers. */
+export interface ServerMethods extends ItemMethods {
   /** Starts collecting changes for one of the client's watches. */
-  watch(
-    request: ItemRequest & { readonly watch: number; readonly wanted: WatchRequest },
-  ): Promise<void>;
+  watch(request: ItemRequest<WatchStart>): Promise<void>;
   /** Waits for the next changes of a watch, and returns `null` once the watch is closed. */
   takeChanges(watch: number): Promise<readonly StoredChange[] | null>;
   endWatch(watch: number): Promise<void>;
@@ -123,29 +104,18 @@ export interface WatchMethods {
 /** The callbacks that a client offers to the cluster's thread. */
 export interface ClientMethods {
   /**
-   * Computes the new values for the items of an update. No other write can change those items in
+   * Computes the new values for the items of a change. No other write can change those items in
    * the meantime.
    */
   decide(request: {
-    readonly change: number;
+    readonly callbacks: number;
     readonly items: readonly Item[];
-  }): Promise<readonly (SentValue | null)[]>;
-  /** Extracts the index entries from a value, using the client's indexer function. */
+  }): Promise<SentDecision>;
+  /** Extracts the index entries from a value, using one of the request's indexer functions. */
   readIndexed(request: {
+    readonly callbacks: number;
     readonly indexer: number;
     readonly value: Uint8Array;
     readonly indexes: readonly MapIndex[];
   }): Promise<ItemEntries | null>;
-  /** Receives the results of reads that have completed before the rest of their batch. */
-  endReads(request: { readonly batch: number; readonly ends: ReadResults }): Promise<null>;
-}
-
-/**
- * Gives a value its own buffer before it is sent, because small values are views of a larger shared
- * buffer.
- */
-export function sendable<Value extends { readonly value: Uint8Array | null }>(held: Value): Value {
-  if (held.value === null) return held;
-  const value = withOwnBuffer(held.value);
-  return value === held.value ? held : { ...held, value };
 }

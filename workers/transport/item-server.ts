@@ -7,187 +7,233 @@
  * deadline, and a disconnected client does not block them at all.
  */
 
+import { setMaxListeners } from 'node:events';
 import type { RequestSettings } from '../../lib/api/client/client.ts';
+import { closedError } from '../../lib/api/client/request-errors.ts';
 import type { Indexer } from '../../lib/api/map/index/item-indexes.ts';
+import type { Item } from '../../lib/api/map/item.ts';
 import type { OwnItems } from '../../lib/api/map/item-access.ts';
-import type { Decide, NewValue } from '../../lib/api/map/item-change.ts';
+import type { Decide, Decision, NewValue } from '../../lib/api/map/item-change.ts';
 import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
+import { serviceCodec } from '../../lib/api/map/services.ts';
 import type { ChangeSource } from '../../lib/api/map/watch/change-source.ts';
-import { withOwnBuffer } from '../../lib/core/base/bytes.ts';
+import { isBytes } from '../../lib/core/base/bytes.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import { EMPTY_VECTOR } from '../../lib/core/clock/version-vector.ts';
 import { abortError, RingletError } from '../../lib/core/errors.ts';
 import { hostTime } from '../system/host-time.ts';
-import { type CallMessage, CallPort } from './call-port.ts';
-import {
-  type ChangeRequest,
-  type ClientMethods,
-  type IndexRequest,
-  type ItemMethods,
-  type ItemRequest,
-  type ItemResponse,
-  type ReadManyRequest,
-  type ReadResults,
-  type SentValue,
-  type SetManyRequest,
-  type SetRequest,
-  sendable,
-  type TieRequest,
-  type WatchMethods,
+import { CallPort } from './call-port.ts';
+import { checkValid } from './formats.ts';
+import { ItemLink } from './item-link.ts';
+import type {
+  ClientMethods,
+  IndexCall,
+  ItemRequest,
+  ItemResponse,
+  ManyValues,
+  SentDecision,
+  SentValue,
+  ServerMethods,
+  ServiceCall,
 } from './item-messages.ts';
+import { loadService } from './load-service.ts';
 import type { MessageLink } from './message-link.ts';
 import type { AbandonReason, CallWait } from './pending-calls.ts';
-import { gatherReads } from './read-batches.ts';
 
-/**
- * Rejects requests that arrive after their deadlines, because this thread was busy or its process
- * was suspended. Their clients have timed them out, and others may have written to the same items
- * since.
- *
- * The clocks of two threads have different origins, so a request's delay is measured relative to
- * the fastest request so far.
- */
-class Deadlines {
+export class ItemServer {
+  private readonly items: OwnItems;
+  private readonly link: ItemLink;
+  private readonly calls: CallPort<ServerMethods, ClientMethods>;
+  private readonly watches = new Map<number, ChangeSource>();
+  private readonly ephemeralItems = new Map<string, ItemLocation>();
+  /** Tells the services that this client has disconnected. */
+  private readonly connection = new AbortController();
+  /** The smallest difference so far between a request's arrival here and its `sentMs`. */
   private clockOffsetMs = Number.POSITIVE_INFINITY;
 
-  /**
-   * Returns the request with its timeout reduced by its delay.
-   *
-   * @throws {RingletError} RINGLET_TIMEOUT if no time remains
-   */
-  check<Request extends ItemRequest>(request: Request): Request {
-    const { operation, sentMs, timeoutMs } = request;
-    if (sentMs === undefined) return request;
-    const passedMs = hostTime.nowMs - sentMs;
-    this.clockOffsetMs = Math.min(this.clockOffsetMs, passedMs);
-    const leftMs = timeoutMs - (passedMs - this.clockOffsetMs);
-    if (leftMs > 0) return { ...request, timeoutMs: leftMs };
-    const problem = `${callName(operation)}: the request timed out before the thread that opened the cluster could process it`;
-    const advice = 'Retry, raise `timeoutMs`, or avoid blocking the event loop of that thread.';
-    throw new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
+  /** Serves a client's map requests until its port closes. An invalid message closes the port. */
+  constructor(port: MessageLink, items: OwnItems, partitionCount: number) {
+    this.items = items;
+    setMaxListeners(0, this.connection.signal);
+    this.link = new ItemLink(port, partitionCount);
+    this.calls = new CallPort<ServerMethods, ClientMethods>(this.link, {
+      read: this.withDeadline((request, settings) => items.read(request.locations[0]!, settings)),
+      set: this.withDeadline((request, settings) => this.set(request, settings)),
+      setMany: this.withDeadline((request, settings) => this.setMany(request, settings)),
+      change: this.withDeadline((request, settings) => this.change(request, settings)),
+      ready: this.withDeadline((_, settings) => items.ready(settings)),
+      index: this.withDeadline((request, settings) => this.callIndexes(request, settings)),
+      setEphemeral: this.withDeadline((request, settings) => this.setEphemeral(request, settings)),
+      callService: this.withDeadline((request, settings) => this.callService(request, settings)),
+      watch: async (request) => {
+        const { watch, wanted } = request.body;
+        this.endWatch(watch);
+        this.watches.set(watch, items.watch(wanted, settingsOf(request, request.timeoutMs, null)));
+      },
+      takeChanges: async (watch) => (await this.watches.get(watch)?.take()) ?? null,
+      endWatch: async (watch) => this.endWatch(watch),
+    });
+    port.on('message', (batch: unknown) => {
+      try {
+        checkValid(isBytes(batch), 'batch');
+        this.link.receive(batch as Uint8Array, this.calls);
+      } catch {
+        port.close();
+      }
+    });
+    port.once('close', () => this.onDisconnected());
   }
-}
 
-/** Serves a client's map requests until its port closes. */
-export function serveItems(port: MessageLink, items: OwnItems): void {
-  const watches = new Map<number, ChangeSource>();
-  const tied = new Map<string, ItemLocation>();
-  /**
-   * Creates a proxy for one of the client's indexer functions, with the same timeout as its
-   * request.
-   */
-  const indexerOf =
-    (indexer: number, request: ItemRequest, signal: AbortSignal): Indexer =>
-    (value, indexes) => {
-      const asked = { indexer, value: withOwnBuffer(value), indexes };
-      return calls.call('readIndexed', asked, waitOf(request, signal));
-    };
-  const receivedValue = (
-    { indexer, ...next }: SentValue,
-    request: ItemRequest,
-    signal: AbortSignal,
-  ): NewValue =>
-    indexer === undefined ? next : { ...next, indexer: indexerOf(indexer, request, signal) };
-  const deadlines = new Deadlines();
+  /** Sends the pending responses now. Call this before the port is closed. */
+  flush(): void {
+    this.link.flush();
+  }
+
+  private onDisconnected(): void {
+    this.calls.close();
+    this.connection.abort();
+    for (const watch of this.watches.values()) watch.close();
+    for (const location of this.ephemeralItems.values()) this.items.deleteEphemeral(location);
+  }
+
   /**
    * Wraps a method so that it rejects late requests, and reports whether in-doubt writes have been
    * resolved.
    */
-  const withDeadline =
-    <Request extends ItemRequest, Result>(
-      work: (request: Request, signal: AbortSignal) => Promise<Result>,
-    ) =>
-    async (request: Request, signal: AbortSignal): Promise<ItemResponse<Result>> => ({
-      result: await work(deadlines.check(request), signal),
-      isSettled: items.isSettled,
-    });
-  const calls: CallPort<ItemMethods & WatchMethods, ClientMethods> = new CallPort(port, {
-    read: withDeadline((request: ItemRequest, signal) =>
-      items.read(request.locations[0]!, settingsOf(request, signal)).then(sendable),
-    ),
-    readMany: withDeadline((request: ReadManyRequest, signal) => {
-      const { locations, batch } = request;
-      // Reads change nothing and expire at their deadline, so they do not need the abort signal.
-      const settings = settingsOf(request, null);
-      const reads = locations.map((location) => items.read(location, settings));
-      const wait = { ...waitOf(request, signal), signal: null };
-      const sendEarly = (ends: ReadResults) =>
-        void calls.call('endReads', { batch, ends }, wait).catch(() => {});
-      return gatherReads(reads, sendEarly);
-    }),
-    set: withDeadline((request: SetRequest, signal) => {
-      const { operation, locations } = request;
-      const next = receivedValue(request.next, request, signal);
-      return items.set(operation, locations[0]!, next, settingsOf(request, signal));
-    }),
-    setMany: withDeadline((request: SetManyRequest, signal) => {
-      const { locations, next, firstIndex } = request;
-      const writes = locations.map((location, index) => ({
-        location,
-        next: receivedValue(next[index]!, request, signal),
-      }));
-      return items.setMany(writes, settingsOf(request, signal), firstIndex);
-    }),
-    change: withDeadline((request: ChangeRequest, signal) => {
-      const { operation, locations, change } = request;
-      const endMs = hostTime.nowMs + request.timeoutMs;
-      const decide: Decide = async (found) => {
-        const asked = { change, items: found.map(sendable) };
-        const wait = waitOf({ operation, timeoutMs: endMs - hostTime.nowMs }, signal);
-        const decided = await calls.call('decide', asked, wait);
-        return decided.map((next) => next && receivedValue(next, request, signal));
-      };
-      return items.change(operation, locations, decide, settingsOf(request, signal));
-    }),
-    ready: withDeadline((request: ItemRequest, signal) => items.ready(settingsOf(request, signal))),
-    index: withDeadline((request: IndexRequest, signal) => {
-      const { method, parameters, indexer } = request;
-      const own = indexer === null ? [] : [indexerOf(indexer, request, signal)];
-      const call = items.indexes[method] as (...given: unknown[]) => Promise<unknown>;
-      return call(...parameters, ...own, settingsOf(request, signal));
-    }),
-    tie: withDeadline(async (request: TieRequest, signal) => {
-      const { isTied } = request;
-      const location = request.locations[0]!;
-      if (isTied) tied.set(location.recordKey, location);
-      else tied.delete(location.recordKey);
-      return (await items.setEphemeral(location, isTied, settingsOf(request, signal))).term;
-    }),
-    watch: async ({ watch, wanted, ...request }) => {
-      watches.set(watch, items.watch(wanted, settingsOf(request, null)));
-    },
-    takeChanges: async (watch) => (await watches.get(watch)?.take()) ?? null,
-    endWatch: async (watch) => {
-      watches.get(watch)?.close();
-      watches.delete(watch);
-    },
-  });
-  port.on('message', (message: CallMessage) => calls.receive(message));
-  port.once('close', () => {
-    calls.close();
-    for (const watch of watches.values()) watch.close();
-    for (const location of tied.values()) items.deleteEphemeral(location);
-  });
+  private withDeadline<Body, Result>(
+    work: (request: ItemRequest<Body>, settings: RequestSettings) => Promise<Result>,
+  ): (request: ItemRequest<Body>, signal: AbortSignal | null) => Promise<ItemResponse<Result>> {
+    const respond = (result: Result) => ({ result, isSettled: this.items.isSettled });
+    return (request, signal) =>
+      work(request, settingsOf(request, this.remainingMs(request), signal)).then(respond);
+  }
+
+  /**
+   * Returns the timeout of a request, reduced by its delay. A request can be late because this
+   * thread was busy or its process was suspended. Its client has then timed it out, and others may
+   * have written to the same items since.
+   *
+   * The clocks of two threads have different origins, so the delay is measured relative to the
+   * fastest request so far.
+   *
+   * @throws {RingletError} RINGLET_TIMEOUT if no time remains
+   */
+  private remainingMs({ operation, sentMs, timeoutMs }: ItemRequest): number {
+    const passedMs = hostTime.nowMs - sentMs;
+    this.clockOffsetMs = Math.min(this.clockOffsetMs, passedMs);
+    const leftMs = timeoutMs - (passedMs - this.clockOffsetMs);
+    if (leftMs > 0) return leftMs;
+    const problem = `${callName(operation)}: the request timed out before the thread that opened the cluster could process it`;
+    const advice = 'Retry, raise `timeoutMs`, or avoid blocking the event loop of that thread.';
+    throw new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
+  }
+
+  private set(request: ItemRequest<SentValue>, settings: RequestSettings): Promise<number> {
+    const { operation, locations, body } = request;
+    const next = this.newValueOf(body, request, settings);
+    return this.items.set(operation, locations[0]!, next, settings);
+  }
+
+  private setMany(request: ItemRequest<ManyValues>, settings: RequestSettings): Promise<void> {
+    const { next, firstIndex } = request.body;
+    const writes = request.locations.map((location, index) => ({
+      location,
+      next: this.newValueOf(next[index]!, request, settings),
+    }));
+    return this.items.setMany(writes, settings, firstIndex);
+  }
+
+  private change(
+    request: ItemRequest<null>,
+    settings: RequestSettings,
+  ): Promise<readonly number[]> {
+    const { operation, locations, callbacks } = request;
+    const endMs = hostTime.nowMs + settings.timeoutMs;
+    const decisionOf = (sent: SentDecision): Decision => {
+      checkValid(sent.length === locations.length, 'number of values');
+      return sent.map((next) => next && this.newValueOf(next, request, settings));
+    };
+    const decide: Decide = (items: readonly Item[]) => {
+      const wait = callbackWait(operation, endMs - hostTime.nowMs, settings.signal);
+      return this.calls.call('decide', { callbacks, items }, wait).then(decisionOf);
+    };
+    return this.items.change(operation, locations, decide, settings);
+  }
+
+  private callIndexes(
+    request: ItemRequest<IndexCall>,
+    settings: RequestSettings,
+  ): Promise<unknown> {
+    const { method, parameters, indexer } = request.body;
+    const own = indexer === null ? [] : [this.indexerOf(indexer, request, settings)];
+    const call = this.items.indexes[method] as (...given: unknown[]) => Promise<unknown>;
+    return call(...parameters, ...own, settings);
+  }
+
+  private async setEphemeral(
+    { locations, body: isEphemeral }: ItemRequest<boolean>,
+    settings: RequestSettings,
+  ): Promise<number> {
+    const location = locations[0]!;
+    if (isEphemeral) this.ephemeralItems.set(location.recordKey, location);
+    else this.ephemeralItems.delete(location.recordKey);
+    return (await this.items.setEphemeral(location, isEphemeral, settings)).term;
+  }
+
+  private async callService(
+    { body }: ItemRequest<ServiceCall>,
+    settings: RequestSettings,
+  ): Promise<Uint8Array> {
+    const service = await loadService(body.service);
+    const request = serviceCodec.decode(body.bytes);
+    const { signal } = this.connection;
+    return serviceCodec.encode(
+      await this.items.callService(service, request, { ...settings, signal }),
+    );
+  }
+
+  private endWatch(watch: number): void {
+    this.watches.get(watch)?.close();
+    this.watches.delete(watch);
+  }
+
+  private newValueOf(sent: SentValue, request: ItemRequest, settings: RequestSettings): NewValue {
+    const { value, ttlMs, expiresMs, isNew } = sent;
+    const indexer =
+      sent.indexer === undefined ? undefined : this.indexerOf(sent.indexer, request, settings);
+    return { value, ttlMs, expiresMs, indexer, isNew };
+  }
+
+  /** Creates a proxy for one of the client's indexer functions, with the request's timeout. */
+  private indexerOf(
+    indexer: number,
+    { operation, callbacks }: ItemRequest,
+    { timeoutMs, signal }: RequestSettings,
+  ): Indexer {
+    return (value, indexes) => {
+      const wait = callbackWait(operation, timeoutMs, signal);
+      return this.calls.call('readIndexed', { callbacks, indexer, value, indexes }, wait);
+    };
+  }
 }
 
 /** Returns the timeout and errors for the sequencer's call to one of the client's callbacks. */
-function waitOf(
-  { operation, timeoutMs }: Pick<ItemRequest, 'operation' | 'timeoutMs'>,
-  signal: AbortSignal,
-): CallWait {
+function callbackWait(operation: string, timeoutMs: number, signal: AbortSignal | null): CallWait {
   const errorOf = (end: AbandonReason) => {
-    if (end !== 'late') return abortError(callName(operation), signal, true);
+    if (end === 'aborted') return abortError(callName(operation), signal!, true);
+    if (end === 'closed') return closedError(operation);
     const problem = `${callName(operation)}: the request timed out while waiting for your callback to return the new value`;
     const advice =
       "Retry, raise `timeoutMs`, or avoid slow callbacks and other work that blocks the client's event loop.";
     return new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
   };
-  return { timeoutMs, signal, errorOf, isInBackground: true };
+  return { timeoutMs, signal, errorOf, isInBackground: true, isCancelable: false };
 }
 
 function settingsOf(
-  { replication, timeoutMs, coordinator }: ItemRequest,
+  { replication, coordinator }: ItemRequest,
+  timeoutMs: number,
   signal: AbortSignal | null,
 ): RequestSettings {
-  return { replication, timeoutMs, coordinatorId: coordinator, required: EMPTY_VECTOR, signal };
+  return { replication, timeoutMs, signal, required: EMPTY_VECTOR, coordinatorId: coordinator };
 }

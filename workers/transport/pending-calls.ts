@@ -1,6 +1,7 @@
 /**
  * Tracks the remote calls that are in flight, with their timeouts and abort signals. `call-port.ts`
- * and `control.ts` send the calls and pass in the responses.
+ * and `control.ts` send the calls and pass in the responses. All calls share one timer, which is
+ * set for the earliest deadline.
  *
  * Invariants:
  * 1. Every call settles exactly once: with its response, at its deadline, when its signal is
@@ -8,7 +9,13 @@
  * 2. A timeout counts from the call, or from the last sign of progress on the other side
  *    ({@link PendingCalls.recordProgress}).
  */
-import { clearTimeout, performance, setDeadline } from '../system/host-time.ts';
+import {
+  clearTimeout,
+  type HostTimer,
+  performance,
+  setImmediate,
+  setTimeout,
+} from '../system/host-time.ts';
 
 /** The reason why a call was abandoned without a response. `late` means that it timed out. */
 export type AbandonReason = 'late' | 'aborted' | 'closed';
@@ -32,17 +39,33 @@ export interface CallWait {
    * @default false
    */
   readonly isInBackground?: boolean;
+  /**
+   * True if the other side must be able to stop its work when the call is abandoned.
+   *
+   * @default true
+   */
+  readonly isCancelable?: boolean;
 }
 
 interface PendingCall {
+  readonly wait: CallWait;
   /** The time at which the call was made, or at which the other side last showed progress. */
   sinceMs: number;
-  /** Clears the call's timer and removes its abort listener. */
-  readonly finish: () => void;
-  readonly resolve: (value: unknown) => void;
+  /** The time at which the call's timeout is checked next. */
+  dueMs: number;
+  readonly onAbort: (() => void) | null;
+  readonly resolve: (value: never) => void;
   readonly reject: (error: unknown) => void;
-  readonly abandon: (end: AbandonReason) => void;
 }
+
+/** The longest delay of the timer, because timers overflow at about 25 days. */
+const DELAY_MS_MAX = 86_400_000;
+
+/**
+ * Each check of the deadlines scans all calls. For every group of this many calls, the interval
+ * between checks therefore grows by 1 ms.
+ */
+const CHECKS_PER_MS = 1000;
 
 export class PendingCalls {
   /** The calls in flight by ID, oldest first. */
@@ -50,6 +73,10 @@ export class PendingCalls {
   private readonly onAbandoned: (id: number, error: unknown) => void;
   private lastId = 0;
   private isClosed = false;
+  private timer: HostTimer | null = null;
+  private timerDueMs = Number.POSITIVE_INFINITY;
+  /** The number of calls for which the timer must keep the process alive. */
+  private foregroundCount = 0;
 
   /** @param onAbandoned Called when a call has been abandoned without a response. */
   constructor(onAbandoned: PendingCalls['onAbandoned']) {
@@ -66,55 +93,74 @@ export class PendingCalls {
    * @param send Sends the call to the other side, whose response must carry the same ID.
    * @throws the error from `send` or `errorOf`, or the one passed to {@link reject}
    */
-  make<Result>(
-    {
-      timeoutMs,
-      signal,
-      errorOf,
-      isInBackground,
-      leftMs = (waitedMs) => timeoutMs - waitedMs,
-    }: CallWait,
-    send: (id: number) => void,
-  ): Promise<Result> {
+  make<Result>(wait: CallWait, send: (id: number) => void): Promise<Result> {
     return new Promise((resolve, reject) => {
+      const { timeoutMs, signal, errorOf, isInBackground } = wait;
       if (this.isClosed) throw errorOf('closed');
       if (signal?.aborted === true) throw errorOf('aborted');
       const id = ++this.lastId;
       send(id);
-      const abandon = (end: AbandonReason) => {
-        const error = errorOf(end);
-        this.reject(id, error);
-        this.onAbandoned(id, error);
-      };
-      const onAbort = () => abandon('aborted');
-      const onDeadline = () => {
-        // The response may have arrived between the timer firing and this callback.
-        if (!this.calls.has(id)) return;
-        const restMs = leftMs(performance.now() - call.sinceMs);
-        if (restMs > 0) timer = setDeadline(onDeadline, restMs);
-        else abandon('late');
-      };
-      let timer = setDeadline(onDeadline, timeoutMs);
-      if (isInBackground === true) timer.unref();
-      signal?.addEventListener('abort', onAbort);
-      const finish = () => {
-        clearTimeout(timer);
-        signal?.removeEventListener('abort', onAbort);
-      };
-      const call: PendingCall = {
-        sinceMs: performance.now(),
-        finish,
-        resolve: resolve as (value: unknown) => void,
-        reject,
-        abandon,
-      };
-      this.calls.set(id, call);
+      const onAbort = signal ? () => this.abandon(id, 'aborted') : null;
+      signal?.addEventListener('abort', onAbort!);
+      const sinceMs = performance.now();
+      const dueMs = sinceMs + Math.min(timeoutMs, DELAY_MS_MAX);
+      this.calls.set(id, { wait, sinceMs, dueMs, onAbort, resolve, reject });
+      if (isInBackground !== true && ++this.foregroundCount === 1) this.timer?.ref();
+      if (dueMs < this.timerDueMs) this.setTimer(dueMs);
     });
+  }
+
+  private setTimer(dueMs: number): void {
+    this.clearTimer();
+    // The deadlines are checked only after the messages that have arrived by then were read.
+    // Otherwise a thread that was busy would time out calls whose responses came in time.
+    const onTimer = () => {
+      const firedMs = performance.now();
+      setImmediate(() => this.checkDeadlines(firedMs));
+    };
+    this.timerDueMs = dueMs;
+    this.timer = setTimeout(onTimer, Math.max(1, Math.ceil(dueMs - performance.now())));
+    if (this.foregroundCount === 0) this.timer.unref();
+  }
+
+  private clearTimer(): void {
+    if (this.timer !== null) clearTimeout(this.timer);
+    this.timer = null;
+    this.timerDueMs = Number.POSITIVE_INFINITY;
+  }
+
+  /** Times out the calls that were due at `firedMs`, and sets the timer for the others. */
+  private checkDeadlines(firedMs: number): void {
+    this.clearTimer();
+    let nextMs = Number.POSITIVE_INFINITY;
+    for (const [id, call] of this.calls) {
+      if (call.dueMs <= firedMs && !this.extend(call)) this.abandon(id, 'late');
+      else nextMs = Math.min(nextMs, call.dueMs);
+    }
+    if (this.count > 0) this.setTimer(Math.max(nextMs, firedMs + this.count / CHECKS_PER_MS));
+  }
+
+  /** Postpones a call that is due, and returns false if it has no time left. */
+  private extend(call: PendingCall): boolean {
+    const { timeoutMs, leftMs } = call.wait;
+    const nowMs = performance.now();
+    const waitedMs = nowMs - call.sinceMs;
+    const restMs = leftMs?.(waitedMs) ?? timeoutMs - waitedMs;
+    call.dueMs = nowMs + Math.min(restMs, DELAY_MS_MAX);
+    return restMs > 0;
+  }
+
+  private abandon(id: number, end: AbandonReason): void {
+    const call = this.take(id);
+    if (call === undefined) return;
+    const error = call.wait.errorOf(end);
+    call.reject(error);
+    this.onAbandoned(id, error);
   }
 
   /** Resolves a call with its response, unless the call has been abandoned. */
   resolve(id: number, value: unknown): void {
-    this.take(id)?.resolve(value);
+    this.take(id)?.resolve(value as never);
   }
 
   /** Rejects a call with an error, unless the call has been abandoned. */
@@ -124,8 +170,11 @@ export class PendingCalls {
 
   private take(id: number): PendingCall | undefined {
     const call = this.calls.get(id);
+    if (call === undefined) return call;
     this.calls.delete(id);
-    call?.finish();
+    const { signal, isInBackground } = call.wait;
+    signal?.removeEventListener('abort', call.onAbort!);
+    if (isInBackground !== true && --this.foregroundCount === 0) this.timer?.unref();
     return call;
   }
 
@@ -142,6 +191,7 @@ export class PendingCalls {
   /** Rejects all calls in flight and all future calls. */
   close(): void {
     this.isClosed = true;
-    for (const { abandon } of [...this.calls.values()]) abandon('closed');
+    this.clearTimer();
+    for (const id of [...this.calls.keys()]) this.abandon(id, 'closed');
   }
 }

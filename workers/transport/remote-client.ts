@@ -14,6 +14,7 @@ import { Session } from '../../lib/api/client/session.ts';
 import { WriteQueue } from '../../lib/api/client/write-queue.ts';
 import { MapAccess } from '../../lib/api/map/map-access.ts';
 import type { MapEnvironment } from '../../lib/api/map/map-environment.ts';
+import { isBytes } from '../../lib/core/base/bytes.ts';
 import { show } from '../../lib/core/base/check.ts';
 import { inspect } from '../../lib/core/base/console.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
@@ -36,8 +37,6 @@ interface AttachOptions {
   readonly onClose: () => void;
   /** The endpoint to reuse after a failover. See {@link ClientEndpoint.attach}. */
   readonly former?: ClientEndpoint | null;
-  /** True if the host is another process that accepts batched reads. See {@link RemoteItems}. */
-  readonly takesBatches?: boolean;
 }
 
 /**
@@ -47,7 +46,7 @@ interface AttachOptions {
 export function attachClient(
   port: MessageLink,
   open: OpenNotice,
-  { onClose, former = null, takesBatches = false }: AttachOptions,
+  { onClose, former = null }: AttachOptions,
 ) {
   const { config, unfinishedKeys } = open;
   const endpoint = ClientEndpoint.attach(open, former);
@@ -57,10 +56,10 @@ export function attachClient(
     client,
     limits: config.limits,
     unfinishedKeys,
-    takesBatches,
+    partitionCount: open.ring.partitionCount,
   });
-  const receive = (notice: ClientNotice): void => {
-    if ('id' in notice) items.receive(notice);
+  const receive = (notice: ClientNotice | Uint8Array): void => {
+    if (isBytes(notice)) items.receive(notice);
     else if (notice.type === 'close') onClose();
     else endpoint.onNotice(notice);
   };
@@ -155,15 +154,15 @@ export class RemoteClient extends MapAccess {
       random: new Prng(notice.randomSeed).split('bucket'),
     };
     this.mapEnvironment = { ...this.environment, client: endpoint.client, items };
-    const onNotice = (later: ClientNotice) => {
+    const onNotice = (later: ClientNotice | Uint8Array) => {
       receive(later);
-      if (later.type === 'attach') unrefPort(later.port);
+      if (!isBytes(later) && later.type === 'attach') unrefPort(later.port);
     };
     // A reply may mention a newly added node before the host's notice about it has been read, so
     // the port is drained.
     endpoint.onUnknownNode = () => {
       for (let next = receiveMessageOnPort(port); next; next = receiveMessageOnPort(port)) {
-        onNotice(next.message as ClientNotice);
+        onNotice(next.message as ClientNotice | Uint8Array);
       }
     };
     port.on('message', onNotice);

@@ -9,72 +9,54 @@
 import type { Client, RequestSettings } from '../../lib/api/client/client.ts';
 import { closedError } from '../../lib/api/client/request-errors.ts';
 import type { IndexAccess } from '../../lib/api/map/index/index-access.ts';
-import type { Indexer, ItemEntries } from '../../lib/api/map/index/item-indexes.ts';
-import type { MapIndex } from '../../lib/api/map/index/map-index.ts';
+import type { Indexer } from '../../lib/api/map/index/item-indexes.ts';
 import { findItem, type Item, itemAt } from '../../lib/api/map/item.ts';
 import type { ItemAccess } from '../../lib/api/map/item-access.ts';
-import type { Decide, NewValue } from '../../lib/api/map/item-change.ts';
 import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
 import type { PlannedWrite } from '../../lib/api/map/many-writes.ts';
+import { serviceCodec } from '../../lib/api/map/services.ts';
 import { mayHaveKey } from '../../lib/api/map/shared-key-map.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { abortError, RingletError, withCaller } from '../../lib/core/errors.ts';
 import { hostTime } from '../system/host-time.ts';
-import { type CallMessage, CallPort } from './call-port.ts';
-import {
-  type ClientMethods,
-  type ItemMethods,
-  type ItemRequest,
-  type ItemResponse,
-  type SentValue,
-  sendable,
-  type WatchMethods,
+import { CallPort } from './call-port.ts';
+import { ItemLink } from './item-link.ts';
+import type {
+  ClientMethods,
+  ItemMethods,
+  ItemRequest,
+  ItemResponse,
+  ServerMethods,
 } from './item-messages.ts';
 import type { MessageLink } from './message-link.ts';
 import type { AbandonReason, CallWait } from './pending-calls.ts';
-import { ReadBatches } from './read-batches.ts';
+import { RequestCallbacks } from './request-callbacks.ts';
 
 interface RemoteItemsOptions {
   /** The client's side of the port to the host's thread. */
   readonly port: Pick<MessageLink, 'postMessage'>;
   readonly client: Pick<Client, 'get'>;
+  readonly partitionCount: number;
   readonly limits: Pick<Limits, 'clientCountMax' | 'clientHeldBytesMax'>;
   /**
    * A shared-memory filter of the keys with unfinished writes. It is `null` in another process,
    * where all reads go through the sequencer.
    */
   readonly unfinishedKeys: Int32Array | null;
-  /**
-   * True if the sequencer is in another process and accepts batched reads.
-   *
-   * @default false
-   */
-  readonly takesBatches?: boolean;
-}
-
-/** An update that is in flight. */
-interface Change {
-  readonly decide: Decide;
-  readonly indexers: RequestIndexers;
-  /** True once the callback has returned a new value, which the sequencer may write. */
-  mayWrite: boolean;
-  /** The error that the application's callback threw, or `null` if it has not thrown. */
-  thrown: { readonly error: unknown } | null;
 }
 
 /** The sentinel error of a watch call that ended because the client or the cluster closed. */
 const CLOSED = new Error('closed');
-const HOUR_MS = 3_600_000;
-/** The wait settings for watch calls, which never time out. Their timer is renewed every hour. */
+/** The wait settings for watch calls, which never time out. */
 const ENDLESS: CallWait = {
-  timeoutMs: HOUR_MS,
+  timeoutMs: Number.POSITIVE_INFINITY,
   signal: null,
   errorOf: () => CLOSED,
-  leftMs: () => HOUR_MS,
+  isCancelable: false,
 };
 
-/** The limits on the number of writes and on their value bytes in one message of `map.setMany`. */
+/** The limits on the number of writes and on their value bytes in one call of `map.setMany`. */
 const PART_COUNT_MAX = 1024;
 const PART_BYTES_MAX = 1024 * 1024;
 
@@ -86,10 +68,11 @@ const GRACE_MS = 100;
 
 export class RemoteItems implements ItemAccess {
   private readonly options: RemoteItemsOptions;
-  private readonly calls: CallPort<ClientMethods, ItemMethods & WatchMethods>;
-  private readonly changes = new Map<number, Change>();
-  private readonly indexers = new SharedIndexers();
-  private lastChange = 0;
+  private readonly link: ItemLink;
+  private readonly calls: CallPort<ClientMethods, ServerMethods>;
+  /** The callbacks of the requests in flight, by the ID that each request carries. */
+  private readonly callbacks = new Map<number, RequestCallbacks>();
+  private lastCallbacks = 0;
   private lastWatch = 0;
   /** The total size of the values in single writes that are in flight. */
   private sentBytes = 0;
@@ -99,145 +82,100 @@ export class RemoteItems implements ItemAccess {
    */
   private isSettled = false;
   private isClosed = false;
-  private callCount = 0;
-  private readonly batches = new ReadBatches({
-    isBusy: () => this.callCount > 0,
-    readOne: (location, settings) =>
-      this.callSequencer('read', requestOf('get', [location], settings), settings),
-    readMany: (batch, locations, settings) =>
-      this.callSequencer('readMany', { ...requestOf('get', locations, settings), batch }, settings),
-  });
+  /**
+   * The number of requests that are waiting for the sequencer. Calls that wait indefinitely, such
+   * as those of watches, are not counted.
+   */
+  inFlightCount = 0;
 
   constructor(options: RemoteItemsOptions) {
     this.options = options;
-    this.calls = new CallPort(options.port, {
-      decide: ({ change, items }) => this.decide(this.changes.get(change), items),
-      readIndexed: ({ indexer, value, indexes }) => this.indexers.read(indexer, value, indexes),
-      endReads: async ({ batch, ends }) => {
-        this.batches.end(batch, ends);
-        return null;
-      },
+    this.link = new ItemLink(options.port, options.partitionCount);
+    this.calls = new CallPort<ClientMethods, ServerMethods>(this.link, {
+      decide: ({ callbacks, items }) => this.callbacksOf(callbacks).decide(items),
+      readIndexed: async ({ callbacks, indexer, value, indexes }) =>
+        this.callbacksOf(callbacks).indexers[indexer]!(value, indexes),
     });
   }
 
   /**
-   * The number of requests that are waiting for the sequencer. Watch calls wait indefinitely and
-   * are not counted.
+   * Returns the callbacks of a request.
+   *
+   * @throws if the request has been abandoned, which keeps the sequencer from writing for it
    */
-  get inFlightCount(): number {
-    return this.callCount + this.batches.count;
+  private callbacksOf(id: number): RequestCallbacks {
+    const callbacks = this.callbacks.get(id);
+    if (callbacks === undefined) throw new Error('The client has abandoned the request');
+    return callbacks;
   }
 
-  async read(location: ItemLocation, settings: RequestSettings): Promise<Item> {
-    if (this.options.takesBatches === true && settings.signal === null) {
-      try {
-        this.checkMayCall('get', 0, null);
-        return await this.batches.read(location, settings);
-      } catch (error) {
-        throw withCaller(error);
-      }
-    }
+  read(location: ItemLocation, settings: RequestSettings): Promise<Item> {
+    const { unfinishedKeys } = this.options;
+    const mayReadNodes =
+      this.isSettled && unfinishedKeys !== null && !mayHaveKey(unfinishedKeys, location.recordKey);
+    if (mayReadNodes) return this.readDirectly(location, settings);
+    return this.callSequencer('read', 'get', [location], null, settings);
+  }
+
+  /** Reads an item from a quorum of nodes, and asks the sequencer only if they disagree. */
+  private async readDirectly(location: ItemLocation, settings: RequestSettings): Promise<Item> {
+    const { client } = this.options;
+    const { partition, recordKey } = location;
     const endMs = hostTime.nowMs + settings.timeoutMs;
-    const found = await this.readDirectly(location, settings);
-    if (found !== null) return found;
-    const timeoutMs = Math.max(1, endMs - hostTime.nowMs);
-    return this.callSequencer(
-      'read',
-      requestOf('get', [location], { ...settings, timeoutMs }),
-      settings,
-    );
-  }
-
-  /**
-   * Tries a quorum read from the nodes, and returns `null` if the read must go through the
-   * sequencer instead.
-   */
-  private async readDirectly(
-    { partition, recordKey }: ItemLocation,
-    settings: RequestSettings,
-  ): Promise<Item | null> {
-    const { client, unfinishedKeys } = this.options;
-    if (!this.isSettled || unfinishedKeys === null || mayHaveKey(unfinishedKeys, recordKey)) {
-      return null;
-    }
     try {
       const { record, isAgreed } = await client.get(partition, recordKey, 'quorum', settings);
-      if (!isAgreed) return null;
-      return itemAt(findItem(record, isAgreed), hostTime.wallMs);
+      if (isAgreed) return itemAt(findItem(record, isAgreed), hostTime.wallMs);
     } catch (error) {
       throw withCaller(error);
     }
+    const timeoutMs = Math.max(1, endMs - hostTime.nowMs);
+    return this.callSequencer('read', 'get', [location], null, { ...settings, timeoutMs });
   }
 
   readonly set: ItemAccess['set'] = async (operation, location, next, settings) => {
     const bytes = next.value?.length ?? 0;
+    const callbacks = new RequestCallbacks();
+    const sent = callbacks.send(next);
     this.sentBytes += bytes;
-    const indexers = this.indexers.open();
     try {
-      const request = { ...requestOf(operation, [location], settings), next: indexers.send(next) };
-      return await this.callSequencer('set', request, settings, () => true, bytes);
+      return await this.callSequencer(
+        'set',
+        operation,
+        [location],
+        sent,
+        settings,
+        callbacks,
+        bytes,
+      );
     } finally {
-      indexers.close();
       this.sentBytes -= bytes;
     }
   };
 
-  /** Sends the writes in consecutive messages. The writes within one message run concurrently. */
+  /** Sends the writes in consecutive calls. The writes within one call run concurrently. */
   readonly setMany: ItemAccess['setMany'] = async (writes, settings, firstIndex = 0) => {
     let index = firstIndex;
-    const indexers = this.indexers.open();
-    try {
-      for (const part of partsOf(writes)) {
-        const locations = part.map(({ location }) => location);
-        const next = part.map((write) => indexers.send(write.next));
-        const request = { ...requestOf('setMany', locations, settings), next, firstIndex: index };
-        index += part.length;
-        await this.callSequencer('setMany', request, settings, () => true, bytesOf(part));
-      }
-    } finally {
-      indexers.close();
+    for (const part of partsOf(writes)) {
+      const callbacks = new RequestCallbacks();
+      const locations = part.map(({ location }) => location);
+      const body = { next: part.map(({ next }) => callbacks.send(next)), firstIndex: index };
+      const bytes = bytesOf(part);
+      index += part.length;
+      await this.callSequencer('setMany', 'setMany', locations, body, settings, callbacks, bytes);
     }
   };
 
   readonly change: ItemAccess['change'] = async (operation, locations, decide, settings) => {
-    const id = ++this.lastChange;
-    const indexers = this.indexers.open();
-    const change: Change = { decide, indexers, mayWrite: false, thrown: null };
-    this.changes.set(id, change);
+    const callbacks = new RequestCallbacks(decide);
     try {
-      const request = { ...requestOf(operation, locations, settings), change: id };
-      return await this.callSequencer('change', request, settings, () => change.mayWrite);
+      return await this.callSequencer('change', operation, locations, null, settings, callbacks);
     } catch (error) {
-      throw change.thrown === null ? error : change.thrown.error;
-    } finally {
-      this.changes.delete(id);
-      indexers.close();
+      throw callbacks.thrown === null ? error : callbacks.thrown.error;
     }
   };
 
-  /**
-   * Runs the application's callback for an update. If the callback throws, the sequencer receives
-   * the error and writes nothing.
-   */
-  private async decide(
-    change: Change | undefined,
-    items: readonly Item[],
-  ): Promise<readonly (SentValue | null)[]> {
-    // The update has already been canceled. The empty result is harmless, because the sequencer
-    // receives the cancellation first.
-    if (change === undefined) return [];
-    try {
-      const decision = await change.decide(items);
-      change.mayWrite = decision.some((next) => next !== null);
-      return decision.map((next) => next && change.indexers.send(next));
-    } catch (error) {
-      change.thrown = { error };
-      throw error;
-    }
-  }
-
   async ready(settings: RequestSettings): Promise<boolean> {
-    return this.isSettled || this.callSequencer('ready', requestOf('scan', [], settings), settings);
+    return this.isSettled || this.callSequencer('ready', 'scan', [], null, settings);
   }
 
   readonly indexes: IndexAccess = {
@@ -257,14 +195,9 @@ export class RemoteItems implements ItemAccess {
     settings: RequestSettings,
     indexer?: Indexer,
   ): Promise<Result> {
-    const indexers = this.indexers.open();
-    const number = indexer === undefined ? null : indexers.numberOf(indexer);
-    const request = { ...requestOf('map', [], settings), method, parameters, indexer: number };
-    try {
-      return (await this.callSequencer('index', request, settings)) as Result;
-    } finally {
-      indexers.close();
-    }
+    const callbacks = new RequestCallbacks();
+    const body = { method, parameters, indexer: indexer ? callbacks.numberOf(indexer) : null };
+    return (await this.callSequencer('index', 'map', [], body, settings, callbacks)) as Result;
   }
 
   /**
@@ -273,9 +206,11 @@ export class RemoteItems implements ItemAccess {
    */
   readonly watch: ItemAccess['watch'] = (wanted, settings) => {
     const watch = ++this.lastWatch;
-    const request = { ...requestOf('watch', [], settings), watch, wanted };
+    const request = requestOf('watch', [], { watch, wanted }, settings);
     const begun = this.calls.call('watch', request, ENDLESS);
     begun.catch(() => {});
+    // The call is sent now, because the application may tell another thread to start writing.
+    this.link.flush();
     return {
       take: async () => {
         try {
@@ -290,71 +225,90 @@ export class RemoteItems implements ItemAccess {
     };
   };
 
-  readonly setEphemeral: ItemAccess['setEphemeral'] = async (location, isTied, settings) => {
-    const term = await this.callSequencer(
-      'tie',
-      { ...requestOf('map', [location], settings), isTied },
-      settings,
-    );
+  readonly setEphemeral: ItemAccess['setEphemeral'] = async (location, isEphemeral, settings) => {
+    const term = await this.callSequencer('setEphemeral', 'map', [location], isEphemeral, settings);
     return { term, isBeside: this.options.unfinishedKeys !== null };
   };
 
-  /** Handles a message from the sequencer's thread. */
-  receive(message: CallMessage): void {
-    this.calls.receive(message);
+  readonly callService: Required<ItemAccess>['callService'] = async (
+    { name },
+    request,
+    settings,
+  ) => {
+    const body = { service: name, bytes: serviceCodec.encode(request) };
+    const callbacks = new RequestCallbacks();
+    callbacks.mayWrite = true;
+    const response = await this.callSequencer('callService', name, [], body, settings, callbacks);
+    return serviceCodec.decode(response);
+  };
+
+  /** Handles a batch of messages from the sequencer's thread. */
+  receive(batch: Uint8Array): void {
+    this.link.receive(batch, this.calls);
   }
 
   /** Rejects all calls in flight and all future calls. */
   close(): void {
-    this.batches.send();
     this.isClosed = true;
     this.calls.close();
+    this.link.flush();
   }
 
   /**
    * Calls a method of the sequencer and returns its result.
    *
-   * @param mayWrite Returns true if the sequencer may write for this request, so that a failure is
-   * not definite.
    * @param bytes The size of the values in the request.
    */
   private async callSequencer<Method extends keyof ItemMethods>(
     method: Method,
-    request: Parameters<ItemMethods[Method]>[0],
-    { signal }: RequestSettings,
-    mayWrite: () => boolean = () => false,
+    operation: string,
+    locations: readonly ItemLocation[],
+    body: RequestOf<Method>['body'],
+    settings: RequestSettings,
+    callbacks: RequestCallbacks | null = null,
     bytes = 0,
   ): Promise<ResultOf<Method>> {
-    const { operation } = request;
+    const { signal, timeoutMs } = settings;
+    const id = callbacks === null ? 0 : ++this.lastCallbacks;
     const errorOf = (end: AbandonReason) => {
-      const definite = !mayWrite();
-      if (end === 'aborted') return abortError(callName(operation), signal!, definite);
-      const [code, problem, advice] = failures[end];
-      return new RingletError(code, `${callName(operation)}: ${problem}`, { definite, advice });
+      // The callbacks are removed at once, because none may run after a definite error.
+      this.callbacks.delete(id);
+      return abandonedError(end, operation, signal, callbacks?.mayWrite !== true);
     };
-    this.batches.send();
-    this.callCount++;
+    // An abandoned read is harmless, and an abandoned write either has an indefinite error or finds
+    // no callback. Only a signal and the calls for indexes therefore need a cancellation.
+    const isCancelable = signal !== null || method === 'index';
+    const wait = { timeoutMs: timeoutMs + GRACE_MS, signal, errorOf, isCancelable };
+    const request = requestOf(operation, locations, body, settings, id) as RequestOf<Method>;
+    // Calls without a deadline do not count toward the limits, and do not delay a failover.
+    const count = Number.isFinite(timeoutMs) ? 1 : 0;
+    if (callbacks !== null) this.callbacks.set(id, callbacks);
+    this.inFlightCount += count;
     try {
-      this.checkMayCall(operation, bytes, signal);
-      const wait = { timeoutMs: request.timeoutMs + GRACE_MS, signal, errorOf };
-      const response = (await this.calls.call(method, request, wait)) as ItemResponse<
-        ResultOf<Method>
-      >;
-      this.isSettled ||= response.isSettled;
-      return response.result;
+      this.checkMayCall(operation, signal);
+      if (count > 0) this.checkLimits(operation, bytes);
+      const response = await this.calls.call(method, request, wait);
+      const { result, isSettled } = response as ItemResponse<ResultOf<Method>>;
+      this.isSettled ||= isSettled;
+      return result;
     } catch (error) {
       throw withCaller(error);
     } finally {
-      this.callCount--;
+      this.inFlightCount -= count;
+      if (callbacks !== null) this.callbacks.delete(id);
     }
   }
 
-  /** Throws a definite error if the client is closed or overloaded, or if the signal is aborted. */
-  private checkMayCall(operation: string, bytes: number, signal: AbortSignal | null): void {
+  /** Throws a definite error if the client is closed, or if the signal is aborted. */
+  private checkMayCall(operation: string, signal: AbortSignal | null): void {
     if (this.isClosed) throw closedError(operation);
     if (signal?.aborted === true) throw abortError(callName(operation), signal, true);
+  }
+
+  /** Throws a definite error if the newest request, which is already counted, exceeds a limit. */
+  private checkLimits(operation: string, bytes: number): void {
     const { clientCountMax, clientHeldBytesMax } = this.options.limits;
-    const pendingCount = this.calls.pendingCount + this.batches.count;
+    const pendingCount = this.inFlightCount - 1;
     // A single value is always allowed, regardless of its size.
     const isFull = bytes > 0 && this.sentBytes > bytes && this.sentBytes > clientHeldBytesMax;
     if (!isFull && pendingCount < clientCountMax) return;
@@ -368,7 +322,7 @@ export class RemoteItems implements ItemAccess {
   }
 }
 
-/** Splits writes into messages. It consumes the iterable lazily, one message at a time. */
+/** Splits writes into calls. It consumes the iterable lazily, one call at a time. */
 export function* partsOf(writes: Iterable<PlannedWrite>): Generator<PlannedWrite[], void, void> {
   let part: PlannedWrite[] = [];
   let bytes = 0;
@@ -386,6 +340,8 @@ export function* partsOf(writes: Iterable<PlannedWrite>): Generator<PlannedWrite
 function bytesOf(part: readonly PlannedWrite[]): number {
   return part.reduce((sum, { next }) => sum + (next.value?.length ?? 0), 0);
 }
+
+type RequestOf<Method extends keyof ItemMethods> = Parameters<ServerMethods[Method]>[0];
 
 type ResultOf<Method extends keyof ItemMethods> = Awaited<
   ReturnType<ItemMethods[Method]>
@@ -407,20 +363,26 @@ const failures = {
   ],
 } as const;
 
-function requestOf(
+function abandonedError(
+  end: AbandonReason,
+  operation: string,
+  signal: AbortSignal | null,
+  definite: boolean,
+): RingletError {
+  if (end === 'aborted') return abortError(callName(operation), signal!, definite);
+  const [code, problem, advice] = failures[end];
+  return new RingletError(code, `${callName(operation)}: ${problem}`, { definite, advice });
+}
+
+function requestOf<Body>(
   operation: string,
   locations: readonly ItemLocation[],
+  body: Body,
   { replication, timeoutMs, coordinatorId: coordinator }: RequestSettings,
-): ItemRequest {
+  callbacks = 0,
+): ItemRequest<Body> {
   const sentMs = hostTime.nowMs;
-  return {
-    operation,
-    locations: locations.map(plain),
-    replication,
-    timeoutMs,
-    sentMs,
-    coordinator,
-  };
+  return { operation, locations, replication, timeoutMs, sentMs, coordinator, callbacks, body };
 }
 
 /**
@@ -429,56 +391,4 @@ function requestOf(
  */
 function plain({ partition, recordKey }: ItemLocation): ItemLocation {
   return { partition, recordKey };
-}
-
-/** The indexer functions that the sequencer may call back during one request. */
-interface RequestIndexers {
-  send(next: NewValue): SentValue;
-  numberOf(indexer: Indexer): number;
-  /** Unregisters the request's indexer functions. Call this when the request has completed. */
-  close(): void;
-}
-
-/**
- * A registry of indexer functions, with which the cluster's thread extracts index entries from the
- * values that a remote client writes. Only the client has the codec for those values.
- */
-class SharedIndexers {
-  private readonly indexers = new Map<number, Indexer>();
-  private lastNumber = 0;
-
-  open(): RequestIndexers {
-    const numbers = new Map<Indexer, number>();
-    const numberOf = (indexer: Indexer) => {
-      const known = numbers.get(indexer);
-      if (known !== undefined) return known;
-      const number = ++this.lastNumber;
-      numbers.set(indexer, number);
-      this.indexers.set(number, indexer);
-      return number;
-    };
-    return {
-      numberOf,
-      send: ({ value, ttlMs, expiresMs, indexer }) => ({
-        ...sendable({ value, ttlMs, expiresMs }),
-        indexer: indexer && numberOf(indexer),
-      }),
-      close: () => {
-        for (const number of numbers.values()) this.indexers.delete(number);
-      },
-    };
-  }
-
-  /**
-   * Runs an indexer for the sequencer. If its request has already completed, the result is empty
-   * and unused.
-   */
-  async read(
-    number: number,
-    value: Uint8Array,
-    indexes: readonly MapIndex[],
-  ): Promise<ItemEntries | null> {
-    const indexer = this.indexers.get(number);
-    return indexer === undefined ? indexes.map(() => []) : indexer(value, indexes);
-  }
 }

@@ -21,7 +21,6 @@ import type { NodeCondition } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { TransferStatus } from '../../lib/core/runtime/transfer.ts';
 import type { HighWaterMark, OpenReport, RecordedState } from '../../lib/core/store/opening.ts';
 import type { StoreStats } from '../../lib/core/store/partition-store.ts';
-import type { CallMessage } from './call-port.ts';
 import type { MessageLink } from './message-link.ts';
 
 /** The paths of a node's SQLite file and high-water mark. */
@@ -288,7 +287,10 @@ export interface OpenNotice<Port = MessageLink> extends ClientStart<Port> {
   readonly unfinishedKeys: Int32Array | null;
 }
 
-/** The notices that the host sends to its clients. Over a socket, a `Port` is a channel number. */
+/**
+ * The notices that the host sends to its clients. Over a socket, a `Port` is a channel number. The
+ * same link also carries byte arrays, which are the batches of `item-link.ts`.
+ */
 export type ClientNotice<Port = MessageLink> =
   | OpenNotice<Port>
   | { readonly type: 'attach'; readonly threadIndex: number; readonly port: Port }
@@ -302,9 +304,7 @@ export type ClientNotice<Port = MessageLink> =
     }
   | { readonly type: 'ring'; readonly ring: Ring }
   | { readonly type: 'member'; readonly member: ActorAddress; readonly status: NodeStatus }
-  | { readonly type: 'close' }
-  /** Calls for map items share this link (`item-messages.ts`). */
-  | CallMessage;
+  | { readonly type: 'close' };
 
 /** Returns the notice with each of its ports to threads converted by `replace`. */
 export function withPorts<From, To>(

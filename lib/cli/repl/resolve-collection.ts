@@ -4,7 +4,7 @@
  */
 import { isTransient } from '../../core/base/transient.ts';
 import { type CollectionRef, type ListOptions, type ReplTarget, usageError } from './command.ts';
-import { readFaults, readNodes } from './status-command.ts';
+import { readNodes } from './status-command.ts';
 
 type Kind = CollectionRef['kind'];
 
@@ -67,6 +67,6 @@ export async function resolveCollection(
 }
 
 async function hasFaults(target: ReplTarget): Promise<boolean> {
-  const [{ nodes }, faults] = await Promise.all([readNodes(target), readFaults(target)]);
-  return (faults ?? []).length > 0 || nodes.some(({ state }) => state !== 'running');
+  const [{ nodes }, faults] = await Promise.all([readNodes(target), target.network.faults()]);
+  return faults.length > 0 || nodes.some(({ state }) => state !== 'running');
 }

@@ -3,16 +3,12 @@
  * the web UI, a server or another process injected.
  */
 import { zonesOf } from '../../core/config/zones.ts';
-import { isRingletError } from '../../core/errors.ts';
 import type { LinkSettings, NetworkFault, RingProgress } from '../../index.ts';
 import { formatCount, plural } from '../../terminal/output.ts';
 import type { ReplCommand, ReplTarget } from './command.ts';
 
 /** The maximum number of links that one line names. The rest are only counted. */
 const LINK_COUNT_MAX = 12;
-
-const FAULTS_UNKNOWN =
-  'Network faults cannot be listed, because the host process runs an earlier build of Ringlet.';
 
 export interface NodeStatus {
   readonly id: string;
@@ -38,11 +34,11 @@ export function statusCommand(target: ReplTarget): ReplCommand {
       const [{ nodes, hints }, links, faults, ringChange] = await Promise.all([
         readNodes(target),
         target.network.counters(),
-        readFaults(target),
+        target.network.faults(),
         readRingChange(target),
       ]);
       const findings = [
-        ...(faults === null ? [FAULTS_UNKNOWN] : formatFaults(faults)),
+        ...formatFaults(faults),
         ...formatHints(hints),
         ...formatChange(ringChange),
       ];
@@ -86,16 +82,6 @@ export async function readNodes(
       .map(({ id, hintCount }) => ({ holder, target: id, count: hintCount })),
   );
   return { nodes, hints };
-}
-
-/** Returns the active network faults, or `null` if the host process is too old to list them. */
-export async function readFaults({ network }: ReplTarget): Promise<readonly NetworkFault[] | null> {
-  try {
-    return await network.faults();
-  } catch (error) {
-    if (isRingletError(error, 'RINGLET_OTHER_RELEASE')) return null;
-    throw error;
-  }
 }
 
 async function readRingChange(target: ReplTarget): Promise<RingChangeStatus | null> {

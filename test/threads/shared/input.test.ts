@@ -74,31 +74,12 @@ test('a process that sends nonsense is cut off, and the others notice nothing', 
     await client.closed;
   }
 
-  // A message of an unknown type must not be served as a call, whose checks it has not passed.
-  const sly = await join(dataDir);
-  sly.items.postMessage({ type: 'other', id: 1, method: 'read', request: {} });
-  await within(sly.closed, () => 'an open connection');
-
-  // Requests with anything in them. Each gets an answer, or ends the connection.
-  const values = [null, {}, [], 'text', { locations: [{}], wanted: {}, timeoutMs: 1000 }];
-  for (const method of [
-    'read',
-    'readMany',
-    'set',
-    'setMany',
-    'change',
-    'ready',
-    'index',
-    'watch',
-    'takeChanges',
-  ]) {
+  // Calls for map items must be byte arrays, and noise is not a valid batch of them.
+  const call = { type: 'call', id: 1, method: 'read', request: {} };
+  for (const message of [call, Uint8Array.of(0), Uint8Array.of(1, 1, 0, 0, ...noise())]) {
     const client = await join(dataDir);
-    const answered = new Promise((resolve) => client.items.on('message', resolve));
-    for (const [id, request] of values.entries()) {
-      client.items.postMessage({ type: 'call', id, method, request });
-    }
-    await Promise.race([answered, client.closed]);
-    client.close();
+    client.items.postMessage(message);
+    await within(client.closed, () => 'an open connection');
   }
   t.is((await bucket.get('k')).siblings[0], 1);
   await cluster.map('m').set('k', 1);

@@ -5,8 +5,6 @@ import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { queryObjects } from 'node:v8';
 import type { ExecutionContext } from 'ava';
-import { MalformedError } from '../../../lib/core/base/bytes.ts';
-import { encodeError } from '../../../lib/core/error-serialization.ts';
 import { Cluster } from '../../../lib/index.ts';
 import {
   type HeldDirectory,
@@ -14,7 +12,6 @@ import {
   registerOpen,
 } from '../../../workers/directory/directory-lock.ts';
 import { SOCKET_FILE } from '../../../workers/directory/socket-path.ts';
-import { CallValidator } from '../../../workers/shared/call-validator.ts';
 import { ProcessClient } from '../../../workers/shared/process-client.ts';
 import { ProcessServer } from '../../../workers/shared/process-server.ts';
 import { Wire } from '../../../workers/shared/wire.ts';
@@ -23,8 +20,6 @@ import { askUntil, WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts
 import test from '../../helpers/runner/serial.ts';
 import { sharedOptions } from '../../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
-
-const CALL_COUNT_MAX = 1024 * 1024;
 
 /** The parts of a process with the nodes, within reach. */
 async function serve(t: ExecutionContext) {
@@ -38,37 +33,6 @@ async function serve(t: ExecutionContext) {
   server.start(host);
   return { dataDir, host, server };
 }
-
-test('calls of another process count until they have ended, in whatever way', (t) => {
-  const gate = new CallValidator(16);
-  const call = (id: number) => gate.check({ type: 'call', id, method: 'endWatch', request: 1 });
-  for (let id = 0; id < CALL_COUNT_MAX; id++) call(id);
-  gate.onSent({ type: 'answer', id: 0, value: null });
-  t.notThrows(() => call(0));
-  gate.onSent({ type: 'failure', id: 1, error: encodeError(new Error('no')) });
-  t.notThrows(() => call(1));
-  // Calls in the other direction make no room.
-  gate.onSent({ type: 'call', id: 2, method: 'decide', request: null });
-  gate.onSent({ type: 'abandon', id: 2 });
-  t.throws(() => call(2), { instanceOf: MalformedError, message: /Too many/ });
-});
-
-test('a call to another process is forgotten when it has ended, in whatever way', (t) => {
-  const gate = new CallValidator(16);
-  const ends = [
-    () => gate.check({ type: 'answer', id: 1, value: [] }),
-    () => gate.check({ type: 'failure', id: 1, error: encodeError(new Error('no')) }),
-    () => gate.onSent({ type: 'abandon', id: 1 }),
-  ];
-  // Only an answer that is owed is looked at.
-  const answerNonsense = () => gate.check({ type: 'answer', id: 1, value: 'nonsense' });
-  for (const end of ends) {
-    gate.onSent({ type: 'call', id: 1, method: 'decide', request: null });
-    t.throws(answerNonsense);
-    end();
-    t.notThrows(answerNonsense);
-  }
-});
 
 test('processes that have gone leave nothing behind, and no close waits for them', async (t) => {
   const { dataDir, host, server } = await serve(t);

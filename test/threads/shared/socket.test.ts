@@ -12,6 +12,7 @@ import { connectIn, probeSocket, SOCKET_FILE } from '../../../workers/directory/
 import { HOST_CHANNEL } from '../../../workers/shared/host-messages.ts';
 import { ProcessServer } from '../../../workers/shared/process-server.ts';
 import { Wire } from '../../../workers/shared/wire.ts';
+import { readVersion } from '../../../workers/system/version.ts';
 import type { CallMessage } from '../../../workers/transport/call-port.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';
@@ -158,9 +159,12 @@ test('other releases are refused by name', async (t) => {
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
   const wire = new Wire((await connectIn(fs.realpathSync(cluster.dataDir)))!);
   const host = wire.open(HOST_CHANNEL, 'values');
-  const answer = new Promise<CallMessage>((resolve) => host.on('message', resolve));
-  host.postMessage({ type: 'call', id: 1, method: 'join', request: { version: '0.0.1' } });
-  t.like(await answer, { type: 'failure', error: { code: 'RINGLET_OTHER_RELEASE' } });
+  // A build with an earlier protocol sends only the package's version.
+  for (const version of ['0.0.1', readVersion()]) {
+    const answer = new Promise<CallMessage>((resolve) => host.on('message', resolve));
+    host.postMessage({ type: 'call', id: 1, method: 'join', request: { version } });
+    t.like(await answer, { type: 'failure', error: { code: 'RINGLET_OTHER_RELEASE' } });
+  }
   wire.close();
 });
 

@@ -10,7 +10,6 @@ import { createRepl } from '../../../lib/cli/repl/repl.ts';
 import type { Codec } from '../../../lib/core/base/codec.ts';
 import { bytes, string } from '../../../lib/core/base/codecs.ts';
 import { json } from '../../../lib/core/base/json.ts';
-import { RingletError } from '../../../lib/core/errors.ts';
 import { SimulatedCluster } from '../../../lib/sim/simulated-cluster.ts';
 import { createTarget, openEntries, openRepl } from '../../helpers/command/repl-target.ts';
 
@@ -21,14 +20,6 @@ test('prompt: a command and what it made the nodes do', async (t) => {
   ]);
   await t.throwsAsync(run('trace gte k'), { message: /Did you mean `get`/ });
   await t.throwsAsync(run('trace quit'), { message: '`quit` must be on a line of its own.' });
-});
-
-test('`status` and `use` work if the host process is too old to list network faults', async (t) => {
-  const target = createTarget();
-  const faults = () => Promise.reject(new RingletError('RINGLET_OTHER_RELEASE', 'Too old'));
-  const repl = createRepl({ ...target, network: { ...target.network, faults } });
-  t.regex((await repl.execute('status')).text.join('\n'), /^Network faults cannot be listed/m);
-  t.deepEqual((await repl.execute('use carts')).text, ['bucket carts']);
 });
 
 test('prompt: put, get and siblings', async (t) => {

@@ -28,7 +28,7 @@ function open(t: ExecutionContext) {
     fail: (problem) =>
       Promise.reject(new RingletError('RINGLET_TIMEOUT', problem, { advice: 'Wait.' })),
     wait: (_, signal) => {
-      signal.addEventListener('abort', () => ended.resolve());
+      signal!.addEventListener('abort', () => ended.resolve());
       return ended.promise;
     },
   });

@@ -1,33 +1,149 @@
-/** What a client in another thread may send at the same time. */
-import type { MessagePort } from 'node:worker_threads';
+/** The map requests of a client in another thread or process, with a fake sequencer. */
+import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
-import { mapPrefix, type PartitionId, recordKey } from '../../../lib/core/base/address.ts';
+import type { RequestSettings } from '../../../lib/api/client/client.ts';
+import type { Item } from '../../../lib/api/map/item.ts';
+import { type Decide, type NewValue, REMOVAL } from '../../../lib/api/map/item-change.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
-import type { CallMessage } from '../../../workers/transport/call-port.ts';
-import { RemoteItems } from '../../../workers/transport/remote-items.ts';
-import { settingsOf } from '../../helpers/cluster/request-settings.ts';
+import type { Limits } from '../../../lib/core/config/limits.ts';
+import { defaultReplication } from '../../../lib/core/config/replication.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
+import { askUntil, WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';
+import { connectToFake, locationOf, settings } from '../../helpers/shared/fake-sequencer.ts';
 
-test('values count until they are answered, and no longer', async (t) => {
-  const calls: number[] = [];
-  const port = {
-    postMessage(message: CallMessage) {
-      if (message.type === 'call') calls.push(message.id);
+const location = locationOf('k');
+
+function itemOf(ticket: number, bytes: readonly number[] | null): Item {
+  return { ticket, expiresMs: 2 ** 50 + ticket, value: bytes && Uint8Array.from(bytes) };
+}
+
+/** A call that the sequencer has received, and that the test completes. */
+interface Received extends PromiseWithResolvers<unknown> {
+  readonly method: string;
+  readonly settings: RequestSettings;
+  readonly argument: unknown;
+}
+
+function connect(limits: Partial<Limits> = {}) {
+  const received: Received[] = [];
+  const receive = (method: string, settings: RequestSettings, argument?: unknown) => {
+    received.push({ ...Promise.withResolvers(), method, settings, argument });
+    return received.at(-1)!.promise as Promise<never>;
+  };
+  const connection = connectToFake(
+    {
+      read: (_, settings) => receive('read', settings),
+      set: (_, __, next, settings) => receive('set', settings, next),
+      change: (_, __, decide, settings) => receive('change', settings, decide),
     },
-  } as MessagePort;
-  const items = new RemoteItems({
-    port,
-    client: { get: () => Promise.reject(new Error('nobody reads')) },
-    limits: { clientCountMax: 10, clientHeldBytesMax: 100 },
-    unfinishedKeys: new Int32Array(1),
-  });
-  const place = { partition: 0 as PartitionId, recordKey: recordKey(mapPrefix('m'), 'k') };
+    limits,
+  );
+  const read = (own = settings) => connection.items.read(location, own);
+  const untilReceived = (count: number) => askUntil(() => received.length === count);
+  return { ...connection, received, read, untilReceived };
+}
+
+test('the reads of one event loop iteration share a message, and each completes by itself', async (t) => {
+  const { items, batches, received, read, untilReceived } = connect();
+  const found = [itemOf(1, [1, 2]), itemOf(2, null), itemOf(3, []), itemOf(4, [3])];
+  const slow = read();
+  const failed = t.throwsAsync(read(), { code: 'RINGLET_UNAVAILABLE' });
+  const quick = Promise.all(found.map(() => read()));
+  await untilReceived(6);
+  t.is(batches.length, 1);
+  received[1]!.reject(new RingletError('RINGLET_UNAVAILABLE', 'no'));
+  for (const [index, item] of found.entries()) received[2 + index]!.resolve(item);
+  t.deepEqual(await within(quick, () => received), found);
+  await failed;
+  // A later read of the same item must not get the response of one that is in flight.
+  const later = read();
+  await untilReceived(7);
+  received[0]!.resolve(itemOf(5, [5]));
+  received[6]!.resolve(itemOf(6, [6]));
+  t.deepEqual([await slow, await later], [itemOf(5, [5]), itemOf(6, [6])]);
+  t.is(items.inFlightCount, 0);
+});
+
+test('requests keep their settings, their values and their order', async (t) => {
+  const { items, received, read, untilReceived } = connect();
+  const replication = defaultReplication(1);
+  const others = [{ timeoutMs: WAIT_MS_MAX }, { coordinatorId: 'ä€' }, { replication }];
+  const reads = Promise.allSettled(others.map((other) => read({ ...settings, ...other })));
+  const next: NewValue = { value: Uint8Array.of(7), ttlMs: 5, expiresMs: NO_EXPIRY, isNew: true };
+  const write = t.throwsAsync(items.set('set', location, next, settings));
+  await untilReceived(4);
+  t.true(received[0]!.settings.timeoutMs <= WAIT_MS_MAX);
+  t.like(received.slice(1), [
+    { settings: { coordinatorId: 'ä€', signal: null } },
+    { settings: { replication } },
+    { method: 'set', argument: next },
+  ]);
+  items.close();
+  t.like(await reads, Array(3).fill({ reason: { code: 'RINGLET_INTERRUPTED', definite: true } }));
+  t.like(await write, { code: 'RINGLET_INTERRUPTED', definite: false });
+});
+
+test('a read counts toward clientCountMax until it has completed', async (t) => {
+  const { received, read, untilReceived } = connect({ clientCountMax: 3 });
+  for (let round = 1; round <= 3; round++) {
+    const reads = [read(), read(), read()];
+    await untilReceived(3 * round);
+    await t.throwsAsync(read({ ...settings, timeoutMs: 1 }), { code: 'RINGLET_OVERLOADED' });
+    for (const { resolve } of received) resolve(itemOf(1, null));
+    await Promise.all(reads);
+  }
+});
+
+test('a value counts toward clientHeldBytesMax until its write has completed', async (t) => {
+  const { items, received, untilReceived } = connect({ clientHeldBytesMax: 100 });
   const next = { value: new Uint8Array(80), ttlMs: NO_EXPIRY, expiresMs: NO_EXPIRY };
-  const set = () => items.set('set', place, next, settingsOf({ n: 3, r: 2, w: 2 }));
-  for (let ticket = 1; ticket <= 5; ticket++) {
+  const set = () => items.set('set', location, next, settings);
+  for (let count = 1; count <= 5; count++) {
     const first = set();
     await t.throwsAsync(set(), { code: 'RINGLET_OVERLOADED' });
-    const value = { result: ticket, isSettled: true };
-    items.receive({ type: 'answer', id: calls.pop()!, value });
-    t.is(await first, ticket);
+    await untilReceived(count);
+    received.at(-1)!.resolve(count);
+    t.is(await first, count);
   }
+});
+
+test('a small value is sent without the large buffer that contains it', async (t) => {
+  const { items, batches, untilReceived } = connect();
+  const value = new Uint8Array(1_000_000).subarray(5, 8);
+  const write = t.throwsAsync(items.set('set', location, { ...REMOVAL, value }, settings));
+  await untilReceived(1);
+  t.true(batches[0]!.buffer.byteLength < 100);
+  items.close();
+  await write;
+});
+
+test('each request times out at its own deadline, although all share one timer', async (t) => {
+  const { items, read } = connect();
+  const patient = t.throwsAsync(read(), { code: 'RINGLET_INTERRUPTED' });
+  const hasty = [1, 30].map((timeoutMs) => read({ ...settings, timeoutMs }));
+  await Promise.all(hasty.map((one) => t.throwsAsync(one, { code: 'RINGLET_TIMEOUT' })));
+  t.is(items.inFlightCount, 1);
+  items.close();
+  await patient;
+});
+
+test("aborting a request's signal aborts it in the sequencer", async (t) => {
+  const { items, received, untilReceived } = connect();
+  const aborter = new AbortController();
+  const write = items.set('set', location, REMOVAL, { ...settings, signal: aborter.signal });
+  await untilReceived(1);
+  aborter.abort();
+  t.like(await t.throwsAsync(write), { code: 'RINGLET_ABORTED', definite: false });
+  await askUntil(() => received[0]!.settings.signal!.aborted);
+});
+
+test('a change that has failed with a definite error gives the sequencer nothing to write', async (t) => {
+  const { items, received, untilReceived } = connect();
+  const decide: Decide = () => t.fail('The callback ran after the error.');
+  const change = items.change('update', [location], decide, { ...settings, timeoutMs: 50 });
+  const failed = t.throwsAsync(change);
+  await untilReceived(1);
+  t.like(await failed, { code: 'RINGLET_TIMEOUT', definite: true });
+  await setImmediate();
+  await t.throwsAsync(async () => (received[0]!.argument as Decide)([itemOf(1, null)]));
 });

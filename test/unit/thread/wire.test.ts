@@ -4,22 +4,26 @@ import type { Socket } from 'node:net';
 import { setImmediate as nextRound } from 'node:timers/promises';
 import { deserialize } from 'node:v8';
 import test from 'ava';
-import { ByteWriter, MalformedError } from '../../../lib/core/base/bytes.ts';
+import { ByteReader, ByteWriter, MalformedError } from '../../../lib/core/base/bytes.ts';
 import { Prng } from '../../../lib/core/base/prng.ts';
-import { readPacked, writePacked } from '../../../workers/shared/packed-values.ts';
 import { Wire } from '../../../workers/shared/wire.ts';
+import { readValue, writeValue } from '../../../workers/transport/packed-values.ts';
 import { seed } from '../../helpers/runner/seed.ts';
+
+const readPacked = (bytes: Uint8Array) => readValue(new ByteReader(bytes));
 
 const leaves = [
   ...[undefined, null, true, false, 0, -0, 127, 2 ** 32, -1, 0.5, Number.POSITIVE_INFINITY],
   ...['', 'ann\0\xff', new Uint8Array(0), Uint8Array.of(0, 255)],
+  // These values need the Node.js serializer.
+  ...['€', new Map([[1, 2]])],
 ];
 
 function drawValue(random: Prng, depth = 0): unknown {
   const kind = depth > 3 ? 0 : random.int(3);
   if (kind === 0) return leaves[random.int(leaves.length)];
   const members = Array.from({ length: random.int(4) }, () => drawValue(random, depth + 1));
-  const names = ['type', 'failures', 'unusual'];
+  const names = ['item', 'codec', 'unusual'];
   return kind === 1 ? members : Object.fromEntries(members.map((one, at) => [names[at], one]));
 }
 
@@ -29,7 +33,7 @@ test('packed values come back as they were, and other bytes give a value or are 
   const writer = new ByteWriter();
   for (let count = 0; count < 2000; count++) {
     const value = drawValue(random);
-    t.true(writePacked(writer, value));
+    writeValue(writer, value);
     const bytes = writer.take();
     t.deepEqual(readPacked(bytes), value);
     t.throws(() => readPacked(bytes.subarray(0, -1)), { instanceOf: MalformedError });
@@ -61,15 +65,14 @@ function openLoop() {
     destroy: () => {},
   });
   const wire = new Wire(socket as unknown as Socket);
-  const link = wire.open(0, 'plain');
+  const link = wire.open(0, 'batches');
   const received: unknown[] = [];
   link.on('message', (message) => received.push(message));
   return { wire, link, writes, received };
 }
 
-test('the messages of a round travel together, also those that cannot be packed', async (t) => {
-  const { wire, link, writes, received } = openLoop();
-  wire.mayPack = true;
+test('the messages of one event loop iteration are sent in one write', async (t) => {
+  const { link, writes, received } = openLoop();
   const messages = [{ id: 1 }, { id: 2, value: '€' }, [1, new Map([[1, 2]])], { id: 4 }];
   for (const message of messages) {
     link.postMessage(message);
@@ -79,10 +82,16 @@ test('the messages of a round travel together, also those that cannot be packed'
   await nextRound();
   t.deepEqual(received, messages);
   t.is(writes.length, 1);
-  t.deepEqual(readPacked(writes[0]!.subarray(6, 6 + writes[0]!.readUInt32LE(0))), { id: 1 });
 });
 
-test('a process of an earlier build gets nothing packed, and the last message before a close', (t) => {
+test('a batch is sent immediately, after the messages that precede it', (t) => {
+  const { link, received } = openLoop();
+  const messages = [{ id: 1 }, Uint8Array.of(1, 2)];
+  for (const message of messages) link.postMessage(message);
+  t.deepEqual(received, messages);
+});
+
+test('the last message is sent before the connection closes', (t) => {
   const { wire, link, writes } = openLoop();
   link.postMessage({ id: 1 });
   wire.close();

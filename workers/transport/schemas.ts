@@ -8,7 +8,6 @@ export type Schema = (value: unknown) => boolean;
 
 export const text: Schema = (value) => typeof value === 'string';
 export const flag: Schema = (value) => typeof value === 'boolean';
-export const bytes: Schema = (value) => value instanceof Uint8Array;
 
 /** Matches a number that is 0 or greater, including infinity. */
 export const nonNegative: Schema = (value) => isNumber(value, 0, Number.POSITIVE_INFINITY);
@@ -50,8 +49,4 @@ export function struct(members: Readonly<Record<string, Schema>>): Schema {
     typeof value === 'object' &&
     value !== null &&
     schemas.every(([name, schema]) => schema((value as Readonly<Record<string, unknown>>)[name]));
-}
-
-export function both(...schemas: readonly Schema[]): Schema {
-  return (value) => schemas.every((schema) => schema(value));
 }

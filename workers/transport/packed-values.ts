@@ -1,15 +1,16 @@
 /**
- * A compact binary encoding for the map requests and responses between processes. For such small
- * messages, the Node.js serializer is several times slower.
+ * A compact binary encoding of plain data, for the remote calls that have no format of their own.
+ * For small messages, the Node.js serializer is several times slower, so it encodes only the values
+ * that this encoding cannot represent.
  *
  * A value is one byte for its kind, followed by its content. An array has its length and then its
  * elements. An object has its number of properties and then each name and value. Common names are
  * encoded as one byte.
  *
- * Invariant: {@link readPacked} returns the value that {@link writePacked} encoded, or throws
+ * Invariant: {@link readValue} returns the value that {@link writeValue} encoded, or throws
  * {@link MalformedError}. Decoded byte arrays are views of the input.
  */
-import { ByteReader, type ByteWriter, MalformedError } from '../../lib/core/base/bytes.ts';
+import { type ByteReader, type ByteWriter, MalformedError } from '../../lib/core/base/bytes.ts';
 
 const Kind = {
   Undefined: 0,
@@ -22,17 +23,13 @@ const Kind = {
   Bytes: 7,
   List: 8,
   Object: 9,
+  Serialized: 10,
 } as const;
 
-/**
- * The property names that have one-byte codes. Other builds decode the same codes, so new names
- * must be appended.
- */
+/** The property names that have one-byte codes. */
 const names = [
-  ...['type', 'id', 'method', 'request', 'value', 'result', 'isSettled', 'operation', 'locations'],
-  ...['partition', 'recordKey', 'replication', 'n', 'r', 'w', 'pr', 'pw', 'strict', 'timeoutMs'],
-  ...['sentMs', 'coordinator', 'next', 'ttlMs', 'expiresMs', 'indexer', 'change', 'items'],
-  ...['ticket', 'batch', 'numbers', 'values', 'failures'],
+  ...['recordKey', 'item', 'ticket', 'value', 'expiresMs', 'before', 'isInitial'],
+  ...['callbacks', 'indexer', 'indexes', 'id', 'name', 'fields', 'codec'],
 ];
 const numberOfName = new Map(names.map((name, index) => [name, index + 1]));
 
@@ -45,10 +42,28 @@ const WIDE_PATTERN = /[\u0100-\uffff]/;
 /**
  * Appends the encoding of a value.
  *
+ * @throws the error of the Node.js serializer, if the value cannot be cloned
+ */
+export function writeValue(writer: ByteWriter, value: unknown): void {
+  const start = writer.length;
+  if (writePacked(writer, value, 0)) return;
+  writer.length = start;
+  writer.uint8(Kind.Serialized);
+  writer.blob(serializer().serialize(value));
+}
+
+/** Loads `node:v8` on demand, because most applications never need it. */
+function serializer(): typeof import('node:v8') {
+  return process.getBuiltinModule('node:v8');
+}
+
+/**
+ * Appends the compact encoding of a value.
+ *
  * @returns `false` if part of the value cannot be encoded, in which case the writer holds a partial
  * encoding
  */
-export function writePacked(writer: ByteWriter, value: unknown, depth = 0): boolean {
+function writePacked(writer: ByteWriter, value: unknown, depth: number): boolean {
   if (typeof value === 'number') {
     const isWhole = value >>> 0 === value && !Object.is(value, -0);
     writer.uint8(isWhole ? Kind.Whole : Kind.Number);
@@ -95,15 +110,8 @@ function writeObject(writer: ByteWriter, value: NonNullable<unknown>, depth: num
   return true;
 }
 
-/** Decodes a value. @throws {MalformedError} unless the bytes are exactly one encoded value */
-export function readPacked(bytes: Uint8Array): unknown {
-  const reader = new ByteReader(bytes);
-  const value = readValue(reader, 0);
-  if (!reader.isAtEnd) throw new MalformedError('Unexpected bytes after the value');
-  return value;
-}
-
-function readValue(reader: ByteReader, depth: number): unknown {
+/** Decodes the next value. @throws {MalformedError} */
+export function readValue(reader: ByteReader, depth = 0): unknown {
   if (depth > DEPTH_MAX) throw new MalformedError('The value is nested too deeply');
   switch (reader.uint8()) {
     case Kind.Undefined:
@@ -126,8 +134,18 @@ function readValue(reader: ByteReader, depth: number): unknown {
       return readList(reader, depth + 1);
     case Kind.Object:
       return readObject(reader, depth + 1);
+    case Kind.Serialized:
+      return deserialize(reader.blob());
     default:
       throw new MalformedError('Unknown kind of value');
+  }
+}
+
+function deserialize(bytes: Uint8Array): unknown {
+  try {
+    return serializer().deserialize(bytes);
+  } catch (cause) {
+    throw new MalformedError('Invalid serialized value', { cause });
   }
 }
 

@@ -1,0 +1,40 @@
+/** Connects a remote client to an item server whose sequencer is controlled by the test. */
+import type { OwnItems } from '../../../lib/api/map/item-access.ts';
+import type { ItemLocation } from '../../../lib/api/map/item-requests.ts';
+import { mapPrefix, type PartitionId, recordKey } from '../../../lib/core/base/address.ts';
+import { defaultLimits, type Limits } from '../../../lib/core/config/limits.ts';
+import { ItemServer } from '../../../workers/transport/item-server.ts';
+import { createLocalLink } from '../../../workers/transport/message-link.ts';
+import { RemoteItems } from '../../../workers/transport/remote-items.ts';
+import { settingsOf } from '../cluster/request-settings.ts';
+import { WAIT_MS_MAX } from '../runner/ask-until.ts';
+
+export const PARTITION_COUNT = 4;
+
+/** Request settings with a timeout that a test does not reach. */
+export const settings = { ...settingsOf({ n: 3, r: 2, w: 2 }), timeoutMs: 10 * WAIT_MS_MAX };
+
+export function locationOf(key: string): ItemLocation {
+  return { partition: 1 as PartitionId, recordKey: recordKey(mapPrefix('m'), key) };
+}
+
+export function connectToFake(sequencer: Partial<OwnItems>, limits: Partial<Limits> = {}) {
+  const [near, far] = createLocalLink();
+  /** The batches that the client has sent. */
+  const batches: Uint8Array[] = [];
+  const postMessage = (batch: Uint8Array) => {
+    batches.push(batch);
+    near.postMessage(batch);
+  };
+  const items = new RemoteItems({
+    port: { postMessage },
+    client: null!,
+    partitionCount: PARTITION_COUNT,
+    limits: { ...defaultLimits, ...limits },
+    unfinishedKeys: null,
+  });
+  near.on('message', (batch: Uint8Array) => items.receive(batch));
+  near.once('close', () => items.close());
+  new ItemServer(far, sequencer as OwnItems, PARTITION_COUNT);
+  return { items, batches, port: near };
+}

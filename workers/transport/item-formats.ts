@@ -1,0 +1,292 @@
+/**
+ * The binary formats of the calls in `item-messages.ts`. After a change to this file, raise
+ * `PROTOCOL` in `workers/shared/host-messages.ts`.
+ *
+ * Invariant: whatever a client sends is validated here. The sequencer trusts its input, so an
+ * invalid request could crash the host process.
+ */
+import { keyAfterPrefix } from '../../lib/api/bucket/scan.ts';
+import type { IndexAccess } from '../../lib/api/map/index/index-access.ts';
+import type { Item } from '../../lib/api/map/item.ts';
+import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
+import {
+  INDEXED_PREFIX,
+  INTENT_PREFIX,
+  MAP_START,
+  type PartitionId,
+  type RecordKey,
+} from '../../lib/core/base/address.ts';
+import type { Replication } from '../../lib/core/config/replication.ts';
+import {
+  boolean,
+  bytes,
+  checkValid,
+  constant,
+  type Format,
+  list,
+  milliseconds,
+  optional,
+  optionalBytes,
+  packed,
+  varint,
+} from './formats.ts';
+import type {
+  ClientMethods,
+  ItemRequest,
+  ItemResponse,
+  ManyValues,
+  SentValue,
+  ServerMethods,
+  ServiceCall,
+} from './item-messages.ts';
+import {
+  either,
+  flag,
+  integer,
+  listOf,
+  oneOf,
+  type Schema,
+  struct,
+  text,
+  tuple,
+} from './schemas.ts';
+
+type Methods = ServerMethods & ClientMethods;
+
+/** The formats of the request and of the response of each method. */
+type MethodFormats = {
+  readonly [Name in keyof Methods]: readonly [
+    request: Format<Parameters<Methods[Name]>[0]>,
+    response: Format<Awaited<ReturnType<Methods[Name]>>>,
+  ];
+};
+
+const REPLICA_COUNT_MAX = 16;
+
+/**
+ * The end of the key range of the sequencer's internal records (transaction intents and index
+ * lists). All index entries sort after it.
+ */
+const INDEXED_END = keyAfterPrefix(INDEXED_PREFIX);
+
+/** Returns the formats of all methods, for a cluster with this many partitions. */
+export function methodFormats(partitionCount: number): MethodFormats {
+  const locations = list(locationFormat(partitionCount));
+  const partition = integer(0, partitionCount - 1);
+  const ofOneItem = <Body>(body: Format<Body>) =>
+    request(locations, body, (found) => found.locations.length === 1);
+  const ofNoItem = <Body>(body: Format<Body>) =>
+    request(locations, body, (found) => found.locations.length === 0);
+  return {
+    read: [ofOneItem(constant(null)), response(item)],
+    set: [ofOneItem(sentValue), response(varint)],
+    setMany: [request(locations, manyValues, hasValueForEachItem), response(nothing)],
+    change: [request(locations, constant(null), hasDistinctItems), response(list(varint))],
+    ready: [ofNoItem(constant(null)), response(boolean)],
+    index: [ofNoItem(packed(indexCallSchema(partition))), response(packed())],
+    setEphemeral: [ofOneItem(boolean), response(packed())],
+    callService: [ofNoItem(serviceCall), response(bytes)],
+    watch: [ofNoItem(packed(watchStartSchema(partition))), nothing],
+    takeChanges: [varint, packed()],
+    endWatch: [varint, nothing],
+    decide: [itemsToDecide, list(optional(sentValue))],
+    readIndexed: [packed(), packed(either(oneOf(null), listOf(listOf(text))))],
+  };
+}
+
+/**
+ * True for the record keys of maps and their indexes. Clients must not access the sequencer's
+ * internal records.
+ */
+function isClientKey(key: unknown): key is RecordKey {
+  return typeof key === 'string' && key >= MAP_START && (key < INTENT_PREFIX || key > INDEXED_END);
+}
+
+function hasValueForEachItem({ locations, body }: ItemRequest<ManyValues>): boolean {
+  return locations.length === body.next.length;
+}
+
+/** A change that named an item twice would wait for its own lock. */
+function hasDistinctItems({ locations }: ItemRequest): boolean {
+  if (locations.length <= 1) return locations.length === 1;
+  return new Set(locations.map(({ recordKey }) => recordKey)).size === locations.length;
+}
+
+// ------------------------------------------------------------- The formats of the frequent calls
+
+const nothing = constant<void>(undefined);
+const coordinator = packed<string | undefined>(either(oneOf(undefined), text));
+
+function request<Body>(
+  locations: Format<readonly ItemLocation[]>,
+  body: Format<Body>,
+  isValid: (request: ItemRequest<Body>) => boolean,
+): Format<ItemRequest<Body>> {
+  return {
+    write(writer, value) {
+      writer.binaryString(value.operation);
+      locations.write(writer, value.locations);
+      replication.write(writer, value.replication);
+      milliseconds.write(writer, value.timeoutMs);
+      milliseconds.write(writer, value.sentMs);
+      coordinator.write(writer, value.coordinator);
+      writer.varint(value.callbacks);
+      body.write(writer, value.body);
+    },
+    read(reader) {
+      const value = {
+        operation: reader.binaryString(),
+        locations: locations.read(reader),
+        replication: replication.read(reader),
+        timeoutMs: milliseconds.read(reader),
+        sentMs: milliseconds.read(reader),
+        coordinator: coordinator.read(reader),
+        callbacks: reader.varint(),
+        body: body.read(reader),
+      };
+      checkValid(Number.isFinite(value.sentMs) && isValid(value), 'request');
+      return value;
+    },
+  };
+}
+
+function response<Result>(result: Format<Result>): Format<ItemResponse<Result>> {
+  return {
+    write(writer, value) {
+      result.write(writer, value.result);
+      boolean.write(writer, value.isSettled);
+    },
+    read: (reader) => ({ result: result.read(reader), isSettled: boolean.read(reader) }),
+  };
+}
+
+function locationFormat(partitionCount: number): Format<ItemLocation> {
+  return {
+    write(writer, { partition, recordKey }) {
+      writer.varint(partition);
+      writer.binaryString(recordKey);
+    },
+    read(reader) {
+      const partition = reader.varint() as PartitionId;
+      const recordKey = reader.binaryString() as RecordKey;
+      checkValid(partition < partitionCount && isClientKey(recordKey), 'item location');
+      return { partition, recordKey };
+    },
+  };
+}
+
+const replication: Format<Replication> = {
+  write(writer, { n, r, w, pr, pw, strict }) {
+    writer.uint8(n);
+    writer.uint8(r);
+    writer.uint8(w);
+    writer.uint8(pr);
+    writer.uint8(pw);
+    boolean.write(writer, strict);
+  },
+  read(reader) {
+    const n = reader.uint8();
+    const r = reader.uint8();
+    const w = reader.uint8();
+    const pr = reader.uint8();
+    const pw = reader.uint8();
+    const isValid = n <= REPLICA_COUNT_MAX && Math.min(r, w) >= 1 && Math.max(r, w, pr, pw) <= n;
+    checkValid(isValid, 'replication');
+    return { n, r, w, pr, pw, strict: boolean.read(reader) };
+  },
+};
+
+const item: Format<Item> = {
+  write(writer, { ticket, value, expiresMs }) {
+    writer.varint(ticket);
+    optionalBytes.write(writer, value);
+    writer.float64(expiresMs);
+  },
+  read: (reader) => ({
+    ticket: reader.varint(),
+    value: optionalBytes.read(reader),
+    expiresMs: reader.float64(),
+  }),
+};
+
+const items = list(item);
+
+const itemsToDecide: MethodFormats['decide'][0] = {
+  write(writer, value) {
+    writer.varint(value.callbacks);
+    items.write(writer, value.items);
+  },
+  read: (reader) => ({ callbacks: reader.varint(), items: items.read(reader) }),
+};
+
+const indexerNumber = optional(varint);
+
+const sentValue: Format<SentValue> = {
+  write(writer, { value, ttlMs, expiresMs, indexer = null, isNew = false }) {
+    optionalBytes.write(writer, value);
+    milliseconds.write(writer, ttlMs);
+    milliseconds.write(writer, expiresMs);
+    indexerNumber.write(writer, indexer);
+    boolean.write(writer, isNew);
+  },
+  read: (reader) => ({
+    value: optionalBytes.read(reader),
+    ttlMs: milliseconds.read(reader),
+    expiresMs: milliseconds.read(reader),
+    indexer: indexerNumber.read(reader) ?? undefined,
+    isNew: boolean.read(reader),
+  }),
+};
+
+const sentValues = list(sentValue);
+
+const manyValues: Format<ManyValues> = {
+  write(writer, { next, firstIndex }) {
+    sentValues.write(writer, next);
+    writer.varint(firstIndex);
+  },
+  read: (reader) => ({ next: sentValues.read(reader), firstIndex: reader.varint() }),
+};
+
+const serviceCall: Format<ServiceCall> = {
+  write(writer, value) {
+    writer.binaryString(value.service);
+    bytes.write(writer, value.bytes);
+  },
+  read: (reader) => ({ service: reader.binaryString(), bytes: bytes.read(reader) }),
+};
+
+// ----------------------------------------------------------------- The schemas of the rare calls
+
+function watchStartSchema(partition: Schema): Schema {
+  const wanted = struct({
+    from: isClientKey,
+    to: text,
+    partition: either(oneOf(null), partition),
+    isInitial: flag,
+    isLatestOnly: flag,
+  });
+  return struct({ watch: integer(), wanted });
+}
+
+function indexCallSchema(partition: Schema): Schema {
+  const location = struct({ partition, recordKey: isClientKey });
+  const index = struct({ name: text, fields: listOf(text, 1), codec: text });
+  const fill = struct({ ids: listOf(integer()), unknownCount: integer() });
+  const none = oneOf(null);
+  const calls: Readonly<Record<keyof IndexAccess, readonly [parameters: Schema, indexer: Schema]>> =
+    {
+      define: [tuple(text, listOf(index)), none],
+      drop: [tuple(text, text), none],
+      forget: [tuple(text, integer()), none],
+      beginFill: [tuple(text), none],
+      endFill: [tuple(text, fill), none],
+      fill: [tuple(location), integer()],
+      check: [tuple(location, location), integer()],
+    };
+  return either(
+    ...Object.entries(calls).map(([method, [parameters, indexer]]) =>
+      struct({ method: oneOf(method), parameters, indexer }),
+    ),
+  );
+}
