@@ -1,25 +1,28 @@
 /**
  * `npm run bench -- document FILE...`: writes the comparison tables of `docs/benchmark.md` from
- * the output of `npm run bench -- --json` and `npm run bench -- peers --json`, so that no figure is
- * copied by hand. A run may be split into parts with `--only`. If several files have the same
+ * the `--json` output of `npm run bench`, `npm run bench -- cost` and `npm run bench -- peers`, so
+ * that no figure is copied by hand. A run may be split into parts. If several files have the same
  * figure, the last one wins.
  */
 import fs from 'node:fs';
 import { Command } from 'commander';
 import { messageOf } from '../lib/core/errors.ts';
 import { InputError } from '../lib/terminal/exit.ts';
+import type { CostSummary } from './cost/parts.ts';
+import { cpuTable, latencyTable } from './cost/section.ts';
 import { runCommand } from './harness/command.ts';
 import type { GoalCheck } from './harness/goals.ts';
 import { formatFigure } from './harness/measurement.ts';
-import { PAGE, pageFile, withBlock } from './harness/page.ts';
+import { markdownTable, PAGE, pageFile, withBlock } from './harness/page.ts';
 import type { Environment } from './harness/results.ts';
 
 /** A goal as it appears in JSON, where `null` means that it was not measured. */
 type ReportedGoal = Omit<GoalCheck, 'value'> & { readonly value: number | null };
 
 /** The fields of a benchmark's `--json` output that this tool reads. */
-interface Report extends Environment {
-  readonly goals: readonly ReportedGoal[];
+interface Report extends Environment, Partial<CostSummary> {
+  /** The output of `bench -- cost` does not have this field. */
+  readonly goals?: readonly ReportedGoal[];
   /** The number of rounds. Only the output of `bench -- peers` has this field. */
   readonly rounds?: number;
   readonly trials?: number;
@@ -51,11 +54,36 @@ const wanted: readonly TableRow[] = [
   row('`GetItem` throughput of `ringlet serve`', '× dynalite', 'ratio.dynamoHttp.get'),
 ];
 
-const blockNameOf = ({ rounds }: Report) => (rounds === undefined ? 'bench' : 'peers');
+/** A generated table of the document. */
+interface Block {
+  readonly name: string;
+  /** Returns true if a report has figures for this table. */
+  isSource(report: Report): boolean;
+  table(reports: readonly Report[], rows: readonly TableRow[]): string[];
+}
+
+const blocks: readonly Block[] = [
+  {
+    name: 'cost',
+    isSource: ({ cost = {} }) => Object.keys(cost).length > 0,
+    table: (reports) => cpuTable(Object.assign({}, ...reports.map(({ cost }) => cost))),
+  },
+  {
+    name: 'latency',
+    isSource: ({ latency = {} }) => Object.keys(latency).length > 0,
+    table: (reports) => latencyTable(Object.assign({}, ...reports.map(({ latency }) => latency))),
+  },
+  {
+    name: 'bench',
+    isSource: ({ goals, rounds }) => goals !== undefined && rounds === undefined,
+    table: goalTable,
+  },
+  { name: 'peers', isSource: ({ rounds }) => rounds !== undefined, table: goalTable },
+];
 
 /**
- * Returns the document with updated tables. Each command's table is between `<!-- measured: NAME
- * -->` and `<!-- end -->`.
+ * Returns the document with updated tables. Each table is between `<!-- measured: NAME -->` and
+ * `<!-- end -->`, and stays unchanged if no report has figures for it.
  * @throws {InputError} if the document has no such block
  */
 export function withFigures(
@@ -63,16 +91,17 @@ export function withFigures(
   reports: readonly Report[],
   rows: readonly TableRow[] = wanted,
 ): string {
-  return [...Map.groupBy(reports, blockNameOf)].reduce((text, [name, parts]) => {
-    const lines = [describe(parts), '', ...markdownTable(figuresOf(parts), rows)];
-    return withBlock(text, name, lines);
+  return blocks.reduce((text, { name, isSource, table }) => {
+    const sources = reports.filter(isSource);
+    if (sources.length === 0) return text;
+    return withBlock(text, name, [describe(sources), '', ...table(sources, rows)]);
   }, document);
 }
 
 /** Merges the reports of one command. A later figure replaces an earlier one if it was measured. */
 function figuresOf(reports: readonly Report[]): Figure[] {
   const figures = new Map<string, Figure>();
-  for (const { goals, rounds, trials = rounds } of reports) {
+  for (const { goals = [], rounds, trials = rounds } of reports) {
     for (const goal of goals) {
       const id = `${goal.name} ${goal.state}`;
       if (goal.value !== null || !figures.has(id)) figures.set(id, { ...goal, trials });
@@ -88,7 +117,8 @@ function describe(reports: readonly Report[]): string {
   return `Measured at ${code} on ${cores} cores (${cpu}) with Node.js ${node}.`;
 }
 
-function markdownTable(figures: readonly Figure[], rows: readonly TableRow[]): string[] {
+function goalTable(reports: readonly Report[], rows: readonly TableRow[]): string[] {
+  const figures = figuresOf(reports);
   const lines = rows.flatMap(({ label, unit, names }) => {
     const own = figures.filter(({ name }) => names.includes(name));
     if (own.length === 0) return [];
@@ -98,21 +128,24 @@ function markdownTable(figures: readonly Figure[], rows: readonly TableRow[]): s
     );
     const better = own[0]!.isAtLeast ? 'higher' : 'lower';
     const trials = [...new Set(measured.map((figure) => figure.trials))].join(', ');
-    return `| ${label} | ${results.join(', ') || 'not measured'} | ${better} | ${trials} |`;
+    return [[label, results.join(', ') || 'not measured', better, trials]];
   });
-  return ['| Measurement | Result | Better if | Trials |', '|-|-|-|-|', ...lines];
+  return markdownTable(['Measurement', 'Result', 'Better if', 'Trials'], lines);
 }
 
 function readReport(file: string): Report {
-  const advice = 'Pass the --json output of `npm run -s bench` or `npm run -s bench -- peers`.';
+  const advice =
+    'Pass the --json output of `npm run -s bench`, or of its `cost` or `peers` command.';
   try {
     const report = JSON.parse(fs.readFileSync(file, 'utf8')) as Report;
-    if (Array.isArray(report.goals) && report.goals.length > 0) return report;
+    // A scaled run of the standard suite has an empty list of goals.
+    if (report.goals?.length !== 0 && blocks.some(({ isSource }) => isSource(report)))
+      return report;
   } catch (error) {
     throw new InputError(`Cannot read ${file}: ${messageOf(error)}. ${advice}`);
   }
   throw new InputError(
-    `The file ${file} has no goals. ${advice} Do not use --scale or --suite macro for that run.`,
+    `The file ${file} has no figures for the page. ${advice} Do not use --scale, --suite macro, --durability, --in-flight or --rate for that run.`,
   );
 }
 
@@ -120,7 +153,10 @@ if (import.meta.main) {
   await runCommand(() =>
     new Command('npm run bench -- document')
       .description(`Update the comparison tables in ${PAGE}.`)
-      .argument('<files...>', 'files with the --json output of `bench` or `bench -- peers`')
+      .argument(
+        '<files...>',
+        'files with the --json output of `bench`, `bench -- cost` or `bench -- peers`',
+      )
       .action((files: readonly string[]) => {
         const text = withFigures(fs.readFileSync(pageFile, 'utf8'), files.map(readReport));
         fs.writeFileSync(pageFile, text);

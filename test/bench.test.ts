@@ -7,6 +7,7 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { compareResults } from '../bench/compare.ts';
 import { caseNames } from '../bench/cost/cases.ts';
+import { generateLoad } from '../bench/cost/load.ts';
 import { withFigures } from '../bench/document.ts';
 import { checkGoal } from '../bench/harness/goals.ts';
 import { base, matrixPoints, type Point } from '../bench/harness/matrix.ts';
@@ -33,11 +34,11 @@ test.after.always(() => fs.rmSync(folder, { recursive: true }));
 async function fail(
   file: string,
   ...parameters: string[]
-): Promise<{ code: number; stderr: string }> {
+): Promise<{ code: number; stdout: string; stderr: string }> {
   try {
     await run(file, ...parameters);
   } catch (error) {
-    return error as { code: number; stderr: string };
+    return error as { code: number; stdout: string; stderr: string };
   }
   throw new Error(`${file} ${parameters.join(' ')} did not fail`);
 }
@@ -120,10 +121,111 @@ test.serial('points of the macro matrix run, and their results become a page', a
   t.regex(await run('compare.ts', out, out), /0 differences larger than the noise/);
 });
 
+const smokeTest = ['--scale', '0.002', '--trials', '1', '--no-floor', '--json'];
+
+/**
+ * Creates a directory that looks like a built checkout, but uses the sources of this one.
+ * @param patch Code that changes each map, bucket or job queue, which it receives as `store`.
+ */
+function createCheckout(patch: string): string {
+  const directory = fs.mkdtempSync(path.join(folder, 'checkout-'));
+  const source = (file: string) => JSON.stringify(import.meta.resolve(`../lib/${file}`));
+  const library = `
+    import { Cluster as Original } from ${source('index.ts')};
+    export { bytes } from ${source('index.ts')};
+    export const Cluster = {
+      async open(options) {
+        const cluster = await Original.open(options);
+        for (const kind of ['map', 'bucket']) {
+          const open = cluster[kind].bind(cluster);
+          cluster[kind] = (...given) => {
+            const store = open(...given);
+            ${patch};
+            return store;
+          };
+        }
+        return cluster;
+      },
+    };`;
+  const jobs = `
+    import { JobQueue as Original } from ${source('adapters/jobs.ts')};
+    export function JobQueue(...given) {
+      const store = new Original(...given);
+      ${patch};
+      return store;
+    }`;
+  const write = (file: string, text: string) => fs.writeFileSync(path.join(directory, file), text);
+  fs.mkdirSync(path.join(directory, 'dist/lib/adapters'), { recursive: true });
+  write('package.json', '{ "type": "module" }');
+  write('dist/lib/index.js', library);
+  write('dist/lib/adapters/jobs.js', jobs);
+  return directory;
+}
+
+test.serial('another checkout is measured as a side, with all of its steps', async (t) => {
+  t.timeout(120_000);
+  // This checkout repeats each update's write, and so needs more steps than the original.
+  const checkout = createCheckout(`
+    const update = store.update.bind(store);
+    store.update = async (key, change) => store.set(key, await update(key, change))`);
+  const options = ['--checkout', checkout, '--steps', ...smokeTest];
+  const { rows } = JSON.parse(await run('cost/main.ts', 'update', ...options));
+  const [sqlite, other, own] = rows;
+  t.deepEqual(
+    [sqlite, other, own].map(({ settings }) => settings.store),
+    ['SQLite', checkout, 'Ringlet'],
+  );
+  t.is(sqlite.cpuRatio.median, 1);
+  // A write needs a turn, a message in each direction, and a write and an fsync on two replicas.
+  const minimum = { nodeTurns: 1, postMessages: 2, fileWrites: 2, fsyncs: 2 };
+  for (const [step, count] of Object.entries(minimum)) {
+    t.true(own[step].median >= count, step);
+    t.true(other[step].median >= 2 * count, step);
+  }
+});
+
+test.serial('a store that returns wrong results fails the cost benchmark', async (t) => {
+  t.timeout(200_000);
+  const checkout = createCheckout(`
+    store.get = async () => undefined;
+    store.entries = async function* () {}`);
+  const names = ['web-normal', 'get-map', 'list', 'update'];
+  const error = await fail('cost/main.ts', ...names, '--checkout', checkout, ...smokeTest);
+  t.is(error.code, 1);
+  const [web, get, list, update] = JSON.parse(error.stdout).failures;
+  t.regex(web, /The response to a web request is .* for undefined/);
+  t.regex(get, /A get did not return the value/);
+  t.regex(list, /The number of orders is 0 instead of 100/);
+  t.regex(update, /Counter 0 is 0 instead of [1-9]/);
+});
+
+test.serial('a queue that loses a job fails the cost benchmark', async (t) => {
+  t.timeout(120_000);
+  const checkout = createCheckout(`
+    const add = store.work && store.add.bind(store);
+    let count = 0;
+    if (add) store.add = async (task) => (++count === 7 ? 'lost' : add(task))`);
+  const { stdout } = await fail('cost/main.ts', 'job-1', '--checkout', checkout, ...smokeTest);
+  t.regex(JSON.parse(stdout).failures[0], /The number of unfinished jobs is 4 instead of 5/);
+});
+
+test('a stall in an open loop delays every operation that was due during it', async (t) => {
+  const stallMs = 50;
+  const load = { first: 0, count: 20, inFlight: 1, perSecond: 1000 };
+  const latenciesMs = await generateLoad(load, (operation) => {
+    const endMs = performance.now() + (operation === 0 ? stallMs : 0);
+    while (performance.now() < endMs);
+  });
+  t.is(latenciesMs.length, load.count);
+  for (const [dueMs, latencyMs] of latenciesMs.entries()) t.true(latencyMs >= stallMs - dueMs);
+});
+
 test('nonsense is named, and nothing is measured', async (t) => {
   const cases: [string, string[], RegExp][] = [
     ['main.ts', ['--keys', '10'], /--keys applies only to --suite macro/],
     ['main.ts', ['--only', 'sqlite,x'], /Expected one or more of cost, web, jobs,/],
+    ['cost/main.ts', ['web-fast'], /'web-fast' is invalid.*web-normal/],
+    ['cost/main.ts', ['--checkout', folder], /Expected a checkout in which `npm run build`/],
     ['compare.ts', [path.join(folder, 'none'), 'x'], /Cannot read .*none/],
     ['report.ts', [import.meta.filename], /test\.ts:1 is not a benchmark result/],
     ['ycsb/main.ts', ['--workloads', 'a,z'], /Expected one or more of a, b, c/],
@@ -323,6 +425,27 @@ test('measured goals get into the document, and nothing else of it changes', (t)
   t.throws(() => withFigures('', [{ ...environment, goals: [] }]), {
     message: /no "<!-- measured: bench -->" block/,
   });
+});
+
+test('the CPU time and latency tables are written from the reports that measured them', (t) => {
+  const block = (name: string) => `<!-- measured: ${name} -->\nold\n<!-- end -->\n`;
+  const document = block('cost') + block('latency') + block('bench');
+  const environment = { commit: 'c', node: 'v24', cpu: 'x', cores: 2 };
+  const figures = { sqliteMicros: 400, floor: 0.6, cold: 3, warm: 9, trials: 3 };
+  const reports = [
+    { ...environment, cost: { query: { ...figures, floor: Number.NaN }, 'job-1': figures } },
+    { ...environment, cost: { 'job-1': { ...figures, warm: 4.5 } }, latency: {} },
+  ];
+  const filled = withFigures(document, JSON.parse(JSON.stringify(reports)));
+  const rows = [
+    '| Job, one at a time | 400 µs | 0.6× | 3× | 4.5× | 5× | 3 | `job-1` |',
+    '| Index query that returns 100 items | 400 µs |  | 3× | 9× |  | 3 | `query` |',
+  ];
+  t.true(filled.includes(`|-|\n${rows.join('\n')}\n\n`));
+  t.true(filled.endsWith(block('latency') + block('bench')));
+  const latency = { 'latency-web': { perSecond: 1200, p50Ms: 1, p99Ms: 2, p999Ms: 3, trials: 1 } };
+  const row = '| Web request | 1,200 ops/s | 1 ms | 2 ms | 3 ms | 1 | `latency-web` |';
+  t.true(withFigures(document, [{ ...environment, latency }]).includes(row));
 });
 
 test('the matrix combines what is picked, and varies one setting at a time otherwise', (t) => {

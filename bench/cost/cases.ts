@@ -107,7 +107,8 @@ const definitions = {
   },
   'get-bucket': { ...get, title: 'Get from a bucket', workload: 'bucketGet', goal: 1 },
   'get-map': { ...get, title: 'Get from a map', workload: 'mapGet', goal: 1 },
-  list: { ...scan, title: 'Listing the 100 items of a group', workload: 'list' },
+  // The goal is a quarter of the ratio that was measured at commit cda36b990.
+  list: { ...scan, title: 'Listing the 100 items of a group', workload: 'list', goal: 2.5 },
   query: { ...scan, title: 'Index query that returns 100 items', workload: 'query' },
   update: { ...write, title: 'Update of one item', workload: 'update' },
   'update-indexed': { ...write, title: 'Update of an indexed field', workload: 'indexedUpdate' },

@@ -123,7 +123,7 @@ async function measure(names: string[], given: CostArguments, signal: AbortSigna
   if (failures.length > 0) process.exitCode = ExitStatus.Failed;
 
   // The goals and the published summary apply only to the cases as they are defined.
-  const isAsDefined = scale === 1 && Object.keys(overrides).length === 0;
+  const isAsDefined = scale === 1 && (durability ?? inFlight ?? given.rate) === undefined;
   const rows = gatherRows(results);
   const remarks = remarksOnRows(rows);
   for (const line of [...formatRows(rows, isAsDefined), ...remarks]) output.say(line);

@@ -22,3 +22,12 @@ export function withBlock(document: string, name: string, lines: readonly string
     (_, begin: string, end: string) => `${begin}\n${block}\n\n${end}`,
   );
 }
+
+/** Returns the lines of a Markdown table. */
+export function markdownTable(
+  head: readonly string[],
+  rows: readonly (readonly string[])[],
+): string[] {
+  const line = (cells: readonly string[]) => `| ${cells.join(' | ')} |`;
+  return [line(head), `|${'-|'.repeat(head.length)}`, ...rows.map(line)];
+}

@@ -8,7 +8,7 @@
  */
 import os from 'node:os';
 import path from 'node:path';
-import type { Parameters } from '../cases.ts';
+import type { Durability } from '../../../lib/index.ts';
 import type { Collection } from '../workloads/collection.ts';
 import type { Queue } from '../workloads/queue.ts';
 import { connectToStore, serveStore } from './socket.ts';
@@ -20,7 +20,7 @@ export interface Floor {
 }
 
 export async function openFloor(
-  { durability, processes }: Pick<Parameters, 'durability' | 'processes'>,
+  { durability, processes }: { readonly durability: Durability; readonly processes: number },
   isFirst: boolean,
 ): Promise<Floor> {
   const socketPath = path.join(os.tmpdir(), 'floor.sock');

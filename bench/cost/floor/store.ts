@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
-import type { Parameters } from '../cases.ts';
+import type { Durability } from '../../../lib/index.ts';
 
 /** The operations of the floor. Their arguments and results can be sent as JSON. */
 export interface FloorStore {
@@ -17,7 +17,7 @@ export interface FloorStore {
   countItems(): Promise<number> | number;
 }
 
-export async function openStore(durability: Parameters['durability']): Promise<FloorStore> {
+export async function openStore(durability: Durability): Promise<FloorStore> {
   const log = await openLog(durability);
   const items = new Map<string, string>();
   const waitingIds: string[] = [];
@@ -46,9 +46,7 @@ export async function openStore(durability: Parameters['durability']): Promise<F
 }
 
 /** Starts the log thread, and returns a function that appends a record and awaits its commit. */
-async function openLog(
-  durability: Parameters['durability'],
-): Promise<(record: string) => Promise<void>> {
+async function openLog(durability: Durability): Promise<(record: string) => Promise<void>> {
   const thread = new Worker(new URL('./log-thread.ts', import.meta.url), {
     workerData: durability,
   });
