@@ -58,10 +58,6 @@ export class ReadCachePublisher {
   /** Offers a record that was just read to the read cache. */
   onRead(partition: PartitionId, key: RecordKey, record: Uint8Array): void {
     const { store, copies } = this.options;
-    const { commitNumber } = store;
-    // While an fsync is pending, the record may depend on a commit that is not durable yet.
-    if (this.isOpen && store.durableNumber === commitNumber) {
-      copies.offer(partition, key, record, commitNumber);
-    }
+    if (this.isOpen) copies.offer(partition, key, record, store);
   }
 }

@@ -17,6 +17,7 @@
 import type { PartitionId, RecordKey } from '../base/address.ts';
 import { allocateBytes, shareMemory } from '../base/bytes.ts';
 import { hashString } from '../base/hash.ts';
+import type { PartitionStore } from '../store/partition-store.ts';
 
 /**
  * The size of the header. The cache is an array of 32-bit words: a header with the `END` and
@@ -64,6 +65,19 @@ export function createReadCache(bytesMax: number): SharedArrayBuffer {
 
 export function hashCacheKey(partition: PartitionId, key: RecordKey): number {
   return hashString(key, partition) | 0;
+}
+
+/** The numbers of a store's last commit and of its last durable commit. */
+type Commits = Pick<PartitionStore, 'commitNumber' | 'durableNumber'>;
+
+/**
+ * Returns true if a write is not durable yet. The write belongs to the commit after `previous`, so
+ * it is durable once `durableNumber` is greater than `previous`.
+ *
+ * @param previous The low 32 bits of the store's last commit number at the time of the write.
+ */
+function isPending(previous: number, { commitNumber, durableNumber }: Commits): boolean {
+  return (previous - durableNumber) >>> 0 <= commitNumber - durableNumber;
 }
 
 export class ReadCache {
@@ -114,17 +128,12 @@ export class ReadCache {
     }
   }
 
-  /**
-   * Caches a record from the store, unless the record may have been modified since the last commit.
-   *
-   * @param commitNumber The store's last commit, which must be durable.
-   */
-  offer(partition: PartitionId, key: RecordKey, record: Uint8Array, commitNumber: number): void {
+  /** Caches a record from the store, unless its last modification may not be durable yet. */
+  offer(partition: PartitionId, key: RecordKey, record: Uint8Array, commits: Commits): void {
     const { words } = this;
     const hash = hashCacheKey(partition, key);
     const set = this.setOf(hash);
-    if (words[set + WRITTEN] === (commitNumber | 0) || this.find(hash, partition, key) !== 0)
-      return;
+    if (isPending(words[set + WRITTEN]!, commits) || this.find(hash, partition, key) !== 0) return;
     const position = this.append(hash, partition, key, record);
     if (position === 0) return;
     this.sweep(position);

@@ -1,4 +1,4 @@
-/** Copies in shared memory against a plain map: what is found there is what the store holds, committed. */
+/** Compares the read cache with a plain map. A cached record must be current and durable. */
 import { fc, testProp } from '@fast-check/ava';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { createReadCache, hashCacheKey, ReadCache } from '../../../lib/core/runtime/read-cache.ts';
@@ -11,33 +11,41 @@ const step = fc.record({
   /** `null`: it is only read. */
   record: fc.option(fc.uint8Array({ minLength: 1, maxLength: 700 }), { freq: 3 }),
   commits: fc.boolean(),
+  /** The number of commits that an fsync makes durable after this step. */
+  syncCount: fc.nat(2),
 });
 
 testProp(
-  'a reader finds what was committed last, or nothing [slow]',
+  'a reader finds the last write if it is durable, or nothing [slow]',
   [fc.array(step, { minLength: 200, maxLength: 1500, size: 'max' })],
   (t, steps) => {
     const buffer = createReadCache(0);
     const [node, reader] = [new ReadCache(buffer), new ReadCache(buffer)];
     const committed = new Map<string, Uint8Array>();
     const written = new Map<string, Uint8Array>();
+    /** The number of the commit that has each key's last write. */
+    const commitOf = new Map<string, number>();
     let commitNumber = 0;
+    let durableNumber = 0;
     let foundCount = 0;
-    for (const { partition, key, record, commits } of steps) {
+    for (const { partition, key, record, commits, syncCount } of steps) {
       const name = `${partition} ${key}`;
       if (record !== null) {
         node.invalidate(partition, key, commitNumber);
         written.set(name, record);
+        commitOf.set(name, commitNumber + 1);
       }
       const held = written.get(name) ?? committed.get(name);
-      if (held !== undefined) node.offer(partition, key, held, commitNumber);
+      if (held !== undefined) node.offer(partition, key, held, { commitNumber, durableNumber });
       const position = reader.find(hashCacheKey(partition, key), partition, key);
       if (position !== 0) {
         foundCount++;
         t.deepEqual(reader.read(position), committed.get(name));
         t.true(reader.isIntact(position));
         t.false(written.has(name));
+        t.true(commitOf.get(name)! <= durableNumber);
       }
+      durableNumber = Math.min(commitNumber, durableNumber + syncCount);
       if (!commits || written.size === 0) continue;
       commitNumber++;
       for (const [each, value] of written) committed.set(each, value);

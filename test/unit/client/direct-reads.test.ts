@@ -16,6 +16,8 @@ const owners = [0, 1, 2].map(nodeAddress);
 const partition = 3 as PartitionId;
 const key = 'key' as RecordKey;
 const EPOCH = 5;
+/** A store whose only commit is durable. */
+const synced = { commitNumber: 1, durableNumber: 1 };
 
 /** Three nodes that share memory with a reader. */
 function share() {
@@ -31,7 +33,7 @@ function share() {
     return found === null ? null : [...found.record, `at ${found.owner}`];
   };
   const offer = (node: number, ...record: number[]) =>
-    nodes[node]!.offer(partition, key, new Uint8Array(record), 1);
+    nodes[node]!.offer(partition, key, new Uint8Array(record), synced);
   return { memory, nodes, gate: nodeGate, read, offer };
 }
 
@@ -93,20 +95,37 @@ test('a copy that was overwritten is not found', (t) => {
   const { nodes } = share();
   const [node] = nodes as [ReadCache];
   const hash = hashCacheKey(partition, key);
-  node.offer(partition, key, new Uint8Array(100), 1);
+  node.offer(partition, key, new Uint8Array(100), synced);
   const position = node.find(hash, partition, key);
   t.not(position, 0);
   for (let index = 0; node.isIntact(position); index++) {
     t.true(index < 1000);
-    node.offer(partition, `other ${index}` as RecordKey, new Uint8Array(1000), 1);
+    node.offer(partition, `other ${index}` as RecordKey, new Uint8Array(1000), synced);
   }
   t.is(node.find(hash, partition, key), 0);
-  node.offer(partition, key, new Uint8Array(1_000_000), 1);
+  node.offer(partition, key, new Uint8Array(1_000_000), synced);
   t.is(node.find(hash, partition, key), 0, 'nor one that would take all of it');
 });
 
-// ------------------------------------------------------------------------------------- in a
-// cluster
+test('a pending fsync keeps only the records that it covers out of the cache', (t) => {
+  // The second case crosses the point at which the cache's 32-bit commit numbers wrap.
+  for (const first of [1, 2 ** 31 - 1, 2 ** 40 + 5]) {
+    const [node] = share().nodes as [ReadCache];
+    const isCached = (name: RecordKey, commitCount: number, durableCount: number) => {
+      const commits = { commitNumber: first + commitCount, durableNumber: first + durableCount };
+      node.offer(partition, name, new Uint8Array(1), commits);
+      return node.find(hashCacheKey(partition, name), partition, name) !== 0;
+    };
+    node.invalidate(partition, key, first + 1);
+    t.false(isCached(key, 1, 0), 'the write is not committed');
+    t.false(isCached(key, 3, 0), 'the write is not durable');
+    t.false(isCached(key, 3, 1), 'only the commit before the write is durable');
+    t.true(isCached('other' as RecordKey, 3, 0), 'another key was not written');
+    t.true(isCached(key, 3, 2), 'the write is durable, although a later commit is not');
+  }
+});
+
+// ----------------------------------------------------------------- Direct reads in a cluster
 
 const shared = { readsDirectly: true, seed: 1 };
 
