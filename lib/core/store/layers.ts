@@ -120,10 +120,10 @@ export function mergedPage(
   for (const [index, layer] of layers.entries()) {
     const share = Math.max(1, Math.ceil(openCount / (layers.length - index)));
     const reader = new LayerReader(layer, keyspaceId, after, share, order);
-    openCount -= reader.page.length;
+    openCount -= reader.fetchedCount;
     if (reader.entry !== undefined) readers.push(reader);
   }
-  if (readers.length === 1 && (openCount === 0 || readers[0]!.isLastPage)) return readers[0]!.page;
+  if (readers.length === 1) return readers[0]!.takeFirst(countMax);
   const merged: StoreEntry[] = [];
   while (merged.length < countMax) {
     let next: StoreEntry | null = null;
@@ -144,11 +144,10 @@ export function mergedPage(
 class LayerReader {
   /** The current entry, or `undefined` at the end of the layer. */
   entry: StoreEntry | undefined;
-  /** The entries that were fetched last. */
-  page: StoreEntry[];
-  isLastPage: boolean;
   private readonly readPage: (after: RecordKey | null, countMax: number) => StoreEntry[];
+  private page: StoreEntry[];
   private position = 0;
+  private isLastPage: boolean;
 
   constructor(
     layer: Layer,
@@ -161,6 +160,18 @@ class LayerReader {
     this.page = this.readPage(after, countMax);
     this.isLastPage = this.page.length < countMax;
     this.entry = this.page[0];
+  }
+
+  /** The number of entries in the page that was fetched last. */
+  get fetchedCount(): number {
+    return this.page.length;
+  }
+
+  /** Returns the layer's first `countMax` entries at once. The cursor must not have moved. */
+  takeFirst(countMax: number): StoreEntry[] {
+    const { page } = this;
+    if (this.isLastPage || page.length === countMax) return page;
+    return page.concat(this.readPage(page.at(-1)!.key, countMax - page.length));
   }
 
   /**
