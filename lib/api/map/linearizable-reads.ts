@@ -16,7 +16,7 @@
 import type { StepTime } from '../../core/base/time.ts';
 import type { Client, GetResult, RequestSettings } from '../client/client.ts';
 import type { InDoubtWrites } from './in-doubt-writes.ts';
-import { type FoundItem, findItem, type Item, itemAt } from './item.ts';
+import { currentItem, type FoundItem, type Item, itemAt } from './item.ts';
 import type { Decide } from './item-change.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import type { LatestWrites } from './latest-writes.ts';
@@ -49,6 +49,9 @@ export interface ReadCaller {
   /** Restores the caller's async context before the read sends another request. */
   readonly resume?: Resume | undefined;
 }
+
+/** The result for a key that has no record. */
+const NO_ITEM: Item = Object.freeze({ ticket: 0, value: null, expiresMs: 0 });
 
 export class LinearizableReads {
   private readonly options: LinearizableReadsOptions;
@@ -99,14 +102,14 @@ export class LinearizableReads {
 
   /** Passes the item in a record to the caller. The record must be on a majority. */
   private deliver(record: Uint8Array | null, { onDone, onFailed }: ReadCaller): void {
-    let found: FoundItem;
+    let item: Item;
     try {
-      found = findItem(record, true);
+      item = record === null ? NO_ITEM : currentItem(record, this.options.time);
     } catch (error) {
       onFailed(error);
       return;
     }
-    onDone(itemAt(found, this.options.time.wallMs));
+    onDone(item);
   }
 
   /** Reads an item during recovery, or one that may have an unfinished or in-doubt write. */

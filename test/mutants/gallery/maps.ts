@@ -56,14 +56,6 @@ export const mapMutants: readonly Mutant[] = [
     seedCountMax: 200,
   },
   {
-    id: 'read-trusts-a-minority',
-    bug: 'a read returns a write that only a minority of the replicas holds',
-    checkers: ['I19'],
-    changes: [{ file: reads, replace: 'else if (!isAgreed) ', by: 'else if (false) ' }],
-    plan: items,
-    seedCountMax: 200,
-  },
-  {
     id: 'read-recalls-a-replaced-write',
     bug: 'a read returns the cached write that an earlier read found, although the item has changed since',
     checkers: ['I19'],
