@@ -203,7 +203,7 @@ class JsonCheck {
   private object(value: object): void {
     if (this.path.length >= this.depthMax) throw this.tooDeep();
     if (Array.isArray(value)) {
-      for (const [index, item] of value.entries()) this.member(index, item);
+      for (let index = 0; index < value.length; index++) this.member(index, value[index]);
     } else if ('toJSON' in value && typeof value.toJSON === 'function') {
       if (isDate(value) && Number.isNaN(value.getTime())) {
         throw this.unsupported('an invalid Date', 'Use a valid Date or null.');
@@ -219,7 +219,8 @@ class JsonCheck {
         `Convert it to a plain object or array, or ${USE_STRUCTURED}.`,
       );
     } else {
-      for (const [name, item] of Object.entries(value)) {
+      for (const name of Object.keys(value)) {
+        const item = (value as Record<string, unknown>)[name];
         if (item !== undefined) this.member(name, item);
       }
     }
@@ -236,6 +237,8 @@ class JsonCheck {
   }
 
   private member(name: string | number, item: unknown): void {
+    // Strings and finite numbers are always valid, so they need no path for an error message.
+    if (typeof item === 'string' || Number.isFinite(item)) return;
     this.path.push(name);
     this.value(item);
     this.path.pop();
