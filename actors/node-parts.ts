@@ -6,6 +6,7 @@
  * Only notifications go in the opposite direction. When the ring changes or a peer comes back, the
  * components that are built last notify the others through callbacks.
  */
+
 import type { ActorAddress } from '../lib/core/base/address.ts';
 import type { ClusterConfig } from '../lib/core/config/cluster-config.ts';
 import type { MembershipRecord } from '../lib/core/ring/membership.ts';
@@ -41,6 +42,7 @@ import { Replica } from './replica/replica.ts';
 import { RequestIds } from './replica/request-ids.ts';
 import { TombstoneSearch } from './replica/tombstone-search.ts';
 import { Coordinator } from './request/coordinator.ts';
+import { DirectWriteServer } from './request/direct-write-server.ts';
 import { ReadRepair } from './request/reads/read-repair.ts';
 import { ReplicaServer } from './request/replica-server.ts';
 import { Gossip } from './ring/gossip.ts';
@@ -110,6 +112,7 @@ export class NodeParts {
   protected readonly coordinator: Coordinator;
   protected readonly readRepair: ReadRepair;
   protected readonly server: ReplicaServer;
+  protected readonly directWrites: DirectWriteServer;
 
   // The background tasks that repair replicas and remove tombstones.
   protected readonly handoff: HintedHandoff;
@@ -248,6 +251,15 @@ export class NodeParts {
       handoff,
       ownLoad,
       onHandoffDue: (context) => tasks.wake(context, 'handoff'),
+    });
+    this.directWrites = new DirectWriteServer({
+      ring,
+      replica,
+      progress,
+      gossip: this.gossip,
+      admission,
+      ownLoad,
+      counters: coordinator.counters,
     });
     this.monitor = new PeerMonitor({
       detector: peers,

@@ -132,6 +132,8 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.ClientScan:
         if (!this.isCoordinatorOf(context, source, message)) return;
         return this.coordinator.onClientScan(context, source, message);
+      case MessageKind.DirectPut:
+        return this.directWrites.onDirectPut(context, source, message);
       case MessageKind.TracedRequest:
         return this.onTracedRequest(context, source, message);
       case MessageKind.RoutedRequest:
@@ -222,6 +224,7 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.RequestStalled:
       case MessageKind.ClientGetReply:
       case MessageKind.ClientPutReply:
+      case MessageKind.DirectPutReply:
       case MessageKind.ClientScanReply:
       case MessageKind.RepairRangeReply:
         return assert(false, 'a node was sent what only clients receive');

@@ -31,6 +31,7 @@ import {
   counterOf,
   createActorId,
   drawIncarnation,
+  SEQUENCER,
   type VersionVector,
 } from '../../lib/core/clock/version-vector.ts';
 import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-store.ts';
@@ -80,7 +81,8 @@ export class DotFloor {
     this.self = self;
     this.store = store;
     this.actor = createActorId(self, store.incarnation);
-    this.isIncarnationRetired = store.notes.get(NODE, RETIRED) !== null;
+    // An earlier release could give the first node's store the ID that the sequencer now has.
+    this.isIncarnationRetired = store.notes.get(NODE, RETIRED) !== null || this.actor === SEQUENCER;
   }
 
   /**

@@ -25,6 +25,7 @@
  * 6. A node stores a key either as its own record or as a hint. It has both only if the replication
  *    factor was changed, or if it became a replica node before the hint was handed off.
  */
+
 import {
   type ActorAddress,
   isBucketKey,
@@ -40,6 +41,7 @@ import {
   recordAfter,
   vectorCountOf,
 } from '../../lib/core/clock/next-write.ts';
+import { withoutReplacedWrites } from '../../lib/core/clock/sequenced-record.ts';
 import {
   contextOf,
   decodeVersionSet,
@@ -439,7 +441,8 @@ export class Replica {
     if (!this.checkForAmnesia(context, partition, key, current, incoming, hintFor))
       return 'disk-full';
     if (incoming.lastWriterWins) this.observeTimestamp(context, incoming);
-    const merged = current === null ? incoming : mergeVersionSets(current, incoming);
+    const joined = current === null ? incoming : mergeVersionSets(current, incoming);
+    const merged = isBucketKey(key) ? joined : withoutReplacedWrites(joined);
     const hasNewData = merged !== current;
     if (!hasNewData && hintFor === null) return this.confirmStored(partition, key);
     if (contextOf(merged).length > VECTOR_COUNT_MAX) return 'overloaded';

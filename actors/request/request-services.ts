@@ -40,7 +40,10 @@ export interface CoordinatorOptions {
 export interface CoordinatorCounters {
   /** The number of reads that this node received as coordinator. */
   getCount: number;
-  /** The number of writes that this node received as coordinator. */
+  /**
+   * The number of writes that this node received as coordinator. A map write that needs no
+   * coordinator counts on the first replica node of its item.
+   */
   putCount: number;
   /**
    * The number of pages of scan results that this node assembled for clients. Each page covers one

@@ -91,7 +91,10 @@ export class RecordedClient {
   /** Works like {@link Client.startPut}, but does not return the request ID. */
   readonly startPut: Client['startPut'] = (partition, key, write, settings, onDone, onFailed) => {
     const { requestChecker } = this.options;
-    const tracked = requestChecker?.beginPut(this.index, partition, key, write, settings);
+    const tracked =
+      'record' in write
+        ? undefined
+        : requestChecker?.beginPut(this.index, partition, key, write, settings);
     const start: Start<ClientPutResult> = (client, signal, onDone, onFailed) => {
       const settled = { ...settings, signal };
       const requestId = client.startPut(partition, key, write, settled, onDone, onFailed);

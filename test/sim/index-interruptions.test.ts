@@ -5,10 +5,11 @@ import { structured } from '../../lib/adapters/structured.ts';
 import { keyAfterPrefix, scanRecords } from '../../lib/api/bucket/scan.ts';
 import type { Client } from '../../lib/api/client/client.ts';
 import { nextId } from '../../lib/api/map/index/map-index.ts';
-import { findItem, headOf } from '../../lib/api/map/item.ts';
+import { findItem } from '../../lib/api/map/item.ts';
 import { indexPrefix, type RecordKey } from '../../lib/core/base/address.ts';
 import { bytes, type ClusterMap, type IndexOptions } from '../../lib/index.ts';
 import { atEachMoment, endOf, openSmallCluster, outage } from '../helpers/cluster/interruptions.ts';
+import { siblingValueOf } from '../helpers/cluster/item-bytes.ts';
 import { replaceSequencer } from '../helpers/cluster/replace-sequencer.ts';
 import { settingsOf } from '../helpers/cluster/request-settings.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
@@ -326,7 +327,7 @@ test('a list of keys has no item whose newest write is a delete', async (t) => {
   await cluster.settle(plain.delete('a'));
   // The first write comes once more, late, and stands beside the delete.
   const write = {
-    value: Uint8Array.from([...headOf(old), ...old.value!]),
+    value: siblingValueOf(old),
     context: [],
     preferred: null,
     lastWriterWins: false,

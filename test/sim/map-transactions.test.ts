@@ -1,7 +1,9 @@
 /** Tests the writes of transactions, and the intents that they leave for the next process. */
+
 import test from 'ava';
 import type { ClusterEnvironment } from '../../lib/api/cluster/cluster.ts';
 import { ClusterMap } from '../../lib/api/map/cluster-map.ts';
+import { findItem } from '../../lib/api/map/item.ts';
 import { MapFormat } from '../../lib/api/map/map-format.ts';
 import { openItems } from '../../lib/api/map/open-items.ts';
 import { transact } from '../../lib/api/map/transact.ts';
@@ -23,10 +25,11 @@ function startProcess(cluster: SimulatedCluster) {
   /** The intent records whose writes are lost because of `silentCount`. */
   const silent = new Set<string>();
   const startPut: ClusterEnvironment['client']['startPut'] = (...request) => {
-    const [, key, { value }, { timeoutMs, signal }, , onFailed] = request;
+    const [, key, write, { timeoutMs, signal }, , onFailed] = request;
     const isIntent = splitRecordKey(key).kind === 'transaction' && key !== SEQUENCE_KEY;
+    const isRemoval = 'record' in write && findItem(write.record, true).value === null;
     if (state.isDead) return 0 as never;
-    if (isIntent && value!.length > 0 && state.refusalCount > 0) {
+    if (isIntent && !isRemoval && state.refusalCount > 0) {
       state.refusalCount--;
       onFailed(new RingletError('RINGLET_OVERLOADED', 'refused', { definite: true }));
       return 0 as never;

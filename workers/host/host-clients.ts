@@ -5,6 +5,7 @@
  *
  * Invariant: every client has a link to every running thread.
  */
+
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { SharedMemory } from '../../lib/api/client/direct-reads.ts';
 import type { OwnItems } from '../../lib/api/map/item-access.ts';
@@ -18,6 +19,7 @@ import { assert } from '../../lib/core/base/assert.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
+import { hostTime } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
 import { ClientEndpoint } from '../transport/client-endpoint.ts';
 import { ItemServer } from '../transport/item-server.ts';
@@ -42,6 +44,7 @@ interface Remote {
   readonly server: ItemServer;
 }
 
+const DRAIN_MS_MAX = 200;
 const CLIENT_COUNT_MAX = 1024;
 const CLIENT_ADDRESS_COUNT = ADDRESS_MAX - CLIENT_ADDRESS_MIN + 1;
 
@@ -190,6 +193,17 @@ export class HostClients {
       const port = this.link(thread, address);
       remote.port.postMessage({ type: 'attach', threadIndex, port } satisfies ClientNotice, [port]);
     }
+  }
+
+  /**
+   * Lets the replicas catch up on the map writes that did not wait for them, so that an inspection of
+   * the nodes finds those writes everywhere. It does not wait long for a node that is stalled.
+   */
+  async drainWrites(): Promise<void> {
+    const busy = [...this.endpoints.values()].filter(({ client }) => client.pendingCount > 0);
+    if (busy.length === 0) return;
+    const drained = busy.map(({ client }) => new Promise<void>((end) => client.drainWrites(end)));
+    await Promise.race([Promise.all(drained), hostTime.sleep(DRAIN_MS_MAX, true)]);
   }
 
   /** Sends a notice to all local and remote clients. */

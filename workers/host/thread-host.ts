@@ -333,7 +333,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     this.threads.get(threadIndex)?.runner.end(new Error('terminated'));
   }
 
-  stats(): Promise<ThreadStats[]> {
+  async stats(): Promise<ThreadStats[]> {
+    await this.clients.drainWrites();
     return this.callAll('stats');
   }
 
@@ -394,13 +395,16 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     await this.threads.notify(thread, [], 'skewClock', address, skewMs);
   }
 
-  readonly listRecords: ClusterHost<unknown>['listRecords'] = async (address, ...page) =>
-    this.supervisor.threadOf(address).control.call('listRecords', address, ...page);
+  readonly listRecords: ClusterHost<unknown>['listRecords'] = async (address, ...page) => {
+    await this.clients.drainWrites();
+    return this.supervisor.threadOf(address).control.call('listRecords', address, ...page);
+  };
 
   readonly readHint: ClusterHost<unknown>['readHint'] = async (address, partition, key) =>
     this.supervisor.threadOf(address).control.call('readHint', address, partition, key);
 
   readonly readRecord: ClusterHost<unknown>['readRecord'] = async (address, partition, key) => {
+    await this.clients.drainWrites();
     const { control } = this.supervisor.threadOf(address);
     const { record, isDamaged } = await control.call('readRecord', address, partition, key);
     return isDamaged ? CORRUPT : record;

@@ -1,29 +1,35 @@
 /**
- * Coordinator failover for writes: adopts a write that the client forwarded from a coordinator that
- * could not reach enough nodes.
+ * Adopts a write that already has its dot, so that this node only has to replicate it. The write
+ * comes from the sequencer, or from a coordinator that could not reach enough nodes.
  *
- * Invariant: the write keeps the dot from its first coordinator. It is therefore idempotent, and
- * takes effect once even if that coordinator completes it later.
+ * Invariant: the write keeps its dot. It is therefore idempotent, and takes effect once even if an
+ * earlier attempt completes later.
  */
+
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
+import { newestSequenceNumber } from '../../../lib/core/clock/sequenced-record.ts';
 import { contextOf, decodeVersionSet } from '../../../lib/core/clock/version-set.ts';
-import { counterOf } from '../../../lib/core/clock/version-vector.ts';
+import { counterOf, SEQUENCER } from '../../../lib/core/clock/version-vector.ts';
 import type { ClientPut, VersionedWrite } from '../../../lib/core/protocol/messages.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
 import type { CoordinateResult, Replica } from '../../replica/replica.ts';
 
 /**
- * Stores the record of a write that another coordinator created.
+ * Stores the record of a write that the sequencer or another coordinator created.
  * @param hintFor See `Replica.coordinate`.
  */
 export function adoptForwardedWrite(
   context: Context,
   replica: Replica,
   { partition, key }: ClientPut,
-  { record, epoch, dot, context: after }: VersionedWrite,
+  { record, epoch, dot, context: seen }: VersionedWrite,
   hintFor: ActorAddress | null,
 ): CoordinateResult {
-  const status = replica.merge(context, partition, key, record, epoch, hintFor);
+  // The sequencer still waits for its write, so no tombstone that replaces the write can have been
+  // garbage-collected. As for any new write, the node's current GC epoch applies.
+  const isSequenced = dot.actor === SEQUENCER;
+  const readEpoch = isSequenced ? replica.epochOf(partition) : epoch;
+  const status = replica.merge(context, partition, key, record, readEpoch, hintFor);
   if (status !== 'stored' && status !== 'stale') return { status };
   const held = replica.readWithHint(partition, key);
   if (!(held instanceof Uint8Array)) return { status: 'unavailable' };
@@ -32,5 +38,7 @@ export function adoptForwardedWrite(
   // because it was replicated here before the round.
   const isKnown = counterOf(contextOf(decodeVersionSet(held)), dot.actor) >= dot.counter;
   if (status === 'stale' && !isKnown) return { status: 'unavailable' };
+  // The context tells the sequencer whether the key already has a newer write.
+  const after = isSequenced ? [{ actor: SEQUENCER, counter: newestSequenceNumber(held) }] : seen;
   return { status: 'stored', record: held, epoch: replica.epochOf(partition), after, dot };
 }

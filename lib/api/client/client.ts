@@ -26,6 +26,7 @@ import {
 import type { MembershipState } from '../../core/ring/membership.ts';
 import { decodeMembershipState, decodeRing } from '../../core/ring/membership-codec.ts';
 import type { Ring } from '../../core/ring/ring.ts';
+import type { Probe } from '../../core/runtime/actor.ts';
 import type { ClientLink, ClientTracer, EndListener } from './client-link.ts';
 import type { DirectReads } from './direct-reads.ts';
 import { NodeSelector, type NodeStatus } from './node-selector.ts';
@@ -43,6 +44,7 @@ import {
   type RequestSettings,
   ScanRequest,
   type ScanResult,
+  type SequencedWrite,
 } from './request.ts';
 import { type ClientLimits, ClientRequests } from './requests.ts';
 
@@ -55,6 +57,7 @@ export type {
   GetResult,
   RequestSettings,
   ScanResult,
+  SequencedWrite,
 } from './request.ts';
 
 interface ClientOptions {
@@ -67,7 +70,22 @@ interface ClientOptions {
   /** Serves reads from the shared-memory cache where possible. @default null */
   readonly direct?: DirectReads | null;
   readonly onEnded?: EndListener;
+  /** False if the nodes keep their records only in memory. @default true */
+  readonly isDurable?: boolean;
+  /** Counts rare states for the simulator. */
+  readonly probe?: Pick<Probe, 'sometimes'>;
+  /**
+   * Lets the simulator send a map write directly although the links have faults, a node is paused or
+   * the ring is changing. That can happen in a real cluster until the client notices.
+   */
+  readonly forcesDirectWrite?: () => boolean;
 }
+
+/**
+ * Larger records go to a coordinator, because they are then copied between threads only once
+ * instead of once for each replica.
+ */
+const DIRECT_WRITE_BYTES_MAX = 16 * 1024;
 
 /**
  * The client yields to the event loop after this many reads from the shared-memory cache, which
@@ -100,7 +118,17 @@ export class Client {
     this.nodes = new NodeSelector({ ring, random, link });
     const firstId = 1 + random.int(2 ** 20) * 2 ** 32;
     const { nodes } = this;
-    this.requests = new ClientRequests({ address, link, nodes, limits, firstId, onEnded });
+    this.requests = new ClientRequests({
+      address,
+      link,
+      nodes,
+      limits,
+      firstId,
+      onEnded,
+      probe: options.probe ?? { sometimes: () => {} },
+      isDurable: options.isDurable ?? true,
+      directOwnersOf: (request, nowMs) => this.directOwnersOf(request, nowMs),
+    });
   }
 
   /**
@@ -159,9 +187,12 @@ export class Client {
     return this.nodes.outageCount;
   }
 
-  /** The number of requests that are queued or in flight. */
+  /**
+   * The number of requests that are queued or in flight, plus the messages for the replicas that
+   * finished direct writes did not wait for.
+   */
   get pendingCount(): number {
-    return this.requests.table.count;
+    return this.requests.table.count + this.requests.directWrites.pendingCount;
   }
 
   /**
@@ -275,12 +306,33 @@ export class Client {
   startPut(
     partition: PartitionId,
     key: RecordKey,
-    write: ClientWrite,
+    write: ClientWrite | SequencedWrite,
     settings: RequestSettings,
     onDone: (result: ClientPutResult) => void,
     onFailed: (error: RingletError) => void,
   ): RequestId {
     return this.requests.open(new PutRequest(partition, key, write, settings, onDone, onFailed));
+  }
+
+  /**
+   * Returns the replica nodes of a sequencer's write if it can go to them directly. That requires
+   * that all of them are healthy. Direct writes bypass the links between nodes, so a coordinator is
+   * also needed while those links have faults, zone latency or observers, and for tracing.
+   */
+  private directOwnersOf(request: PutRequest, nowMs: number): readonly ActorAddress[] | null {
+    if (request.bytes > DIRECT_WRITE_BYTES_MAX || this.requests.tracer !== null) return null;
+    const owners = this.nodes.lists.of(request.partition, request.replicationFactor);
+    if (!this.nodes.areHealthy(owners, nowMs)) return null;
+    const areResponsive = this.direct?.areResponsive(owners, this.ring.epoch) === true;
+    return areResponsive || this.options.forcesDirectWrite?.() === true ? owners : null;
+  }
+
+  /**
+   * Sends the records that direct writes have deferred, and calls `onDone` once their nodes have
+   * replied or stopped.
+   */
+  drainWrites(onDone: () => void): void {
+    this.requests.directWrites.drain(onDone);
   }
 
   /**
@@ -352,6 +404,10 @@ export class Client {
 
   /** Handles a message to this client. */
   receive(source: ActorAddress, message: Message): void {
+    if (message.kind === MessageKind.DirectPutReply) {
+      this.requests.directWrites.receive(source, message);
+      return;
+    }
     if (message.kind === MessageKind.MemberStatus) {
       this.onMemberStatus(message.member, message.status);
       return;

@@ -173,6 +173,16 @@ export class NodeSelector {
     return this.isDown[node] === 0 && !this.health.isUnresponsive(node, nowMs);
   }
 
+  /** Returns true if all of these nodes are up, responsive and not isolated. */
+  areHealthy(nodes: readonly ActorAddress[], nowMs: number): boolean {
+    for (let index = 0; index < nodes.length; index++) {
+      const node = nodes[index]!;
+      if (this.isDown[node] === 1 || !this.health.isHealthy(node, nowMs, READ_RETRY_MS))
+        return false;
+    }
+    return true;
+  }
+
   /** Returns the member with this ID, or `null` if it is down or unknown. */
   memberById(id: string): ActorAddress | null {
     const member = this.lists.ring.members.find((candidate) => candidate.id === id);

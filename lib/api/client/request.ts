@@ -9,7 +9,12 @@ import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../../core
 import { assert } from '../../core/base/assert.ts';
 import { NO_BYTES } from '../../core/base/bytes.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
-import type { VersionVector, VersionVectorEntry } from '../../core/clock/version-vector.ts';
+import {
+  EMPTY_VECTOR,
+  SEQUENCER,
+  type VersionVector,
+  type VersionVectorEntry,
+} from '../../core/clock/version-vector.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { RingletError } from '../../core/errors.ts';
 import {
@@ -105,6 +110,8 @@ export abstract class Request implements Linked<Request> {
    * not count toward them.
    */
   isLowered = false;
+  /** True while the request is a direct write in flight, which has no coordinator. */
+  isDirect = false;
   onAbort: (() => void) | null = null;
   /** True if the timeout starts at the call instead of at the first send. */
   countsWaiting: boolean;
@@ -389,8 +396,6 @@ export interface ClientWrite {
    * the request may be sent later or resent.
    */
   readonly value: Uint8Array | null;
-  /** Bytes that are stored in front of the value, such as a map item's header. @default no bytes */
-  readonly head?: Uint8Array;
   readonly context: VersionVector;
   /**
    * The node that should coordinate the write if it is up, `'first'` for the first replica node
@@ -405,16 +410,29 @@ export interface ClientWrite {
    * @default false
    */
   readonly isReplacing?: boolean;
-  /**
-   * True if the write is idempotent even after later writes. It is then sent to a second node if
-   * its coordinator is unresponsive. @default false
-   */
-  readonly isRepeatable?: boolean;
 }
+
+/**
+ * A write of the sequencer, which has already assigned the dot and encoded the record. It is
+ * idempotent, and normally needs no coordinator (see `direct-writes.ts`).
+ */
+export interface SequencedWrite {
+  readonly record: Uint8Array;
+  readonly sequenceNumber: number;
+}
+
+/** The value and context with which a {@link SequencedWrite} is sent to a coordinator. */
+const NO_VALUE: ClientWrite = {
+  value: null,
+  context: EMPTY_VECTOR,
+  preferred: null,
+  lastWriterWins: false,
+};
 
 export interface ClientPutResult {
   /**
-   * The context after the write, or `null` if the key has siblings that the writer has not seen.
+   * The context after the write, or `null` if the key has siblings that the writer has not seen. For
+   * a {@link SequencedWrite}, it is `null` or holds the key's highest sequence number.
    */
   readonly context: VersionVector | null;
   /** The dot that identifies the write, or `null` if the context already includes it. */
@@ -426,7 +444,7 @@ export class PutRequest extends Request implements ClientPut {
   declare readonly kind: typeof MessageKind.ClientPut;
   declare readonly partition: PartitionId;
   declare readonly key: RecordKey;
-  declare head: Uint8Array;
+  declare readonly head: Uint8Array;
   /**
    * The value to write, or `null` for a tombstone. It also becomes `null` once a coordinator has
    * assigned the write a dot. The value is then in {@link made}.
@@ -442,6 +460,8 @@ export class PutRequest extends Request implements ClientPut {
   declare readonly isReplacing: boolean;
   declare readonly expiresMs: number;
   declare made: VersionedWrite | null;
+  /** True for a {@link SequencedWrite}, whose record is in {@link made} from the start. */
+  declare readonly isSequenced: boolean;
   declare private readonly preferred: ClientWrite['preferred'];
   declare private readonly replication: Replication;
   declare private readonly onDone: OnDone<ClientPutResult>;
@@ -449,21 +469,23 @@ export class PutRequest extends Request implements ClientPut {
   constructor(
     partition: PartitionId,
     key: RecordKey,
-    write: ClientWrite,
+    given: ClientWrite | SequencedWrite,
     settings: RequestSettings,
     onDone: OnDone<ClientPutResult>,
     onFailed: OnFailed,
   ) {
-    const { value, head = NO_BYTES } = write;
-    super('put', settings, value === null ? 0 : head.length + value.length, onFailed);
+    const isSequenced = 'record' in given;
+    super('put', settings, (isSequenced ? given.record : given.value)?.length ?? 0, onFailed);
+    const write = isSequenced ? NO_VALUE : given;
     const { expiresMs = NO_EXPIRY, isReplacing = false } = write;
     const { replication } = settings;
     this.kind = MessageKind.ClientPut;
-    this.made = null;
+    this.made = isSequenced ? versionedWriteOf(given) : null;
+    this.isSequenced = isSequenced;
     this.partition = partition;
     this.key = key;
-    this.head = head;
-    this.value = value;
+    this.head = NO_BYTES;
+    this.value = write.value;
     this.context = write.context;
     this.replicationFactor = replication.n;
     this.writeQuorum = replication.w;
@@ -474,7 +496,7 @@ export class PutRequest extends Request implements ClientPut {
     this.isReplacing = isReplacing;
     this.expiresMs = expiresMs;
     this.preferred = write.preferred;
-    this.mayHedge = write.isRepeatable === true;
+    this.mayHedge = isSequenced;
     this.replication = replication;
     this.onDone = onDone;
   }
@@ -513,8 +535,7 @@ export class PutRequest extends Request implements ClientPut {
    * coordinators then replicate this version instead of creating a second one.
    */
   override onMade(made: VersionedWrite): void {
-    this.made = made;
-    this.head = NO_BYTES;
+    if (!this.isSequenced) this.made = made;
     this.value = null;
     this.mayHaveApplied = true;
   }
@@ -540,6 +561,11 @@ export class PutRequest extends Request implements ClientPut {
       this.onDone({ context: context.length > 0 ? context : null, dot, coordinator });
     }
   }
+}
+
+function versionedWriteOf({ record, sequenceNumber }: SequencedWrite): VersionedWrite {
+  const dot = { actor: SEQUENCER, counter: sequenceNumber };
+  return { record, epoch: 0, dot, context: EMPTY_VECTOR };
 }
 
 // --------------------------------------------------- Requests for repairs and ring changes

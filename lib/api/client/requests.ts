@@ -18,15 +18,19 @@
  *    client retries while that node responds to other requests, for at most
  *    {@link REJECTED_TIMEOUTS_MAX} times the timeout. If the node cannot reach a quorum or its disk
  *    is full, the client tries a few other nodes.
+ * 5. A write of the sequencer is first sent without a coordinator if possible (`direct-writes.ts`).
+ *    It has the same send window, deadline and observers as any other request.
  */
 
 import { type ActorAddress, NODE_COUNT_MAX, type RequestId } from '../../core/base/address.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
 import { callName } from '../../core/base/check.ts';
+import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import type { Limits } from '../../core/config/limits.ts';
 import { abortError, RingletError } from '../../core/errors.ts';
 import {
   type ClientPutReply,
+  clientPutReply,
   isTraceable,
   type Message,
   MessageKind,
@@ -36,8 +40,9 @@ import {
 import { RequestList } from '../../core/runtime/request-list.ts';
 import { RequestTable } from '../../core/runtime/request-table.ts';
 import type { ClientLink, ClientTracer, EndListener, Reply } from './client-link.ts';
+import { DirectWrites, type DirectWritesOptions } from './direct-writes.ts';
 import type { NodeSelector } from './node-selector.ts';
-import { type ClientRequest, isWriting, NO_NODES, NOT_SENT } from './request.ts';
+import { type ClientRequest, isWriting, NO_NODES, NOT_SENT, type PutRequest } from './request.ts';
 import {
   BACKPRESSURE_ADVICE,
   closedError,
@@ -93,11 +98,27 @@ interface ClientRequestsOptions {
   /** The ID of the first request. Later IDs count up from it. */
   readonly firstId: number;
   readonly onEnded: EndListener;
+  readonly probe: DirectWritesOptions['probe'];
+  readonly isDurable: boolean;
+  /** Returns the replica nodes of a write if it needs no coordinator, and `null` otherwise. */
+  readonly directOwnersOf: (request: PutRequest, nowMs: number) => readonly ActorAddress[] | null;
 }
+
+/** The reply that stands for the acknowledgments of a direct write. */
+const DIRECTLY_STORED = clientPutReply({
+  requestId: NOT_SENT,
+  status: 'stored',
+  needed: 0,
+  received: 0,
+  load: 0,
+  context: EMPTY_VECTOR,
+  dot: null,
+});
 
 export class ClientRequests {
   private readonly options: ClientRequestsOptions;
   private readonly window: SendWindow;
+  readonly directWrites: DirectWrites;
   /** All pending requests by ID. Each is also in exactly one of `sent`, `queued` and `awaiting`. */
   readonly table = new RequestTable<ClientRequest>(TABLE_SLOT_COUNT_MIN);
   private lastId: number;
@@ -124,6 +145,18 @@ export class ClientRequests {
     this.window = new SendWindow(clientSentCountMax, linkCreditBytes);
     this.lastId = options.firstId - 1;
     this.address = options.address;
+    const { link, nodes, probe, isDurable, firstId } = options;
+    this.directWrites = new DirectWrites({
+      link,
+      nodes,
+      probe,
+      firstId,
+      mayDefer: isDurable,
+      address: () => this.address,
+      onStored: (request, nowMs) => this.onDirectlyStored(request, nowMs),
+      onMissed: (request, mayBeStored, nowMs) =>
+        this.leaveToCoordinator(request, mayBeStored, nowMs),
+    });
   }
 
   /** The number of requests in flight. */
@@ -229,10 +262,25 @@ export class ClientRequests {
   private sendFirst(request: ClientRequest, coordinator: ActorAddress, nowMs: number): boolean {
     request.firstSentMs = request.countsWaiting ? request.openedMs : nowMs;
     const deadlineMs = request.firstSentMs + request.settings.timeoutMs;
-    if (!this.send(request, coordinator, nowMs, deadlineMs)) return false;
+    const isSent =
+      this.sendDirectly(request, nowMs, deadlineMs) ||
+      this.send(request, coordinator, nowMs, deadlineMs);
+    if (!isSent) return false;
     this.dequeue(request);
     this.sent.add(request);
     if (request.isThrottled) this.window.onBegun(request.bytes);
+    return true;
+  }
+
+  /** Starts a direct write. Returns `false` if the request needs a coordinator. */
+  private sendDirectly(request: ClientRequest, nowMs: number, deadlineMs: number): boolean {
+    if (request.kind !== MessageKind.ClientPut || !request.isSequenced) return false;
+    const owners = nowMs < deadlineMs ? this.options.directOwnersOf(request, nowMs) : null;
+    if (owners === null) return false;
+    request.isDirect = true;
+    request.lastSentMs = nowMs;
+    request.deadlineMs = deadlineMs;
+    this.directWrites.start(request, request.made!.record, owners, nowMs);
     return true;
   }
 
@@ -249,6 +297,8 @@ export class ClientRequests {
     const { address } = this;
     const { link, nodes } = this.options;
     if (nowMs >= deadlineMs) return false;
+    // Deferred writes leave first, so that a read does not find replicas that differ.
+    this.directWrites.sendAll();
     const leftMs = deadlineMs - nowMs;
     request.timeoutMs = Math.max(leftMs * COORDINATOR_SHARE, leftMs - REPLY_MS_MAX);
     request.ringEpoch = nodes.lists.ring.epoch;
@@ -383,6 +433,30 @@ export class ClientRequests {
     if (this.queued.count > 0) this.sendQueued();
   }
 
+  private onDirectlyStored(request: PutRequest, nowMs: number): void {
+    this.answeredMs = nowMs;
+    this.window.onResponse(request.bytes, nowMs - request.lastSentMs, request.settings.timeoutMs);
+    if (this.end(request, nowMs, false, DIRECTLY_STORED)) request.settle(DIRECTLY_STORED);
+    if (this.queued.count > 0) this.sendQueued();
+  }
+
+  /** Sends a direct write that has missed its quorum to a coordinator. */
+  private leaveToCoordinator(request: PutRequest, mayBeStored: boolean, nowMs: number): void {
+    request.isDirect = false;
+    request.mayHaveApplied = mayBeStored;
+    const node = this.choose(request, NO_NODES, nowMs);
+    if (node === null) {
+      this.fail(
+        request,
+        mayBeStored ? stoppedError(request, 'a replica node') : this.unavailable(request),
+      );
+      this.sendQueued();
+    } else if (!this.send(request, node, nowMs, request.deadlineMs)) {
+      // The send buffer is full, so the next sweep tries again.
+      request.rejection = { ...DIRECTLY_STORED, status: 'overloaded' };
+    }
+  }
+
   /**
    * Handles a coordinator's report that too few nodes respond to it. That coordinator keeps trying,
    * the client also sends the request to another node, and the first successful reply wins.
@@ -487,11 +561,13 @@ export class ClientRequests {
    */
   sweep(): void {
     const nowMs = this.options.link.nowMs();
+    this.directWrites.sweep(nowMs);
     let againCount = 0;
     for (const request of this.sent.all()) {
       // The application may have aborted this request from the callback of an earlier one.
       if (this.table.get(request.requestId) === null) continue;
       if (nowMs >= request.deadlineMs) this.endOverdue(request, nowMs);
+      else if (request.isDirect) continue;
       else if (request.rejection === null) this.hedge(request, nowMs);
       else if (againCount++ < this.window.size) this.resend(request, nowMs);
     }
@@ -508,7 +584,8 @@ export class ClientRequests {
     }
     if (request.isThrottled) this.window.onResponse(request.bytes, timeoutMs, timeoutMs);
     const definite = !isWriting(operation);
-    const problem = `${callName(caller)}: timed out with no response from the coordinator node`;
+    const nodes = request.isDirect ? 'a majority of the replica nodes' : 'the coordinator node';
+    const problem = `${callName(caller)}: timed out with no response from ${nodes}`;
     this.fail(
       request,
       new RingletError('RINGLET_TIMEOUT', problem, { definite, advice: TIMEOUT_ADVICE }),
@@ -548,18 +625,15 @@ export class ClientRequests {
   /** Fails the requests whose only remaining coordinator was the member that stopped. */
   onMemberDown(member: ActorAddress): void {
     for (const request of this.sent.all()) {
-      const { caller, coordinator, operation, rejection } = request;
+      if (request.isDirect) continue;
+      const { coordinator, rejection } = request;
       if (request.earlier.includes(member)) {
         request.earlier = request.earlier.filter((node) => node !== member);
       }
       if (coordinator !== member || rejection !== null || leaveToEarlier(request)) continue;
-      const definite = !isWriting(operation);
-      const problem = `${callName(caller)}: the coordinator node stopped while the request was in flight`;
-      const advice = definite
-        ? 'Retry the request.'
-        : 'See `cluster.events.recent` for why it stopped.';
-      this.fail(request, new RingletError('RINGLET_NODE_STOPPED', problem, { definite, advice }));
+      this.fail(request, stoppedError(request, 'the coordinator node'));
     }
+    this.directWrites.onMemberDown(member);
     this.sendQueued();
   }
 
@@ -581,6 +655,7 @@ export class ClientRequests {
 
   close(): void {
     this.isClosed = true;
+    this.directWrites.close();
     for (const request of [...this.sent.all(), ...this.queued.all(), ...this.awaiting.all()]) {
       const problem = `${callName(request.caller)}: the cluster was closed before the request finished`;
       const definite = request.hasNoEffect;
@@ -603,6 +678,7 @@ export class ClientRequests {
     end: Reply | RingletError,
   ): boolean {
     if (!this.table.remove(request)) return false;
+    request.isDirect = false;
     if (!this.dequeue(request)) {
       this.sent.remove(request);
       if (request.isThrottled) this.window.onEnded(request.bytes);
@@ -619,6 +695,16 @@ export class ClientRequests {
   private fail(request: ClientRequest, error: RingletError): void {
     if (this.end(request, this.options.link.nowMs(), true, error)) request.reject(error);
   }
+}
+
+/** Returns the error for a request that depended on a node that has stopped. */
+function stoppedError({ caller, operation }: ClientRequest, node: string): RingletError {
+  const definite = !isWriting(operation);
+  const problem = `${callName(caller)}: ${node} stopped while the request was in flight`;
+  const advice = definite
+    ? 'Retry the request.'
+    : 'See `cluster.events.recent` for why it stopped.';
+  return new RingletError('RINGLET_NODE_STOPPED', problem, { definite, advice });
 }
 
 /** Returns true if the reply reports that a get, scan or put failed. */

@@ -26,7 +26,7 @@ import {
   problemOf,
   RingletError,
 } from '../../core/errors.ts';
-import type { FreeRecord, IntentRecords } from './intent-records.ts';
+import type { IntentRecords } from './intent-records.ts';
 import { removalWith } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import type { SequenceNumbers } from './sequence-numbers.ts';
@@ -44,7 +44,8 @@ interface AppliedIntentsOptions {
   readonly retry: (record: ItemLocation, remove: (settings: TimedSettings) => Steps<void>) => void;
 }
 
-export interface AppliedIntent extends FreeRecord {
+export interface AppliedIntent {
+  readonly location: ItemLocation;
   /**
    * The keys of the items to which the transaction wrote a value. Items that it deleted are not
    * listed.
@@ -56,8 +57,8 @@ export interface AppliedIntent extends FreeRecord {
    */
   readonly removalSequenceNumber: number;
   /**
-   * True after a failed write to the intent's record. The write may have been stored anyway, so
-   * `context` may be outdated.
+   * True after a failed write to the intent's record. The write may still be stored, so other
+   * transactions must not reuse the record.
    */
   isInDoubt: boolean;
 }
@@ -101,14 +102,13 @@ export class AppliedIntents {
    * Starts tracking a transaction's intent. Call it when all of the transaction's writes are
    * stored.
    */
-  add({ location, context }: FreeRecord, writes: readonly LocatedWrite[]): void {
+  add(location: ItemLocation, writes: readonly LocatedWrite[]): void {
     const { time, sequenceNumbers } = this.options;
     const replaced = this.byRecord.get(location.recordKey);
     if (replaced !== undefined) this.forget(replaced);
     const keys: RecordKey[] = [];
     const intent = {
       location,
-      context,
       keys,
       removalSequenceNumber: sequenceNumbers.take(0),
       isInDoubt: false,
@@ -236,37 +236,25 @@ export class AppliedIntents {
     yield* wait<void>((begin, reject) => this.locks.acquire(lock, caller, begin, reject));
     try {
       if (this.byRecord.get(intent.location.recordKey) !== intent) return;
-      yield* intent.isInDoubt
-        ? this.removeAgain(intent, settings)
-        : this.removeFirst(intent, settings);
+      yield* this.storeRemoval(intent, settings);
       this.forget(intent);
     } finally {
       this.locks.release(lock);
     }
   }
 
-  /**
-   * Makes the first attempt to remove a completed transaction's intent, which needs no read because
-   * the context is known. Other transactions may reuse the record only if this attempt succeeds.
-   */
-  private *removeFirst(intent: AppliedIntent, settings: TimedSettings): Steps<void> {
+  /** Removes a completed transaction's intent. If that fails, it is retried in the background. */
+  private *storeRemoval(intent: AppliedIntent, settings: TimedSettings): Steps<void> {
     const { requests, records, time, retry } = this.options;
-    const { location, context, removalSequenceNumber } = intent;
+    const { location, removalSequenceNumber, isInDoubt } = intent;
     try {
-      const write = removalWith(removalSequenceNumber, time.wallMs);
-      const removed = yield* requests.store(location, write, context, settings);
-      records.release({ location, context: removed.context });
+      yield* requests.store(location, removalWith(removalSequenceNumber, time.wallMs), settings);
+      if (!isInDoubt) records.release(location);
     } catch (error) {
       intent.isInDoubt = true;
-      retry(location, (settings) => this.remove(intent, settings));
+      if (!isInDoubt) retry(location, (settings) => this.remove(intent, settings));
       throw error;
     }
-  }
-
-  private removeAgain(intent: AppliedIntent, settings: TimedSettings): Steps<void> {
-    const { requests, time } = this.options;
-    const write = removalWith(intent.removalSequenceNumber, time.wallMs);
-    return requests.completeInDoubt(intent.location, write, intent.context, settings);
   }
 
   private forget(intent: AppliedIntent): void {

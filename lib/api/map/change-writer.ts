@@ -13,7 +13,6 @@ import { isRingletError, RingletError } from '../../core/errors.ts';
 import type { Client } from '../client/client.ts';
 import type { AppliedIntents } from './applied-intents.ts';
 import type { IntentRecords } from './intent-records.ts';
-import type { FoundItem } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import type { LatestWrites } from './latest-writes.ts';
 import type { SequenceNumbers } from './sequence-numbers.ts';
@@ -60,13 +59,10 @@ export class ChangeWriter {
    * Stores a single write and publishes it. If its outcome is unknown, it is completed in the
    * background.
    *
-   * @returns The item as the nodes now store it.
+   * @returns The write's sequence number. A higher number means that the item already had a write
+   * with that number, so this one had no effect and was not published.
    */
-  *store(
-    written: WrittenItem,
-    context: FoundItem['context'],
-    settings: TimedSettings,
-  ): Steps<FoundItem> {
+  *store(written: WrittenItem, settings: TimedSettings): Steps<number> {
     const { location, write } = written;
     if (
       write.expiresMs !== NO_EXPIRY &&
@@ -76,12 +72,12 @@ export class ChangeWriter {
     }
     if (write.value === null) this.removals.add(location);
     try {
-      const stored = yield* this.options.requests.store(location, write, context, settings);
-      this.options.changes.publish(written);
-      return stored;
+      const newest = yield* this.options.requests.store(location, write, settings);
+      if (newest === write.sequenceNumber) this.options.changes.publish(written);
+      return newest;
     } catch (error) {
       if (isRingletError(error) && !error.definite) {
-        const complete = (settings: TimedSettings) => this.complete(written, context, settings);
+        const complete = (settings: TimedSettings) => this.complete(written, settings);
         this.options.unfinished.completeLater({ location, complete });
       }
       throw error;
@@ -91,13 +87,9 @@ export class ChangeWriter {
   }
 
   /** Completes a write whose outcome is unknown, and publishes it. */
-  private *complete(
-    written: WrittenItem,
-    context: FoundItem['context'],
-    settings: TimedSettings,
-  ): Steps<void> {
+  private *complete(written: WrittenItem, settings: TimedSettings): Steps<void> {
     const { location, write } = written;
-    yield* this.options.requests.completeInDoubt(location, write, context, settings);
+    yield* this.options.requests.store(location, write, settings);
     this.options.changes.publish(written);
   }
 
@@ -113,13 +105,19 @@ export class ChangeWriter {
     }
     const { outageCount } = this.options.client;
     const replaced = yield* this.options.appliedIntents.take(expiringKeys, settings);
-    const { location: record, context } = replaced ?? this.options.intents.allocate();
+    const record = replaced?.location ?? this.options.intents.allocate();
     // The transaction's intent cannot reuse the sequence number of its items. Another write to the
     // intent's record may have used a higher number while the index entries were being stored.
     const own = this.options.sequenceNumbers.take(sequenceNumber);
-    const intent = { location: record, context, isStored: false, sequenceNumber: own, writes };
-    const transaction = new Transaction(this.options.requests, intent, (context) => {
-      this.options.appliedIntents.add({ location: record, context }, writes);
+    const intent = {
+      location: record,
+      isStored: false,
+      isReplayed: false,
+      sequenceNumber: own,
+      writes,
+    };
+    const transaction = new Transaction(this.options.requests, intent, () => {
+      this.options.appliedIntents.add(record, writes);
       for (const written of writes) this.options.changes.publish(written);
     });
     const complete = (settings: TimedSettings) =>
@@ -145,7 +143,7 @@ export class ChangeWriter {
     // A node that went down during the transaction may have lost the writes that it had stored, so
     // the transaction's writes are not cached after an outage.
     if (this.options.client.outageCount !== outageCount) return;
-    for (const [key, stored] of transaction.firstStored) this.options.latest.put(key, stored);
+    for (const { location, write } of writes) this.options.latest.put(location.recordKey, write);
   }
 
   private forget(writes: readonly LocatedWrite[]): void {

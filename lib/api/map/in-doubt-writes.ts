@@ -128,12 +128,16 @@ export class InDoubtWrites {
     // also known to be the newest, because any in-doubt write on an unreachable node comes from an
     // earlier process.
     const isNewest = fromAll !== null || found.sequenceNumber > this.earlierMax;
-    if (isNewest && found.isOnMajority) return found;
-    if (isNewest) return yield* requests.store(location, found, found.context, settings);
-    const { value, context } = found;
+    if (isNewest) {
+      yield* requests.writeBack(location, found, settings);
+      return { ...found, isOnMajority: true };
+    }
+    const { value } = found;
     const sequenceNumber = nextSequenceNumber(found.sequenceNumber, settings);
     const expiresMs = value === null ? Math.ceil(time.wallMs) : found.expiresMs;
-    return yield* requests.store(location, { value, expiresMs, sequenceNumber }, context, settings);
+    const rewritten = { sequenceNumber, value, expiresMs, isOnMajority: true };
+    yield* requests.store(location, rewritten, settings);
+    return rewritten;
   }
 
   private *compareAll(): Steps<void> {

@@ -22,12 +22,6 @@ import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.
 import { type Steps, wait } from './steps.ts';
 import { decodeWrites, type Intent } from './transaction.ts';
 
-/**
- * An unused record for a transaction's intent, with the context (version vector) for its next
- * write.
- */
-export type FreeRecord = Pick<Intent, 'location' | 'context'>;
-
 interface RemainingRecords {
   readonly intents: readonly ItemLocation[];
   /** The records that hold the index definitions of maps. See `ItemIndexes.load`. */
@@ -43,7 +37,7 @@ export class IntentRecords {
   private readonly requests: ItemRequests;
   private readonly partition: PartitionId;
   /** Records whose intent has been removed, and that can be reused. */
-  private readonly free: FreeRecord[] = [];
+  private readonly free: ItemLocation[] = [];
   private count = 0;
 
   constructor(client: IntentRecords['client'], requests: ItemRequests, partition: PartitionId) {
@@ -53,17 +47,12 @@ export class IntentRecords {
   }
 
   /** Returns an unused record for the next transaction. */
-  allocate(): FreeRecord {
-    const record = this.free.pop();
-    if (record !== undefined) return record;
-    return {
-      location: this.locationOf(`${INTENT_PREFIX}${this.count++}` as RecordKey),
-      context: null,
-    };
+  allocate(): ItemLocation {
+    return this.free.pop() ?? this.locationOf(`${INTENT_PREFIX}${this.count++}` as RecordKey);
   }
 
   /** Makes a record available to other transactions. Its intent must have been removed. */
-  release(record: FreeRecord): void {
+  release(record: ItemLocation): void {
     this.free.push(record);
   }
 
@@ -106,9 +95,10 @@ export class IntentRecords {
    */
   *read(location: ItemLocation, settings: TimedSettings): Steps<Intent | null> {
     const found = yield* this.requests.read(location, settings);
-    const { value, sequenceNumber, context, isOnMajority: isStored } = found;
+    const { value, sequenceNumber, isOnMajority: isStored } = found;
     if (value === null) return null;
-    return { location, isStored, sequenceNumber, context, writes: decodeWrites(copyBytes(value)) };
+    const writes = decodeWrites(copyBytes(value));
+    return { location, isStored, isReplayed: true, sequenceNumber, writes };
   }
 
   private locationOf(recordKey: RecordKey): ItemLocation {

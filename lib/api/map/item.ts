@@ -1,21 +1,15 @@
 /**
  * The stored format of map items. Each write has a sequence number that is greater than that of all
  * earlier writes to any key. It is stored before the value, so the newest of several siblings can
- * be identified regardless of the nodes' clocks.
+ * be identified regardless of the nodes' clocks. `lib/core/clock/sequenced-record.ts` encodes it.
  *
  * A deleted item is stored as a value that has already expired. Unlike a bucket's tombstone, it has
  * a sequence number, so a delayed older write cannot override it.
  */
-import { ByteReader, ByteWriter, equalBytes, MalformedError } from '../../core/base/bytes.ts';
+import { ByteReader, equalBytes, MalformedError } from '../../core/base/bytes.ts';
 import { ItemTag } from '../../core/clock/item-tag.ts';
 import { SiblingCursor } from '../../core/clock/sibling-cursor.ts';
-import {
-  contextOf,
-  decodeVersionSet,
-  NO_EXPIRY,
-  siblingsOf,
-} from '../../core/clock/version-set.ts';
-import { EMPTY_VECTOR, type VersionVector } from '../../core/clock/version-vector.ts';
+import { decodeVersionSet, NO_EXPIRY, siblingsOf } from '../../core/clock/version-set.ts';
 
 export interface ItemValue {
   /** The encoded value, or `null` for a deleted item. */
@@ -47,10 +41,6 @@ export interface Item extends ItemValue {
 /** The newest write in an item's record, with what the read learned about that record. */
 export interface FoundItem extends ItemWrite {
   /**
-   * The versions that the next write replaces. `null` means all versions that the coordinator has.
-   */
-  readonly context: VersionVector | null;
-  /**
    * True if a majority of the replicas has this write, so that every later read sees it or a newer
    * one.
    */
@@ -62,21 +52,8 @@ export const NO_ITEM: FoundItem = Object.freeze({
   sequenceNumber: 0,
   value: null,
   expiresMs: 0,
-  context: EMPTY_VECTOR,
   isOnMajority: true,
 });
-
-const writer = new ByteWriter();
-
-/**
- * Returns the header that is stored before an item's value: a deletion flag and the sequence
- * number.
- */
-export function headOf({ sequenceNumber, value }: ItemWrite): Uint8Array {
-  writer.uint8(value === null ? ItemTag.deleted : ItemTag.held);
-  writer.varint(sequenceNumber);
-  return writer.take();
-}
 
 /**
  * Returns the newest write in a record. Its value is a view into `record`.
@@ -84,25 +61,23 @@ export function headOf({ sequenceNumber, value }: ItemWrite): Uint8Array {
  * @throws {MalformedError}
  */
 export function findItem(record: Uint8Array | null, isOnMajority: boolean): FoundItem {
-  const none = { sequenceNumber: 0, value: null, expiresMs: 0 };
-  if (record === null) return { ...none, context: EMPTY_VECTOR, isOnMajority };
-  const set = decodeVersionSet(record);
-  let newest: ItemWrite = none;
-  for (const { value, expiresMs } of siblingsOf(set)) {
+  let newest: FoundItem = { sequenceNumber: 0, value: null, expiresMs: 0, isOnMajority };
+  if (record === null) return newest;
+  for (const { value, expiresMs } of siblingsOf(decodeVersionSet(record))) {
     if (value === null) throw new MalformedError('an item without a ticket');
     const reader = new ByteReader(value);
     const isHeld = reader.uint8() === ItemTag.held;
     const sequenceNumber = reader.varint();
     if (sequenceNumber <= newest.sequenceNumber) continue;
     const held = isHeld ? reader.raw(reader.remaining) : null;
-    newest = { sequenceNumber, value: held, expiresMs };
+    newest = { sequenceNumber, value: held, expiresMs, isOnMajority };
   }
-  return { ...newest, context: contextOf(set), isOnMajority };
+  return newest;
 }
 
 /**
  * Returns the item in a record as of now. It works like {@link findItem} and {@link itemAt}, but
- * skips the version vector, which only a write needs. The value is a view into `record`.
+ * does not decode the version vector. The value is a view into `record`.
  *
  * @throws {MalformedError}
  */

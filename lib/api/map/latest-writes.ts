@@ -10,7 +10,7 @@
  */
 import type { RecordKey } from '../../core/base/address.ts';
 import { copyBytes, withOwnBuffer } from '../../core/base/bytes.ts';
-import type { FoundItem } from './item.ts';
+import type { FoundItem, ItemWrite } from './item.ts';
 
 /** The maximum number of writes in each of the two generations. */
 const COUNT_MAX = 131_072;
@@ -44,8 +44,6 @@ interface CachedWrite {
   length: number;
   sequenceNumber: number;
   expiresMs: number;
-  context: FoundItem['context'];
-  isOnMajority: boolean;
 }
 
 /**
@@ -61,10 +59,7 @@ class Generation {
   private longBytes = 0;
 
   /** Caches a write. Returns false if the generation is full. */
-  add(
-    key: RecordKey,
-    { value, sequenceNumber, expiresMs, context, isOnMajority }: FoundItem,
-  ): boolean {
+  add(key: RecordKey, { value, sequenceNumber, expiresMs }: ItemWrite): boolean {
     const length = value === null ? -1 : value.length;
     if (this.writes.size >= COUNT_MAX) return false;
     if (this.end + this.longBytes + length > BYTES_MAX) return false;
@@ -81,8 +76,6 @@ class Generation {
         length,
         sequenceNumber,
         expiresMs,
-        context,
-        isOnMajority,
       };
       this.writes.set(key, cached);
       this.end += capacity;
@@ -93,8 +86,6 @@ class Generation {
       cached.length = length;
       cached.sequenceNumber = sequenceNumber;
       cached.expiresMs = expiresMs;
-      cached.context = context;
-      cached.isOnMajority = isOnMajority;
     }
     if (value !== null && long === null) this.bytes.set(value, cached.start);
     return true;
@@ -126,11 +117,11 @@ class Generation {
     const cached = this.take(key);
     if (cached === null) return null;
     cached.isTaken = isTaken;
-    const { long, start, length, sequenceNumber, expiresMs, context, isOnMajority } = cached;
+    const { long, start, length, sequenceNumber, expiresMs } = cached;
     const held = length < 0 ? null : (long ?? this.bytes.subarray(start, start + length));
     // A codec may mutate the bytes that it decodes, so bytes that stay in the cache are copied.
     const value = held === null || (isTaken && held === long) ? held : copyBytes(held);
-    return { value, sequenceNumber, expiresMs, context, isOnMajority };
+    return { value, sequenceNumber, expiresMs, isOnMajority: true };
   }
 
   clear(): void {
@@ -155,14 +146,15 @@ export class LatestWrites {
   }
 
   /**
-   * Caches the latest write of an item. The caller must not modify the value's bytes afterwards.
+   * Caches the latest write of an item, which a majority of the replicas must have. The caller must
+   * not modify the value's bytes afterwards.
    */
-  put(key: RecordKey, found: FoundItem): void {
+  put(key: RecordKey, write: ItemWrite): void {
     if (this.outages.outageCount !== this.outageCount) this.invalidate();
-    if (this.young.add(key, found)) return;
+    if (this.young.add(key, write)) return;
     [this.young, this.old] = [this.old, this.young];
     this.young.clear();
-    this.young.add(key, found);
+    this.young.add(key, write);
   }
 
   /** Removes and returns the latest write of an item, or `null` if it is not cached. */
@@ -180,10 +172,9 @@ export class LatestWrites {
     return this.young.copy(key, false) ?? this.old.copy(key, false);
   }
 
-  /** Works like {@link take}, but does not copy the value. */
-  takeVersion(key: RecordKey): Pick<FoundItem, 'sequenceNumber' | 'context'> | null {
-    if (this.outages.outageCount !== this.outageCount) this.invalidate();
-    return this.young.take(key) ?? this.old.take(key);
+  /** Removes an item's latest write from the cache. */
+  forget(key: RecordKey): void {
+    if (this.young.take(key) === null) this.old.take(key);
   }
 
   private invalidate(): void {

@@ -114,7 +114,7 @@ export class Recovery {
       if (!isRingletError(error, 'RINGLET_RECORD_CORRUPT')) throw error;
       // The intent is corrupt, so its remaining writes are lost. The writes that were already
       // applied stay.
-      yield* requests.store(location, this.removalAfter(0), null, settings);
+      yield* requests.store(location, this.removalAfter(0), settings);
       return;
     }
     if (intent === null) return;
@@ -123,8 +123,7 @@ export class Recovery {
     }
     // The replayed intent is removed before recovery ends, because a later removal could erase the
     // intent of a new transaction that reuses the record.
-    const { context } = yield* requests.read(location, settings);
-    yield* requests.store(location, this.removalAfter(intent.sequenceNumber), context, settings);
+    yield* requests.store(location, this.removalAfter(intent.sequenceNumber), settings);
   }
 
   private removalAfter(sequenceNumber: number): ItemWrite {

@@ -30,7 +30,6 @@ const NONE: FoundItem = {
   sequenceNumber: 0,
   value: null,
   expiresMs: 0,
-  context: null,
   isOnMajority: false,
 };
 
@@ -56,8 +55,6 @@ export class SequenceNumbers {
    * be ignored.
    */
   resolvedUpTo = 0;
-  /** The context for the next write to the reservation record. */
-  private context: FoundItem['context'] = null;
   /** The upper bound of the last reservation that this process tried to store. */
   private tried = 0;
   /**
@@ -123,8 +120,7 @@ export class SequenceNumbers {
       const value = encodeRecord(replicationFactor, this.resolvedUpTo, false);
       const write = { sequenceNumber: from + RESERVED_COUNT, value, expiresMs: NO_EXPIRY };
       this.tried = write.sequenceNumber;
-      const stored = yield* requests.store(this.location, write, found.context, settings);
-      this.context = stored.context;
+      yield* requests.store(this.location, write, settings);
       this.last = Math.max(this.last, from);
       this.reserved = write.sequenceNumber;
     } finally {
@@ -141,7 +137,7 @@ export class SequenceNumbers {
     const { requests, replicationFactor } = this.options;
     const value = encodeRecord(replicationFactor, this.resolvedUpTo, true);
     const write = { sequenceNumber: this.reserved + 1, value, expiresMs: NO_EXPIRY };
-    yield* requests.store(this.location, write, this.context, settings);
+    yield* requests.store(this.location, write, settings);
   }
 
   private get location() {

@@ -79,14 +79,14 @@ export interface SequencerEnvironment {
     Client,
     'startGet' | 'startPut' | 'startScan' | 'startRepair' | 'ring' | 'outageCount'
   > &
-    Partial<Pick<Client, 'recall'>>;
+    Partial<Pick<Client, 'recall' | 'drainWrites'>>;
   readonly time: StepTime;
   readonly ring: Ring;
   readonly replication: Replication;
   readonly limits: Pick<Limits, 'clientHeldBytesMax' | 'keyBytesMax'>;
 }
 
-type DecidedWrite = WrittenItem & Pick<FoundItem, 'context'> & Pick<NewValue, 'indexer'>;
+type DecidedWrite = WrittenItem & Pick<NewValue, 'indexer'>;
 
 const BACKGROUND_TIMEOUT_MS = 5000;
 
@@ -177,7 +177,6 @@ export class Sequencer {
     });
     this.indexes = new ItemIndexes({
       requests,
-      latest: this.latest,
       ring,
       time,
       partition,
@@ -249,19 +248,21 @@ export class Sequencer {
       if (found === null && needsOldValue)
         found = yield* this.currentUnlessCorrupt(location, timed);
       const seenMs = this.environment.time.wallMs;
-      // 4. Assign a sequence number greater than all earlier ones, which makes this the newest
-      //    write.
-      const latest = found ?? this.latest.takeVersion(recordKey);
-      const write = this.writeOf(next, this.nextSequenceNumber(latest?.sequenceNumber ?? 0, timed));
-      // 5. Store the write on a majority. If the previous write's context is cached, the new write
-      //    replaces that write. Otherwise, it replaces all versions that the coordinator has.
-      const cleanups =
-        indexed && (yield* this.addEntries([{ location, write, before: found, ...next }], timed));
-      const written = { location, write, before: found, seenMs };
-      const stored = yield* this.writer.store(written, latest?.context ?? null, timed);
-      if (shouldCache) this.latest.put(recordKey, stored);
-      for (const remove of cleanups ?? []) remove();
-      return write.sequenceNumber;
+      this.latest.forget(recordKey);
+      for (let above = found?.sequenceNumber ?? 0; ; ) {
+        // 4. Assign a sequence number greater than all earlier ones, which makes this the newest
+        //    write.
+        const write = this.writeOf(next, this.nextSequenceNumber(above, timed));
+        // 5. Store the write on a majority.
+        const cleanups =
+          indexed && (yield* this.addEntries([{ location, write, before: found, ...next }], timed));
+        above = yield* this.writer.store({ location, write, before: found, seenMs }, timed);
+        // The item can have a higher number if the record of reserved numbers was lost.
+        if (above > write.sequenceNumber) continue;
+        if (shouldCache) this.latest.put(recordKey, write);
+        for (const remove of cleanups ?? []) remove();
+        return write.sequenceNumber;
+      }
     } finally {
       // 6. Release the lock, which starts the next change of the key.
       this.queue.release(keys);
@@ -313,11 +314,10 @@ export class Sequencer {
       const { sequenceNumber } = first.write;
       const cleanups = this.indexes.isEmpty ? [] : yield* this.addEntries(writes, timed);
       if (writes.length > 1) yield* this.writer.storeAtomically(sequenceNumber, writes, timed);
-      else
-        this.latest.put(
-          first.location.recordKey,
-          yield* this.writer.store(first, first.context, timed),
-        );
+      else {
+        yield* this.writer.store(first, timed);
+        this.latest.put(first.location.recordKey, first.write);
+      }
       for (const remove of cleanups) remove();
       return items.map((item, index) => (decision[index] === null ? item.ticket : sequenceNumber));
     } finally {
@@ -347,11 +347,9 @@ export class Sequencer {
         writes[0]?.write.sequenceNumber ?? this.nextSequenceNumber(above, settings),
       );
       const before = found[index]!;
-      const { context } = before;
       writes.push({
         location: locations[index]!,
         write,
-        context,
         before,
         seenMs,
         indexer: next.indexer,
@@ -396,11 +394,7 @@ export class Sequencer {
     const { wallMs } = this.environment.time;
     if (found.value === null || found.expiresMs > wallMs) return writeAsItem(found);
     const write = removalWith(this.nextSequenceNumber(found.sequenceNumber, settings), wallMs);
-    yield* this.writer.store(
-      { location, write, before: found, seenMs: wallMs },
-      found.context,
-      settings,
-    );
+    yield* this.writer.store({ location, write, before: found, seenMs: wallMs }, settings);
     return writeAsItem(write);
   }
 
@@ -494,8 +488,14 @@ export class Sequencer {
     return isFirst && this.isSettled && this.unfinished.size === 0 && this.queue.isIdle;
   }
 
-  recordCleanShutdown(): Steps<void> {
-    return this.sequenceNumbers.close(this.backgroundSettings(CLOSE_TIMEOUT_MS));
+  /** Records a clean shutdown, and lets the replicas that no write waited for catch up. */
+  *recordCleanShutdown(): Steps<void> {
+    const { client, time } = this.environment;
+    const settings = this.backgroundSettings(CLOSE_TIMEOUT_MS);
+    yield* this.sequenceNumbers.close(settings);
+    if (client.drainWrites === undefined) return;
+    const drained = new Promise<void>((resolve) => client.drainWrites!(resolve));
+    yield* awaited(Promise.race([drained, time.sleep(settings.endMs - time.nowMs, true)]));
   }
 
   // ---------------------------------------------- Locking items and reading their current state

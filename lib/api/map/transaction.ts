@@ -16,7 +16,7 @@ import type { PartitionId, RecordKey } from '../../core/base/address.ts';
 import { ByteReader, ByteWriter } from '../../core/base/bytes.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { isRingletError } from '../../core/errors.ts';
-import type { FoundItem, ItemWrite } from './item.ts';
+import type { ItemWrite } from './item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.ts';
 import { all, type Steps } from './steps.ts';
 
@@ -24,49 +24,33 @@ import { all, type Steps } from './steps.ts';
 export interface LocatedWrite {
   readonly location: ItemLocation;
   readonly write: ItemWrite;
-  /**
-   * The versions that this write replaces (see {@link FoundItem}). It is `undefined` in an intent
-   * that is replayed from an earlier process.
-   */
-  readonly context?: FoundItem['context'];
 }
 
 export interface Intent {
   readonly location: ItemLocation;
   /** True if a majority of the replicas already has the intent. */
   readonly isStored: boolean;
+  /** True if an earlier process left the intent behind, so its items may have newer writes. */
+  readonly isReplayed: boolean;
   readonly sequenceNumber: number;
   readonly writes: readonly LocatedWrite[];
-  /** The versions of the intent's record that this intent replaces (see {@link FoundItem}). */
-  readonly context: FoundItem['context'];
 }
 
 export class Transaction {
-  /**
-   * The items as they were stored by the transaction's first attempt. The sequencer can cache them.
-   */
-  readonly firstStored: [RecordKey, FoundItem][] = [];
   private readonly requests: ItemRequests;
   private readonly intent: Intent;
-  private readonly onDone: (context: FoundItem['context']) => void;
+  private readonly onDone: () => void;
   /**
    * Whether the intent is stored: `no`, `maybe` or `yes`. The state is `done` once all items are
    * written.
    */
   private state: 'no' | 'maybe' | 'yes' | 'done';
-  private hasTried = false;
-  /**
-   * The context (version vector) for the next write to the record that holds the transaction's
-   * intent.
-   */
-  private context: FoundItem['context'];
 
-  /** @param onDone Called once, when all items are written, with the context of the intent's record. */
+  /** @param onDone Called once, when all items are written. */
   constructor(requests: ItemRequests, intent: Intent, onDone: Transaction['onDone'] = () => {}) {
     this.requests = requests;
     this.intent = intent;
     this.onDone = onDone;
-    this.context = intent.context;
     this.state = intent.isStored ? 'yes' : 'no';
   }
 
@@ -87,20 +71,16 @@ export class Transaction {
   *complete(settings: TimedSettings): Steps<void> {
     if (this.state === 'done') return;
     yield* this.begin(settings);
-    const isFirst = !this.hasTried;
-    this.hasTried = true;
-    yield* all(this.intent.writes.map((located) => this.write(located, isFirst, settings)));
+    const { writes, isReplayed } = this.intent;
+    yield* all<unknown>(
+      writes.map((located) =>
+        isReplayed
+          ? this.replay(located, settings)
+          : this.requests.store(located.location, located.write, settings),
+      ),
+    );
     this.state = 'done';
-    this.onDone(this.context);
-  }
-
-  private *write(located: LocatedWrite, isFirst: boolean, settings: TimedSettings): Steps<void> {
-    const { location, write, context } = located;
-    if (context === undefined) yield* this.replay(located, settings);
-    else if (isFirst) {
-      const stored = yield* this.requests.store(location, write, context, settings);
-      this.firstStored.push([location.recordKey, stored]);
-    } else yield* this.requests.completeInDoubt(location, write, context, settings);
+    this.onDone();
   }
 
   /**
@@ -117,30 +97,15 @@ export class Transaction {
   }
 
   private *storeIntent(settings: TimedSettings): Steps<void> {
-    const { location, sequenceNumber, writes, context } = this.intent;
+    const { location, sequenceNumber, writes } = this.intent;
     const write = { sequenceNumber, value: encodeWrites(writes), expiresMs: NO_EXPIRY };
     try {
-      const stored =
-        this.state === 'no'
-          ? yield* this.requests.store(location, write, context, settings)
-          : yield* this.storeAgain(write, settings);
-      this.context = stored.context;
+      yield* this.requests.store(location, write, settings);
     } catch (error) {
       if (isRingletError(error) && !error.definite) this.state = 'maybe';
       throw error;
     }
     this.state = 'yes';
-  }
-
-  /**
-   * Stores a transaction's intent again after an attempt with an unknown outcome. By now, the same
-   * record may hold a newer write. That newer write is then stored on a majority instead.
-   */
-  private *storeAgain(write: ItemWrite, settings: TimedSettings): Steps<FoundItem> {
-    const { location } = this.intent;
-    const found = yield* this.requests.read(location, settings);
-    const newest = found.sequenceNumber > write.sequenceNumber ? found : write;
-    return yield* this.requests.store(location, newest, found.context, settings);
   }
 }
 

@@ -94,6 +94,15 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   return true;
 }
 
+/** Compares byte arrays lexicographically. The result is negative if `a` comes first. */
+export function compareBytes(a: Uint8Array, b: Uint8Array): number {
+  const length = Math.min(a.length, b.length);
+  for (let index = 0; index < length; index++) {
+    if (a[index] !== b[index]) return a[index]! - b[index]!;
+  }
+  return a.length - b.length;
+}
+
 /**
  * Returns the offset of the first 4-byte word that differs, or the offset after the last complete
  * word if all are equal.
@@ -246,14 +255,10 @@ export class ByteWriter {
   /**
    * Writes a nullable byte array: its length plus one followed by the bytes, or a single zero for
    * `null`.
-   *
-   * @param head A prefix that is written before `bytes` and counts as part of the array.
    */
-  optionalBlob(bytes: Uint8Array | null, head = NO_BYTES): void {
-    this.varint(bytes === null ? 0 : head.length + bytes.length + 1);
-    if (bytes === null) return;
-    if (head.length > 0) this.raw(head);
-    this.raw(bytes);
+  optionalBlob(bytes: Uint8Array | null): void {
+    this.varint(bytes === null ? 0 : bytes.length + 1);
+    if (bytes !== null) this.raw(bytes);
   }
 
   /** Writes the bytes without their length. */

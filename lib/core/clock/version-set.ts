@@ -11,7 +11,9 @@
  * 1. The vector covers the dot of each sibling. A covered dot without a sibling was replaced.
  * 2. Siblings are sorted by actor, and newest first within an actor. No dot occurs twice.
  * 3. A dot identifies one write forever, because a store that may have lost dots takes a new actor
- *    ID first. Equal dots therefore imply equal values, which are not compared.
+ *    ID first. Equal dots therefore imply equal values, which are not compared. The exception is the
+ *    sequencer, which can reuse a sequence number that a crashed process left on a minority of the
+ *    replicas. A merge then picks the same one of the two values on every node.
  * 4. Each sibling stores its dot explicitly, so an actor's counters may have gaps.
  * 5. A vector entry whose actor has no sibling is unused: it only suppresses replaced values. It
  *    can be pruned once none of those can be resurrected (see `actors/maintenance/collector.ts`).
@@ -34,7 +36,14 @@
  * Sets are immutable.
  */
 import { assert } from '../base/assert.ts';
-import { ByteReader, ByteWriter, equalBytes, MalformedError } from '../base/bytes.ts';
+import {
+  ByteReader,
+  ByteWriter,
+  compareBytes,
+  equalBytes,
+  MalformedError,
+  NO_BYTES,
+} from '../base/bytes.ts';
 import {
   type ActorId,
   counterOf,
@@ -43,6 +52,7 @@ import {
   joinVectors,
   raiseCounter,
   readVector,
+  SEQUENCER,
   type VersionVector,
   type VersionVectorEntry,
   writeVector,
@@ -201,10 +211,12 @@ export function updateVersionSet(
   return { ...updated, siblings: kept.toSpliced(position, 0, added) };
 }
 
-/** Returns the highest counter of any actor, or 0 for an empty vector. */
+/** Returns the highest counter of any store, or 0 if there is none. Sequence numbers do not count. */
 export function greatestCounter(vector: VersionVector): number {
   let greatest = 0;
-  for (const { counter } of vector) if (counter > greatest) greatest = counter;
+  for (const { actor, counter } of vector) {
+    if (counter > greatest && actor !== SEQUENCER) greatest = counter;
+  }
   return greatest;
 }
 
@@ -260,13 +272,20 @@ function survivors(a: VersionSet, b: VersionSet): readonly DottedSibling[] {
     const siblingA = a.siblings[indexA];
     const siblingB = b.siblings[indexB];
     const order = orderOf(siblingA, siblingB);
-    if (order === 0) kept.push(siblingA!);
+    if (order === 0) kept.push(isPreferred(siblingB!, siblingA!) ? siblingB! : siblingA!);
     if (order < 0 && !covers(b.vector, siblingA!)) kept.push(siblingA!);
     if (order > 0 && !covers(a.vector, siblingB!)) kept.push(siblingB!);
     if (order <= 0) indexA++;
     if (order >= 0) indexB++;
   }
   return kept;
+}
+
+/** True if two siblings with the same dot differ, and a merge keeps `a` (invariant 3). */
+function isPreferred(a: DottedSibling, b: DottedSibling): boolean {
+  if (a.actor !== SEQUENCER) return false;
+  if (a.expiresMs !== b.expiresMs) return a.expiresMs > b.expiresMs;
+  return compareBytes(a.value ?? NO_BYTES, b.value ?? NO_BYTES) > 0;
 }
 
 /** Compares like {@link compareDots}, but sorts the end of a list (`undefined`) last. */
@@ -282,9 +301,13 @@ function isSameHistory(a: VersionSet, b: VersionSet): boolean {
     a.lastWriterWins === b.lastWriterWins &&
     a.replicationFactor === b.replicationFactor &&
     a.siblings.length === b.siblings.length &&
-    a.siblings.every((sibling, index) => compareDots(sibling, b.siblings[index]!) === 0) &&
+    a.siblings.every((sibling, index) => isSameWrite(sibling, b.siblings[index]!)) &&
     isEqualVector(a.vector, b.vector)
   );
+}
+
+function isSameWrite(a: DottedSibling, b: DottedSibling): boolean {
+  return compareDots(a, b) === 0 && (a.actor !== SEQUENCER || a === b || isEqualSibling(a, b));
 }
 
 /** True if both sets are equal, including their values. */

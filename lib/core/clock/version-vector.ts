@@ -16,6 +16,12 @@ import type { Prng } from '../base/prng.ts';
  */
 export type ActorId = number & { readonly brand: 'ActorId' };
 
+/**
+ * The actor of the writes to maps, whose counters are sequence numbers (see `sequenced-record.ts`).
+ * No store has this ID.
+ */
+export const SEQUENCER = 0 as ActorId;
+
 /** One entry of a version vector, which also identifies a single write. */
 export interface VersionVectorEntry {
   /** The node incarnation that coordinated the write. */
@@ -154,7 +160,10 @@ export function readVector(reader: ByteReader): VersionVector {
   return vector;
 }
 
-/** Returns a random incarnation, which is an integer below 2^37. */
+/**
+ * Returns a random incarnation, which is an integer below 2^37. It is never 0, which would give the
+ * first node the ID of {@link SEQUENCER}.
+ */
 export function drawIncarnation(random: Prng): number {
-  return random.uint32() * 32 + random.int(32);
+  return random.uint32() * 32 + random.int(32) || 1;
 }

@@ -187,8 +187,8 @@ export const clientGetReply = fastMessage('coordinator', 'client', 'data', {
 });
 
 /**
- * A write to which a coordinator has already assigned a dot, but which it could not replicate to
- * enough nodes.
+ * A write that already has its dot: either from the sequencer, or from a coordinator that could not
+ * replicate it to enough nodes.
  */
 export type VersionedWrite = TypeOf<typeof versionedWrite>;
 const versionedWrite = structOf((from) => ({
@@ -248,10 +248,7 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
       key: from.binaryString() as RecordKey,
       /** The context that the writer read. It is empty for a blind write. */
       context: readVector(from),
-      /**
-       * An optional prefix of the value, which lets a client prepend a header without copying a
-       * large value. After decoding, the prefix is part of `value` and this field is empty.
-       */
+      /** Always empty. The field remains because observers of the simulator can read it. */
       head: NO_BYTES,
       /** The value to write, or `null` to write a tombstone. */
       value: from.optionalBlob(),
@@ -261,9 +258,9 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
        */
       expiresMs: (bits & EXPIRES) === 0 ? NO_EXPIRY : from.varint(),
       /**
-       * The write as an earlier coordinator versioned it, or `null` for a new write. If it is set,
-       * `value` is `null` and the receiver only replicates the write, which makes the retry
-       * idempotent.
+       * The write as the sequencer or an earlier coordinator versioned it, or `null` for a new
+       * write. If it is set, `value` is `null` and the receiver only replicates the write, which
+       * makes a retry idempotent.
        */
       made: (bits & IS_VERSIONED) === 0 ? null : versionedWrite.read(from),
     };
@@ -287,14 +284,13 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
     to.varint(put.ringEpoch);
     to.binaryString(put.key);
     writeVector(to, put.context);
-    to.optionalBlob(put.value, put.head);
+    to.optionalBlob(put.value);
     if (isExpiring) to.varint(put.expiresMs);
     if (put.made !== null) versionedWrite.write(to, put.made);
   },
-  size: ({ key, context, head, value, made }) =>
+  size: ({ key, context, value, made }) =>
     key.length +
     versionVector.size!(context) +
-    head.length +
     optionalBytes.size!(value) +
     optionalVersionedWrite.size!(made),
   create: (put) => ({
@@ -312,7 +308,7 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
     ringEpoch: put.ringEpoch,
     key: put.key,
     context: put.context,
-    head: put.head,
+    head: NO_BYTES,
     value: put.value,
     expiresMs: put.expiresMs,
     made: put.made,

@@ -21,6 +21,7 @@ import { type DottedSibling, decodeVersionSet, NO_EXPIRY } from '../clock/versio
 import {
   type ActorId,
   nodeOfActor,
+  SEQUENCER,
   type VersionVector,
   type VersionVectorEntry,
 } from '../clock/version-vector.ts';
@@ -92,8 +93,10 @@ function contentOf(message: Message): string {
       return `${idOf(requestId)} ${outcome}`;
     }
     case MessageKind.ReplicaPut:
+    case MessageKind.DirectPut:
       return `${idOf(message.requestId)} ${message.copies.map(describeReplicaWrite).join(', ')}`;
-    case MessageKind.ReplicaPutReply: {
+    case MessageKind.ReplicaPutReply:
+    case MessageKind.DirectPutReply: {
       const { requestId, status, others } = message;
       const rest = others.map((other) => `, but copy ${other.index} ${other.status}`).join('');
       return `${idOf(requestId)} ${status}${rest}`;
@@ -350,6 +353,7 @@ export function describeDot({ actor, counter }: VersionVectorEntry): string {
 }
 
 function describeActor(actor: ActorId): string {
+  if (actor === SEQUENCER) return 'sequencer';
   const incarnation = (actor % INCARNATION_DIGITS).toString(16).padStart(2, '0');
   return `${describeNodeIndex(nodeOfActor(actor))}.${incarnation}`;
 }

@@ -13,8 +13,8 @@
  *
  * Invariants:
  * 1. `readMessage` returns the message that `writeMessage` was given, except that timeouts are
- *    rounded up to integer milliseconds and a value's `head` is joined to the value. It never
- *    returns a message with the wrong shape. Decoded byte arrays are views of the input.
+ *    rounded up to integer milliseconds. It never returns a message with the wrong shape.
+ *    Decoded byte arrays are views of the input.
  * 2. A corrupt or unknown message is dropped, but the other messages in its frame are still
  *    delivered.
  */

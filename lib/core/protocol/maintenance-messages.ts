@@ -207,11 +207,11 @@ export const collectReply = message('replica', 'replica', 'data', (from) => ({
 // ---------------------------------------------------------------------------- partition transfers
 
 /**
- * Notifies a replica node that a hint for this partition was discarded, so only anti-entropy can
- * repair the missed write.
+ * Notifies a replica node that another one has missed a write to this partition, which only
+ * anti-entropy can repair. Either a hint was discarded, or a direct write did not arrive.
  */
 export type RangeOwed = MessageOf<typeof rangeOwed>;
-export const rangeOwed = message('replica', 'replica', 'data', (from) => ({
+export const rangeOwed = message('any', 'replica', 'data', (from) => ({
   kind: MessageKind.RangeOwed,
   partition: from.read(partitionId),
 }));

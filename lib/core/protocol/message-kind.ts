@@ -49,6 +49,8 @@ export const MessageKind = {
   TracedRequest: 44,
   RequestStalled: 45,
   RoutedRequest: 46,
+  DirectPut: 47,
+  DirectPutReply: 48,
 } as const;
 export type MessageKind = (typeof MessageKind)[keyof typeof MessageKind];
 

@@ -14,6 +14,7 @@
  */
 import type { ActorAddress } from '../base/address.ts';
 import * as client from './client-messages.ts';
+import * as direct from './direct-messages.ts';
 import type { MessageCodec, MessageFactory, MessageOf, MessageRoute } from './layout.ts';
 import * as maintenance from './maintenance-messages.ts';
 import { MessageKind, type SentKindName } from './message-kind.ts';
@@ -21,6 +22,7 @@ import * as node from './node-messages.ts';
 import * as replica from './replica-messages.ts';
 
 export * from './client-messages.ts';
+export * from './direct-messages.ts';
 export {
   type CollectionEpoch,
   emptyPage,
@@ -34,7 +36,7 @@ export * from './message-kind.ts';
 export * from './node-messages.ts';
 export * from './replica-messages.ts';
 
-const exported = { ...client, ...node, ...replica, ...maintenance };
+const exported = { ...client, ...node, ...replica, ...direct, ...maintenance };
 
 export type Message = MessageOf<(typeof exported)[keyof typeof exported]>;
 

@@ -20,6 +20,7 @@ import {
   type PutStatus,
   type ReplicaPut,
   type ReplicaPutReply,
+  rejectionOfDirectPut,
   rejectionOfReads,
   repairRangeReply,
   replicaPutReply,
@@ -43,6 +44,8 @@ export function rejectionOf(message: Message, node: ActorAddress): Message | nul
       return rejectionOf(message.request, node);
     case MessageKind.ReplicaPut:
       return rejectionOfReplicaPut(message, status);
+    case MessageKind.DirectPut:
+      return rejectionOfDirectPut(message, status);
     case MessageKind.ReplicaGet:
       return rejectionOfReads(message.requestId, status);
     case MessageKind.ReplicaScan: {
@@ -105,6 +108,8 @@ export function diskFullReplyOf(message: Message): Message | null {
       return rejectionOfPut(message, 'disk-full');
     case MessageKind.ReplicaPut:
       return rejectionOfReplicaPut(message, 'disk-full');
+    case MessageKind.DirectPut:
+      return rejectionOfDirectPut(message, 'disk-full');
     case MessageKind.TracedRequest:
     case MessageKind.RoutedRequest:
       return diskFullReplyOf(message.request);

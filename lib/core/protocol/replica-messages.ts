@@ -216,7 +216,7 @@ export interface ReplicaWrite {
 /** The estimated size of one replica write without its key and record. */
 const WRITE_HEAD_BYTES = 10;
 
-const replicaWrites: FieldType<readonly ReplicaWrite[]> = {
+export const replicaWrites: FieldType<readonly ReplicaWrite[]> = {
   read: (from) => {
     const copies: ReplicaWrite[] = [];
     for (let left = from.varint(); left > 0; left--) {
@@ -242,7 +242,7 @@ const replicaWrites: FieldType<readonly ReplicaWrite[]> = {
   },
   size: (copies) => {
     // The fixed message size already covers the overhead of the first write.
-    let size = WRITE_HEAD_BYTES * (copies.length - 1);
+    let size = WRITE_HEAD_BYTES * Math.max(0, copies.length - 1);
     for (const { key, record } of copies) size += key.length + record.length;
     return size;
   },
@@ -257,7 +257,7 @@ const replicaWrites: FieldType<readonly ReplicaWrite[]> = {
  *   is waiting for it.
  */
 export type AckMode = TypeOf<typeof ackModeType>;
-const ackModeType = oneOf('synced', 'early', 'late');
+export const ackModeType = oneOf('synced', 'early', 'late');
 
 /**
  * A request to a replica node to merge records into its store. A coordinator batches all of a

@@ -31,6 +31,9 @@ export function maySendBeforeFsync(message: Message): boolean {
  */
 export function isDeferrable(message: Message): boolean {
   const { kind } = message;
-  const isReplicaWrite = kind === MessageKind.ReplicaPut || kind === MessageKind.ReplicaPutReply;
+  const isReplicaWrite =
+    kind === MessageKind.ReplicaPut ||
+    kind === MessageKind.ReplicaPutReply ||
+    kind === MessageKind.DirectPutReply;
   return isReplicaWrite && message.answer === 'late';
 }

@@ -73,6 +73,7 @@ function draw(seed: number): Plan {
     burstMs: of('burstMs').pick([0, 0, 0, 50, 1000]),
     sessionShare: of('sessionShare').pick([0, 0, 0.2, 0.5, 1]),
     mapSessions: of('mapSessions').pick([0, 0, 1, 3, 8]),
+    directWriteShare: of('directWriteShare').pick([0, 0.5, 1, 1]),
     timeoutMs: drawLogUniform(of('timeoutMs'), 100, 4_000),
     lastWriterWins: of('lastWriterWins').chance(0.08),
     siblingCountMax: of('siblingCountMax').pick([2, 4, 8, 100, 100, 100]),

@@ -179,6 +179,13 @@ export interface Plan
    */
   readonly mapSessions?: number;
   /**
+   * The fraction of map writes that skip the coordinator even during link faults, pauses and ring
+   * changes. All of them skip it while the cluster is healthy.
+   *
+   * @default 0
+   */
+  readonly directWriteShare?: number;
+  /**
    * The fraction of simulated users that use a `Session`, which guarantees monotonic reads and
    * read-your-writes.
    */

@@ -4,7 +4,6 @@
  */
 
 import { keyAfterPrefix } from '../../api/bucket/scan.ts';
-import type { ClientWrite } from '../../api/client/client.ts';
 import { Sequencer, type SequencerEnvironment } from '../../api/map/sequencer.ts';
 import { mapPrefix, type PartitionId, type RecordKey } from '../../core/base/address.ts';
 import { sleepOf } from '../../core/base/time.ts';
@@ -12,10 +11,11 @@ import type { SharedRun } from '../checkers/checked-run.ts';
 import { WatchChecker } from '../checkers/watch-checker.ts';
 
 /**
- * In one of this many runs, writes go to the sequencer's preferred coordinator. In the other runs,
- * any replica node coordinates them.
+ * In one of this many runs, the process's clock is behind by {@link CLOCK_LAG_MS}. Its deletes then
+ * look old enough to be garbage-collected within the run.
  */
-const PREFERRING_RUNS = 7;
+const LAGGING_RUNS = 2;
+const CLOCK_LAG_MS = 120_000;
 
 /**
  * A simulated process with its own sequencer. When it crashes, the requests that it has already
@@ -40,11 +40,7 @@ export class MapProcess {
       (...given: Given) => {
         if (this.isAlive) task(...given);
       };
-    // Most runs spread the writes over all replica nodes, because a single coordinator per item
-    // would be exposed to few faults.
-    const isSpread = plan.seed % PREFERRING_RUNS !== 0;
-    const spread = (write: ClientWrite): ClientWrite =>
-      isSpread && write.preferred !== 'first' ? { ...write, preferred: null } : write;
+    const lagMs = Math.floor(plan.seed / 4) % LAGGING_RUNS === 0 ? CLOCK_LAG_MS : 0;
     const { signal } = this.aborter;
     const gated: SequencerEnvironment['client'] = {
       get ring() {
@@ -68,7 +64,7 @@ export class MapProcess {
         client.startPut(
           partition,
           key,
-          spread(write),
+          write,
           { ...settings, signal },
           whileAlive(onDone),
           whileAlive(onFailed),
@@ -85,7 +81,7 @@ export class MapProcess {
           return world.nowMs;
         },
         get wallMs() {
-          return world.wallMs;
+          return world.wallMs - lagMs;
         },
         sleep: sleepOf((durationMs, task) => world.at(world.nowMs + durationMs, whileAlive(task))),
       },

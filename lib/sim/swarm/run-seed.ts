@@ -509,6 +509,7 @@ function worldOptionsOf(plan: Plan): WorldOptions {
     scheduler: schedulerOf(plan),
     syncMs: plan.syncMs,
     readsDirectly: true,
+    directWriteShare: plan.directWriteShare,
   };
 }
 

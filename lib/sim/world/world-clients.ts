@@ -27,6 +27,8 @@ interface WorldClientsOptions {
   readonly ring: Ring;
   readonly random: Prng;
   readonly direct: DirectReads | null;
+  /** See `WorldOptions.directWriteShare`. */
+  readonly directWriteShare: number;
   readonly probe: Probe;
   readonly router: SimulatedRouter;
   readonly clock: { readonly nowMs: number };
@@ -50,6 +52,7 @@ export class WorldClients {
 
   private createClient(index: number): Client {
     const { config, ring, random, direct, probe, router, clock, threadOf, schedule } = this.options;
+    const directWrites = random.split(`direct writes ${index}`);
     return new Client({
       address: clientAddress(index),
       link: {
@@ -67,6 +70,9 @@ export class WorldClients {
       random: random.split(`client ${index}`),
       limits: config.limits,
       direct,
+      isDurable: config.durability !== 'memory',
+      probe,
+      forcesDirectWrite: () => directWrites.chance(this.options.directWriteShare),
       onEnded: (operation, _latencyMs, _hasFailed, _requestId, end) => {
         probe.sometimes('client: a read asks no node', operation === 'get' && end === null);
       },

@@ -103,11 +103,19 @@ export interface WorldOptions extends ClusterOptions {
   readonly durabilityOf?: ((nodeId: string) => Durability) | undefined;
   /**
    * Lets clients read directly from the nodes' shared memory where possible, as in a real cluster.
-   * Such reads take no virtual time, so a loop of reads must sleep, or the clock never advances.
+   * Such reads take no virtual time, so a loop of reads must sleep, or the clock never advances. Map
+   * writes then also go directly to the replica nodes while the cluster is healthy.
    *
    * @default false
    */
   readonly readsDirectly?: boolean | undefined;
+  /**
+   * The fraction of the remaining map writes that skip the coordinator too, even during link faults,
+   * pauses and ring changes. A real cluster sends such writes only until it notices the fault.
+   *
+   * @default 0
+   */
+  readonly directWriteShare?: number | undefined;
   /** Lets a test trigger rare code paths in the nodes and count rare states. @default a no-op */
   readonly probe?: Probe | undefined;
   /** Receives events as they happen in the simulation. */
@@ -177,6 +185,7 @@ export class World {
       syncMs = 0,
       durabilityOf = () => this.config.durability,
       readsDirectly = false,
+      directWriteShare = 0,
       probe = silentProbe,
       observer = {},
       ...clusterOptions
@@ -233,6 +242,7 @@ export class World {
       notifiesDirectly: this.host.diskWatch !== null,
       random,
       direct: this.direct,
+      directWriteShare,
       threadOf: (node) => this.threadOf(node),
     });
     this.clients = this.clientHost.all;

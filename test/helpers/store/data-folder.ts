@@ -2,6 +2,7 @@
  * Creates data directories with known contents without running a cluster. They are either closed
  * cleanly or held open by `data-folder-child.ts`.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -9,7 +10,6 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { headOf } from '../../../lib/api/map/item.ts';
 import {
   bucketPrefix,
   INTENT_PREFIX,
@@ -18,7 +18,6 @@ import {
   recordKey,
   SEQUENCE_KEY,
 } from '../../../lib/core/base/address.ts';
-import { NO_BYTES } from '../../../lib/core/base/bytes.ts';
 import { GROUP_SEPARATOR } from '../../../lib/core/base/key.ts';
 import {
   emptyVersionSet,
@@ -34,6 +33,7 @@ import {
   openDataDirectory,
 } from '../../../workers/directory/data-directory.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
+import { siblingValueOf } from '../cluster/item-bytes.ts';
 import { bytesOf, keyOf, partitionId, storeOptions, untilDurable } from './store-fixture.ts';
 
 const childFile = fileURLToPath(new URL('./data-folder-child.ts', import.meta.url));
@@ -140,7 +140,7 @@ export async function fillMap(folder: string): Promise<void> {
   for (const store of stores.values()) {
     for (const [key, text, expiresMs] of items) {
       const item = { sequenceNumber: 1, value: text === null ? null : bytesOf(text), expiresMs };
-      const value = Buffer.concat([headOf(item), item.value ?? NO_BYTES]);
+      const value = siblingValueOf(item);
       const write = { value, expiresMs, timestamp: 0 };
       const set = updateVersionSet(emptyVersionSet(false, 3), [], createActorId(0, 1), write);
       store.put(partitionId(0), key as RecordKey, encodeVersionSet(set));

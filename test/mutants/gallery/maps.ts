@@ -1,7 +1,6 @@
 /** Mutants of maps, which break the atomicity of updates, transactions, indexes or watches. */
 import { type Mutant, threeCopies } from '../mutant.ts';
 
-const sequencer = 'lib/api/map/sequencer.ts';
 const unfinished = 'lib/api/map/unfinished-changes.ts';
 const writer = 'lib/api/map/change-writer.ts';
 const indexes = 'lib/api/map/index/item-indexes.ts';
@@ -81,8 +80,8 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: writer,
-        replace: 'write, context, settings);\n    this.options.changes.publish(written);',
-        by: 'write, context, settings);',
+        replace: 'write, settings);\n    this.options.changes.publish(written);',
+        by: 'write, settings);',
       },
     ],
     plan: items,
@@ -95,14 +94,13 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: writer,
-        replace:
-          'const stored = yield* this.options.requests.store(location, write, context, settings);',
-        by: 'this.options.changes.publish(written);\n      const stored = yield* this.options.requests.store(location, write, context, settings);',
+        replace: 'const newest = yield* this.options.requests.store(location, write, settings);',
+        by: 'this.options.changes.publish(written);\n      const newest = yield* this.options.requests.store(location, write, settings);',
       },
       {
         file: writer,
-        replace: 'settings);\n      this.options.changes.publish(written);',
-        by: 'settings);',
+        replace: 'if (newest === write.sequenceNumber) this.options.changes.publish(written);',
+        by: '',
       },
     ],
     plan: items,
@@ -116,8 +114,8 @@ export const mapMutants: readonly Mutant[] = [
       {
         file: indexes,
         replace:
-          'yield* all(added.map(([, entryLocation]) => this.store(entryLocation, entry, settings)));',
-        by: 'runInBackground(all(added.map(([, entryLocation]) => this.store(entryLocation, entry, settings))));',
+          'yield* all(added.map(([, entryLocation]) => requests.store(entryLocation, entry, settings)));',
+        by: 'runInBackground(all(added.map(([, entryLocation]) => requests.store(entryLocation, entry, settings))));',
       },
     ],
     plan: { ...items, nodes: 8, faults: ['partition', 'crash'], faultsPerSecond: 8 },
@@ -160,13 +158,13 @@ export const mapMutants: readonly Mutant[] = [
   {
     id: 'old-write-replaces-newer',
     bug: 'a retried write overwrites newer writes, for example when a transaction is replayed',
-    checkers: ['I19'],
+    checkers: ['I19', 'I22'],
     changes: [
       {
         file: requests,
         replace:
-          '    if (found.sequenceNumber >= write.sequenceNumber)\n      yield* this.writeBack(location, found, settings);\n    else yield*',
-        by: '    yield*',
+          '    if (found.sequenceNumber >= write.sequenceNumber)\n      yield* this.writeBack(location, found, settings);\n    else yield* this.store(location, write, settings);',
+        by: '    const sequenceNumber = Math.max(write.sequenceNumber, found.sequenceNumber + 1);\n    yield* this.store(location, { ...write, sequenceNumber }, settings);',
       },
     ],
     plan: items,
@@ -203,9 +201,6 @@ export const mapMutants: readonly Mutant[] = [
       faults: ['delay'],
       loss: 0,
       collectMs: 50,
-      // A map's tombstone is garbage-collected after a minute, or immediately if its version vector
-      // is too long.
-      spentCountMax: 1,
       partitions: 8,
       sessions: 1,
       latencyMs: 1,

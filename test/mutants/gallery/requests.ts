@@ -57,8 +57,8 @@ export const requestMutants: readonly Mutant[] = [
     changes: [
       {
         file: clientRequests,
-        replace: 'continue;\n      const definite = !isWriting(operation);',
-        by: 'continue;\n      const definite = true;',
+        replace: 'RingletError {\n  const definite = !isWriting(operation);',
+        by: 'RingletError {\n  const definite = true;',
       },
     ],
     plan: { faults: ['crash', 'thread-death'] },

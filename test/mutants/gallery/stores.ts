@@ -28,7 +28,7 @@ export const storeMutants: readonly Mutant[] = [
     changes: [
       {
         file: versionVector,
-        replace: 'return random.uint32() * 32 + random.int(32);',
+        replace: 'return random.uint32() * 32 + random.int(32) || 1;',
         by: 'return 7;',
       },
     ],

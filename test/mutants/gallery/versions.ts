@@ -73,8 +73,8 @@ export const versionMutants: readonly Mutant[] = [
       {
         file: replica,
         replace:
-          'const merged = current === null ? incoming : mergeVersionSets(current, incoming);',
-        by: 'const merged = incoming;',
+          'const joined = current === null ? incoming : mergeVersionSets(current, incoming);',
+        by: 'const joined = incoming;',
       },
     ],
     seedCountMax: 100,
@@ -161,10 +161,10 @@ export const versionMutants: readonly Mutant[] = [
       {
         file: replica,
         replace:
-          'const merged = current === null ? incoming : mergeVersionSets(current, incoming);',
+          'const joined = current === null ? incoming : mergeVersionSets(current, incoming);',
         by: `const [first] = incoming.siblings;
     const held = current ?? emptyVersionSet(incoming.lastWriterWins, incoming.replicationFactor);
-    const merged =
+    const joined =
       first === undefined || incoming.lastWriterWins
         ? mergeVersionSets(held, incoming)
         : updateVersionSet(held, contextOf(incoming), this.options.floor.actor, { ...first, timestamp: 0 });`,
@@ -185,10 +185,10 @@ export const versionMutants: readonly Mutant[] = [
       {
         file: replica,
         replace:
-          'const merged = current === null ? incoming : mergeVersionSets(current, incoming);',
+          'const joined = current === null ? incoming : mergeVersionSets(current, incoming);',
         by: `const [first] = incoming.siblings;
     const isRepeated = current !== null && mergeVersionSets(current, incoming) === current;
-    const merged =
+    const joined =
       isRepeated && first !== undefined && hintFor === null && !incoming.lastWriterWins
         ? updateVersionSet(current, [], this.options.floor.actor, { ...first, timestamp: 0 })
         : current === null

@@ -35,6 +35,7 @@ const address = fc.nat(65_535).map((index) => index as ActorAddress);
 const count = fc.integer({ min: 1, max: 16 });
 const depth = fc.nat(2 ** 31 - 1);
 const copyStatus = fc.constantFrom('stored', 'disk-full', 'stale', 'overloaded');
+const directStatus = fc.oneof(copyStatus, fc.constantFrom('superseded', 'moved'));
 const timeoutMs = fc.integer({ min: 1, max: 3_600_000 });
 const blob = fc.uint8Array({ maxLength: 300 });
 const optionalBlob = fc.option(blob);
@@ -238,6 +239,27 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       others: fc.array(fc.record({ index: depth, status: copyStatus, epoch: fewer })),
     })
     .map(messages.replicaPutReply),
+  DirectPut: fc
+    .record({
+      requestId,
+      ringEpoch: fewer,
+      answer: fc.constantFrom('synced', 'late'),
+      latencyUs: fewer,
+      commits: fc.array(fc.tuple(address, mark).map(([node, progress]) => ({ node, ...progress }))),
+      copies: fc.array(
+        fc.record({ partition, key, epoch: fewer, hintFor: fc.constant(null), record: blob }),
+      ),
+    })
+    .map(messages.directPut),
+  DirectPutReply: fc
+    .record({
+      requestId,
+      answer: fc.constantFrom('synced', 'late'),
+      progress: fc.option(mark),
+      status: directStatus,
+      others: fc.array(fc.record({ index: depth, status: directStatus, epoch: fewer })),
+    })
+    .map(messages.directPutReply),
   MemberStatus: fc
     .record({ member: address, status: fc.constantFrom('up', 'down') })
     .map(messages.memberStatus),

@@ -110,12 +110,14 @@ class Fixture {
     number: number,
     settings: Partial<RequestSettings> = {},
     valueBytes = 8,
-    isRepeatable = false,
+    isSequenced = false,
   ): Uint8Array {
     const value = new Uint8Array(valueBytes);
     new DataView(value.buffer).setUint32(0, number);
     const { preferred } = this;
-    const write = { value, context: [], preferred, lastWriterWins: true, isRepeatable };
+    const write = isSequenced
+      ? { record: value, sequenceNumber: number }
+      : { value, context: [], preferred, lastWriterWins: true };
     const asked = { ...settingsOf(quorums), timeoutMs: TIMEOUT_MS, ...settings };
     const key = recordKey(bucketPrefix('b'), `k${number}`);
     const onDone = (_: ClientPutResult) => this.ends.set(number, 'stored');

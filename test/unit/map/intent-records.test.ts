@@ -16,7 +16,6 @@ for (const isOnMajority of [true, false]) {
     const found: FoundItem = {
       value: noWrites,
       sequenceNumber: 7,
-      context: null,
       isOnMajority,
       expiresMs: 0,
     };

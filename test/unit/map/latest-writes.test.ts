@@ -5,7 +5,7 @@ import { LatestWrites } from '../../../lib/api/map/latest-writes.ts';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
 
 const write = (sequenceNumber: number, value: Uint8Array | null): FoundItem => ({
-  ...{ sequenceNumber, value, expiresMs: 7, context: [], isOnMajority: true },
+  ...{ sequenceNumber, value, expiresMs: 7, isOnMajority: true },
 });
 const keyOf = (index: number) => `k${index}` as RecordKey;
 
@@ -25,7 +25,7 @@ test('reads hit a cached write until the next change takes it or a node goes dow
   const latest = new LatestWrites(outages);
   for (const index of [1, 2]) latest.put(keyOf(index), write(5, null));
   t.deepEqual(latest.peek(keyOf(1)), write(5, null));
-  t.is(latest.takeVersion(keyOf(1))?.sequenceNumber, 5);
+  latest.forget(keyOf(1));
   t.is(latest.peek(keyOf(1)), null);
   outages.outageCount++;
   t.is(latest.peek(keyOf(2)), null);
@@ -74,12 +74,11 @@ test('a later write has its own bytes and version, whether it is longer or short
         value,
         sequenceNumber,
         expiresMs: sequenceNumber,
-        context: [],
-        isOnMajority: sequenceNumber % 2 === 0,
+        isOnMajority: true,
       };
     });
     for (const [index, one] of writes.entries()) latest.put(keyOf(index), one);
-    t.is(latest.takeVersion(keyOf(1))?.sequenceNumber, writes[1]!.sequenceNumber);
+    latest.forget(keyOf(1));
     t.deepEqual(
       [0, 1, 2].map((index) => latest.take(keyOf(index))),
       [writes[0], null, writes[2]],

@@ -18,7 +18,7 @@ test('a process never reuses the sequence numbers of an earlier one, even if the
     store: (_place: unknown, write: ItemWrite) =>
       wait((onDone, onFailed) => {
         if (isDown) return onFailed(new Error('down'));
-        stored = { ...write, context: null, isOnMajority: true };
+        stored = { ...write, isOnMajority: true };
         onDone(stored);
       }),
   } as unknown as ItemRequests;
@@ -62,7 +62,7 @@ test("an unresponsive replica node uses up at most half of the first write's tim
     store: (_place: unknown, write: ItemWrite) =>
       wait((onDone) => {
         storedMs = time.nowMs;
-        onDone({ ...write, context: null, isOnMajority: true });
+        onDone({ ...write, isOnMajority: true });
       }),
   } as unknown as ItemRequests;
   const settings = { endMs: 1100 } as TimedSettings;

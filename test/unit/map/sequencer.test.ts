@@ -1,7 +1,7 @@
 /** Tests the sequencer: the order of changes, their deadlines and their errors. */
+
 import test from 'ava';
 import type { RequestSettings } from '../../../lib/api/client/client.ts';
-import { headOf } from '../../../lib/api/map/item.ts';
 import { REMOVAL } from '../../../lib/api/map/item-change.ts';
 import type { ItemLocation } from '../../../lib/api/map/item-requests.ts';
 import { Sequencer, type SequencerEnvironment } from '../../../lib/api/map/sequencer.ts';
@@ -20,6 +20,7 @@ import type { ActorId } from '../../../lib/core/clock/version-vector.ts';
 import { resolveConfig } from '../../../lib/core/config/resolve-config.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { partitionOf } from '../../../lib/core/ring/ring.ts';
+import { siblingValueOf } from '../../helpers/cluster/item-bytes.ts';
 import { membershipWith } from '../../helpers/protocol/ring-plan-fixture.ts';
 
 type Fake = SequencerEnvironment['client'];
@@ -184,10 +185,7 @@ test('a read writes an item back to a majority before it returns it', (t) => {
   const fixture = new Fixture();
   const { sequencer, location, settings } = fixture;
   const held = Uint8Array.of(7);
-  const value = Buffer.concat([
-    headOf({ sequenceNumber: 1, value: held, expiresMs: NO_EXPIRY }),
-    held,
-  ]);
+  const value = siblingValueOf({ sequenceNumber: 1, value: held, expiresMs: NO_EXPIRY });
   const actor = 1 as ActorId;
   const sibling = { actor, counter: 1, value, expiresMs: NO_EXPIRY };
   fixture.record = encodeVersionSet({

@@ -215,20 +215,6 @@ function isReadOrMalformed(frame: Uint8Array): boolean {
   }
 }
 
-test('the head of a value arrives as a part of it, and a tombstone has none', (t) => {
-  const [source, target] = [0 as ActorAddress, 1 as ActorAddress];
-  const head = Uint8Array.of(1, 2);
-  const putOf = (value: Uint8Array | null, head: Uint8Array) =>
-    clientPut({ ...samples.ClientPut, head, value });
-  const sent = [Uint8Array.of(3, 4, 5), NO_BYTES, null].map((value) => putOf(value, head));
-  const inbox = new Inbox();
-  readFrame(frameOf(sent.map((message) => ({ source, target, message }))), inbox);
-  t.deepEqual(
-    inbox.envelopes.map(({ message }) => message),
-    [Uint8Array.of(1, 2, 3, 4, 5), head, null].map((value) => putOf(value, NO_BYTES)),
-  );
-});
-
 test('a large message that is alone in its frame is not copied', (t) => {
   const message = putOfCopy(1, { record: new Uint8Array(2_000_000) });
   const frame = frameOf([{ source: 0 as ActorAddress, target: 1 as ActorAddress, message }]);

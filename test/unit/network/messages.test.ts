@@ -112,7 +112,7 @@ test('what expects no reply gets none', (t) => {
   for (const message of Object.values(others)) {
     const { name, reply } = messageTraits[message.kind];
     if (reply === null) t.is(rejectionOf(message, node), null, name);
-    const isWrite = name === 'ClientPut' || name === 'ReplicaPut';
+    const isWrite = ['ClientPut', 'ReplicaPut', 'DirectPut'].includes(name);
     if (!isWrite) t.is(diskFullReplyOf(message), null, name);
   }
 });

@@ -22,7 +22,6 @@ import { asDefinite } from '../../../core/errors.ts';
 import type { Ring } from '../../../core/ring/ring.ts';
 import { type FoundItem, type ItemWrite, removalWith } from '../item.ts';
 import type { ItemLocation, ItemRequests, TimedSettings } from '../item-requests.ts';
-import type { LatestWrites } from '../latest-writes.ts';
 import { all, runInBackground, type Steps, wait } from '../steps.ts';
 import { entryLocations } from './entry-keys.ts';
 import {
@@ -68,7 +67,6 @@ export interface IndexBackfill {
 
 interface ItemIndexesOptions {
   readonly requests: ItemRequests;
-  readonly latest: LatestWrites;
   readonly ring: Ring;
   readonly time: { readonly wallMs: number };
   /** The partition that stores the index definitions. */
@@ -135,8 +133,9 @@ export class ItemIndexes {
     const old = this.entryLocationsOf(map, location, oldEntries);
     const added = [...next].filter(([key]) => isLonger || !old.has(key));
     const entry = { ...write, value: NO_BYTES };
+    const { requests } = this.options;
     try {
-      yield* all(added.map(([, entryLocation]) => this.store(entryLocation, entry, settings)));
+      yield* all(added.map(([, entryLocation]) => requests.store(entryLocation, entry, settings)));
     } catch (error) {
       throw asDefinite(error);
     }
@@ -185,7 +184,7 @@ export class ItemIndexes {
   }
 
   /**
-   * Deletes an index entry.
+   * Deletes an index entry, unless a newer write of the item has recreated it.
    *
    * @param sequenceNumber The sequence number of the write that made the entry stale.
    */
@@ -194,28 +193,8 @@ export class ItemIndexes {
     sequenceNumber: number,
     settings: TimedSettings,
   ): Steps<void> {
-    const { latest, requests, time } = this.options;
-    const write = removalWith(sequenceNumber, time.wallMs);
-    // If the index entry's context is not cached, the entry must be read first, so that the delete
-    // does not overwrite a newer write.
-    const known = latest.takeVersion(entryLocation.recordKey);
-    if (known === null) yield* requests.ensureStored(entryLocation, write, settings);
-    // The delete is not cached as the index entry's latest write, because a newer write of the item
-    // may have recreated the entry by now.
-    else yield* requests.store(entryLocation, write, known.context, settings);
-  }
-
-  private *store(
-    entryLocation: ItemLocation,
-    entry: ItemWrite,
-    settings: TimedSettings,
-  ): Steps<void> {
-    const { latest, requests } = this.options;
-    const context = latest.takeVersion(entryLocation.recordKey)?.context ?? null;
-    latest.put(
-      entryLocation.recordKey,
-      yield* requests.store(entryLocation, entry, context, settings),
-    );
+    const { requests, time } = this.options;
+    yield* requests.store(entryLocation, removalWith(sequenceNumber, time.wallMs), settings);
   }
 
   /**
@@ -398,16 +377,16 @@ export class ItemIndexes {
   private *save(map: IndexedMap, settings: TimedSettings): Steps<void> {
     const { requests, nextSequenceNumber, time } = this.options;
     const location = this.definitionLocationOf(map.name);
-    const { sequenceNumber, context } = yield* requests.read(location, settings);
+    const { sequenceNumber } = yield* requests.read(location, settings);
     const next = nextSequenceNumber(sequenceNumber, settings);
     if (map.indexes.length + map.dropped.length === 0) {
-      yield* requests.store(location, removalWith(next, time.wallMs), context, settings);
+      yield* requests.store(location, removalWith(next, time.wallMs), settings);
       this.maps.delete(map.name);
       return;
     }
     const value = encoder.encode(JSON.stringify(map));
     const write = { sequenceNumber: next, value, expiresMs: NO_EXPIRY };
-    yield* requests.store(location, write, context, settings);
+    yield* requests.store(location, write, settings);
     this.maps.set(map.name, map);
   }
 
