@@ -3,6 +3,7 @@ export type { JobAttempt, JobHandler, RunningJob } from '../jobs/attempt.ts';
 export { NonRetryableError } from '../jobs/failure.ts';
 export type { DoneJob, Job, JobState } from '../jobs/job.ts';
 export type { JobPageOptions } from '../jobs/job-pages.ts';
+export type { JobSource } from '../jobs/job-queue.ts';
 export {
   type EnqueuedJob,
   type JobListOptions,
@@ -11,7 +12,6 @@ export {
   jobMetrics,
   type PreparedJob,
 } from '../jobs/job-queue.ts';
-export type { JobSource } from '../jobs/job-store.ts';
 export type {
   AddOptions,
   JobOptions,

@@ -87,11 +87,13 @@ export class AttemptSupervisor<Task> {
 
   /** Starts the shutdown. Attempts that are still running after `graceMs` are aborted. */
   stop(graceMs: number): void {
-    this.graceEndMs = Math.min(
-      this.graceEndMs ?? Number.POSITIVE_INFINITY,
-      this.awakeMs() + graceMs,
-    );
+    this.graceEndMs = this.awakeMs() + graceMs;
     this.waiter.wake();
+  }
+
+  /** Makes {@link enforceDeadlines} check again whether a stopping worker is idle. */
+  checkIdle(): void {
+    if (this.isStopping) this.waiter.wake();
   }
 
   /**
@@ -100,7 +102,7 @@ export class AttemptSupervisor<Task> {
    * period.
    *
    * @param isIdle Returns true if the worker has stored the outcomes of all its jobs. Call
-   * {@link stop} again when that becomes true.
+   * {@link checkIdle} when that becomes true.
    */
   async enforceDeadlines(isIdle: () => boolean): Promise<void> {
     let isKeptRunning = false;

@@ -2,16 +2,21 @@
  * Enqueues jobs: validates their options, generates their ids and sort keys, and writes them in
  * batches.
  *
- * Invariant: jobs that are added in the same synchronous run of the caller's code are stored in
- * that order, with many of them in one transaction. No worker in any process therefore sees the
- * second job before the first.
+ * In a cluster, a job with a generated id cannot exist yet, so it is written without a read. Other
+ * jobs are added in a transaction.
+ *
+ * Invariant: jobs that are added in the same synchronous run of the caller's code are claimed in
+ * that order. A batch is either one transaction, or is stored by the dispatch service, which holds
+ * back its jobs until all are written.
  */
 
-import { encodeItem } from '../api/map/internal.ts';
+import { createItem, encodeItem, serviceCallerOf } from '../api/map/internal.ts';
 import { checkBoolean, checkNumber } from '../core/base/check.ts';
 import { json } from '../core/base/json.ts';
 import { queueMicrotask } from '../core/base/time.ts';
 import { RingletError } from '../core/errors.ts';
+import type { AddRequest } from './dispatch/protocol.ts';
+import { dispatchService } from './dispatch/service.ts';
 import {
   INDEXED_PREFIX,
   isJob,
@@ -37,6 +42,8 @@ import { checkRepetition, DELAY_MS_MAX, isSameRepetition, nextTime } from './rep
 export interface Draft {
   readonly id: string;
   readonly fields: Omit<Job<unknown>, 'task'>;
+  /** True if the id was generated, so that no other job can have it. */
+  readonly isNew?: boolean;
   /** True if the job replaces an unfinished job with the same id. */
   readonly isReplacing?: boolean;
 }
@@ -49,7 +56,7 @@ interface PendingAdd<Task> {
   readonly reject: (error: unknown) => void;
 }
 
-/** The maximum number of jobs, and of bytes, that one transaction adds. */
+/** The maximum number of jobs, and of bytes, in one batch. */
 const COUNT_MAX = 256;
 const BYTES_MAX = 256 * 1024;
 
@@ -93,10 +100,12 @@ export class Enqueuer<Task> {
     const isNow = fixedMs === undefined && delayMs === 0;
     const sortKey = this.store.newSortKey(isNow ? null : times.dueMs);
     const fields = { state: 'waiting', attempts: 0, ...times, ...others } as const;
-    if (id === undefined && isNow && priority === 0) return { id: PLAIN_PREFIX + sortKey, fields };
+    const isNew = id === undefined;
+    if (isNew && isNow && priority === 0) return { id: PLAIN_PREFIX + sortKey, fields, isNew };
     return {
-      id: id === undefined ? INDEXED_PREFIX + sortKey : checkId(id),
+      id: isNew ? INDEXED_PREFIX + sortKey : checkId(id),
       fields: { ...fields, priority, place: sortKey },
+      isNew,
       isReplacing,
     };
   }
@@ -182,7 +191,13 @@ export class Enqueuer<Task> {
   }
 
   private async storeBatch(batch: readonly PendingAdd<Task>[]): Promise<void> {
-    const { source, jobs } = this.store;
+    const { source, jobs, environment } = this.store;
+    // A table has a dispatcher in each process, so only a transaction keeps the order of a batch.
+    if (environment.queues === undefined && batch.every(({ draft }) => draft.isNew)) {
+      await this.create(batch.map(({ draft, job }) => [draft.id, job] as const));
+      for (const { resolve } of batch) resolve(true);
+      return;
+    }
     if (batch.length === 1 && !batch[0]!.draft.isReplacing) {
       const [{ draft, job, resolve }] = batch as [PendingAdd<Task>];
       return resolve(await jobs.add(draft.id, job));
@@ -204,6 +219,13 @@ export class Enqueuer<Task> {
         }),
     );
     for (const settle of settlers) settle();
+  }
+
+  private create(jobs: AddRequest['jobs']): Promise<unknown> {
+    const map = this.store.jobs;
+    if (jobs.length === 1) return createItem(map, jobs[0]![0], jobs[0]![1] as Job<Task>);
+    const request: AddRequest = { type: 'add', queue: map.name, jobs };
+    return serviceCallerOf(map, dispatchService)(request);
   }
 
   /** Adds the follow-up job that a handler enqueues under the id of its own running job. */

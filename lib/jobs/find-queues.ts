@@ -8,9 +8,10 @@
 import { bytes } from '../core/base/codecs.ts';
 import { textOf } from '../core/base/json-form.ts';
 import type { Cluster } from '../index.ts';
+import { LEGACY_INDEX } from './dispatch/lanes.ts';
 import type { DoneJob, Job } from './job.ts';
-import { DEAD_SUFFIX, DONE_SUFFIX, HELD_SUFFIX, type JobSource, ORDER_INDEX } from './job-store.ts';
-import { LEGACY_INDEX } from './lanes.ts';
+import type { JobSource } from './job-queue.ts';
+import { DEAD_SUFFIX, DONE_SUFFIX, HELD_SUFFIX, ORDER_INDEX } from './job-store.ts';
 
 export type QueueSource = JobSource & Pick<Cluster, 'maps' | 'config'>;
 

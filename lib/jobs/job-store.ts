@@ -1,6 +1,6 @@
 /**
- * The storage layer of a job queue: its four maps, and the state transitions that workers apply to
- * a job (claim, complete, reschedule, release). Each transition is one transaction and is
+ * The storage layer of a job queue: its four maps, and the state transitions of a job
+ * (claim, complete, reschedule, release). Each transition is one transaction and is
  * idempotent, so it can be retried after a lost response.
  *
  * Invariants:
@@ -12,38 +12,35 @@
  */
 
 import {
+  type ClusterMap,
   type Environment,
   encodeItem,
   environmentOf,
+  type ItemOf,
+  type Maps,
   registerQueueMap,
+  withExpiry,
 } from '../api/map/internal.ts';
 import { backoffMs } from '../core/base/backoff.ts';
 import { invalidOption } from '../core/base/check.ts';
 import { isRingletError, problemOf } from '../core/errors.ts';
-import { type Cluster, type ClusterMap, type ItemOf, withExpiry } from '../index.ts';
 import type { Failure } from './failure.ts';
 import { type DoneJob, isSameTask, type Job, movedSortKey, newSortKey, sortKeyOf } from './job.ts';
 import {
-  barriersOf,
   heldKey,
   type LeaseOrLimiter,
   type Limiter,
   leaseName,
   limitersOf,
   QUEUE_LIMITER,
+  revokedBarrierName,
 } from './leases-and-limiters.ts';
 import { LimiterRules } from './limiter-rules.ts';
 import type { QueueSettings } from './options.ts';
 import { nextTime } from './repetition.ts';
 
 /**
- * The store that holds a queue: a `Cluster`, a cluster client in another thread, or a table from
- * `ringlet/dynamodb`.
- */
-export type JobSource = Pick<Cluster, 'map' | 'transaction'>;
-
-/**
- * A reference to a job as a worker last saw it. A claim succeeds only if the stored job still
+ * A reference to a job as a dispatcher last saw it. A claim succeeds only if the stored job still
  * matches.
  */
 export interface JobRef {
@@ -61,8 +58,8 @@ export type ClaimResult<Task> =
    */
   | { readonly type: 'claimed'; readonly job: Job<Task>; readonly isExhausted: boolean }
   /**
-   * The stored job no longer matches the reference, for example because another worker claimed it
-   * first.
+   * The stored job no longer matches the reference, for example because another dispatcher claimed
+   * it first.
    */
   | { readonly type: 'changed'; readonly job: Job<Task> | undefined }
   /**
@@ -83,7 +80,15 @@ export type Outcome =
   /** The job returns to the queue, and the attempt does not count toward `attemptsMax`. */
   | { readonly type: 'released' };
 
-export const RELEASED: Outcome = { type: 'released' };
+/**
+ * An outcome in the form in which it is stored. A success has the record for the map of completed
+ * jobs in place of the handler's result, or `null` if the job is not kept.
+ */
+export type Ending<Task> =
+  | { readonly type: 'done'; readonly kept: DoneJob<Task> | null }
+  | Exclude<Outcome, { type: 'done' }>;
+
+export const RELEASED = { type: 'released' } as const;
 
 export const ORDER_INDEX = 'line';
 
@@ -120,7 +125,7 @@ export const CANCELLED = 'it was cancelled';
 export const WORKER_LOST = 'its worker died, or was silent for longer than leaseMs';
 
 export class JobStore<Task> {
-  readonly source: JobSource;
+  readonly source: Maps;
   readonly jobs: ClusterMap<Job<Task>>;
   readonly dead: ClusterMap<Job<Task>>;
   readonly done: ClusterMap<DoneJob<Task>>;
@@ -128,7 +133,7 @@ export class JobStore<Task> {
   readonly settings: QueueSettings;
   readonly environment: Environment;
 
-  constructor(source: JobSource, name: string, settings: QueueSettings) {
+  constructor(source: Maps, name: string, settings: QueueSettings) {
     if (typeof source?.map !== 'function' || typeof source.transaction !== 'function') {
       throw invalidOption(
         'source',
@@ -174,13 +179,18 @@ export class JobStore<Task> {
   /**
    * Claims a job for a worker, and acquires its permits under the concurrency and rate limits in
    * the same transaction.
+   * @param barrier The name of a barrier that was found to block the job, if any.
    * @param isRetry True if an earlier call failed, and may have claimed the job anyway.
    */
-  async claim(ref: JobRef, worker: string, isRetry: boolean): Promise<ClaimResult<Task>> {
+  async claim(
+    ref: JobRef,
+    worker: string,
+    barrier: string | undefined,
+    isRetry: boolean,
+  ): Promise<ClaimResult<Task>> {
     const { id } = ref;
     const limiters = limitersOf(ref.key, this.settings);
     const names = ref.worker === undefined ? limiters : [...limiters, leaseName(ref.worker)];
-    const barrier = await this.findBarrier(ref);
     if (barrier !== undefined && !isRetry) return { type: 'blocked', name: barrier };
     let result!: ClaimResult<Task>;
     await this.change(id, names, [], (job, heldRecords) => {
@@ -222,49 +232,45 @@ export class JobStore<Task> {
     return result;
   }
 
-  /**
-   * Returns the name of a barrier record that blocks the job's claim. A barrier exists while the
-   * queue is paused, or while a canceled job with the same id is still running.
-   *
-   * Barriers are read outside the claim's transaction, so that claims do not contend for them. That
-   * is safe because the worker saw the job before this read. If the job is canceled or removed
-   * afterward, the claim finds that the job has changed.
-   */
-  private async findBarrier(ref: JobRef): Promise<string | undefined> {
-    const names = barriersOf(ref);
-    const records = await this.held.getMany(names.map(heldKey));
-    return names.find((_, index) => records[index] !== undefined);
-  }
-
   private attemptsMaxOf(job: Job<Task>): number {
     return job.attemptsMax ?? this.settings.attemptsMax;
+  }
+
+  /** Converts the outcome of an attempt to the form that {@link finish} stores. */
+  endingOf(id: string, claimed: Job<Task>, outcome: Outcome): Ending<Task> {
+    if (outcome.type !== 'done') return outcome;
+    const kept = claimed.keepMs === undefined ? null : this.doneOf(id, claimed, outcome.result);
+    return { type: 'done', kept };
   }
 
   /**
    * Stores the outcome of an attempt and releases its concurrency permits. A success counts even if
    * the job has since been reassigned.
-   * @param claimed The job as {@link claim} returned it.
+   * @param claimed The job as {@link claim} returned it. Its task is not used.
    * @param isLate True if the worker stopped waiting for the handler and already finished the
    * attempt. No permits are released then, because the worker may hold them for the next attempt.
    */
-  async finish(id: string, claimed: Job<Task>, outcome: Outcome, isLate = false): Promise<void> {
+  async finish(
+    id: string,
+    claimed: Job<Task>,
+    ending: Ending<Task>,
+    isLate = false,
+  ): Promise<void> {
     const hasPermits = (name: string) =>
       name !== QUEUE_LIMITER || Number.isFinite(this.settings.runningMax);
     const limiters = isLate ? [] : limitersOf(claimed.key, this.settings).filter(hasPermits);
-    if (outcome.type === 'done') return this.succeed(id, claimed, limiters, outcome.result);
-    await this.reschedule(id, claimed, limiters, outcome.type === 'failed' ? outcome : null);
+    if (ending.type === 'done') return this.succeed(id, claimed, limiters, ending.kept);
+    await this.reschedule(id, claimed, limiters, ending.type === 'failed' ? ending : null);
   }
 
   private async succeed(
     id: string,
     claimed: Job<Task>,
     limiters: readonly string[],
-    result: unknown,
+    done: DoneJob<Task> | null,
   ): Promise<void> {
-    const kept = claimed.keepMs === undefined ? [] : [[this.done, id] as const];
-    const record = kept.map(() =>
-      withExpiry(this.doneOf(id, claimed, result), { ttlMs: claimed.keepMs! }),
-    );
+    const kept = done === null ? [] : [[this.done, id] as const];
+    const record = kept.map(() => withExpiry(done!, { ttlMs: claimed.keepMs! }));
     let isFound = false;
     await this.change(id, limiters, kept, (job, heldRecords, present) => {
       isFound = job !== undefined && isSameTask(id, job, claimed);
@@ -393,18 +399,13 @@ export class JobStore<Task> {
    * Unblocks the id of a canceled or removed job, by removing the job from its barrier record.
    * Nothing changes while `isRunning` reports that the job's handler is still running.
    */
-  async liftBarrier(
-    name: string,
-    id: string,
-    worker: string,
-    isRunning: () => boolean,
-  ): Promise<void> {
-    await this.source.transaction([[this.held, heldKey(name)]], ([limiter]) => [
+  async liftBarrier(id: string, worker: string, isRunning: () => boolean): Promise<void> {
+    await this.source.transaction([[this.held, heldKey(revokedBarrierName(id))]], ([limiter]) => [
       isRunning() ? limiter : this.rules.release(limiter as Limiter | undefined, id, worker),
     ]);
   }
 
-  /** Assigns a sort key to a job that has none, so that workers can find it through the index. */
+  /** Assigns a sort key to a job that has none, so that dispatchers can find it through the index. */
   async assignSortKey(id: string): Promise<void> {
     await this.change(id, [], [], (job) => {
       if (job === undefined || sortKeyOf(id, job) !== null) return null;
@@ -503,6 +504,15 @@ export function isAttempt<Task>(
 ): job is Job<Task> {
   if (job === undefined || job.worker !== claimed.worker) return false;
   return job.attempts === claimed.attempts && isSameTask(id, job, claimed);
+}
+
+/**
+ * Returns the outcome of a claimed job whose handler was never called. The job is released, unless
+ * it had no attempts left at its claim, which a missing `sinceMs` shows.
+ */
+export function endingWithoutRun(claimed: Job<unknown>): Ending<never> {
+  const { sinceMs, problem = WORKER_LOST, stack, errorCode } = claimed;
+  return sinceMs === undefined ? { type: 'failed', problem, stack, errorCode } : RELEASED;
 }
 
 /** Returns a recurring job's first scheduled time after `wallMs`, or `null` if there is none. */

@@ -2,8 +2,8 @@
  * The format of a queue's map `NAME: held`, which stores job leases, limiters and barriers.
  *
  * - A **lease** is the record of one worker. It covers all jobs that the worker has claimed: they
- *   are the worker's for as long as the record exists. `job-leases.ts` renews and expires
- *   leases.
+ *   are the worker's for as long as the record exists. The worker renews it, and
+ *   `dispatch/job-leases.ts` expires it.
  * - A **limiter** enforces a concurrency limit or a rate limit, for the whole queue or for one
  *   concurrency key. A job acquires a permit from each of its limiters in the transaction that
  *   claims it, and releases the permits in the transaction that finishes its attempt.

@@ -199,7 +199,7 @@ export const workOptionNames = {
 const DAY_MS = 86_400_000;
 const YEAR_MS = 365 * DAY_MS;
 export const COUNT_MAX = 1000;
-/** The number of priorities is limited because a worker prefetches some jobs of each priority. */
+/** The number of priorities is limited because a dispatcher prefetches jobs of each priority. */
 export const PRIORITY_MAX = 100;
 const KEY_LENGTH_MAX = 200;
 const NO_LIMIT = Number.POSITIVE_INFINITY;

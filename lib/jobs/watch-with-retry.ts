@@ -4,9 +4,14 @@
  * store, so the caller must poll for the others.
  */
 
-import { environmentOf, queueWatcherOf } from '../api/map/internal.ts';
+import {
+  type ClusterMap,
+  environmentOf,
+  type ItemChange,
+  queueWatcherOf,
+  type WatchOptions,
+} from '../api/map/internal.ts';
 import { isRingletError } from '../core/errors.ts';
-import type { ClusterMap, ItemChange, WatchOptions } from '../index.ts';
 import { isClosed, isFatal } from './error-kinds.ts';
 import { RETRY_DELAY_MS } from './waiter.ts';
 

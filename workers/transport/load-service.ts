@@ -5,7 +5,9 @@
 import type { Service } from '../../lib/api/map/services.ts';
 import { invalidOption } from '../../lib/core/base/check.ts';
 
-const loaders = new Map<string, () => Promise<Service>>([]);
+const loaders = new Map<string, () => Promise<Service>>([
+  ['jobs', async () => (await import('../../lib/jobs/dispatch/service.ts')).dispatchService],
+]);
 
 const loaded = new Map<string, Promise<Service>>();
 

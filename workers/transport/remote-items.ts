@@ -230,11 +230,7 @@ export class RemoteItems implements ItemAccess {
     return { term, isBeside: this.options.unfinishedKeys !== null };
   };
 
-  readonly callService: Required<ItemAccess>['callService'] = async (
-    { name },
-    request,
-    settings,
-  ) => {
+  readonly callService: ItemAccess['callService'] = async ({ name }, request, settings) => {
     const body = { service: name, bytes: serviceCodec.encode(request) };
     const callbacks = new RequestCallbacks();
     callbacks.mayWrite = true;

@@ -2,15 +2,30 @@
  * An internal entry point that the package does not export. It has the map functions that only the
  * job queue and `ringlet move` need.
  */
+import { keyAfter, type RecordKey } from '../../core/base/address.ts';
 import { noOptions } from '../../core/base/check.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { ClusterMap, environmentOfMap, handleOf } from './cluster-map.ts';
 import type { WantedIndex } from './index/map-index.ts';
 import type { SequencerEpoch } from './item-access.ts';
+import { MapAccess } from './map-access.ts';
 import type { MapServices, StoreEnvironment } from './map-environment.ts';
 import { MapFormat } from './map-format.ts';
+import type { ItemOptions } from './options.ts';
+import type { Service } from './services.ts';
+import type { ChangeListener } from './watch/change-feed.ts';
 
 export { pageOptionNames, readPage } from '../bucket/page.ts';
+// A service cannot import these from `lib/index.ts`, which itself loads services.
+export type { RequestSettings } from '../client/client.ts';
+export { withExpiry } from './expiry.ts';
+export type { WatchOptions } from './options.ts';
+export type { ItemOf } from './transact.ts';
+export type { ItemChange } from './watch/changes.ts';
+export type { ClusterMap, Service, StoreEnvironment };
+
+/** The part of a cluster, a client or a table store that opens maps and runs transactions. */
+export type Maps = Pick<MapAccess, 'map' | 'transaction'>;
 
 export type Environment = Pick<
   MapServices,
@@ -31,6 +46,88 @@ export function environmentOf<T>(map: ClusterMap<T>): Environment {
  */
 export function encodeItem<T>(map: ClusterMap<T>, key: ItemKey, value: T): Uint8Array {
   return handleOf(map, key).encode(value, noOptions).value!;
+}
+
+/**
+ * Writes an item under a key that has never been used, without reading anything first.
+ *
+ * @throws {RingletError} The same errors as `map.set()`.
+ */
+export async function createItem<T>(
+  map: ClusterMap<T>,
+  key: ItemKey,
+  value: T,
+  options: ItemOptions = noOptions,
+): Promise<void> {
+  const { items, location, settingsOf, encode, ensureIndexes } = handleOf(map, key);
+  const settings = settingsOf(options);
+  const next = { ...encode(value, noOptions), isNew: true };
+  const defining = ensureIndexes(settings);
+  if (defining !== null) await defining;
+  await items.set('add', location, next, settings);
+}
+
+/** Sends a request to a service. With `isEndless`, the call has no timeout. */
+export type ServiceCaller = (request: unknown, isEndless?: boolean) => Promise<unknown>;
+
+/** Returns a function that calls a service of the store that holds a map. */
+export function serviceCallerOf<T>(map: ClusterMap<T>, service: Service): ServiceCaller {
+  const { items, settingsOf } = handleOf(map, 'k');
+  const timed = settingsOf(noOptions);
+  const endless = { ...timed, timeoutMs: Number.POSITIVE_INFINITY };
+  return (request, isEndless) => items.callService(service, request, isEndless ? endless : timed);
+}
+
+class ServiceMaps extends MapAccess {
+  protected readonly mapEnvironment: StoreEnvironment;
+
+  constructor(environment: StoreEnvironment) {
+    super();
+    this.mapEnvironment = environment;
+  }
+}
+
+/** Returns the maps of the environment with which a service was started. */
+export function mapsOf(environment: StoreEnvironment): Maps {
+  return new ServiceMaps(environment);
+}
+
+/**
+ * Reports the changes of a map, or of one key, until the signal is aborted. Unlike a watch, it
+ * reports each change synchronously, before the write is acknowledged. A value that cannot be
+ * decoded is reported as `undefined`, and expiries may be reported late.
+ *
+ * @param onChange It must not throw.
+ * @returns `false` if the map does not belong to a service beside a sequencer. Nothing is reported
+ * then.
+ */
+export function listenTo<T>(
+  map: ClusterMap<T>,
+  { key, signal }: { readonly key?: ItemKey; readonly signal: AbortSignal },
+  onChange: (change: { readonly key: ItemKey; readonly value: T | undefined }) => void,
+): boolean {
+  const { changes } = environmentOfMap(map);
+  if (changes === undefined) return false;
+  const format = formatOf(map);
+  const { decode } = handleOf(map, 'k');
+  const from = key === undefined ? (format.prefix as RecordKey) : format.locate(key).recordKey;
+  const listener: ChangeListener = {
+    from,
+    // Record keys are binary strings, so this character sorts after all of theirs.
+    to: key === undefined ? (`${from}\u0100` as RecordKey) : keyAfter(from),
+    onChange: ({ recordKey, item }) => {
+      let value: T | undefined;
+      try {
+        value = decode(item);
+      } catch {
+        // The write of an undecodable value must not fail because the map has a listener.
+      }
+      onChange({ key: format.keyOf(recordKey), value });
+    },
+  };
+  changes.add(listener);
+  signal.addEventListener('abort', () => changes.remove(listener));
+  return true;
 }
 
 /**

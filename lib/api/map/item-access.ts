@@ -62,7 +62,7 @@ export interface ItemAccess {
    * JSON values. If `settings.timeoutMs` is `Infinity`, the call waits for as long as the service
    * needs.
    */
-  readonly callService?: CallService;
+  readonly callService: CallService;
 }
 
 /**
@@ -82,7 +82,7 @@ export interface SequencerEpoch {
  * Item access in the sequencer's own thread, with the extra operations needed to shut down and to
  * serve remote clients.
  */
-export interface OwnItems extends Required<ItemAccess> {
+export interface OwnItems extends ItemAccess {
   /**
    * A counting Bloom filter in shared memory (see `mayHaveKey`) of the keys whose writes are in
    * doubt or only partly applied. Clients must read these items through the sequencer, or they

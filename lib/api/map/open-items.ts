@@ -44,7 +44,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     run(steps, resolve, (error) => resolve(rejected(error)), traceScope && resumeIn(traceScope));
     return promise;
   };
-  const items: Required<ItemAccess> = {
+  const items: ItemAccess = {
     read: (location, settings) =>
       new Promise((resolve) => {
         const onFailed = (error: unknown) => resolve(rejected(error));

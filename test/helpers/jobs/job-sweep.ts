@@ -1,6 +1,7 @@
 /**
  * Runs a job queue under all faults of the simulator. Concurrently, its workers are killed,
- * suspended and stopped, their clocks jump, and the queue is paused and resumed.
+ * suspended, stopped and disconnected, clocks jump, and the queue is paused and resumed. Most workers
+ * share the host's dispatcher, and some have their own, as on a table.
  *
  * Invariants:
  *
@@ -71,7 +72,7 @@ class JobRun {
   async play(): Promise<void> {
     const { cluster, random } = this;
     for (const _ of range(WORKER_COUNT)) this.start();
-    const queue = new JobQueue<Task>(cluster, 'jobs');
+    const queue = new JobQueue<Task>(new SimulatedProcess(cluster), 'jobs');
     const additions = range(JOB_COUNT).map(async (number) => {
       await cluster.sleep(100 * random.int(30));
       const key = random.pick([undefined, undefined, 'a', 'b']);
@@ -100,7 +101,14 @@ class JobRun {
     const { cluster, random } = this;
     await cluster.sleep(random.int(3000));
     const { process, stop } = random.pick(this.members);
-    const kind = random.pick(['kill', 'suspend', 'stop', 'clock', 'pause']);
+    const kind = random.pick(['kill', 'suspend', 'stop', 'clock', 'pause', 'reconnect']);
+    if (kind === 'reconnect') {
+      for (const _ of range(10)) {
+        process.reconnect();
+        await cluster.sleep(random.int(200));
+      }
+      return;
+    }
     if (kind === 'pause') {
       const queue = new JobQueue<Task>(cluster, 'jobs');
       // Either call may fail under faults, so `check` resumes the queue again.
@@ -109,9 +117,10 @@ class JobRun {
       return queue.resume().catch(() => {});
     }
     if (kind === 'clock') {
-      process.aheadMs = random.pick([-1, 1]) * 3_600_000;
+      const skewed = random.pick([process, process.host]);
+      skewed.aheadMs = random.pick([-1, 1]) * 3_600_000;
       await cluster.sleep(random.int(1000));
-      process.aheadMs = 0;
+      skewed.aheadMs = 0;
       return;
     }
     if (kind === 'suspend') {
@@ -126,6 +135,7 @@ class JobRun {
 
   private start(): void {
     const process = new SimulatedProcess(this.cluster);
+    process.hasOwnDispatchers = this.random.chance(0.2);
     const stop = new AbortController();
     const renewals: number[] = [];
     process.onSet = (startMs) => renewals.push(startMs);

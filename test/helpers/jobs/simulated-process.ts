@@ -1,6 +1,7 @@
 /**
  * A simulated process that uses the maps of a simulated cluster. It can be suspended or killed, and
- * has its own wall clock.
+ * has its own wall clock. Its calls of the dispatch service go to a simulated host process, through
+ * the encoding that real processes use.
  */
 import {
   JobQueue,
@@ -10,27 +11,48 @@ import {
 } from '../../../lib/adapters/jobs.ts';
 import { environmentOfMap } from '../../../lib/api/map/cluster-map.ts';
 import type { ItemAccess, OwnItems } from '../../../lib/api/map/item-access.ts';
+import type { Decide, Decision } from '../../../lib/api/map/item-change.ts';
 import type { ItemLocation } from '../../../lib/api/map/item-requests.ts';
 import { MapAccess } from '../../../lib/api/map/map-access.ts';
 import type { MapEnvironment } from '../../../lib/api/map/map-environment.ts';
+import {
+  type CallService,
+  hostServices,
+  type Service,
+  serviceCodec,
+} from '../../../lib/api/map/services.ts';
 import type { HostTime } from '../../../lib/core/base/time.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
 import { SimulatedCluster, type SimulatedClusterOptions } from '../../../lib/simulator.ts';
 
+/** The process that runs the services of each sequencer. */
+const hosts = new WeakMap<OwnItems, SimulatedProcess>();
+
 export class SimulatedProcess extends MapAccess {
+  /** True if the process runs its own dispatchers, as the processes that share a table do. */
+  hasOwnDispatchers = false;
+  /** The service that the process starts in place of the one that is called. */
+  service: Service | null = null;
+  /** Called with the new values of each change. If it throws, nothing is written. */
+  onDecision: (decision: Decision) => void = () => {};
+  /** Called with each request to a service. */
+  onRequest: (request: unknown) => void = () => {};
   /** The skew of the process's wall clock, which is positive if the clock is ahead. */
   aheadMs = 0;
   isKilled = false;
   /**
-   * Called after a change was applied. If it throws, the process receives that error as the
-   * response.
+   * Called after a change was applied, or a service has responded. If it throws, the process receives
+   * that error as the response.
    */
-  onAnswer: () => void = () => {};
+  onAnswer: (response?: unknown) => void = () => {};
   /** Called for each successful `map.set`, with the time at which the call started. */
   onSet: (startMs: number) => void = () => {};
   readonly time: HostTime;
   protected readonly mapEnvironment: MapEnvironment;
   readonly sequencer: OwnItems;
   private readonly tied = new Map<string, ItemLocation>();
+  private readonly cluster: SimulatedCluster;
+  private connection = new AbortController();
   private suspension: PromiseWithResolvers<void> | null = null;
 
   constructor(cluster: SimulatedCluster) {
@@ -38,7 +60,9 @@ export class SimulatedProcess extends MapAccess {
     const environment = environmentOfMap(cluster.map('any')) as MapEnvironment;
     const sequencer = environment.items as OwnItems;
     const wallMs = () => cluster.wallMs + this.aheadMs;
+    this.cluster = cluster;
     this.sequencer = sequencer;
+    const callOwnService = hostServices(() => this.mapEnvironment);
     this.time = {
       get nowMs() {
         return cluster.nowMs;
@@ -57,8 +81,15 @@ export class SimulatedProcess extends MapAccess {
         this.onSet(startMs);
         return sequenceNumber;
       },
-      change: async (...request) => {
-        const sequenceNumbers = await this.awake(() => sequencer.change(...request));
+      change: async (operation, locations, decide, settings) => {
+        const observed: Decide = (found) => {
+          const decision = decide(found) as Decision;
+          this.onDecision(decision);
+          return decision;
+        };
+        const sequenceNumbers = await this.awake(() =>
+          sequencer.change(operation, locations, observed, settings),
+        );
         this.onAnswer();
         return sequenceNumbers;
       },
@@ -68,12 +99,45 @@ export class SimulatedProcess extends MapAccess {
           else this.tied.delete(location.recordKey);
           return sequencer.setEphemeral(location, isTied, settings);
         }),
+      callService: (...request) =>
+        (this.hasOwnDispatchers ? callOwnService : this.callHost)(...request),
       watch: (...request) => {
         const source = sequencer.watch(...request);
         return { take: () => this.awake(() => source.take()), close: () => source.close() };
       },
     };
     this.mapEnvironment = { ...environment, items, time: this.time };
+  }
+
+  /** The process whose clock and hooks apply to the services beside this process's sequencer. */
+  get host(): SimulatedProcess {
+    if (!hosts.has(this.sequencer)) hosts.set(this.sequencer, new SimulatedProcess(this.cluster));
+    return hosts.get(this.sequencer)!;
+  }
+
+  private readonly callHost: CallService = async (service, request, settings) => {
+    const { host } = this;
+    const hosted: Service<MapEnvironment> = {
+      name: service.name,
+      start: ({ changes }) =>
+        (host.service ?? service).start({ ...host.mapEnvironment, changes } as never),
+    };
+    const copyOf = (value: unknown) => serviceCodec.decode(serviceCodec.encode(value));
+    const sent = copyOf(request);
+    this.onRequest(sent);
+    const { signal } = this.connection;
+    const response = await this.awake(() =>
+      this.sequencer.callService(hosted, sent, { ...settings, signal }),
+    );
+    if (signal.aborted) throw new RingletError('RINGLET_NODE_STOPPED', 'lost', { definite: false });
+    this.onAnswer(response);
+    return copyOf(response);
+  };
+
+  /** Drops the connection to the host's services, with the responses that are in flight. */
+  reconnect(): void {
+    this.connection.abort();
+    this.connection = new AbortController();
   }
 
   suspend(): void {
@@ -89,6 +153,7 @@ export class SimulatedProcess extends MapAccess {
   kill(): void {
     this.isKilled = true;
     this.suspend();
+    this.connection.abort();
     for (const location of this.tied.values()) this.sequencer.deleteEphemeral(location);
   }
 
@@ -121,6 +186,8 @@ export class SimulatedJobs<Task> {
   /** The tasks that were passed to handlers. `begunMs` has the corresponding start times. */
   readonly begun: Task[] = [];
   readonly begunMs: number[] = [];
+  /** True if each new worker gets its own dispatcher. */
+  hasOwnDispatchers = false;
   private readonly options: JobQueueOptions;
 
   constructor(options: JobQueueOptions = {}, clusterOptions: SimulatedClusterOptions = {}) {
@@ -135,9 +202,15 @@ export class SimulatedJobs<Task> {
     this.queue = new JobQueue(this.producer, 'jobs', options);
   }
 
+  /** Moves the wall clock of the host, which runs the dispatcher, and of the given processes. */
+  setClock(aheadMs: number, ...processes: SimulatedProcess[]): void {
+    for (const process of [this.producer.host, ...processes]) process.aheadMs = aheadMs;
+  }
+
   /** Starts a worker in a new simulated process. */
   work(handle: TestHandler<Task> = () => {}, options: WorkOptions = {}) {
     const process = new SimulatedProcess(this.cluster);
+    process.hasOwnDispatchers = this.hasOwnDispatchers;
     const queue = new JobQueue<Task>(process, 'jobs', this.options);
     const end = new AbortController();
     const note = (task: Task, job: RunningJob) => {

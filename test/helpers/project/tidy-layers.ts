@@ -264,6 +264,16 @@ export function isHiddenFrom(file: string, imported: string): boolean {
   return areWithin(guests, file) && !areWithin([...guests, ...guestImports], imported);
 }
 
+/**
+ * Returns true for the one import that may lead to a higher layer. The sequencer's thread loads a
+ * service on demand when a client in another thread or process calls it.
+ */
+export function isServiceImport(file: string, imported: string): boolean {
+  return (
+    file === 'workers/transport/load-service.ts' && imported === 'lib/jobs/dispatch/service.ts'
+  );
+}
+
 /** Returns the innermost layer that contains a file, or `null` if there is none. */
 export function layerOf(file: string): Layer | null {
   const around = layers.filter(({ path }) => isWithin(file, path));

@@ -1,23 +1,16 @@
 /** Batches of added jobs, their IDs, and replacing a job. These tests use virtual time. */
 import test from 'ava';
-import { JobQueue, type JobSource } from '../../../lib/adapters/jobs.ts';
+import type { AddRequest } from '../../../lib/jobs/dispatch/protocol.ts';
 import { never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 
 const replace = { id: 'a', replace: true } as const;
 
 test('a batch has at most 256 jobs and 256 KiB', async (t) => {
   const batchSizesOf = async (count: number, task: string) => {
-    const { cluster } = new SimulatedJobs<string>();
+    const jobs = new SimulatedJobs<string>();
     const sizes: number[] = [];
-    const source = {
-      map: cluster.map.bind(cluster),
-      transaction: (items: never[], change: never) => {
-        sizes.push(items.length);
-        return cluster.transaction(items, change);
-      },
-    };
-    const queue = new JobQueue<string>(source as JobSource, 'jobs');
-    await cluster.settle(Promise.all(range(count).map(() => queue.add(task))));
+    jobs.producer.onRequest = (request) => sizes.push((request as AddRequest).jobs.length);
+    await jobs.settle(Promise.all(range(count).map(() => jobs.queue.add(task))));
     return sizes;
   };
   t.deepEqual(await batchSizesOf(260, ''), [256, 4]);

@@ -3,6 +3,7 @@
  * virtual time.
  */
 import test from 'ava';
+import { Prng } from '../../../lib/core/base/prng.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { atEachMoment } from '../../helpers/cluster/interruptions.ts';
 import { replaceSequencer } from '../../helpers/cluster/replace-sequencer.ts';
@@ -218,8 +219,9 @@ test('a worker whose prefetch is interrupted by an outage finds the jobs afterwa
   });
 });
 
-test('a worker finds all jobs of a burst that overflowed its watch', async (t) => {
+test('a dispatcher finds all jobs of a burst that overflowed its watch', async (t) => {
   const jobs = new SimulatedJobs<number>({}, { limits: { watchBytesMax: 4096 } });
+  jobs.hasOwnDispatchers = true;
   jobs.work();
   await jobs.run(500);
   await jobs.settle(Promise.all(range(100).map((task) => jobs.queue.add(task))));
@@ -230,10 +232,14 @@ test('a worker finds all jobs of a burst that overflowed its watch', async (t) =
 test('a worker whose responses are lost runs each job once', async (t) => {
   const jobs = new SimulatedJobs<number>({ runningMax: 1, attemptsMax: 1 });
   const { process } = jobs.work();
-  let count = 0;
-  process.onAnswer = () => {
-    if (count++ % 3 === 0) throw new RingletError('RINGLET_TIMEOUT', 'lost', { definite: false });
+  const lose = () => {
+    throw new RingletError('RINGLET_TIMEOUT', 'lost', { definite: false });
   };
+  // The dispatcher loses the responses to its writes, and the worker those of the dispatcher.
+  let count = 0;
+  process.host.onAnswer = () => count++ % 3 === 0 && lose();
+  const random = new Prng(1);
+  process.onAnswer = () => random.chance(0.3) && lose();
   await jobs.settle(Promise.all(range(10).map((task) => jobs.queue.add(task))));
   await jobs.drain();
   t.deepEqual(jobs.begun, range(10));

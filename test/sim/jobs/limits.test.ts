@@ -1,7 +1,7 @@
 /** The limits on what a queue accepts, stores and keeps in memory. These tests use virtual time. */
 import test from 'ava';
-import { JobQueue, type JobSource } from '../../../lib/adapters/jobs.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
+import { PrefetchQueue } from '../../../lib/jobs/dispatch/prefetch-queue.ts';
 import {
   EMPTY_LIMITER,
   keyLimiterName,
@@ -9,7 +9,6 @@ import {
 } from '../../../lib/jobs/leases-and-limiters.ts';
 import { LimiterRules } from '../../../lib/jobs/limiter-rules.ts';
 import { checkQueueOptions } from '../../../lib/jobs/options.ts';
-import { PrefetchQueue } from '../../../lib/jobs/prefetch-queue.ts';
 import { range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 
 const waiting = { task: null, state: 'waiting', dueMs: 0, attempts: 0, priority: 0 } as const;
@@ -30,14 +29,14 @@ test('times and counts have upper limits', async (t) => {
   }
 });
 
-test('a worker keeps a limited number of the jobs that it is notified of', (t) => {
+test('a dispatcher keeps a limited number of the jobs that it is notified of', (t) => {
   const line = new PrefetchQueue({ pageSize: 10, countMax: 100 });
   for (const index of range(1000))
     line.update(`${index}`, { ...waiting, place: placeOf(index) }, 0);
   t.is(line.size, 10);
 });
 
-test('a worker reads limited pages, and stops reading when too many jobs are blocked', async (t) => {
+test('a dispatcher reads limited pages, and stops reading when too many jobs are blocked', async (t) => {
   const line = new PrefetchQueue({ pageSize: 50, countMax: 200 });
   const pageSizes: number[] = [];
   const list = async (after: string, count: number) => {
@@ -72,18 +71,15 @@ test('a worker that cannot store outcomes stops claiming jobs, and retries every
   const jobs = new SimulatedJobs<number>();
   await jobs.settle(Promise.all(range(10).map((task) => jobs.queue.add(task))));
   let isFailing = true;
-  const transaction = (items: never, change: (values: unknown[]) => unknown[]) =>
-    jobs.producer.transaction(items, (values) => {
-      const changed = change([...values]);
-      if (isFailing && changed[0] === undefined)
-        throw new RingletError('RINGLET_UNAVAILABLE', 'down');
-      return changed as never;
-    });
-  const source = { map: jobs.producer.map.bind(jobs.producer), transaction };
+  jobs.producer.host.onDecision = ([job]) => {
+    if (isFailing && job?.value === null) throw new RingletError('RINGLET_UNAVAILABLE', 'down');
+  };
   let count = 0;
-  void new JobQueue(source as unknown as JobSource, 'jobs').work(() => count++);
+  jobs.work(() => count++);
   await jobs.run(12_000);
-  t.is(count, 2);
+  t.is(count, 1);
+  // The job that was claimed together with the failed outcome is free for other workers.
+  t.like(await jobs.settle(jobs.queue.stats()), { running: 1, waiting: 9 });
   isFailing = false;
   await jobs.run(2000);
   t.is(count, 10);

@@ -5,8 +5,7 @@
 import test from 'ava';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
-import { JobStore } from '../../../lib/jobs/job-store.ts';
-import { Worker } from '../../../lib/jobs/worker.ts';
+import { createDispatchService } from '../../../lib/jobs/dispatch/service.ts';
 import { never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 
 test('jobs that are added together run in order on an idle worker in another process [slow]', async (t) => {
@@ -61,26 +60,16 @@ test('jobs run in order of priority, then of due time', async (t) => {
   ]);
 });
 
-/** A worker that reads three jobs at once, and keeps few. */
-function workInSmall<Task>(
-  jobs: SimulatedJobs<Task>,
-  handle: (task: Task) => unknown,
-  concurrency = 1,
-): Worker<Task> {
-  const store = new JobStore<Task>(jobs.producer, 'jobs', jobs.queue.options);
-  const worker = new Worker(store, {
-    handle,
-    concurrency,
-    graceMs: 0,
-    limits: { pageSize: 3, countMax: 20 },
-  });
-  void worker.run();
-  return worker;
+/** Returns a queue whose dispatcher reads three jobs at once, and keeps few. */
+function withSmallPrefetch<Task>(seed = 1): SimulatedJobs<Task> {
+  const jobs = new SimulatedJobs<Task>({}, { seed });
+  jobs.producer.host.service = createDispatchService({ pageSize: 3, countMax: 20 });
+  return jobs;
 }
 
 for (const seed of [1, 2, 3]) {
-  test(`a worker with a small prefetch queue runs jobs in order (seed ${seed}) [slow]`, async (t) => {
-    const jobs = new SimulatedJobs<[number, number]>({}, { seed });
+  test(`a dispatcher with a small prefetch queue runs jobs in order (seed ${seed}) [slow]`, async (t) => {
+    const jobs = withSmallPrefetch<[number, number]>(seed);
     const random = new Prng(seed);
     const waiting: [number, number][] = [];
     const add = (count: number) => {
@@ -97,7 +86,7 @@ for (const seed of [1, 2, 3]) {
     await jobs.settle(add(40));
     const done = new Set<number>();
     const wrong: unknown[] = [];
-    workInSmall(jobs, async (task) => {
+    jobs.work(async (task) => {
       const [best] = waiting
         .filter(([, n]) => !done.has(n))
         .sort((a, b) => b[0] - a[0] || a[1] - b[1]);
@@ -112,14 +101,14 @@ for (const seed of [1, 2, 3]) {
 }
 
 test('a worker finds due jobs behind many that are delayed or blocked by their concurrency key', async (t) => {
-  const jobs = new SimulatedJobs<string>();
+  const jobs = withSmallPrefetch<string>();
   const delayed = range(30).map((n) =>
     jobs.queue.add(`later ${n}`, { delayMs: 9000 - 100 * n, priority: 1 }),
   );
   const keyed = range(15).map(() => jobs.queue.add('ann', { key: 'ann' }));
   await jobs.settle(Promise.all([...delayed, ...keyed, jobs.queue.add('bob', { key: 'bob' })]));
   const begun: string[] = [];
-  workInSmall(jobs, (task) => (begun.push(task) === 1 ? never() : null), 2);
+  jobs.work((task) => (begun.push(task) === 1 ? never() : null), { concurrency: 2 });
   await jobs.run(10_000);
   t.deepEqual(begun, ['ann', 'bob', ...range(30).map((n) => `later ${29 - n}`)]);
 });
@@ -254,9 +243,11 @@ test('jobs run even if the index of release 0.3.0 cannot be removed', async (t) 
   const jobs = new SimulatedJobs<string>();
   const old = jobs.cluster.map('jobs', { indexes: { due: ['state', 'dueMs'] } });
   await jobs.settle(old.set('a', { task: 'old', state: 'waiting', dueMs: 0, attempts: 0 }));
-  const { queue } = jobs.work();
-  queue.jobs.removeIndex = () => Promise.reject(new RingletError('RINGLET_UNAVAILABLE', 'down'));
+  jobs.producer.sequencer.indexes.drop = () =>
+    Promise.reject(new RingletError('RINGLET_UNAVAILABLE', 'down'));
+  jobs.work();
   await jobs.run(1000);
+  t.true((await jobs.settle(old.indexNames())).includes('due'));
   t.deepEqual(jobs.begun, ['old']);
 });
 
@@ -274,8 +265,9 @@ test('a worker ignores items that are not jobs', async (t) => {
   t.deepEqual(jobs.begun, ['job']);
 });
 
-test('workers that contend for the same jobs shard them', async (t) => {
+test('dispatchers that contend for the same jobs shard them', async (t) => {
   const jobs = new SimulatedJobs<number>();
+  jobs.hasOwnDispatchers = true;
   await jobs.settle(Promise.all(range(200).map((task) => jobs.queue.add(task))));
   let stepCount = 0;
   for (const _ of range(4)) jobs.work().process.onAnswer = () => void stepCount++;

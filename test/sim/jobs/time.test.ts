@@ -16,7 +16,7 @@ test('setting the clock forward makes jobs due, but expires no lease', async (t)
   await jobs.add('long', { id: 'long' });
   await jobs.add('later', { delayMs: 2 * HOUR_MS });
   await jobs.run(1000);
-  for (const { process } of workers) process.aheadMs = 3 * HOUR_MS;
+  jobs.setClock(3 * HOUR_MS, ...workers.map(({ process }) => process));
   await jobs.run(1200);
   t.deepEqual(jobs.begun, ['long', 'later']);
   await jobs.run(10_000);
@@ -45,7 +45,7 @@ test('setting the clock back neither delays jobs nor changes their order', async
   await jobs.add('at a moment', { dueMs: jobs.cluster.wallMs + 5000 });
   jobs.producer.aheadMs = -HOUR_MS;
   await jobs.add('after');
-  jobs.work().process.aheadMs = -HOUR_MS;
+  jobs.setClock(-HOUR_MS, jobs.work().process);
   await jobs.run(1000);
   t.deepEqual(jobs.begun, ['before', 'after']);
   await jobs.run(6000);
@@ -57,7 +57,7 @@ test('after the clock is set back, a delayed job waits for at most its delay aga
   const { process } = jobs.work();
   await jobs.add('delayed', { delayMs: 5000 });
   await jobs.run(2000);
-  process.aheadMs = -HOUR_MS;
+  jobs.setClock(-HOUR_MS, process);
   await jobs.run(7000);
   t.deepEqual(jobs.begun, ['delayed']);
 });
@@ -67,7 +67,7 @@ test('a rate limit still admits jobs after the clock is set back', async (t) => 
   const { process } = jobs.work();
   for (const task of range(2)) await jobs.add(task);
   await jobs.run(1000);
-  process.aheadMs = -HOUR_MS;
+  jobs.setClock(-HOUR_MS, process);
   await jobs.run(6000);
   t.deepEqual(jobs.begun, [0, 1]);
 });
@@ -109,9 +109,9 @@ test('a cron schedule continues after a clock that was far ahead is corrected', 
   const jobs = new SimulatedJobs<string>();
   await jobs.settle(jobs.queue.repeat('a', 'task', { cron: '* * * * *', timeZone: 'UTC' }));
   const { process } = jobs.work();
-  process.aheadMs = 1000 * HOUR_MS + 10_000;
+  jobs.setClock(1000 * HOUR_MS + 10_000, process);
   await jobs.run(2000);
-  process.aheadMs = 0;
+  jobs.setClock(0, process);
   await jobs.run(130_000);
   t.deepEqual(
     jobs.begunMs.map((timeMs) => Math.floor(timeMs / 1000)),

@@ -1,11 +1,11 @@
 /**
- * A worker's prefetch queue: an in-memory cache of the next jobs in the queue, without their tasks.
- * It decides which job the worker tries to claim next. Prefetching reserves nothing, so several
- * workers may prefetch the same job, and only the claim's transaction decides who gets it.
+ * A dispatcher's prefetch queue: an in-memory cache of the next jobs in the queue, without their
+ * tasks. It decides which job the dispatcher tries to claim next. Prefetching reserves nothing, so
+ * only the claim's transaction decides who gets a job.
  *
  * Jobs are grouped in **lanes**: one for each priority in the index, and one for plain (unindexed)
- * jobs. For each lane, the cache holds all jobs up to the sort key `readUpTo`. The worker extends
- * that prefix by reading pages, and keeps it current with the changes from its watch. A lane that
+ * jobs. For each lane, the cache holds all jobs up to the sort key `readUpTo`. The backlog extends
+ * that prefix by reading pages, and keeps it current with the changes of jobs. A lane that
  * grows too long drops its tail, so the cache does not grow with the queue. Only blocked jobs can
  * make it grow, up to `countMax` entries.
  *
@@ -13,14 +13,14 @@
  * lease, limiter, barrier or earlier attempt prevents its claim.
  *
  * Invariant: no job is returned while the unread part of a lane may contain a due job that ranks
- * before it, unless the cache is full. When workers compete for the same jobs, each also prefers
- * its own share of the first ready jobs of one priority, which can reorder those.
+ * before it, unless the cache is full. When dispatchers compete for the same jobs, each also
+ * prefers its own share of the first ready jobs of one priority, which can reorder those.
  */
-import { hashString } from '../core/base/hash.ts';
-import { firstIndexOf } from '../core/base/search.ts';
-import { dueOf, type Job, sortKeyOf } from './job.ts';
-import { type JobRef, WORKER_LOST } from './job-store.ts';
-import { barriersOf, keyLimiterName, leaseName, QUEUE_LIMITER } from './leases-and-limiters.ts';
+import { hashString } from '../../core/base/hash.ts';
+import { firstIndexOf } from '../../core/base/search.ts';
+import { dueOf, isJob, type Job, sortKeyOf } from '../job.ts';
+import { type JobRef, WORKER_LOST } from '../job-store.ts';
+import { barriersOf, keyLimiterName, leaseName, QUEUE_LIMITER } from '../leases-and-limiters.ts';
 
 export interface Entry extends JobRef {
   readonly lane: Lane;
@@ -60,7 +60,7 @@ export interface Lane {
 }
 
 /**
- * What the worker should do next: read more jobs of one priority (a lane), claim a job, or wait
+ * What the dispatcher should do next: read more jobs of one priority (a lane), claim a job, or wait
  * until `dueMs`.
  */
 export type NextAction =
@@ -69,14 +69,14 @@ export type NextAction =
   | { readonly dueMs: number };
 
 /**
- * The subset of jobs, chosen by hash, that a worker prefers while several workers contend for the
- * head of the queue.
+ * The subset of jobs, chosen by hash, that a dispatcher prefers while several contend for the head
+ * of the queue.
  */
 export interface Shard {
   readonly index: number;
   readonly count: number;
   /**
-   * How many ready jobs the worker examines when it looks for a job in its own hash-based subset.
+   * How many ready jobs the dispatcher examines when it looks for a job in its own subset.
    */
   readonly lookahead: number;
 }
@@ -85,7 +85,7 @@ export interface PrefetchLimits {
   /** The maximum number of jobs in one page read. */
   readonly pageSize: number;
   /**
-   * A soft limit on the number of cached jobs. At this limit, the worker reads more jobs only for
+   * A soft limit on the number of cached jobs. At this limit, more jobs are read only for
    * priorities that have almost none cached. The cache can get this full if many jobs are blocked,
    * for example by a concurrency key or a lease.
    */
@@ -157,13 +157,13 @@ function ranksBefore(
 }
 
 /**
- * A job cannot be claimed while its earlier attempt is still in flight on this worker. This prefix
+ * A job cannot be claimed while its earlier attempt is still in flight on a worker. This prefix
  * plus the job's id is the key under which it waits in `blocked`.
  */
 export const RUN_PREFIX = 'job ';
 
 /**
- * A local limiter that lets a worker run only one suspected poison job at a time. Otherwise a job
+ * A limiter in memory that lets a worker run only one suspected poison job at a time. Otherwise a job
  * that crashes the worker would use up the attempts of the jobs that run alongside it.
  */
 export const SUSPECT_LIMITER = 'suspect';
@@ -184,7 +184,7 @@ export class PrefetchQueue {
    * them in `blocked` must be checked again.
    */
   private readonly unblocked = new Set<string>();
-  /** The jobs that other workers are running, keyed by the names of their limiters. */
+  /** The running jobs, keyed by the names of their limiters. */
   private readonly running = new Map<string, Set<Entry>>();
   /**
    * During a page read, the ids of the jobs that the watch has updated since the read began. The
@@ -205,7 +205,7 @@ export class PrefetchQueue {
   }
 
   /**
-   * Makes the worker read this priority's jobs from the start, because the store may have uncached
+   * Has this priority's jobs read from the start, because the store may have uncached
    * ones. Without this call, the cache learns of such jobs only through the watch.
    */
   markUnread(priority: number | null): void {
@@ -213,8 +213,7 @@ export class PrefetchQueue {
   }
 
   /**
-   * Applies a change from the watch. `job` is `undefined` if there is no job with this id for the
-   * worker to claim.
+   * Applies a change of a job. `job` is `undefined` if there is no job with this id any more.
    */
   update(id: string, job: Job<unknown> | undefined, wallMs: number): void {
     this.changedIds?.add(id);
@@ -225,8 +224,9 @@ export class PrefetchQueue {
    * Caches a waiting job that was read during a failed claim. An existing entry for the job is
    * kept, because it may be newer.
    */
-  addIfUnknown(id: string, job: Job<unknown>, wallMs: number): void {
-    if (!this.entries.has(id) && job.state === 'waiting') this.replace(id, job, wallMs);
+  addIfUnknown(id: string, job: unknown, wallMs: number): void {
+    if (!this.entries.has(id) && isJob(job) && job.state === 'waiting')
+      this.replace(id, job, wallMs);
   }
 
   /**
@@ -235,6 +235,12 @@ export class PrefetchQueue {
    */
   workersIn(limiter: string): string[] {
     return [...(this.running.get(limiter) ?? [])].map(({ worker }) => worker!);
+  }
+
+  /** Returns the ids of the jobs that are running on a worker, according to the cache. */
+  jobsOf(worker: string): string[] {
+    const running = [...(this.running.get(QUEUE_LIMITER) ?? [])];
+    return running.filter((entry) => entry.worker === worker).map(({ id }) => id);
   }
 
   /**
@@ -256,7 +262,7 @@ export class PrefetchQueue {
   }
 
   /**
-   * Returns the worker's next action. An entry that is returned is removed from the cache.
+   * Returns the dispatcher's next action. The caller must {@link remove} an entry that it claims.
    * @param isBlocked Returns true if the named lease, limiter, barrier or attempt currently blocks
    * jobs.
    */
@@ -279,14 +285,13 @@ export class PrefetchQueue {
     if (entry === undefined) return { dueMs };
     const isSharded = shard !== null && entry === ready.first;
     const chosen = (isSharded ? this.firstInShard(shard, entry, isBlocked) : undefined) ?? entry;
-    this.remove(chosen);
     return { entry: chosen };
   }
 
   /**
-   * Returns the first claimable job in this worker's hash-based subset of the jobs (its shard).
+   * Returns the first claimable job in the dispatcher's hash-based subset of the jobs (its shard).
    * Only the first `lookahead` ready jobs are examined. The search stops early at a job that must
-   * not be reordered: one with another priority, a concurrency key or a worker.
+   * not be reordered: one with another priority, a concurrency key or a lost worker.
    */
   private firstInShard(
     shard: Shard,
@@ -295,6 +300,7 @@ export class PrefetchQueue {
   ): Entry | undefined {
     for (let index = 0; index < shard.lookahead; index++) {
       const entry = this.ready.at(index);
+      if (entry?.worker !== undefined && isBlocked(leaseName(entry.worker))) continue;
       const isFree = entry !== undefined && entry.key === undefined && entry.worker === undefined;
       if (!isFree || (entry.lane.priority ?? 0) !== (first.lane.priority ?? 0)) break;
       const isOwn = hashString(entry.sortKey, 0) % shard.count === shard.index;
@@ -395,7 +401,7 @@ export class PrefetchQueue {
     while ((lane.entries.last?.sortKey ?? '') > sortKey) this.remove(lane.entries.last!);
   }
 
-  private remove(entry: Entry): void {
+  remove(entry: Entry): void {
     this.entries.delete(entry.id);
     entry.lane.entries.remove(entry);
     entry.list.remove(entry);
@@ -447,8 +453,9 @@ function limitersOfRunning({ worker, key }: Entry): string[] {
 
 /** Returns the names of everything that can block the claim of a job. */
 function blockersOf({ id, sortKey, worker, key, isSuspect }: Entry): string[] {
-  const names = [RUN_PREFIX + id, ...barriersOf({ id, sortKey })];
-  if (worker !== undefined) names.push(leaseName(worker));
+  // The lease comes first, so that all running jobs of a worker wait in one list.
+  const names = worker === undefined ? [] : [leaseName(worker)];
+  names.push(RUN_PREFIX + id, ...barriersOf({ id, sortKey }));
   if (key !== undefined) names.push(keyLimiterName(key));
   if (isSuspect) names.push(SUSPECT_LIMITER);
   return names;

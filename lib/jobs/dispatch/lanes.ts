@@ -1,15 +1,15 @@
 /**
- * The queries that fill a worker's prefetch queue, and the backfill of missing sort keys. A lane is
- * the sorted sequence of all jobs with one priority, or of all plain (unindexed) jobs.
+ * The queries that fill a dispatcher's prefetch queue, and the backfill of missing sort keys. A lane
+ * is the sorted sequence of all jobs with one priority, or of all plain (unindexed) jobs.
  */
-import { inBatches, inParallel } from '../core/base/parallel.ts';
-import { isItemError } from './error-kinds.ts';
-import { GENERATED_END, GENERATED_PREFIX, isJob, PLAIN_PREFIX, sortKeyOf } from './job.ts';
-import { type JobStore, ORDER_INDEX } from './job-store.ts';
+import { inBatches, inParallel } from '../../core/base/parallel.ts';
+import { isItemError } from '../error-kinds.ts';
+import { GENERATED_END, GENERATED_PREFIX, isJob, PLAIN_PREFIX, sortKeyOf } from '../job.ts';
+import { type JobStore, ORDER_INDEX } from '../job-store.ts';
 import type { PageItem } from './prefetch-queue.ts';
 
 /**
- * The index that release 0.3.0 used. Workers remove it, because it costs four more writes for each
+ * The index that release 0.3.0 used. Dispatchers remove it, because it costs four more writes for each
  * job.
  */
 export const LEGACY_INDEX = 'due';
@@ -56,7 +56,7 @@ export async function listLane<Task>(
 }
 
 /**
- * Assigns sort keys to the jobs that have none. Workers cannot find such a job until it has one.
+ * Assigns sort keys to the jobs that have none. A dispatcher finds only jobs that have one.
  * @param isFullScan True to also scan the range of generated ids.
  */
 export async function backfillSortKeys<Task>(

@@ -1,10 +1,10 @@
 /**
- * Schedules the polls of a worker on a DynamoDB table. Such a worker must re-read the queue
+ * Schedules the polls of a dispatcher on a DynamoDB table. It must re-read the queue
  * periodically, because it is not notified of changes by other processes.
  */
-import type { Clocks } from '../core/base/time.ts';
+import type { Clocks } from '../../core/base/time.ts';
 
-/** After a slow poll, the worker waits this many times as long as the poll took, which limits its cost. */
+/** After a slow poll, the dispatcher waits this many times as long as the poll took, to limit its cost. */
 const PAUSE_FACTOR = 4;
 const PAUSE_MS_MAX = 30_000;
 

@@ -1,0 +1,193 @@
+/**
+ * A worker's connection to the dispatcher of its queue. It opens a session (see
+ * `dispatch/protocol.ts`), and a new one whenever a request fails. It also renews the worker's lease
+ * when the dispatcher asks for a heartbeat, and deletes the lease when the worker stops.
+ *
+ * Invariant: no response of a session is returned after that session was abandoned. A new session
+ * therefore lists every job that the worker will ever run from the earlier ones.
+ */
+import { ownProcessName } from '../../workers/system/processes.ts';
+import { type ServiceCaller, serviceCallerOf, setEphemeral } from '../api/map/internal.ts';
+import { backoffMs } from '../core/base/backoff.ts';
+import type {
+  EndedAttempt,
+  Heartbeat,
+  NextResponse,
+  Notice,
+  Responses,
+  SessionRequest,
+} from './dispatch/protocol.ts';
+import { dispatchService } from './dispatch/service.ts';
+import { isClosed, isFatal } from './error-kinds.ts';
+import type { JobStore } from './job-store.ts';
+import { heldKey, leaseName } from './leases-and-limiters.ts';
+import { RETRY_BACKOFF } from './retry-transient.ts';
+import { Waiter } from './waiter.ts';
+
+export interface DispatcherClientOptions {
+  readonly concurrency: number;
+  /** Returns the jobs that the worker is running, or whose outcomes are not acknowledged yet. */
+  readonly heldIds: () => string[];
+  readonly onNotice: (notice: Notice) => void;
+  /** Called with a fatal error or RINGLET_CLOSED, after which the client sends no more requests. */
+  readonly onFailed: (error: unknown) => void;
+}
+
+export class DispatcherClient<Task> {
+  private readonly store: JobStore<Task>;
+  private readonly options: DispatcherClientOptions;
+  private readonly callService: ServiceCaller;
+  private readonly worker: string;
+  /** Woken when the session is abandoned. */
+  private readonly waiter: Waiter;
+  /** The id of the latest session. */
+  private session = '';
+  private state: 'opening' | 'open' | 'lost' | 'ended' = 'lost';
+  /** Resolves when the next session is open, or the client has ended. */
+  private opened = Promise.withResolvers<void>();
+  /** The latest renewal of the lease. */
+  private renewal: Promise<Heartbeat> = Promise.resolve('failed');
+  /** The number of sessions that were lost since the last one that received a notice. */
+  private retryCount = 0;
+
+  constructor(store: JobStore<Task>, worker: string, options: DispatcherClientOptions) {
+    this.store = store;
+    this.worker = worker;
+    this.options = options;
+    this.callService = serviceCallerOf(store.jobs, dispatchService);
+    this.waiter = new Waiter(store.environment.time);
+  }
+
+  get isOpen(): boolean {
+    return this.state === 'open';
+  }
+
+  /** Waits for a session. Returns false if there will be none, because the client has ended. */
+  async waitUntilOpen(): Promise<boolean> {
+    while (this.state !== 'open' && this.state !== 'ended') await this.opened.promise;
+    return this.isOpen;
+  }
+
+  /** Sends a `NextRequest` in the open session. Returns `null` if that session has been lost. */
+  next(ended: EndedAttempt | null, wantsJob: boolean): Promise<NextResponse | null> {
+    return this.call({ type: 'next', session: this.session, ended, wantsJob });
+  }
+
+  /** Ends the waiting requests for jobs, and waits until their claims in flight are released. */
+  async stop(): Promise<void> {
+    if (this.isOpen) await this.call({ type: 'stop', session: this.session });
+  }
+
+  /** Keeps a session open until the signal is aborted, and then deletes the worker's lease. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { held, environment } = this.store;
+    signal.addEventListener('abort', () => this.end());
+    for (let count = 1; !this.hasEnded; count++) {
+      await this.runSession(`${this.worker} ${count}`);
+      // A renewal in flight must not overlap the next one, or bring back a deleted lease.
+      await this.renewal;
+      if (!this.hasEnded) await environment.time.sleep(backoffMs(RETRY_BACKOFF, this.retryCount++));
+    }
+    // After a fatal error, running jobs keep their lease until the worker has stopped.
+    while (!signal.aborted) await this.waiter.wait(Number.POSITIVE_INFINITY);
+    const key = heldKey(leaseName(this.worker));
+    // Failures are ignored, because a lease that is left behind expires.
+    await Promise.allSettled([
+      this.callService({ type: 'close', session: this.session }),
+      held.delete(key).then(() => setEphemeral(held, key, false)),
+    ]);
+  }
+
+  private get hasEnded(): boolean {
+    return this.state === 'ended';
+  }
+
+  /** Opens a session, and returns when it has been lost. */
+  private async runSession(session: string): Promise<void> {
+    const { store, worker, options } = this;
+    const heartbeat = await this.renewLease();
+    if (this.hasEnded) return;
+    this.session = session;
+    this.state = 'opening';
+    const texts = Object.entries(store.settings).map(([name, value]) => [name, String(value)]);
+    await this.call({
+      type: 'open',
+      session,
+      worker,
+      queue: store.jobs.name,
+      settings: Object.fromEntries(texts),
+      concurrency: options.concurrency,
+      heldIds: options.heldIds(),
+    });
+    if (!this.isCurrent(session)) return;
+    this.state = 'open';
+    this.opened.resolve();
+    this.opened = Promise.withResolvers();
+    this.listen(session, heartbeat).catch(this.fail);
+    while (this.isOpen) await this.waiter.wait(Number.POSITIVE_INFINITY);
+  }
+
+  private async listen(session: string, first: Heartbeat): Promise<void> {
+    for (let heartbeat: Heartbeat | null = first; this.isCurrent(session); ) {
+      const notice: Notice | null = await this.call({ type: 'listen', session, heartbeat });
+      if (notice === null || !this.isCurrent(session)) return;
+      this.retryCount = 0;
+      this.options.onNotice(notice);
+      heartbeat = notice.isHeartbeatDue ? await this.renewLease() : null;
+    }
+  }
+
+  private isCurrent(session: string): boolean {
+    return session === this.session && (this.state === 'open' || this.state === 'opening');
+  }
+
+  /** Sends a request. If it fails, its session is abandoned, and the result is `null`. */
+  private async call<Request extends SessionRequest>(
+    request: Request,
+  ): Promise<Responses[Request['type']] | null> {
+    const isEndless = request.type === 'next' || request.type === 'listen';
+    let response: unknown = null;
+    try {
+      response = await this.callService(request, isEndless);
+    } catch (error) {
+      this.checkError(error);
+    }
+    if (!this.isCurrent(request.session)) return null;
+    if (response !== null) return response as Responses[Request['type']];
+    this.state = 'lost';
+    this.waiter.wake();
+    return null;
+  }
+
+  private renewLease(): Promise<Heartbeat> {
+    const { held, settings } = this.store;
+    const key = heldKey(leaseName(this.worker));
+    const renew = async (): Promise<Heartbeat> => {
+      try {
+        const epoch = await setEphemeral(held, key, true);
+        await held.set(key, { leaseMs: settings.leaseMs, ...epoch, process: ownProcessName() });
+        return { term: epoch.term };
+      } catch (error) {
+        this.checkError(error);
+        return 'failed';
+      }
+    };
+    this.renewal = renew();
+    return this.renewal;
+  }
+
+  private checkError(error: unknown): void {
+    if (isFatal(error) || isClosed(error)) this.fail(error);
+  }
+
+  private readonly fail = (error: unknown): void => {
+    this.end();
+    this.options.onFailed(error);
+  };
+
+  private end(): void {
+    this.state = 'ended';
+    this.opened.resolve();
+    this.waiter.wake();
+  }
+}
