@@ -51,6 +51,7 @@ const featureFiles = filesOf([
   'threads/serve/redis-clients',
   'threads/serve/redis-faults',
   'threads/serve/testing',
+  'threads/shared/cache',
   'threads/shared/jobs',
   'threads/shared/takeover',
   'threads/table/programs',

@@ -212,9 +212,14 @@ export class HostClients {
     for (const { port } of this.remotes.values()) port.postMessage(notice);
   }
 
+  /** Invalidates the item caches of all client processes, because they must not hide a fault. */
+  clearCaches(): void {
+    for (const { server } of this.remotes.values()) server.clearCache();
+  }
+
   close(): void {
     for (const endpoint of this.endpoints.values()) endpoint.close();
-    for (const { server } of this.remotes.values()) server.flush();
+    for (const { server } of this.remotes.values()) server.close();
     this.notify({ type: 'close' });
     for (const { port } of this.remotes.values()) port.close();
   }

@@ -31,6 +31,7 @@ import { awaitOwnerExits } from '../directory/hold-cluster.ts';
 import type { ShapeOptions } from '../directory/matching-cluster.ts';
 import { hostTime } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
+import { awaitLeases } from '../transport/cache/lease.ts';
 import type { RequestLatencies } from '../transport/request-latencies.ts';
 import type { ThreadStats } from '../transport/thread-messages.ts';
 import { warnOfListenerError } from './listener-errors.ts';
@@ -194,6 +195,7 @@ export async function startHost(
   experiment: HostExperiment,
   workers: ThreadWorker[],
 ): Promise<StartedHost> {
+  const lockedMs = hostTime.nowMs;
   try {
     const { dataDir, zoneLatencyMs, background } = resolveConfig(options, machineDefaults());
     const own = { dataDir: dataDir ?? undefined, ...optionsOf(directory, options) };
@@ -223,6 +225,9 @@ export async function startHost(
       experiment,
       workers,
     });
+    // A store that was not closed cleanly shows that the last host could not invalidate the caches
+    // of its client processes.
+    if (openEvents.some(({ type }) => type === 'store')) await awaitLeases(lockedMs);
     isOpen = true;
     return { config, host, ring, openEvents, listeners };
   } catch (error) {

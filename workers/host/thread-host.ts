@@ -298,6 +298,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   private onStatus(member: ActorAddress, status: NodeStatus, reason: string | null): void {
     const isExcluded = status !== 'up' && this.hosted.find(member)?.isExcluded === true;
     this.clients.notify({ type: 'member', member, status: isExcluded ? 'excused' : status });
+    if (status !== 'up') this.clients.clearCaches();
     if (reason === null) return;
     this.disks.onStatus();
     const type = status === 'up' ? 'up' : 'down';
@@ -380,6 +381,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   async pauseNode(address: ActorAddress): Promise<void> {
     await this.supervisor.threadOf(address).control.call('pauseNode', address);
     this.memory.setPaused(address, true);
+    this.clients.clearCaches();
   }
 
   async resumeNode(address: ActorAddress): Promise<void> {
@@ -511,6 +513,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   async applyNetwork(command: NetworkCommand): Promise<void> {
     this.phase.checkNotClosed();
     await this.network.apply(command);
+    this.clients.clearCaches();
   }
 
   async networkFaults(): Promise<readonly NetworkCommand[]> {
@@ -524,7 +527,9 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
 
   readonly observeNetwork: ClusterHost<unknown>['observeNetwork'] = async (filter, listener) => {
     this.phase.checkNotClosed();
-    return this.network.observe(filter, listener);
+    const stop = await this.network.observe(filter, listener);
+    this.clients.clearCaches();
+    return stop;
   };
 
   // ------------------------------------------------------------------------- Taking online backups

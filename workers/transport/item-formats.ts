@@ -17,6 +17,7 @@ import {
   type RecordKey,
 } from '../../lib/core/base/address.ts';
 import type { Replication } from '../../lib/core/config/replication.ts';
+import { STAMP_FILE_ID } from './cache/stamp-file.ts';
 import {
   boolean,
   bytes,
@@ -31,10 +32,12 @@ import {
   varint,
 } from './formats.ts';
 import type {
+  CachedItem,
   ClientMethods,
   ItemRequest,
   ItemResponse,
   ManyValues,
+  Proposal,
   SentValue,
   ServerMethods,
   ServiceCall,
@@ -81,7 +84,7 @@ export function methodFormats(partitionCount: number): MethodFormats {
     read: [ofOneItem(constant(null)), response(item)],
     set: [ofOneItem(sentValue), response(varint)],
     setMany: [request(locations, manyValues, hasValueForEachItem), response(nothing)],
-    change: [request(locations, constant(null), hasDistinctItems), response(list(varint))],
+    change: [request(locations, optional(proposal), isValidChange), response(list(varint))],
     ready: [ofNoItem(constant(null)), response(boolean)],
     index: [ofNoItem(packed(indexCallSchema(partition))), response(packed())],
     setEphemeral: [ofOneItem(boolean), response(packed())],
@@ -89,7 +92,9 @@ export function methodFormats(partitionCount: number): MethodFormats {
     watch: [ofNoItem(packed(watchStartSchema(partition))), nothing],
     takeChanges: [varint, packed()],
     endWatch: [varint, nothing],
-    decide: [itemsToDecide, list(optional(sentValue))],
+    createStampFile: [constant(null), packed(either(oneOf(null), isStampFileId))],
+    startCache: [boolean, nothing],
+    decide: [itemsToDecide, list(optionalValue)],
     readIndexed: [packed(), packed(either(oneOf(null), listOf(listOf(text))))],
   };
 }
@@ -107,9 +112,14 @@ function hasValueForEachItem({ locations, body }: ItemRequest<ManyValues>): bool
 }
 
 /** A change that named an item twice would wait for its own lock. */
-function hasDistinctItems({ locations }: ItemRequest): boolean {
+function isValidChange({ locations, body }: ItemRequest<Proposal | null>): boolean {
   if (locations.length <= 1) return locations.length === 1;
-  return new Set(locations.map(({ recordKey }) => recordKey)).size === locations.length;
+  const keys = new Set(locations.map(({ recordKey }) => recordKey));
+  return keys.size === locations.length && body === null;
+}
+
+function isStampFileId(id: unknown): boolean {
+  return typeof id === 'string' && STAMP_FILE_ID.test(id);
 }
 
 // ------------------------------------------------------------- The formats of the frequent calls
@@ -211,6 +221,29 @@ const item: Format<Item> = {
 
 const items = list(item);
 
+export const cachedItem: Format<CachedItem> = {
+  write(writer, { key, slot, stamp, item: { ticket, value, expiresMs } }) {
+    writer.binaryString(key);
+    writer.varint(slot);
+    writer.varint(stamp);
+    writer.varint(ticket);
+    writer.optionalBlob(value);
+    writer.float64(expiresMs);
+  },
+  read: (reader) => ({
+    type: 'cache',
+    key: reader.binaryString() as RecordKey,
+    slot: reader.varint(),
+    stamp: reader.varint(),
+    item: {
+      ticket: reader.varint(),
+      // The value gets its own buffer, because the cache would keep a shared one alive.
+      value: reader.optionalBlob()?.slice() ?? null,
+      expiresMs: reader.float64(),
+    },
+  }),
+};
+
 const itemsToDecide: MethodFormats['decide'][0] = {
   write(writer, value) {
     writer.varint(value.callbacks);
@@ -239,6 +272,20 @@ const sentValue: Format<SentValue> = {
 };
 
 const sentValues = list(sentValue);
+const optionalValue = optional(sentValue);
+
+const proposal: Format<Proposal> = {
+  write(writer, { ticket, hadValue, next }) {
+    writer.varint(ticket);
+    boolean.write(writer, hadValue);
+    optionalValue.write(writer, next);
+  },
+  read: (reader) => ({
+    ticket: reader.varint(),
+    hadValue: boolean.read(reader),
+    next: optionalValue.read(reader),
+  }),
+};
 
 const manyValues: Format<ManyValues> = {
   write(writer, { next, firstIndex }) {

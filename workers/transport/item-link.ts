@@ -1,7 +1,7 @@
 /**
  * Encodes the calls for map items between a client and the cluster's thread. All messages of one
  * iteration of the event loop travel as one byte array, which is called a batch. A message is one
- * byte for its type, the ID of its call, and the fields that `item-formats.ts` defines.
+ * byte for its type, the ID of its call if it has one, and the fields that `item-formats.ts` defines.
  *
  * Invariants:
  * 1. Messages arrive in the order in which they were posted.
@@ -13,11 +13,12 @@ import type { ErrorData } from '../../lib/core/error-serialization.ts';
 import { setImmediate } from '../system/host-time.ts';
 import type { CallMessage } from './call-port.ts';
 import { boolean, checkValid, type Format, packed } from './formats.ts';
-import { methodFormats } from './item-formats.ts';
+import { cachedItem, methodFormats } from './item-formats.ts';
+import type { CacheUpdate } from './item-messages.ts';
 import type { MessageLink } from './message-link.ts';
 import { struct, text } from './schemas.ts';
 
-const Type = { Call: 1, Answer: 2, Failure: 3, Abandon: 4 } as const;
+const Type = { Call: 1, Answer: 2, Failure: 3, Abandon: 4, Cache: 5, Clear: 6 } as const;
 
 /** A batch is sent early once it reaches this size, so that the other side can start on it. */
 const BATCH_BYTES_MAX = 64 * 1024;
@@ -29,6 +30,8 @@ const BATCH_BYTES_MAX = 64 * 1024;
 export const CALL_COUNT_MAX = 1024 * 1024;
 
 const errorFormat = packed<ErrorData>(struct({ name: text, message: text }));
+
+export type ItemMessage = CallMessage | CacheUpdate;
 
 interface Method {
   readonly name: string;
@@ -70,6 +73,14 @@ export class ItemLink {
       this.isScheduled = true;
       setImmediate(this.onScheduled);
     }
+  }
+
+  /** Adds a cache update to the batch. It waits for another message, unless the batch is full. */
+  postLater(update: CacheUpdate): void {
+    const { batch } = this;
+    batch.uint8(update.type === 'cache' ? Type.Cache : Type.Clear);
+    if (update.type === 'cache') cachedItem.write(batch, update);
+    if (batch.length >= BATCH_BYTES_MAX) this.flush();
   }
 
   private readonly onScheduled = (): void => {
@@ -125,13 +136,15 @@ export class ItemLink {
    *
    * @throws {MalformedError} at the first invalid message
    */
-  receive(batch: Uint8Array, recipient: { receive(message: CallMessage): void }): void {
+  receive(batch: Uint8Array, deliver: (message: ItemMessage) => void): void {
     const reader = new ByteReader(batch);
-    while (!reader.isAtEnd) recipient.receive(this.read(reader));
+    while (!reader.isAtEnd) deliver(this.read(reader));
   }
 
-  private read(reader: ByteReader): CallMessage {
+  private read(reader: ByteReader): ItemMessage {
     const type = reader.uint8();
+    if (type === Type.Cache) return cachedItem.read(reader);
+    if (type === Type.Clear) return { type: 'clear' };
     const id = reader.varint();
     switch (type) {
       case Type.Call: {

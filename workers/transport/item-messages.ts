@@ -11,6 +11,7 @@ import type { NewValue } from '../../lib/api/map/item-change.ts';
 import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
 import type { StoredChange } from '../../lib/api/map/watch/change-feed.ts';
 import type { WatchRequest } from '../../lib/api/map/watch/change-source.ts';
+import type { RecordKey } from '../../lib/core/base/address.ts';
 import type { Replication } from '../../lib/core/config/replication.ts';
 
 /** A request to the sequencer. The type of `body` depends on the method. */
@@ -48,6 +49,42 @@ export interface SentValue extends Omit<NewValue, 'indexer'> {
 /** The new value for each item of a change, or `null` to leave that item unchanged. */
 export type SentDecision = readonly (SentValue | null)[];
 
+/**
+ * The result of running a change's callback on a cached item. The sequencer applies it if the item
+ * is still the same, and otherwise asks the client again while it holds the item's lock.
+ */
+export interface Proposal {
+  /** The version of the item that the callback received. */
+  readonly ticket: number;
+  /** True if that item had a value. An item keeps its version when it expires. */
+  readonly hadValue: boolean;
+  readonly next: SentValue | null;
+}
+
+/**
+ * The operations whose changes may be sent as a {@link Proposal}. Each changes a single item with a
+ * synchronous callback. Transactions are not among them, because they are documented to have
+ * exclusive access to their items.
+ */
+export const optimisticOperations: ReadonlySet<string> = new Set([
+  'update',
+  'add',
+  'delete',
+  'set',
+]);
+
+/** An item that the host puts into a client's cache. It is valid while its slot has its stamp. */
+export interface CachedItem {
+  readonly type: 'cache';
+  readonly key: RecordKey;
+  readonly slot: number;
+  readonly stamp: number;
+  readonly item: Item;
+}
+
+/** A message from the host to a client's cache. It has no response. */
+export type CacheUpdate = CachedItem | { readonly type: 'clear' };
+
 export interface ManyValues {
   /** The new value for each item that the request names. */
   readonly next: readonly SentValue[];
@@ -83,7 +120,7 @@ export interface ItemMethods {
   read(request: ItemRequest<null>): Promise<ItemResponse<Item>>;
   set(request: ItemRequest<SentValue>): Promise<ItemResponse<number>>;
   setMany(request: ItemRequest<ManyValues>): Promise<ItemResponse<void>>;
-  change(request: ItemRequest<null>): Promise<ItemResponse<readonly number[]>>;
+  change(request: ItemRequest<Proposal | null>): Promise<ItemResponse<readonly number[]>>;
   ready(request: ItemRequest<null>): Promise<ItemResponse<boolean>>;
   index(request: ItemRequest<IndexCall>): Promise<ItemResponse<unknown>>;
   /** Marks or unmarks an item as ephemeral, and returns the sequencer's epoch. */
@@ -99,6 +136,10 @@ export interface ServerMethods extends ItemMethods {
   /** Waits for the next changes of a watch, and returns `null` once the watch is closed. */
   takeChanges(watch: number): Promise<readonly StoredChange[] | null>;
   endWatch(watch: number): Promise<void>;
+  /** Creates the stamp file for the client's cache. Returns its ID, or `null` if that failed. */
+  createStampFile(request: null): Promise<string | null>;
+  /** Starts filling the client's cache if the client could open the stamp file. */
+  startCache(isFileOpen: boolean): Promise<void>;
 }
 
 /** The callbacks that a client offers to the cluster's thread. */

@@ -17,24 +17,28 @@ import type { Decide, Decision, NewValue } from '../../lib/api/map/item-change.t
 import type { ItemLocation } from '../../lib/api/map/item-requests.ts';
 import { serviceCodec } from '../../lib/api/map/services.ts';
 import type { ChangeSource } from '../../lib/api/map/watch/change-source.ts';
-import { isBytes } from '../../lib/core/base/bytes.ts';
+import { isBytes, MalformedError } from '../../lib/core/base/bytes.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import { EMPTY_VECTOR } from '../../lib/core/clock/version-vector.ts';
 import { abortError, RingletError } from '../../lib/core/errors.ts';
 import { hostTime } from '../system/host-time.ts';
+import { CacheTracker } from './cache/cache-tracker.ts';
+import { StampWriter } from './cache/stamp-file.ts';
 import { CallPort } from './call-port.ts';
 import { checkValid } from './formats.ts';
-import { ItemLink } from './item-link.ts';
-import type {
-  ClientMethods,
-  IndexCall,
-  ItemRequest,
-  ItemResponse,
-  ManyValues,
-  SentDecision,
-  SentValue,
-  ServerMethods,
-  ServiceCall,
+import { ItemLink, type ItemMessage } from './item-link.ts';
+import {
+  type ClientMethods,
+  type IndexCall,
+  type ItemRequest,
+  type ItemResponse,
+  type ManyValues,
+  optimisticOperations,
+  type Proposal,
+  type SentDecision,
+  type SentValue,
+  type ServerMethods,
+  type ServiceCall,
 } from './item-messages.ts';
 import { loadService } from './load-service.ts';
 import type { MessageLink } from './message-link.ts';
@@ -46,6 +50,9 @@ export class ItemServer {
   private readonly calls: CallPort<ServerMethods, ClientMethods>;
   private readonly watches = new Map<number, ChangeSource>();
   private readonly ephemeralItems = new Map<string, ItemLocation>();
+  private stampFile: StampWriter | null = null;
+  private cache: CacheTracker | null = null;
+  private isClosed = false;
   /** Tells the services that this client has disconnected. */
   private readonly connection = new AbortController();
   /** The smallest difference so far between a request's arrival here and its `sentMs`. */
@@ -57,7 +64,7 @@ export class ItemServer {
     setMaxListeners(0, this.connection.signal);
     this.link = new ItemLink(port, partitionCount);
     this.calls = new CallPort<ServerMethods, ClientMethods>(this.link, {
-      read: this.withDeadline((request, settings) => items.read(request.locations[0]!, settings)),
+      read: this.withDeadline((request, settings) => this.read(request.locations[0]!, settings)),
       set: this.withDeadline((request, settings) => this.set(request, settings)),
       setMany: this.withDeadline((request, settings) => this.setMany(request, settings)),
       change: this.withDeadline((request, settings) => this.change(request, settings)),
@@ -72,11 +79,13 @@ export class ItemServer {
       },
       takeChanges: async (watch) => (await this.watches.get(watch)?.take()) ?? null,
       endWatch: async (watch) => this.endWatch(watch),
+      createStampFile: async () => this.createStampFile(),
+      startCache: async (isFileOpen) => this.startCache(isFileOpen),
     });
     port.on('message', (batch: unknown) => {
       try {
         checkValid(isBytes(batch), 'batch');
-        this.link.receive(batch as Uint8Array, this.calls);
+        this.link.receive(batch as Uint8Array, this.receive);
       } catch {
         port.close();
       }
@@ -84,12 +93,31 @@ export class ItemServer {
     port.once('close', () => this.onDisconnected());
   }
 
-  /** Sends the pending responses now. Call this before the port is closed. */
-  flush(): void {
+  private readonly receive = (message: ItemMessage): void => {
+    if (!('id' in message)) throw new MalformedError('A client cannot send cache updates');
+    this.calls.receive(message);
+  };
+
+  /** Invalidates all items that the client has cached. */
+  clearCache(): void {
+    this.cache?.clear();
+  }
+
+  /**
+   * Invalidates the client's cache permanently, and sends the pending responses. Call this before
+   * the nodes stop.
+   */
+  close(): void {
+    this.isClosed = true;
+    this.cache?.close();
+    this.stampFile?.close();
+    this.cache = null;
+    this.stampFile = null;
     this.link.flush();
   }
 
   private onDisconnected(): void {
+    this.close();
     this.calls.close();
     this.connection.abort();
     for (const watch of this.watches.values()) watch.close();
@@ -128,9 +156,35 @@ export class ItemServer {
     throw new RingletError('RINGLET_TIMEOUT', problem, { definite: true, advice });
   }
 
+  private createStampFile(): string | null {
+    if (this.isClosed) return null;
+    this.stampFile ??= StampWriter.create();
+    return this.stampFile?.id ?? null;
+  }
+
+  private startCache(isFileOpen: boolean): void {
+    const { stampFile, items, link } = this;
+    if (stampFile === null || this.cache !== null) return;
+    if (isFileOpen) {
+      stampFile.unlink();
+      this.cache = new CacheTracker(items.cacheSupport(), stampFile, (update) =>
+        link.postLater(update),
+      );
+    } else {
+      stampFile.close();
+      this.stampFile = null;
+    }
+  }
+
+  private read(location: ItemLocation, settings: RequestSettings): Promise<Item> {
+    const read = () => this.items.read(location, settings);
+    return this.cache === null ? read() : this.cache.read(location, read);
+  }
+
   private set(request: ItemRequest<SentValue>, settings: RequestSettings): Promise<number> {
     const { operation, locations, body } = request;
     const next = this.newValueOf(body, request, settings);
+    this.cache?.onWrite(locations[0]!);
     return this.items.set(operation, locations[0]!, next, settings);
   }
 
@@ -144,16 +198,18 @@ export class ItemServer {
   }
 
   private change(
-    request: ItemRequest<null>,
+    request: ItemRequest<Proposal | null>,
     settings: RequestSettings,
   ): Promise<readonly number[]> {
-    const { operation, locations, callbacks } = request;
+    const { operation, locations, callbacks, body: proposal } = request;
+    if (optimisticOperations.has(operation)) this.cache?.onRequest(locations[0]!);
     const endMs = hostTime.nowMs + settings.timeoutMs;
     const decisionOf = (sent: SentDecision): Decision => {
       checkValid(sent.length === locations.length, 'number of values');
       return sent.map((next) => next && this.newValueOf(next, request, settings));
     };
     const decide: Decide = (items: readonly Item[]) => {
+      if (proposal !== null && isBasedOn(proposal, items[0]!)) return decisionOf([proposal.next]);
       const wait = callbackWait(operation, endMs - hostTime.nowMs, settings.signal);
       return this.calls.call('decide', { callbacks, items }, wait).then(decisionOf);
     };
@@ -215,6 +271,10 @@ export class ItemServer {
       return this.calls.call('readIndexed', { callbacks, indexer, value, indexes }, wait);
     };
   }
+}
+
+function isBasedOn({ ticket, hadValue }: Proposal, item: Item): boolean {
+  return ticket === item.ticket && hadValue === (item.value !== null);
 }
 
 /** Returns the timeout and errors for the sequencer's call to one of the client's callbacks. */

@@ -1,7 +1,12 @@
 /**
  * The client side of map access from another thread or process. In the cluster's process, plain
- * reads can go directly to the nodes. Everything else goes through the cluster's single sequencer
- * (`item-server.ts`), which calls back for new values because the application's callback is here.
+ * reads can go directly to the nodes, and another process serves them from its cache if it can
+ * (`cache/client-cache.ts`). Everything else goes through the cluster's single sequencer
+ * (`item-server.ts`).
+ *
+ * The callback of a change runs here. For a cached item, it runs first, and its result is sent as a
+ * conditional write. Otherwise, or if another write came first, the sequencer locks the items and
+ * calls back. A change therefore never needs a third attempt, however contended its key is.
  *
  * Invariant: a call that has failed with a definite error is never executed later.
  */
@@ -19,15 +24,18 @@ import { mayHaveKey } from '../../lib/api/map/shared-key-map.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { abortError, RingletError, withCaller } from '../../lib/core/errors.ts';
-import { hostTime } from '../system/host-time.ts';
+import { hostTime, setImmediate } from '../system/host-time.ts';
+import { ClientCache } from './cache/client-cache.ts';
+import { StampReader } from './cache/stamp-file.ts';
 import { CallPort } from './call-port.ts';
-import { ItemLink } from './item-link.ts';
-import type {
-  ClientMethods,
-  ItemMethods,
-  ItemRequest,
-  ItemResponse,
-  ServerMethods,
+import { ItemLink, type ItemMessage } from './item-link.ts';
+import {
+  type ClientMethods,
+  type ItemMethods,
+  type ItemRequest,
+  type ItemResponse,
+  optimisticOperations,
+  type ServerMethods,
 } from './item-messages.ts';
 import type { MessageLink } from './message-link.ts';
 import type { AbandonReason, CallWait } from './pending-calls.ts';
@@ -41,7 +49,7 @@ interface RemoteItemsOptions {
   readonly limits: Pick<Limits, 'clientCountMax' | 'clientHeldBytesMax'>;
   /**
    * A shared-memory filter of the keys with unfinished writes. It is `null` in another process,
-   * where all reads go through the sequencer.
+   * which uses a cache instead of reading from the nodes.
    */
   readonly unfinishedKeys: Int32Array | null;
 }
@@ -55,6 +63,12 @@ const ENDLESS: CallWait = {
   errorOf: () => CLOSED,
   isCancelable: false,
 };
+
+/**
+ * The number of cached reads after which the next ones wait for the event loop, so that a loop of
+ * reads cannot starve other work.
+ */
+const CACHED_READ_COUNT_MAX = 1024;
 
 /** The limits on the number of writes and on their value bytes in one call of `map.setMany`. */
 const PART_COUNT_MAX = 1024;
@@ -82,6 +96,12 @@ export class RemoteItems implements ItemAccess {
    */
   private isSettled = false;
   private isClosed = false;
+  /** The cache of a client process. It is `null` until it has been opened, and if that fails. */
+  private cache: ClientCache | null = null;
+  /** True if this is a client process that has not tried to open its cache yet. */
+  private needsCache: boolean;
+  private cachedReadCount = 0;
+  private nextRound = Promise.resolve();
   /**
    * The number of requests that are waiting for the sequencer. Calls that wait indefinitely, such
    * as those of watches, are not counted.
@@ -90,6 +110,7 @@ export class RemoteItems implements ItemAccess {
 
   constructor(options: RemoteItemsOptions) {
     this.options = options;
+    this.needsCache = options.unfinishedKeys === null;
     this.link = new ItemLink(options.port, options.partitionCount);
     this.calls = new CallPort<ClientMethods, ServerMethods>(this.link, {
       decide: ({ callbacks, items }) => this.callbacksOf(callbacks).decide(items),
@@ -110,6 +131,8 @@ export class RemoteItems implements ItemAccess {
   }
 
   read(location: ItemLocation, settings: RequestSettings): Promise<Item> {
+    const cached = this.findCached(location, settings);
+    if (cached !== null) return this.deliverCached(cached);
     const { unfinishedKeys } = this.options;
     const mayReadNodes =
       this.isSettled && unfinishedKeys !== null && !mayHaveKey(unfinishedKeys, location.recordKey);
@@ -117,19 +140,44 @@ export class RemoteItems implements ItemAccess {
     return this.callSequencer('read', 'get', [location], null, settings);
   }
 
+  /** Returns the current state of an item from the cache, or `null` if the request must be sent. */
+  private findCached({ recordKey }: ItemLocation, settings: RequestSettings): Item | null {
+    if (this.needsCache) void this.openCache().catch(() => {});
+    if (settings.signal?.aborted === true || settings.coordinatorId !== undefined) return null;
+    return this.cache?.get(recordKey) ?? null;
+  }
+
+  private async openCache(): Promise<void> {
+    this.needsCache = false;
+    const wait = { ...ENDLESS, isInBackground: true };
+    const id = await this.calls.call('createStampFile', null, wait);
+    const file = id === null || this.isClosed ? null : StampReader.open(id);
+    this.cache = file && new ClientCache(file);
+    await this.calls.call('startCache', file !== null, wait);
+  }
+
+  private deliverCached(item: Item): Promise<Item> {
+    if (++this.cachedReadCount < CACHED_READ_COUNT_MAX) return Promise.resolve(item);
+    if (this.cachedReadCount === CACHED_READ_COUNT_MAX) {
+      this.nextRound = new Promise<void>((resolve) => setImmediate(resolve)).then(() => {
+        this.cachedReadCount = 0;
+      });
+    }
+    return this.nextRound.then(() => item);
+  }
+
   /** Reads an item from a quorum of nodes, and asks the sequencer only if they disagree. */
   private async readDirectly(location: ItemLocation, settings: RequestSettings): Promise<Item> {
     const { client } = this.options;
     const { partition, recordKey } = location;
-    const endMs = hostTime.nowMs + settings.timeoutMs;
+    const startMs = hostTime.nowMs;
     try {
       const { record, isAgreed } = await client.get(partition, recordKey, 'quorum', settings);
       if (isAgreed) return itemAt(findItem(record, isAgreed), hostTime.wallMs);
     } catch (error) {
       throw withCaller(error);
     }
-    const timeoutMs = Math.max(1, endMs - hostTime.nowMs);
-    return this.callSequencer('read', 'get', [location], null, { ...settings, timeoutMs });
+    return this.callSequencer('read', 'get', [location], null, remaining(settings, startMs));
   }
 
   readonly set: ItemAccess['set'] = async (operation, location, next, settings) => {
@@ -167,11 +215,26 @@ export class RemoteItems implements ItemAccess {
 
   readonly change: ItemAccess['change'] = async (operation, locations, decide, settings) => {
     const callbacks = new RequestCallbacks(decide);
+    const isOptimistic = optimisticOperations.has(operation);
+    const cached = isOptimistic ? this.findCached(locations[0]!, settings) : null;
+    const startMs = hostTime.nowMs;
+    const proposal = cached && callbacks.propose(cached);
+    // The time that the callback took counts toward the timeout.
+    const left = proposal === null ? settings : remaining(settings, startMs);
     try {
-      return await this.callSequencer('change', operation, locations, null, settings, callbacks);
+      const tickets = await this.callSequencer(
+        'change',
+        operation,
+        locations,
+        proposal,
+        left,
+        callbacks,
+      );
+      if (callbacks.thrown === null) return tickets;
     } catch (error) {
-      throw callbacks.thrown === null ? error : callbacks.thrown.error;
+      if (callbacks.thrown === null) throw error;
     }
+    throw callbacks.thrown.error;
   };
 
   async ready(settings: RequestSettings): Promise<boolean> {
@@ -240,12 +303,19 @@ export class RemoteItems implements ItemAccess {
 
   /** Handles a batch of messages from the sequencer's thread. */
   receive(batch: Uint8Array): void {
-    this.link.receive(batch, this.calls);
+    this.link.receive(batch, this.deliver);
   }
+
+  private readonly deliver = (message: ItemMessage): void => {
+    if ('id' in message) this.calls.receive(message);
+    else this.cache?.apply(message);
+  };
 
   /** Rejects all calls in flight and all future calls. */
   close(): void {
     this.isClosed = true;
+    this.cache?.close();
+    this.cache = null;
     this.calls.close();
     this.link.flush();
   }
@@ -280,17 +350,21 @@ export class RemoteItems implements ItemAccess {
     const count = Number.isFinite(timeoutMs) ? 1 : 0;
     if (callbacks !== null) this.callbacks.set(id, callbacks);
     this.inFlightCount += count;
+    const { cache } = this;
+    if (method !== 'read') cache?.countWrites(locations, 1);
     try {
       this.checkMayCall(operation, signal);
       if (count > 0) this.checkLimits(operation, bytes);
       const response = await this.calls.call(method, request, wait);
       const { result, isSettled } = response as ItemResponse<ResultOf<Method>>;
       this.isSettled ||= isSettled;
+      cache?.renewLease(request.sentMs);
       return result;
     } catch (error) {
       throw withCaller(error);
     } finally {
       this.inFlightCount -= count;
+      if (method !== 'read') cache?.countWrites(locations, -1);
       if (callbacks !== null) this.callbacks.delete(id);
     }
   }
@@ -358,6 +432,13 @@ const failures = {
     'Await pending calls before you call close().',
   ],
 } as const;
+
+/** Returns the settings with the timeout that remains of a request that started at `startMs`. */
+function remaining(settings: RequestSettings, startMs: number): RequestSettings {
+  const elapsedMs = hostTime.nowMs - startMs;
+  if (elapsedMs < 1) return settings;
+  return { ...settings, timeoutMs: Math.max(0, settings.timeoutMs - elapsedMs) };
+}
 
 function abandonedError(
   end: AbandonReason,

@@ -4,8 +4,8 @@
  */
 import type { Indexer } from '../../lib/api/map/index/item-indexes.ts';
 import type { Item } from '../../lib/api/map/item.ts';
-import type { Decide, NewValue } from '../../lib/api/map/item-change.ts';
-import type { SentDecision, SentValue } from './item-messages.ts';
+import type { Decide, Decision, NewValue } from '../../lib/api/map/item-change.ts';
+import type { Proposal, SentDecision, SentValue } from './item-messages.ts';
 
 export class RequestCallbacks {
   private readonly callback: Decide | null;
@@ -33,10 +33,27 @@ export class RequestCallbacks {
   }
 
   /**
+   * Runs the synchronous callback of a change on a cached item. If the callback throws, the proposal
+   * leaves the item unchanged.
+   */
+  propose(item: Item): Proposal {
+    let next: NewValue | null = null;
+    try {
+      next = (this.callback!([item]) as Decision)[0]!;
+    } catch (error) {
+      this.thrown = { error };
+    }
+    return { ticket: item.ticket, hadValue: item.value !== null, next: next && this.send(next) };
+  }
+
+  /**
    * Runs the callback of a change on its locked items. If the callback throws, the sequencer
    * receives the error and writes nothing.
    */
   async decide(items: readonly Item[]): Promise<SentDecision> {
+    // If there was a proposal, the sequencer has discarded it.
+    this.mayWrite = false;
+    this.thrown = null;
     try {
       const decision = await this.callback!(items);
       return decision.map((next) => next && this.send(next));

@@ -238,11 +238,16 @@ export class Client {
     settings: RequestSettings,
     onDone: (isRecalled: boolean) => void,
   ): void {
-    const owners = this.nodes.lists.of(partition, settings.replication.n);
-    if (this.directFor(settings)?.areResponsive(owners, this.ring.epoch) === true) {
+    if (this.mayRecall(partition, settings)) {
       this.options.onEnded?.('get', 0, false, NOT_SENT, null);
       this.endDirectly(true, onDone);
     } else onDone(false);
+  }
+
+  /** Makes the same check as {@link recall}, but counts no request. */
+  mayRecall(partition: PartitionId, settings: RequestSettings): boolean {
+    const owners = this.nodes.lists.of(partition, settings.replication.n);
+    return this.directFor(settings)?.areResponsive(owners, this.ring.epoch) === true;
   }
 
   /** Returns the cache reader, or `null` if a read with these settings must go to a node. */

@@ -3,6 +3,7 @@
  * table.
  */
 import type { RequestSettings } from '../client/client.ts';
+import type { CacheSupport } from './cache-support.ts';
 import type { IndexAccess } from './index/index-access.ts';
 import type { Item } from './item.ts';
 import type { Decide, NewValue } from './item-change.ts';
@@ -93,6 +94,8 @@ export interface OwnItems extends ItemAccess {
    * True if recovery is done and no in-doubt writes can exist. {@link ready} returns this value.
    */
   readonly isSettled: boolean;
+  /** Returns the interface through which the caches of other processes follow the items. */
+  cacheSupport(): CacheSupport;
   /** The number of open watches. */
   readonly watchCount: number;
   /** Deletes the ephemeral item of a client that has exited. A failure is ignored. */

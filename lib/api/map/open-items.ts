@@ -77,6 +77,7 @@ export function openItems(environment: AccessEnvironment): OwnItems {
   return {
     ...items,
     unfinishedKeys: sequencer.unfinished.counters,
+    cacheSupport: () => sequencer.cacheSupport(),
     get isSettled() {
       return sequencer.isSettled;
     },

@@ -45,6 +45,7 @@ import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import { closedError, TIMEOUT_ADVICE } from '../client/request-errors.ts';
 import { AppliedIntents } from './applied-intents.ts';
+import type { CacheSupport } from './cache-support.ts';
 import { ChangeWriter } from './change-writer.ts';
 import { InDoubtWrites } from './in-doubt-writes.ts';
 import { type Indexer, ItemIndexes } from './index/item-indexes.ts';
@@ -79,7 +80,7 @@ export interface SequencerEnvironment {
     Client,
     'startGet' | 'startPut' | 'startScan' | 'startRepair' | 'ring' | 'outageCount'
   > &
-    Partial<Pick<Client, 'recall' | 'drainWrites'>>;
+    Partial<Pick<Client, 'recall' | 'mayRecall' | 'drainWrites'>>;
   readonly time: StepTime;
   readonly ring: Ring;
   readonly replication: Replication;
@@ -434,6 +435,21 @@ export class Sequencer {
    */
   isChanging(key: RecordKey): boolean {
     return this.queue.isLocked(key) || this.unfinished.has(key);
+  }
+
+  /** Returns the interface through which the caches of other processes follow the items. */
+  cacheSupport(): CacheSupport {
+    const settings = this.backgroundSettings(BACKGROUND_TIMEOUT_MS);
+    return {
+      observeLocks: (observer) => this.queue.observe(observer),
+      mayCache: ({ partition, recordKey }) =>
+        !this.isChanging(recordKey) &&
+        this.environment.client.mayRecall?.(partition, settings) === true,
+      peek: (key) => {
+        const latest = this.latest.peek(key);
+        return latest && writeAsItem(latest);
+      },
+    };
   }
 
   /** The items whose delete may be stored, although {@link changes} has not published it yet. */

@@ -31,6 +31,15 @@ export interface Caller {
   readonly bytes?: number;
 }
 
+/**
+ * Learns when keys are locked and unlocked. A key that passes directly from one caller to the next
+ * stays locked. The methods must not throw or use the queue's locks.
+ */
+export interface LockObserver {
+  onLocked(key: string): void;
+  onUnlocked(key: string): void;
+}
+
 interface QueueOptions {
   readonly time: StepTiming;
   /** The maximum number of waiting callers, across all keys. @default 100,000 */
@@ -106,6 +115,7 @@ export class KeyQueue {
   /** The waiters that have been granted all their keys and are about to start, in order. */
   private beginning: Waiter[] = [];
   private isBeginning = false;
+  private observers: readonly LockObserver[] = [];
 
   constructor(options: QueueOptions) {
     this.options = options;
@@ -125,6 +135,14 @@ export class KeyQueue {
     return this.waitLists.has(key);
   }
 
+  /** Adds an observer, and returns a function that removes it. */
+  observe(observer: LockObserver): () => void {
+    this.observers = [...this.observers, observer];
+    return () => {
+      this.observers = this.observers.filter((other) => other !== observer);
+    };
+  }
+
   /**
    * Locks all of the keys if none of them is locked. After a success, the caller must call
    * {@link release}.
@@ -133,8 +151,16 @@ export class KeyQueue {
    */
   tryAcquire(keys: readonly string[]): boolean {
     for (const key of keys) if (this.waitLists.has(key)) return false;
-    for (const key of keys) this.waitLists.set(key, UNCONTENDED);
+    for (const key of keys) {
+      this.waitLists.set(key, UNCONTENDED);
+      for (const observer of this.observers) observer.onLocked(key);
+    }
     return true;
+  }
+
+  private unlock(key: string): void {
+    this.waitLists.delete(key);
+    for (const observer of this.observers) observer.onUnlocked(key);
   }
 
   /**
@@ -166,7 +192,7 @@ export class KeyQueue {
     for (const key of keys) {
       const waitList = this.waitLists.get(key)!;
       if (waitList === UNCONTENDED) {
-        this.waitLists.delete(key);
+        this.unlock(key);
         continue;
       }
       if (hasFailed) this.rejectStalled(waitList);
@@ -288,7 +314,7 @@ export class KeyQueue {
   /** Grants a key to the next waiter, or unlocks it if there is none. */
   private grantToNext(key: string, { first }: WaitList): void {
     if (first === null) {
-      this.waitLists.delete(key);
+      this.unlock(key);
       return;
     }
     const { waiter } = first;

@@ -60,7 +60,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   [['lib/sim/swarm/', 'The run of a seed: workload, phases and shrinking']],
   [['lib/sim/', 'The deterministic simulator']],
   [['workers/system/', 'Clocks, processes and file operations']],
-  [['workers/transport/', 'Messages and calls between threads']],
+  [['workers/transport/', 'Messages and calls between threads and processes']],
   [['workers/wal/', 'The write-ahead log and the write buffer']],
   [['workers/store/', "A node's SQLite database and block file"]],
   [

@@ -1,7 +1,8 @@
 /**
  * Runs processes (`shared-writer.ts`) that share a data directory, some of them in containers. In
  * each round, faults are injected into the host process while all processes write, and a new
- * process opens the directory. After each round, every process reads the data back.
+ * process opens the directory. While a host is killed and replaced, one client process is blocked with
+ * an item in its cache. After each round, every process reads the data back.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -152,7 +153,10 @@ export class SharedKills {
     const newcomer = await this.load(leaving.isContained);
     const looking = new AbortController();
     const looks = this.lookForTwo([...this.writers, newcomer], looking.signal);
-    for (const { process } of this.writers) process.send(`go ${name}`);
+    const blocked = leaving === host ? this.random.pick(others) : null;
+    if (blocked !== null) await ask(blocked, `block ${name}`, 'blocked');
+    const running = () => this.writers.filter((writer) => writer !== blocked);
+    for (const { process } of running()) process.send(`go ${name}`);
     await setTimeout(this.random.int(LIFE_MS_MAX));
     await this.disturb(host, newcomer, faults);
     const entered = this.enter(newcomer);
@@ -162,13 +166,17 @@ export class SharedKills {
     if (leaving !== host) process.kill(host.pid, 'SIGCONT');
     const endMs = performance.now();
     const times = await Promise.all(
-      this.writers.map(async (writer) => {
+      running().map(async (writer) => {
         await ask(writer, 'probe', 'answered');
         return performance.now() - endMs;
       }),
     );
     await Promise.all([killed, entered]);
     newcomer.process.send(`go ${name}`);
+    if (blocked !== null) {
+      await ask(newcomer, `signal ${name}`, 'signaled');
+      await ask(blocked, `go ${name}`, 'unblocked');
+    }
     await setTimeout(this.random.int(LIFE_MS_MAX));
     await this.askAll('pause', 'paused');
     await this.check(name);

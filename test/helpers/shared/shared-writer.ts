@@ -3,9 +3,11 @@
  * directory, its name, a seed, the number of prefilled items, and the library's entry point.
  *
  * It prints `loaded` and waits for `open`, before which the parent may send `intrude`. The parent
- * then sends `go ROUND`, `pause`, `probe`, `copy` and `read ROUND`. The process prints:
+ * then sends `go ROUND`, `pause`, `probe`, `copy`, `read ROUND`, `block` and `signal`. The process
+ * prints:
  *
- * - `intruded`, `open`, `paused`, `answered`, `copied` and `read JSON` in response to commands.
+ * - `intruded`, `open`, `paused`, `answered`, `copied`, `read JSON`, `blocked`, `unblocked` and
+ *   `signaled` in response to commands.
  * - `try ID LIST...` before a change, and `stored ID`, `refused ID` or `unknown ID` after it.
  * - `problem TEXT` for each violation.
  */
@@ -22,6 +24,10 @@ const WRITER_COUNT = 12;
 /** A timeout that no request to a healthy cluster reaches. */
 const REQUEST_TIMEOUT_MS = 60_000;
 
+/** The number of reads after which a client process has an item in its cache. */
+const WARM_UP_COUNT = 5;
+const POLL_MS = 10;
+
 const [dataDir, name, seed, itemCount, entry] = process.argv.slice(2) as [
   string,
   string,
@@ -33,6 +39,8 @@ const { Cluster, isRingletError, json } = (await import(
   entry
 )) as typeof import('../../../lib/index.ts');
 const random = new Prng(Number(seed));
+const parentPid = process.ppid;
+const signalFileOf = (key: string) => `${dataDir} signal ${key}`;
 process.on('disconnect', () => process.exit());
 
 /** Tries to open the directory exclusively, which must be rejected. */
@@ -72,6 +80,7 @@ const lists = new ListWriter(cluster, name, random, (error) => {
 const clocks = cluster.map<number>('clocks');
 const added = cluster.map<string>('added');
 const filled = cluster.map<number>(FILLED_MAP);
+const signals = cluster.map<boolean>('signals');
 const bucket = cluster.bucket<number>('clocks', { codec: json<number>() });
 
 let round = '';
@@ -177,6 +186,28 @@ const commands: Record<string, (parameter: string) => unknown> = {
     }
     fs.rmSync(copy, { recursive: true });
     printLine('copied');
+  },
+  /**
+   * Caches an item, and blocks the event loop until another process has changed the item. It then
+   * reads the item before it can notice that the host has gone.
+   */
+  async block(key) {
+    await signals.set(key, false);
+    for (let count = 0; count < WARM_UP_COUNT; count++) await signals.get(key);
+    printLine('blocked');
+    const never = new Int32Array(new SharedArrayBuffer(4));
+    while (!fs.existsSync(signalFileOf(key))) {
+      if (process.ppid !== parentPid) process.exit();
+      Atomics.wait(never, 0, 0, POLL_MS);
+    }
+    if (!(await signals.get(key))) printLine(`problem ${name} read a stale item after a failover`);
+    printLine('unblocked');
+  },
+  /** Changes the item that a blocked process has cached, and lets that process continue. */
+  async signal(key) {
+    await signals.set(key, true);
+    fs.writeFileSync(signalFileOf(key), '');
+    printLine('signaled');
   },
   async read(asked) {
     printLine(`read ${JSON.stringify(await lists.read(asked))}`);

@@ -6,9 +6,13 @@ import { Prng } from '../../../lib/core/base/prng.ts';
 import { encodeError } from '../../../lib/core/error-serialization.ts';
 import type { CallMessage } from '../../../workers/transport/call-port.ts';
 import { methodFormats } from '../../../workers/transport/item-formats.ts';
-import { CALL_COUNT_MAX, ItemLink } from '../../../workers/transport/item-link.ts';
+import {
+  CALL_COUNT_MAX,
+  ItemLink,
+  type ItemMessage,
+} from '../../../workers/transport/item-link.ts';
 import { seed } from '../../helpers/runner/seed.ts';
-import { locationOf, PARTITION_COUNT, settings } from '../../helpers/shared/fake-sequencer.ts';
+import { locationOf, PARTITION_COUNT, settings } from '../../helpers/shared/item-connection.ts';
 
 const [a, b] = [locationOf('a'), locationOf('b')];
 const value = Uint8Array.of(0, 255);
@@ -49,6 +53,8 @@ const examples: Record<string, readonly [request: unknown, response: unknown]> =
   watch: [requestOf([], { watch: 1, wanted }), undefined],
   takeChanges: [1, [{ recordKey: a.recordKey, item, before: null, isInitial: false }]],
   endWatch: [1, undefined],
+  createStampFile: [null, 'c0'.repeat(16)],
+  startCache: [true, undefined],
   decide: [{ callbacks: 1, items: [item, { ...item, value: null }] }, [null, sent]],
   readIndexed: [{ callbacks: 1, indexer: 0, value, indexes: [] }, [['x']]],
 };
@@ -57,30 +63,38 @@ function callOf(method: string, request: unknown, id = 1): CallMessage {
   return { type: 'call', id, method, isCancelable: false, request };
 }
 
-const messages: readonly CallMessage[] = [
+const proposal = { ticket: 7, hadValue: true, next: sent };
+
+const messages: readonly ItemMessage[] = [
   ...Object.entries(examples).flatMap(([method, [request, response]], id): CallMessage[] => [
     callOf(method, request, id),
     { type: 'answer', id, method, value: response },
   ]),
   { type: 'failure', id: 1, error },
   { type: 'abandon', id: 2 ** 40 },
+  callOf('change', requestOf([a], proposal)),
+  { type: 'cache', key: a.recordKey, slot: 300, stamp: 2 ** 32 - 1, item },
+  { type: 'clear' },
 ];
 
 function openLink(postMessage: (batch: Uint8Array) => void = () => {}): ItemLink {
   return new ItemLink({ postMessage }, PARTITION_COUNT);
 }
 
-function encode(...all: readonly CallMessage[]): Uint8Array {
+function encode(...all: readonly ItemMessage[]): Uint8Array {
   const batches: Uint8Array[] = [];
   const link = openLink((batch) => batches.push(batch));
-  for (const message of all) link.postMessage(message);
+  for (const message of all) {
+    if ('id' in message) link.postMessage(message);
+    else link.postLater(message);
+  }
   link.flush();
   return batches[0]!;
 }
 
 function decode(batch: Uint8Array, link = openLink()): unknown[] {
   const received: unknown[] = [];
-  link.receive(batch, { receive: (message) => received.push(message) });
+  link.receive(batch, (message) => received.push(message));
   return received;
 }
 
@@ -92,9 +106,9 @@ test('every kind of message is decoded as it was encoded', (t) => {
 test('a message that cannot be encoded leaves the rest of its batch intact', (t) => {
   const received: unknown[] = [];
   const link = openLink((batch) => received.push(...decode(batch)));
-  link.postMessage(messages[0]!);
+  link.postMessage(messages[0] as CallMessage);
   t.throws(() => link.postMessage(callOf('readIndexed', () => {})));
-  link.postMessage(messages[1]!);
+  link.postMessage(messages[1] as CallMessage);
   link.flush();
   t.deepEqual(received, messages.slice(0, 2));
 });
@@ -142,6 +156,13 @@ test('requests that the sequencer cannot execute safely are rejected', (t) => {
     'a negative TTL': callOf('set', requestOf([a], { ...sent, ttlMs: -1 })),
     'too few values': callOf('setMany', requestOf([a, b], { next: [sent], firstIndex: 0 })),
     'the same item twice': callOf('change', requestOf([a, a], null)),
+    'a proposal for two items': callOf('change', requestOf([a, b], proposal)),
+    'a path as the ID of a stamp file': {
+      type: 'answer',
+      id: 1,
+      method: 'createStampFile',
+      value: '../secret',
+    } as const,
     'an unknown index method': indexCall('constructor', [], null),
     'a missing indexer': indexCall('fill', [a], null),
     'an internal record as an index entry': indexCall('check', [a, internal], 0),
@@ -154,7 +175,7 @@ test('requests that the sequencer cannot execute safely are rejected', (t) => {
 test('incoming calls count toward the limit until they have a response or a failure [slow]', (t) => {
   const link = openLink();
   const call = encode(callOf('endWatch', 1));
-  const receiveCall = () => link.receive(call, { receive() {} });
+  const receiveCall = () => link.receive(call, () => {});
   for (let count = 0; count < CALL_COUNT_MAX; count++) receiveCall();
   link.postMessage({ type: 'answer', id: 0, method: 'endWatch', value: undefined });
   t.notThrows(receiveCall);

@@ -1,6 +1,6 @@
 /** The map requests of a client in another thread or process, with a fake sequencer. */
 import { setImmediate } from 'node:timers/promises';
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import type { RequestSettings } from '../../../lib/api/client/client.ts';
 import type { Item } from '../../../lib/api/map/item.ts';
 import { type Decide, type NewValue, REMOVAL } from '../../../lib/api/map/item-change.ts';
@@ -9,7 +9,7 @@ import type { Limits } from '../../../lib/core/config/limits.ts';
 import { defaultReplication } from '../../../lib/core/config/replication.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { askUntil, WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';
-import { connectToFake, locationOf, settings } from '../../helpers/shared/fake-sequencer.ts';
+import { connectToItems, locationOf, settings } from '../../helpers/shared/item-connection.ts';
 
 const location = locationOf('k');
 
@@ -24,27 +24,33 @@ interface Received extends PromiseWithResolvers<unknown> {
   readonly argument: unknown;
 }
 
-function connect(limits: Partial<Limits> = {}) {
+function connect(t: ExecutionContext, limits: Partial<Limits> = {}) {
   const received: Received[] = [];
   const receive = (method: string, settings: RequestSettings, argument?: unknown) => {
     received.push({ ...Promise.withResolvers(), method, settings, argument });
     return received.at(-1)!.promise as Promise<never>;
   };
-  const connection = connectToFake(
+  const connection = connectToItems(
     {
+      cacheSupport: () => ({
+        observeLocks: () => () => {},
+        mayCache: () => false,
+        peek: () => null,
+      }),
       read: (_, settings) => receive('read', settings),
       set: (_, __, next, settings) => receive('set', settings, next),
       change: (_, __, decide, settings) => receive('change', settings, decide),
     },
     limits,
   );
+  t.teardown(() => connection.port.close());
   const read = (own = settings) => connection.items.read(location, own);
   const untilReceived = (count: number) => askUntil(() => received.length === count);
   return { ...connection, received, read, untilReceived };
 }
 
 test('the reads of one event loop iteration share a message, and each completes by itself', async (t) => {
-  const { items, batches, received, read, untilReceived } = connect();
+  const { items, batches, received, read, untilReceived } = connect(t);
   const found = [itemOf(1, [1, 2]), itemOf(2, null), itemOf(3, []), itemOf(4, [3])];
   const slow = read();
   const failed = t.throwsAsync(read(), { code: 'RINGLET_UNAVAILABLE' });
@@ -65,7 +71,7 @@ test('the reads of one event loop iteration share a message, and each completes 
 });
 
 test('requests keep their settings, their values and their order', async (t) => {
-  const { items, received, read, untilReceived } = connect();
+  const { items, received, read, untilReceived } = connect(t);
   const replication = defaultReplication(1);
   const others = [{ timeoutMs: WAIT_MS_MAX }, { coordinatorId: 'ä€' }, { replication }];
   const reads = Promise.allSettled(others.map((other) => read({ ...settings, ...other })));
@@ -84,7 +90,7 @@ test('requests keep their settings, their values and their order', async (t) => 
 });
 
 test('a read counts toward clientCountMax until it has completed', async (t) => {
-  const { received, read, untilReceived } = connect({ clientCountMax: 3 });
+  const { received, read, untilReceived } = connect(t, { clientCountMax: 3 });
   for (let round = 1; round <= 3; round++) {
     const reads = [read(), read(), read()];
     await untilReceived(3 * round);
@@ -95,7 +101,7 @@ test('a read counts toward clientCountMax until it has completed', async (t) => 
 });
 
 test('a value counts toward clientHeldBytesMax until its write has completed', async (t) => {
-  const { items, received, untilReceived } = connect({ clientHeldBytesMax: 100 });
+  const { items, received, untilReceived } = connect(t, { clientHeldBytesMax: 100 });
   const next = { value: new Uint8Array(80), ttlMs: NO_EXPIRY, expiresMs: NO_EXPIRY };
   const set = () => items.set('set', location, next, settings);
   for (let count = 1; count <= 5; count++) {
@@ -108,7 +114,7 @@ test('a value counts toward clientHeldBytesMax until its write has completed', a
 });
 
 test('a small value is sent without the large buffer that contains it', async (t) => {
-  const { items, batches, untilReceived } = connect();
+  const { items, batches, untilReceived } = connect(t);
   const value = new Uint8Array(1_000_000).subarray(5, 8);
   const write = t.throwsAsync(items.set('set', location, { ...REMOVAL, value }, settings));
   await untilReceived(1);
@@ -118,7 +124,7 @@ test('a small value is sent without the large buffer that contains it', async (t
 });
 
 test('each request times out at its own deadline, although all share one timer', async (t) => {
-  const { items, read } = connect();
+  const { items, read } = connect(t);
   const patient = t.throwsAsync(read(), { code: 'RINGLET_INTERRUPTED' });
   const hasty = [1, 30].map((timeoutMs) => read({ ...settings, timeoutMs }));
   await Promise.all(hasty.map((one) => t.throwsAsync(one, { code: 'RINGLET_TIMEOUT' })));
@@ -128,7 +134,7 @@ test('each request times out at its own deadline, although all share one timer',
 });
 
 test("aborting a request's signal aborts it in the sequencer", async (t) => {
-  const { items, received, untilReceived } = connect();
+  const { items, received, untilReceived } = connect(t);
   const aborter = new AbortController();
   const write = items.set('set', location, REMOVAL, { ...settings, signal: aborter.signal });
   await untilReceived(1);
@@ -138,7 +144,7 @@ test("aborting a request's signal aborts it in the sequencer", async (t) => {
 });
 
 test('a change that has failed with a definite error gives the sequencer nothing to write', async (t) => {
-  const { items, received, untilReceived } = connect();
+  const { items, received, untilReceived } = connect(t);
   const decide: Decide = () => t.fail('The callback ran after the error.');
   const change = items.change('update', [location], decide, { ...settings, timeoutMs: 50 });
   const failed = t.throwsAsync(change);

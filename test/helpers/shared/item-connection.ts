@@ -1,4 +1,4 @@
-/** Connects a remote client to an item server whose sequencer is controlled by the test. */
+/** Connects a remote client to an item server in the same thread, with a real or a fake sequencer. */
 import type { OwnItems } from '../../../lib/api/map/item-access.ts';
 import type { ItemLocation } from '../../../lib/api/map/item-requests.ts';
 import { mapPrefix, type PartitionId, recordKey } from '../../../lib/core/base/address.ts';
@@ -18,7 +18,7 @@ export function locationOf(key: string): ItemLocation {
   return { partition: 1 as PartitionId, recordKey: recordKey(mapPrefix('m'), key) };
 }
 
-export function connectToFake(sequencer: Partial<OwnItems>, limits: Partial<Limits> = {}) {
+export function connectToItems(sequencer: Partial<OwnItems>, limits: Partial<Limits> = {}) {
   const [near, far] = createLocalLink();
   /** The batches that the client has sent. */
   const batches: Uint8Array[] = [];
@@ -35,6 +35,6 @@ export function connectToFake(sequencer: Partial<OwnItems>, limits: Partial<Limi
   });
   near.on('message', (batch: Uint8Array) => items.receive(batch));
   near.once('close', () => items.close());
-  new ItemServer(far, sequencer as OwnItems, PARTITION_COUNT);
-  return { items, batches, port: near };
+  const server = new ItemServer(far, sequencer as OwnItems, PARTITION_COUNT);
+  return { items, batches, server, port: near };
 }
