@@ -384,6 +384,22 @@ export class Replica {
     epoch: CollectionEpoch,
     hintFor: ActorAddress | null = null,
   ): ReplicaWriteStatus {
+    const status = this.replaceOrMerge(context, partition, key, record, epoch, hintFor);
+    return status === 'replaced' ? 'stored' : status;
+  }
+
+  /**
+   * Like {@link merge}, but returns `replaced` in the usual case that the record directly succeeds
+   * the local one. The caller then knows that the node holds exactly this record.
+   */
+  replaceOrMerge(
+    context: Context,
+    partition: PartitionId,
+    key: RecordKey,
+    record: Uint8Array,
+    epoch: CollectionEpoch,
+    hintFor: ActorAddress | null = null,
+  ): ReplicaWriteStatus | 'replaced' {
     const { store, hints, metadata, floor, collected } = this.options;
     // 1. Reject a record that was read before the last GC round, because it may have been
     //    collected.
@@ -415,8 +431,9 @@ export class Replica {
     //    unchanged.
     if (stored !== CORRUPT && isNextWrite(stored, record, floor.actor)) {
       const status = this.storeRecord(context, partition, key, stored, record, hintFor);
-      if (status === 'stored') this.counters.mergeCount++;
-      return status;
+      if (status !== 'stored') return status;
+      this.counters.mergeCount++;
+      return 'replaced';
     }
     return this.mergeDecoded(context, partition, key, stored, record, hintFor);
   }

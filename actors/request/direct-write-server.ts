@@ -85,12 +85,13 @@ export class DirectWriteServer {
     // Two different rings can have the same epoch after nodes have lost their disks.
     const slot = ring.owners(partition, replicationFactorOf(record)).indexOf(context.self);
     if (slot < 0) return 'moved';
-    const status = replica.merge(context, partition, key, record, epoch);
-    if (status !== 'stored') return status;
+    const status = replica.replaceOrMerge(context, partition, key, record, epoch);
+    if (status !== 'stored' && status !== 'replaced') return status;
     // The first replica node counts the write, so that the cluster's total includes it once.
     if (slot === 0) counters.putCount++;
+    if (status === 'replaced') return 'stored';
     const held = replica.read(partition, key);
-    if (!(held instanceof Uint8Array) || held === record || equalBytes(held, record)) return status;
+    if (!(held instanceof Uint8Array) || equalBytes(held, record)) return status;
     return newestSequenceNumber(held) > newestSequenceNumber(record) ? 'superseded' : status;
   }
 }

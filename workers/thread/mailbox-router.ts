@@ -58,6 +58,9 @@ const CLIENT_DEFER_MS = 20;
 /** The mailboxes of the nodes on this thread, which the turn runner owns. */
 type Mailboxes = Pick<TurnRunner, 'deliver'>;
 
+/** The part of the thread's startup configuration that the router needs. */
+type RouterTask = Pick<ThreadTask, 'config' | 'threadIndex' | 'threadOf'>;
+
 export class MailboxRouter {
   /** The simulated links from the nodes on this thread to all other nodes. */
   readonly network: Network;
@@ -78,7 +81,7 @@ export class MailboxRouter {
   private mailboxes!: Mailboxes;
 
   /** @param scheduleTurn Called whenever a message has arrived for a node on this thread. */
-  constructor({ config, threadIndex, threadOf }: ThreadTask, scheduleTurn: () => void) {
+  constructor({ config, threadIndex, threadOf }: RouterTask, scheduleTurn: () => void) {
     this.threadIndex = threadIndex;
     this.limits = config.limits;
     this.threadOf = [...threadOf];

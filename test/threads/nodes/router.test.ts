@@ -15,7 +15,6 @@ import { type Message, MessageKind, ping } from '../../../lib/core/protocol/mess
 import { type Bucket, string } from '../../../lib/index.ts';
 import { MailboxRouter } from '../../../workers/thread/mailbox-router.ts';
 import { FramePort, type FramePortLimits } from '../../../workers/transport/frame-port.ts';
-import type { ThreadTask } from '../../../workers/transport/thread-messages.ts';
 import { keysOf, openThreads, outcomeOf } from '../../helpers/cluster/cluster-threads.ts';
 import { samples } from '../../helpers/protocol/samples.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
@@ -88,10 +87,7 @@ test('messages that may wait leave with one that may not, or after some time', a
 
 test('the router asks for a timer to send a deferred acknowledgment to a client', async (t) => {
   const config = resolveConfig({}, { coreCount: 1, randomSeed: 1 });
-  const router = new MailboxRouter(
-    { config, threadIndex: 0, threadOf: [0] } as ThreadTask,
-    () => {},
-  );
+  const router = new MailboxRouter({ config, threadIndex: 0, threadOf: [0] }, () => {});
   t.teardown(() => router.close());
   const { port1, port2 } = new MessageChannel();
   router.attachClient(clientAddress(0), port1);

@@ -29,6 +29,17 @@ function leavesIn(set: Uint8Array): number[] {
   return Array.from({ length: LEAF_COUNT }, (_, leaf) => leaf).filter((leaf) => hasLeaf(set, leaf));
 }
 
+test('replacing records gives the same tree as adding only the new ones', (t) => {
+  const [replaced, added] = [new HashTree(), new HashTree()];
+  for (const key of keys) {
+    const [before, after] = [bytesOf('the old record'), bytesOf(`the record of ${key}`)];
+    replaced.toggle(key, before);
+    replaced.replace(key, before, after);
+    added.toggle(key, after);
+  }
+  t.deepEqual(replaced.leaves(), added.leaves());
+});
+
 test('a digest is the same in every process', (t) => {
   const digest = recordDigest('\x05cartsone' as RecordKey, bytesOf('a record'));
   t.deepEqual(digest, { high: 334_448_327, low: 806_704_376 });
