@@ -83,9 +83,9 @@ export class PageReader {
       walk: new RecordWalk(replica, STORE_PAGE),
       read: (...args) => replica.read(...args),
     };
-    const entries: RecordSource['entries'] = (...range) =>
+    const entries: RecordSource['entries'] = (partition, after, countMax, order) =>
       hints
-        .entries(...range)
+        .entries(partition, after, countMax, order)
         .map(({ key, hint }) => ({ key, record: hint === CORRUPT ? hint : hint.record }));
     this.hinted = { walk: new RecordWalk({ entries }), read: (...args) => hints.read(...args) };
   }
@@ -190,14 +190,16 @@ function readPage({ walk, read }: PageSource, wanted: PageRequest, keptCount = 0
   let deletedCount = 0;
   let isComplete = false;
   const visit = ({ key, record }: StoreEntry) => {
-    isComplete = isAscending ? key >= to : key < from;
+    // The walk includes its last bound, whereas a page excludes `to`.
+    isComplete = key === to;
     if (isComplete) return false;
     keys.push(key);
     // A map stores a delete as a tagged value, so that value is sent even in a keys-only page. The
     // receiver could not recognize the delete otherwise.
-    const hasValue = record === CORRUPT || !hasNoValue(key, record, 0);
+    const isLeading = deletedCount === keys.length - 1 && deletedCount < keptCount;
+    const hasValue = record === CORRUPT || !(keysOnly || isLeading) || !hasNoValue(key, record, 0);
     const sent = record !== CORRUPT && keysOnly && hasValue ? withoutValues(record) : record;
-    if (!hasValue && deletedCount === keys.length - 1 && deletedCount < keptCount) deletedCount++;
+    if (isLeading && !hasValue) deletedCount++;
     const isFit = sent !== CORRUPT && sent.length <= bytesMax;
     records.push(isFit ? sent : null);
     sentBytes += key.length + (isFit ? sent.length : 0);
@@ -217,7 +219,7 @@ function readPage({ walk, read }: PageSource, wanted: PageRequest, keptCount = 0
       return { through: from, keys, records };
     }
   }
-  const interval = { after, through: null };
+  const interval = { after, through: isAscending ? to : from };
   const leftCount = countMax + keptCount - keys.length;
   const last = walk.walk(partition, interval, leftCount, visit, order);
   return { through: isComplete ? null : last, keys, records };

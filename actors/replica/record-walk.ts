@@ -16,13 +16,15 @@ import type { StoreEntry } from '../../lib/core/store/partition-store.ts';
 export interface RecordSource {
   /**
    * Returns at most `countMax` records of a partition in the given key order, starting after the
-   * key `after`, or at the beginning if that is `null`.
+   * key `after`, or at the beginning if that is `null`. A source may omit the keys that follow
+   * `through`.
    */
   entries(
     partition: PartitionId,
     after: RecordKey | null,
     countMax: number,
     order?: KeyOrder,
+    through?: RecordKey | null,
   ): StoreEntry[];
 }
 
@@ -63,7 +65,8 @@ export class RecordWalk {
     let last = after;
     for (let leftCount = countMax; leftCount > 0; ) {
       const wantedCount = Math.min(leftCount, this.pageCount);
-      const page = this.source.entries(partition, last, wantedCount, order);
+      const page = this.source.entries(partition, last, wantedCount, order, through);
+      if (page.length > 0) this.adapt(page);
       for (const entry of page) {
         if (through !== null && isBefore(through, entry.key, order)) return null;
         last = entry.key;
@@ -71,7 +74,6 @@ export class RecordWalk {
       }
       if (page.length < wantedCount) return null;
       leftCount -= page.length;
-      this.adapt(page);
     }
     return last;
   }
@@ -79,7 +81,7 @@ export class RecordWalk {
   private adapt(page: readonly StoreEntry[]): void {
     const bytes = page.reduce((sum, { record }) => sum + sizeOf(record), 0);
     const fittingCount = Math.floor((this.pageSize.bytes * page.length) / Math.max(1, bytes));
-    const countMax = Math.min(this.pageSize.countMax, 2 * this.pageCount);
+    const countMax = Math.min(this.pageSize.countMax, Math.max(this.pageCount, 2 * page.length));
     this.pageCount = Math.max(1, Math.min(countMax, fittingCount));
   }
 }

@@ -240,8 +240,9 @@ export class Replica {
     after: RecordKey | null,
     countMax: number,
     order?: KeyOrder,
+    through?: RecordKey | null,
   ): StoreEntry[] {
-    return this.options.store.entries(partition, after, countMax, order);
+    return this.options.store.entries(partition, after, countMax, order, through);
   }
 
   // -------------------------------------------------------------------- writes on the coordinator

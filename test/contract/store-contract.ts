@@ -5,6 +5,7 @@
 import { fc } from '@fast-check/ava';
 import type { ExecutionContext, Implementation, TestFn } from 'ava';
 import {
+  isBefore,
   type KeyOrder,
   keyOrders,
   type PartitionId,
@@ -464,6 +465,10 @@ export function storeContract(test: TestFn, options: StoreContractOptions): void
             const page = spaceOf(store, space).entries(partition, key, 2, order);
             const wanted = model.entriesAfter(space, partition, key, order).slice(0, 2);
             t.deepEqual(readable(page), wanted);
+            const upToKey = spaceOf(store, space).entries(partition, null, 1000, order, key);
+            const all = model.entriesAfter(space, partition, null, order);
+            const isUpToKey = ([other]: (typeof all)[number]) => !isBefore(key, other, order);
+            t.deepEqual(readable(upToKey), all.filter(isUpToKey));
           }
         }
         for (const space of spaceNames) {

@@ -302,10 +302,11 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     after: RecordKey | null,
     countMax: number,
     order?: KeyOrder,
+    through?: RecordKey | null,
   ): StoreEntry[] {
     if (this.isStarting) this.reportProgress();
     const found = this.attempt('read', () =>
-      layeredEntries(this.layers(), keyspaceId, after, countMax, order),
+      layeredEntries(this.layers(), keyspaceId, after, countMax, order, through),
     );
     // Corruption is counted only after the layers are merged. A record that a write buffer replaces
     // may be partly removed from the tables, which is not corruption.

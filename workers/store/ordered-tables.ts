@@ -181,10 +181,11 @@ export class OrderedTables implements Layer {
     after: RecordKey | null,
     countMax: number,
     order?: KeyOrder,
+    through?: RecordKey | null,
   ): StoreEntry[] {
     const { runs } = this.runs;
     const layers = this.emptyTables.has(spaceOf(keyspaceId)) ? runs : [...runs, this.rest];
-    const entries = mergedPage(layers, keyspaceId, after, countMax, order ?? 'ascending');
+    const entries = mergedPage(layers, keyspaceId, after, countMax, order ?? 'ascending', through);
     return entries.map(({ key, record: sealed }) => {
       const record = this.unseal(keyspaceId, key, sealed as Uint8Array);
       if (record === CORRUPT) this.hasListedCorruption = true;
@@ -197,15 +198,20 @@ export class OrderedTables implements Layer {
     after: RecordKey | null,
     countMax: number,
     order: KeyOrder = 'ascending',
+    through: RecordKey | null = null,
   ): StoreEntry[] {
     const space = spaceOf(keyspaceId);
     const partition = partitionOfKeyspace(keyspaceId);
-    const afterBytes = after === null ? null : Buffer.from(after, 'latin1');
-    const entries = this.statements[space].pages.read(partition, afterBytes, countMax, order);
+    const entries = this.statements[space].pages.read(
+      partition,
+      { after, through },
+      countMax,
+      order,
+    );
     if (!this.order.verified.has(space)) {
       // A corrupt row may have made the scan start or end too early, so the rows at both ends are
       // checked.
-      this.order.around(space, partition, afterBytes ?? NO_KEY);
+      this.order.around(space, partition, Buffer.from(after ?? '', 'latin1'));
       this.order.around(space, partition, Buffer.from(entries.at(-1)?.key ?? '', 'latin1'));
     }
     return entries;

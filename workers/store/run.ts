@@ -7,7 +7,12 @@
  * 1. The block index `starts` has the keyspace ID and key of the first row of each block.
  * 2. Reading a block that is corrupt, missing or from another run throws {@link CorruptBlockError}.
  */
-import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import {
+  isBefore,
+  type KeyOrder,
+  type PartitionId,
+  type RecordKey,
+} from '../../lib/core/base/address.ts';
 import {
   type KeyspaceId,
   keyspaceIdOf,
@@ -217,6 +222,7 @@ export class Run implements Layer {
     after: RecordKey | null,
     countMax: number,
     order: KeyOrder = 'ascending',
+    through: RecordKey | null = null,
   ): StoreEntry[] {
     const isAscending = order === 'ascending';
     const key = after === null ? NO_KEY : Buffer.from(after, 'latin1');
@@ -232,14 +238,18 @@ export class Run implements Layer {
     }
     const found: StoreEntry[] = [];
     let last = after;
+    let isPastEnd = false;
     for (; found.length < countMax; isAscending ? cursor.next() : cursor.back()) {
       const { row } = cursor;
       if (row === null || row.keyspaceId !== keyspaceId) break;
       if (last !== null && (isAscending ? row.key <= last : row.key >= last)) {
         throw new RowOrderError();
       }
+      // A corrupt key can look like the end of the range, so the order of one more row is checked.
+      if (isPastEnd) break;
       last = row.key;
-      found.push({ key: row.key, record: row.sealed });
+      isPastEnd = through !== null && isBefore(through, last, order);
+      if (!isPastEnd) found.push({ key: row.key, record: row.sealed });
     }
     return found;
   }

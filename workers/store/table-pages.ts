@@ -12,6 +12,7 @@
 import type Database from 'better-sqlite3';
 import { isBefore, type KeyOrder, type RecordKey } from '../../lib/core/base/address.ts';
 import { NO_BYTES, readBinaryString } from '../../lib/core/base/bytes.ts';
+import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
 import type { StoreEntry } from '../../lib/core/store/partition-store.ts';
 import { RowOrderError } from './store-errors.ts';
 
@@ -25,13 +26,14 @@ type PackedPage = [rows: Buffer | null, sizes: string];
 const KEY_LENGTH_END = 2 ** 24;
 
 export class TablePages {
-  private readonly statements: Readonly<Record<KeyOrder, ReturnType<typeof preparePages>>>;
+  private readonly database: Database.Database;
+  private readonly table: string;
+  /** The statement for each combination of order and bounds, which is prepared on first use. */
+  private readonly statements: (Database.Statement | undefined)[] = [];
 
   constructor(database: Database.Database, table: string) {
-    this.statements = {
-      ascending: preparePages(database, table, '>', 'ASC'),
-      descending: preparePages(database, table, '<', 'DESC'),
-    };
+    this.database = database;
+    this.table = table;
   }
 
   /**
@@ -40,13 +42,48 @@ export class TablePages {
    *
    * @throws {RowOrderError} if the rows are out of order
    */
-  read(partition: number, after: Buffer | null, countMax: number, order: KeyOrder): StoreEntry[] {
-    const { selectFirst, selectAfter } = this.statements[order];
-    const page =
-      after === null
-        ? selectFirst.get(partition, countMax)
-        : selectAfter.get(partition, after, countMax);
-    return unpack(page as PackedPage, order);
+  read(partition: number, interval: KeyInterval, countMax: number, order: KeyOrder): StoreEntry[] {
+    const entries = this.query(partition, interval, countMax, order);
+    if (interval.through !== null && entries.length < countMax) {
+      // A corrupt key can look like the end of the range. It is then out of order with the row
+      // after it, which makes this query throw.
+      this.query(
+        partition,
+        { after: entries.at(-1)?.key ?? interval.after, through: null },
+        2,
+        order,
+      );
+    }
+    return entries;
+  }
+
+  private query(
+    partition: number,
+    { after, through }: KeyInterval,
+    countMax: number,
+    order: KeyOrder,
+  ): StoreEntry[] {
+    const bounds = [after, through]
+      .filter((key) => key !== null)
+      .map((key) => Buffer.from(key, 'latin1'));
+    const statement = this.statementFor(order, after !== null, through !== null);
+    return unpack(statement.get(partition, ...bounds, countMax) as PackedPage, order);
+  }
+
+  private statementFor(
+    order: KeyOrder,
+    hasAfter: boolean,
+    hasThrough: boolean,
+  ): Database.Statement {
+    const [after, through, direction] =
+      order === 'ascending' ? ['>', '<=', 'ASC'] : ['<', '>=', 'DESC'];
+    const index = (order === 'ascending' ? 0 : 4) + (hasAfter ? 2 : 0) + (hasThrough ? 1 : 0);
+    this.statements[index] ??= preparePage(
+      this.database,
+      `${this.table} WHERE partition = ?${hasAfter ? ` AND key ${after} ?` : ''}` +
+        `${hasThrough ? ` AND key ${through} ?` : ''} ORDER BY key ${direction}`,
+    );
+    return this.statements[index];
   }
 }
 
@@ -71,28 +108,17 @@ function unpack([rows, sizes]: PackedPage, order: KeyOrder): StoreEntry[] {
   return entries;
 }
 
-function preparePages(
-  database: Database.Database,
-  table: string,
-  comparison: '<' | '>',
-  direction: 'ASC' | 'DESC',
-) {
+/** @param source The table of the query, followed by its `WHERE` and `ORDER BY` clauses. */
+function preparePage(database: Database.Database, source: string): Database.Statement {
   // The columns of a corrupt row can have any type. Only a blob compares as `>= x''`. The `+` in
   // the limit keeps SQLite from compiling the statement again for each value that is bound to it.
-  const prepare = (condition: string) =>
-    database
-      .prepare(
-        `SELECT CAST(group_concat(key || value, '') AS BLOB),
-           json_group_array(
-             CASE WHEN key >= x'' AND length(key) < ${KEY_LENGTH_END}
-             THEN length(value) * ${KEY_LENGTH_END} + length(key) END)
-         FROM (
-           SELECT key, CASE WHEN sealed >= x'' THEN sealed ELSE x'' END AS value
-           FROM ${table} WHERE ${condition} ORDER BY key ${direction} LIMIT +?)`,
-      )
-      .raw();
-  return {
-    selectFirst: prepare('partition = ?'),
-    selectAfter: prepare(`partition = ? AND key ${comparison} ?`),
-  };
+  const sql = `
+    SELECT CAST(group_concat(key || value, '') AS BLOB),
+      json_group_array(
+        CASE WHEN key >= x'' AND length(key) < ${KEY_LENGTH_END}
+        THEN length(value) * ${KEY_LENGTH_END} + length(key) END)
+    FROM (
+      SELECT key, CASE WHEN sealed >= x'' THEN sealed ELSE x'' END AS value
+      FROM ${source} LIMIT +?)`;
+  return database.prepare(sql).raw();
 }

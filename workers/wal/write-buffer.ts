@@ -424,11 +424,12 @@ export class WriteBuffer implements Layer {
     after: RecordKey | null,
     countMax: number,
     order: KeyOrder = 'ascending',
+    through: RecordKey | null = null,
   ): StoreEntry[] {
     const sorted = this.sortedKeyspace(keyspaceId);
     if (sorted === null) return [];
     const { keys, entries } = sorted;
-    return pageOfSorted(keys, after, countMax, order, (index) => {
+    return pageOfSorted(keys, { after, through }, countMax, order, (index) => {
       if (entries[index]! < 0) entries[index] = this.find(keyspaceId, keys[index]!);
       return this.recordAt(entries[index]!);
     });

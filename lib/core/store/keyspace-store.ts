@@ -7,7 +7,12 @@ import { type KeyspaceId, keyspaceIdOf, type SpaceName } from './keyspace-id.ts'
 import type { PartitionStore, RecordSpace, StoredRecord, StoreEntry } from './partition-store.ts';
 
 /** The paging parameters of `RecordSpace.entries`. */
-type PageBounds = [after: RecordKey | null, countMax: number, order?: KeyOrder];
+type PageBounds = [
+  after: RecordKey | null,
+  countMax: number,
+  order?: KeyOrder,
+  through?: RecordKey | null,
+];
 
 /**
  * The base class of stores. It translates calls on the `hints` and `notes` tables into calls with a

@@ -31,6 +31,7 @@ export interface Layer {
     after: RecordKey | null,
     countMax: number,
     order?: KeyOrder,
+    through?: RecordKey | null,
   ): StoreEntry[];
 
   /**
@@ -51,12 +52,13 @@ export function layeredEntries(
   after: RecordKey | null,
   countMax: number,
   order: KeyOrder = 'ascending',
+  through: RecordKey | null = null,
 ): StoreEntry[] {
   const found: StoreEntry[] = [];
   let last = after;
   // Removal markers often occur in long runs, so the page size doubles to skip them quickly.
   for (let pageCount = countMax; found.length < countMax; ) {
-    const page = mergedPage(layers, keyspaceId, last, pageCount, order);
+    const page = mergedPage(layers, keyspaceId, last, pageCount, order, through);
     for (const entry of page) {
       if (entry.record !== CORRUPT && isRemoval(entry.record)) continue;
       if (found.push(entry) === countMax) return found;
@@ -111,6 +113,7 @@ export function mergedPage(
   after: RecordKey | null,
   countMax: number,
   order: KeyOrder,
+  through: RecordKey | null = null,
 ): StoreEntry[] {
   if (countMax === 0) return [];
   // Each layer of the store usually supplies only some of a page's entries. It is therefore first
@@ -119,7 +122,11 @@ export function mergedPage(
   let openCount = countMax;
   for (const [index, layer] of layers.entries()) {
     const share = Math.max(1, Math.ceil(openCount / (layers.length - index)));
-    const reader = new LayerReader(layer, keyspaceId, after, share, order);
+    const reader = new LayerReader(
+      (last, count) => layer.entries(keyspaceId, last, count, order, through),
+      after,
+      share,
+    );
     openCount -= reader.fetchedCount;
     if (reader.entry !== undefined) readers.push(reader);
   }
@@ -149,14 +156,8 @@ class LayerReader {
   private position = 0;
   private isLastPage: boolean;
 
-  constructor(
-    layer: Layer,
-    keyspaceId: KeyspaceId,
-    after: RecordKey | null,
-    countMax: number,
-    order: KeyOrder,
-  ) {
-    this.readPage = (last, count) => layer.entries(keyspaceId, last, count, order);
+  constructor(readPage: LayerReader['readPage'], after: RecordKey | null, countMax: number) {
+    this.readPage = readPage;
     this.page = this.readPage(after, countMax);
     this.isLastPage = this.page.length < countMax;
     this.entry = this.page[0];

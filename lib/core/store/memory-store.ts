@@ -128,9 +128,10 @@ class MemoryStore extends KeyspaceStore implements PartitionStore {
     after: RecordKey | null,
     countMax: number,
     order?: KeyOrder,
+    through?: RecordKey | null,
   ): StoreEntry[] {
     assert(this.isOpen, 'the store is closed');
-    return layeredEntries(this.layers(), keyspaceId, after, countMax, order);
+    return layeredEntries(this.layers(), keyspaceId, after, countMax, order, through);
   }
 
   nextPartitionIn(space: SpaceName, after: PartitionId | null): PartitionId | null {

@@ -65,8 +65,9 @@ export class ObjectBuffer implements Layer {
     after: RecordKey | null,
     countMax: number,
     order: KeyOrder = 'ascending',
+    through: RecordKey | null = null,
   ): StoreEntry[] {
-    return this.buffered.get(keyspaceId)?.entries(after, countMax, order) ?? [];
+    return this.buffered.get(keyspaceId)?.entries(after, countMax, order, through) ?? [];
   }
 
   nextPartition(space: SpaceName, after: PartitionId | null): PartitionId | null {

@@ -82,12 +82,15 @@ export interface RecordSpace {
    * @param after The key after which to start, or `null` to start at the beginning.
    * @param order With `'descending'`, the largest key comes first and `after` is an upper bound.
    * @default 'ascending'
+   * @param through The last key that the result may include, or `null` for no such bound.
+   * @default null
    */
   entries(
     partition: PartitionId,
     after: RecordKey | null,
     countMax: number,
     order?: KeyOrder,
+    through?: RecordKey | null,
   ): StoreEntry[];
 
   /**

@@ -3,6 +3,7 @@
  * sorted again after a key is removed or is inserted anywhere but at the end.
  */
 import type { KeyOrder, RecordKey } from '../base/address.ts';
+import type { KeyInterval } from '../base/key-interval.ts';
 import { upperBound } from '../base/search.ts';
 import type { StoreEntry } from './partition-store.ts';
 
@@ -49,35 +50,52 @@ export class SortedRecords<Content extends StoreEntry['record']> {
   }
 
   /** Lists records in key order, with the same paging as `RecordSpace.entries`. */
-  entries(after: RecordKey | null, countMax: number, order: KeyOrder): StoreEntry[] {
+  entries(
+    after: RecordKey | null,
+    countMax: number,
+    order: KeyOrder,
+    through: RecordKey | null = null,
+  ): StoreEntry[] {
     const keys = this.keys();
-    return pageOfSorted(keys, after, countMax, order, (index) => this.records.get(keys[index]!)!);
+    return pageOfSorted(
+      keys,
+      { after, through },
+      countMax,
+      order,
+      (index) => this.records.get(keys[index]!)!,
+    );
   }
 }
 
 /**
- * Returns the entries of up to `countMax` keys that follow `after` in the given order, or of the
- * first keys if `after` is `null`.
+ * Returns the entries of the first `countMax` keys of an interval, whose bounds are in the given
+ * order.
  *
  * @param sorted Distinct keys in ascending order.
  * @param recordAt Returns the record of the key at an index of `sorted`.
  */
 export function pageOfSorted(
   sorted: readonly RecordKey[],
-  after: RecordKey | null,
+  { after, through }: KeyInterval,
   countMax: number,
   order: KeyOrder,
   recordAt: (index: number) => StoreEntry['record'],
 ): StoreEntry[] {
-  const step = order === 'ascending' ? 1 : -1;
-  let index = step === 1 ? 0 : sorted.length - 1;
-  if (after !== null) {
-    index = upperBound(sorted, after);
-    if (step === -1) index -= index > 0 && sorted[index - 1] === after ? 2 : 1;
-  }
+  const isAscending = order === 'ascending';
+  const bound = isAscending ? upperBound : lowerBound;
+  const [low, high] = isAscending ? [after, through] : [through, after];
+  const start = low === null ? 0 : bound(sorted, low);
+  const end = high === null ? sorted.length : bound(sorted, high);
   const page: StoreEntry[] = [];
-  for (; index >= 0 && index < sorted.length && page.length < countMax; index += step) {
+  for (let offset = 0; offset < Math.min(countMax, end - start); offset++) {
+    const index = isAscending ? start + offset : end - 1 - offset;
     page.push({ key: sorted[index]!, record: recordAt(index) });
   }
   return page;
+}
+
+/** Returns the index of the first key that is not less than `key`. */
+function lowerBound(sorted: readonly RecordKey[], key: RecordKey): number {
+  const index = upperBound(sorted, key);
+  return index > 0 && sorted[index - 1] === key ? index - 1 : index;
 }

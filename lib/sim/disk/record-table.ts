@@ -54,15 +54,16 @@ export class RecordTable {
 
   /**
    * Returns up to `countMax` records of a partition in key order. It starts after the key `after`,
-   * or at the beginning if that is `null`.
+   * or at the beginning if that is `null`, and ends with `through` at the latest.
    */
   entries(
     partition: PartitionId,
     after: RecordKey | null,
     countMax: number,
     order: KeyOrder = 'ascending',
+    through: RecordKey | null = null,
   ): StoreEntry[] {
-    return this.partitions[partition]?.records.entries(after, countMax, order) ?? [];
+    return this.partitions[partition]?.records.entries(after, countMax, order, through) ?? [];
   }
 
   /** Returns the first non-empty partition after `after`, or `null` if there is none. */

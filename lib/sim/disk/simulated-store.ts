@@ -182,6 +182,7 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     after: RecordKey | null,
     countMax: number,
     order?: KeyOrder,
+    through?: RecordKey | null,
   ): StoreEntry[] {
     this.assertOpen();
     const entries = this.tableOf(keyspaceId).entries(
@@ -189,6 +190,7 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
       after,
       countMax,
       order,
+      through,
     );
     for (const { record } of entries) if (record === CORRUPT) this.corruptCount++;
     return entries;

@@ -357,6 +357,20 @@ test('a row of a run whose key is damaged can be removed', (t) => {
   again.close();
 });
 
+test('a corrupt key in a run that looks like the end of a range does not hide later rows', (t) => {
+  const file = path.join(temporaryFolder(t), 'a.db');
+  const options = { durability: 'normal', limits: smallLimits, writesRuns: true } as const;
+  const first = openNodeStore(storeOptions(file, options));
+  for (const key of ['key a', 'key b', 'key c'])
+    first.put(partitionId(0), keyOf(key), bytesOf('v'));
+  first.close();
+  damageText(file, 'key b');
+
+  const store = openNodeStore(storeOptions(file, options));
+  t.throws(() => store.entries(partitionId(0), null, 10, 'ascending', keyOf('key c')));
+  store.discard();
+});
+
 test('a filter denies no key that it has, and most others', (t) => {
   const filter = BloomFilter.forCount(1000);
   const hashAt = (index: number) => Math.imul(index + 1, 0x9e3779b1);
