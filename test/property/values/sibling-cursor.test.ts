@@ -1,7 +1,8 @@
 /** Compares the functions that read encoded records in place with those that decode them first. */
 import { fc, testProp } from '@fast-check/ava';
-import { currentItem, findItem, headOf, itemAt } from '../../../lib/api/map/item.ts';
-import { MalformedError } from '../../../lib/core/base/bytes.ts';
+import { currentItem, findItem, itemAt } from '../../../lib/api/map/item.ts';
+import { ByteWriter, MalformedError } from '../../../lib/core/base/bytes.ts';
+import { ItemTag } from '../../../lib/core/clock/item-tag.ts';
 import {
   expiryOfRecord,
   isSameWrite,
@@ -21,9 +22,13 @@ import '../../helpers/runner/same-cases.ts';
 
 const values = fc.option(fc.uint8Array({ maxLength: 200, size: 'max' }));
 
-const itemValues = fc
-  .record({ sequenceNumber: fc.maxSafeNat(), value: values })
-  .map((write) => Uint8Array.of(...headOf({ ...write, expiresMs: 0 }), ...(write.value ?? [])));
+const itemValues = fc.tuple(fc.maxSafeNat(), values).map(([sequenceNumber, value]) => {
+  const writer = new ByteWriter();
+  writer.uint8(value === null ? ItemTag.deleted : ItemTag.held);
+  writer.varint(sequenceNumber);
+  if (value !== null) writer.raw(value);
+  return writer.take();
+});
 
 /** Generates the record after each of a series of writes, some of which are concurrent. */
 function historiesOf(value: fc.Arbitrary<Uint8Array | null>): fc.Arbitrary<Uint8Array[]> {
