@@ -248,7 +248,9 @@ interface Summary extends CostSummary {
 /** Builds the summary from the medians of the trials. Results that were not measured are NaN. */
 export function summarize(rows: readonly Row[]): Summary {
   const value = (name: string, metric: MetricName, settings: Settings = {}): number => {
-    const row = rows.find((candidate) => candidate.name === name && hasAll(candidate, settings));
+    // Two benchmarks can use the same name for rows with different metrics.
+    const named = rows.filter((row) => row.name === name && metric in row.figures);
+    const row = named.find((candidate) => hasAll(candidate, settings));
     return median(row?.figures[metric] ?? []);
   };
   const rate = (name: string, settings?: Settings) => value(name, 'opsPerSecond', settings);
