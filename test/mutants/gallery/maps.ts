@@ -148,8 +148,8 @@ export const mapMutants: readonly Mutant[] = [
       {
         file: queue,
         replace:
-          'const waitList = this.waitLists.get(key)!;\n      if (waitList === UNCONTENDED) {\n        this.waitLists',
-        by: 'const waitList = this.waitLists.get(key) ?? UNCONTENDED;\n      if (waitList === UNCONTENDED) {\n        this.waitLists',
+          'const waitList = this.waitLists.get(key)!;\n      if (waitList === UNCONTENDED) {\n        this.unlock',
+        by: 'const waitList = this.waitLists.get(key) ?? UNCONTENDED;\n      if (waitList === UNCONTENDED) {\n        this.unlock',
       },
     ],
     plan: items,

@@ -11,14 +11,9 @@ import type {
   RecordKey,
   RequestId,
 } from '../../../lib/core/base/address.ts';
-import { MalformedError, NO_BYTES } from '../../../lib/core/base/bytes.ts';
+import { MalformedError } from '../../../lib/core/base/bytes.ts';
 import { FrameBuilder, type FrameSink } from '../../../lib/core/protocol/frame.ts';
-import {
-  clientPut,
-  type Message,
-  memberStatus,
-  ping,
-} from '../../../lib/core/protocol/messages.ts';
+import { type Message, memberStatus, ping } from '../../../lib/core/protocol/messages.ts';
 import { copiesIn, putOfCopy } from '../../helpers/protocol/copies.ts';
 import { readFrame } from '../../helpers/protocol/read-frame.ts';
 import { samples } from '../../helpers/protocol/samples.ts';
