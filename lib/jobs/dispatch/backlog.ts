@@ -14,7 +14,7 @@ import { CLOCK_CHECK_MS } from '../waiter.ts';
 import { watchWithRetry } from '../watch-with-retry.ts';
 import { backfillSortKeys, findPriorities, LEGACY_INDEX, listLane } from './lanes.ts';
 import { PollSchedule } from './poll-schedule.ts';
-import { type Lane, type PrefetchLimits, PrefetchQueue } from './prefetch-queue.ts';
+import type { Lane, PrefetchQueue } from './prefetch-queue.ts';
 
 export interface BacklogListener {
   /** Called after a job has changed. `job` is `undefined` if it no longer exists. */
@@ -32,7 +32,7 @@ export class Backlog {
   /** True once the prefetch queue knows which priorities have stored jobs. */
   isLoaded = false;
   private readonly store: JobStore<unknown>;
-  private readonly limits: PrefetchLimits;
+  private readonly createPrefetch: () => PrefetchQueue;
   private readonly listener: BacklogListener;
   private readonly signal: AbortSignal;
   private readonly polls: PollSchedule;
@@ -49,16 +49,16 @@ export class Backlog {
   /** @param signal Ends the watch and the background scans. */
   constructor(
     store: JobStore<unknown>,
-    limits: PrefetchLimits,
+    createPrefetch: () => PrefetchQueue,
     listener: BacklogListener,
     signal: AbortSignal,
   ) {
     const { time, queues } = store.environment;
     this.store = store;
-    this.limits = limits;
+    this.createPrefetch = createPrefetch;
     this.listener = listener;
     this.signal = signal;
-    this.prefetch = new PrefetchQueue(limits);
+    this.prefetch = createPrefetch();
     this.polls = new PollSchedule(time, queues?.pollMs);
     this.offsetMs = time.wallMs - time.nowMs;
   }
@@ -82,7 +82,7 @@ export class Backlog {
   };
 
   private reset(): void {
-    this.prefetch = new PrefetchQueue(this.limits);
+    this.prefetch = this.createPrefetch();
     this.isLoaded = false;
     this.listener.onMissedChanges();
   }
@@ -144,7 +144,7 @@ export class Backlog {
     if (!this.isOutdated || !this.isLoaded || !isJobWanted) return claim();
     this.isOutdated = false;
     this.isLoaded = false;
-    this.prefetch = new PrefetchQueue(this.limits);
+    this.prefetch = this.createPrefetch();
     await this.findLanes(this.prefetch);
     const result = await claim();
     polls.onPolled(startMs);

@@ -1,7 +1,8 @@
 /**
  * Predicts whether a claim would be blocked, so that a dispatcher starts only claims that are likely
- * to succeed. A **blocker** is a lease, a limiter, a barrier or an earlier attempt of the job, and is
- * identified by a name. The prediction uses the cached records and the dispatcher's own writes.
+ * to succeed. A **blocker** is a lease, a limiter, a barrier, a pending batch or an earlier attempt
+ * of the job, and is identified by a name. The prediction uses the cached records and the
+ * dispatcher's own writes.
  */
 import type { JobStore } from '../job-store.ts';
 import {
@@ -13,6 +14,7 @@ import {
 import { CLOCK_CHECK_MS } from '../waiter.ts';
 import type { Backlog } from './backlog.ts';
 import type { WorkerRegistry } from './job-leases.ts';
+import { BATCH_PREFIX, type PendingBatches } from './pending-batches.ts';
 import { RUN_PREFIX, SUSPECT_LIMITER } from './prefetch-queue.ts';
 import type { WorkerPool } from './worker-pool.ts';
 
@@ -22,6 +24,7 @@ export interface QueueState {
   readonly backlog: Backlog;
   readonly registry: WorkerRegistry;
   readonly pool: WorkerPool;
+  readonly batches: PendingBatches;
 }
 
 export class ClaimBlockers {
@@ -43,8 +46,9 @@ export class ClaimBlockers {
   }
 
   readonly isBlocked = (name: string): boolean => {
-    const { store, backlog, registry, pool } = this.state;
+    const { store, backlog, registry, pool, batches } = this.state;
     if (name.startsWith(RUN_PREFIX)) return this.isInUse(name.slice(RUN_PREFIX.length));
+    if (name.startsWith(BATCH_PREFIX)) return batches.has(name);
     if (name === SUSPECT_LIMITER) return !pool.canAnyTake(true);
     if (this.unexpected.has(name)) return true;
     if (name.startsWith(LEASE_PREFIX)) return registry.has(name);

@@ -32,9 +32,11 @@ import { Backlog } from './backlog.ts';
 import { ClaimBlockers } from './claim-blockers.ts';
 import { WorkerRegistry } from './job-leases.ts';
 import { JobWriter } from './job-writer.ts';
+import type { PendingBatches } from './pending-batches.ts';
 import {
   type Entry,
   type PrefetchLimits,
+  PrefetchQueue,
   RUN_PREFIX,
   type Shard,
   SUSPECT_LIMITER,
@@ -45,8 +47,7 @@ import type { WorkerSession } from './worker-session.ts';
 
 export interface DispatcherOptions {
   readonly limits: PrefetchLimits;
-  /** The jobs that must not be claimed yet, because earlier jobs of their batch may be missing. */
-  readonly addingIds: ReadonlySet<string>;
+  readonly batches: PendingBatches;
   /** Called when the dispatcher ends, after its last session or at an error. */
   readonly onEnd: () => void;
 }
@@ -71,18 +72,30 @@ export class Dispatcher {
 
   constructor(store: JobStore<unknown>, options: DispatcherOptions) {
     const { signal } = this.shutdown;
+    const { batches } = options;
     this.store = store;
     this.options = options;
     this.waiter = new Waiter(store.environment.time);
     const { onChange, onRunning, onMissedChanges, end: onEnd } = this;
     const listener = { onChange, onRunning, onMissedChanges, onEnd };
-    this.backlog = new Backlog(store, options.limits, listener, signal);
+    this.backlog = new Backlog(
+      store,
+      () => new PrefetchQueue(options.limits, batches.nameOf),
+      listener,
+      signal,
+    );
     this.registry = new WorkerRegistry(store, this.onRecordChanged, () => {
       for (const session of this.pool.sessions.values())
         session.notify((notice) => (notice.isHeartbeatDue = true));
     });
     this.pool = new WorkerPool(this.registry);
-    const state = { store, backlog: this.backlog, registry: this.registry, pool: this.pool };
+    const state = {
+      store,
+      backlog: this.backlog,
+      registry: this.registry,
+      pool: this.pool,
+      batches,
+    };
     this.blockers = new ClaimBlockers(state);
     const writerListener = {
       onSettled: this.onSettled,
@@ -158,7 +171,7 @@ export class Dispatcher {
     this.endIfUnused();
   }
 
-  wake(): void {
+  private wake(): void {
     if (this.pool.isJobWanted) this.waiter.wake();
   }
 
@@ -213,7 +226,8 @@ export class Dispatcher {
     this.unblock(name);
   };
 
-  private unblock(name: string): void {
+  /** Checks the jobs that wait for the named blocker again. */
+  unblock(name: string): void {
     this.blockers.unblock(name);
     this.wake();
   }
@@ -282,7 +296,6 @@ export class Dispatcher {
       const action = backlog.prefetch.next(store.wallMs, blockers.isBlocked, shard);
       if ('dueMs' in action) return action.dueMs;
       if ('lane' in action) await backlog.read(action.lane);
-      else if (this.options.addingIds.has(action.entry.id)) break;
       else this.assign(action.entry);
     }
     return Number.POSITIVE_INFINITY;

@@ -10,7 +10,7 @@
  * make it grow, up to `countMax` entries.
  *
  * Each cached job is in one list: `delayed` until it is due, then `ready`, or `blocked` while a
- * lease, limiter, barrier or earlier attempt prevents its claim.
+ * lease, limiter, barrier, pending batch or earlier attempt prevents its claim.
  *
  * Invariant: no job is returned while the unread part of a lane may contain a due job that ranks
  * before it, unless the cache is full. When dispatchers compete for the same jobs, each also
@@ -29,6 +29,8 @@ export interface Entry extends JobRef {
    * workers.
    */
   readonly isSuspect: boolean;
+  /** The name of the batch that was still being stored when the job was cached, if any. */
+  readonly batch: string | undefined;
   dueMs: number;
   /** The list that currently contains the entry: ready, delayed, or one of the blocked lists. */
   list: EntryList;
@@ -170,6 +172,7 @@ export const SUSPECT_LIMITER = 'suspect';
 
 export class PrefetchQueue {
   private readonly limits: PrefetchLimits;
+  private readonly batchOf: (id: string) => string | undefined;
   private readonly lanes = new Map<number | null, Lane>();
   private readonly entries = new Map<string, Entry>();
   private readonly ready = new EntryList(ranksBefore);
@@ -192,7 +195,9 @@ export class PrefetchQueue {
    */
   private changedIds: Set<string> | null = null;
 
-  constructor(limits: PrefetchLimits) {
+  /** @param batchOf Returns the name of the pending batch that contains a job, if there is one. */
+  constructor(limits: PrefetchLimits, batchOf: PrefetchQueue['batchOf'] = () => undefined) {
+    this.batchOf = batchOf;
     this.limits = limits;
   }
 
@@ -369,7 +374,17 @@ export class PrefetchQueue {
     const list = dueMs > wallMs ? this.delayed : this.ready;
     const isSuspect = worker !== undefined && problem === WORKER_LOST;
     this.insert(
-      { id, sortKey, key, worker, isSuspect, lane: this.laneOf(priority), dueMs, list },
+      {
+        id,
+        sortKey,
+        key,
+        worker,
+        isSuspect,
+        batch: this.batchOf(id),
+        lane: this.laneOf(priority),
+        dueMs,
+        list,
+      },
       list,
     );
   }
@@ -452,9 +467,10 @@ function limitersOfRunning({ worker, key }: Entry): string[] {
 }
 
 /** Returns the names of everything that can block the claim of a job. */
-function blockersOf({ id, sortKey, worker, key, isSuspect }: Entry): string[] {
+function blockersOf({ id, sortKey, worker, key, isSuspect, batch }: Entry): string[] {
   // The lease comes first, so that all running jobs of a worker wait in one list.
   const names = worker === undefined ? [] : [leaseName(worker)];
+  if (batch !== undefined) names.push(batch);
   names.push(RUN_PREFIX + id, ...barriersOf({ id, sortKey }));
   if (key !== undefined) names.push(keyLimiterName(key));
   if (isSuspect) names.push(SUSPECT_LIMITER);

@@ -6,7 +6,6 @@
  * Workers that disagree about a queue's options get separate dispatchers, which compete for jobs.
  */
 import {
-  createItem,
   type Maps,
   mapsOf,
   type RequestSettings,
@@ -14,12 +13,12 @@ import {
   type StoreEnvironment,
 } from '../../api/map/internal.ts';
 import { unreachable } from '../../core/base/assert.ts';
-import { indefinite } from '../../core/errors.ts';
 import { JobStore } from '../job-store.ts';
 import type { QueueSettings } from '../options.ts';
 import { Dispatcher } from './dispatcher.ts';
+import { PendingBatches } from './pending-batches.ts';
 import { type PrefetchLimits, prefetchLimits } from './prefetch-queue.ts';
-import type { AddRequest, DispatchRequest, OpenRequest } from './protocol.ts';
+import type { DispatchRequest, OpenRequest } from './protocol.ts';
 import { WorkerSession } from './worker-session.ts';
 
 export const dispatchService = createDispatchService(prefetchLimits);
@@ -34,16 +33,18 @@ class DispatchService {
   /** The running dispatchers, by the name and options of their queues. */
   private readonly dispatchers = new Map<string, Dispatcher>();
   private readonly sessions = new Map<string, { dispatcher: Dispatcher; session: WorkerSession }>();
-  /** The generated ids of the jobs whose batches are being stored. */
-  private readonly addingIds = new Set<string>();
+  private readonly batches: PendingBatches;
 
   constructor(environment: StoreEnvironment, limits: PrefetchLimits) {
     this.maps = mapsOf(environment);
     this.limits = limits;
+    this.batches = new PendingBatches(this.maps, (name) => {
+      for (const dispatcher of this.dispatchers.values()) dispatcher.unblock(name);
+    });
   }
 
   readonly handle = (request: DispatchRequest, settings: RequestSettings): Promise<unknown> => {
-    if (request.type === 'add') return this.add(request, settings.timeoutMs);
+    if (request.type === 'add') return this.batches.add(request, settings.timeoutMs);
     if (request.type === 'open') return this.open(request, settings.signal);
     const found = this.sessions.get(request.session);
     if (found === undefined) return Promise.resolve(null);
@@ -83,29 +84,11 @@ class DispatchService {
     if (dispatcher === undefined) {
       const numbers = Object.entries(settings).map(([name, text]) => [name, Number(text)]);
       const store = new JobStore(this.maps, queue, Object.fromEntries(numbers) as QueueSettings);
-      const { limits, addingIds } = this;
+      const { limits, batches } = this;
       const onEnd = () => this.dispatchers.delete(key);
-      dispatcher = new Dispatcher(store, { limits, addingIds, onEnd });
+      dispatcher = new Dispatcher(store, { limits, batches, onEnd });
       this.dispatchers.set(key, dispatcher);
     }
     return dispatcher;
-  }
-
-  /**
-   * Stores new jobs with independent writes, which need neither a read nor an intent. The writes can
-   * complete in any order, so dispatchers claim none of the jobs until all have completed.
-   */
-  private async add({ queue, jobs }: AddRequest, timeoutMs: number): Promise<null> {
-    const map = this.maps.map(queue);
-    for (const [id] of jobs) this.addingIds.add(id);
-    const results = await Promise.allSettled(
-      jobs.map(([id, job]) => createItem(map, id, job, { timeoutMs })),
-    );
-    for (const [id] of jobs) this.addingIds.delete(id);
-    for (const dispatcher of this.dispatchers.values()) dispatcher.wake();
-    const errors = results.flatMap((one) => (one.status === 'rejected' ? [one.reason] : []));
-    if (errors.length === 0) return null;
-    const isNoneStored = errors.length === jobs.length && errors.every((error) => error.definite);
-    throw isNoneStored ? errors[0] : indefinite(errors[0]);
   }
 }

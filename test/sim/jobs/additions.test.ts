@@ -1,5 +1,6 @@
 /** Batches of added jobs, their IDs, and replacing a job. These tests use virtual time. */
 import test from 'ava';
+import { RingletError } from '../../../lib/core/errors.ts';
 import type { AddRequest } from '../../../lib/jobs/dispatch/protocol.ts';
 import { never, range, SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
 
@@ -102,4 +103,48 @@ test('a successor displaces progress, and fails alone if it is still too large',
     { value: true },
   ]);
   t.like(await jobs.get('a'), { next: { task: 'y'.repeat(1000) } });
+});
+
+test('a batch with a hanging write delays only its own jobs', async (t) => {
+  const jobs = new SimulatedJobs<string>();
+  jobs.work();
+  await jobs.run(500);
+  const { sequencer } = jobs.producer;
+  const { set } = sequencer;
+  const hang = Promise.withResolvers<void>();
+  sequencer.set = (...request) => {
+    sequencer.set = set;
+    return hang.promise.then(() => set(...request));
+  };
+  const added = Promise.all([jobs.queue.add('first'), jobs.queue.add('second')]);
+  await jobs.run(200);
+  await jobs.add('other');
+  await jobs.run(500);
+  t.deepEqual(jobs.begun, ['other']);
+  hang.resolve();
+  await jobs.settle(added);
+  await jobs.run(500);
+  t.deepEqual(jobs.begun, ['other', 'first', 'second']);
+});
+
+test('a batch keeps its order if a write times out and is completed later', async (t) => {
+  const jobs = new SimulatedJobs<string>();
+  jobs.work();
+  await jobs.run(500);
+  const { sequencer } = jobs.producer;
+  const { set, read } = sequencer;
+  // Like the sequencer, this mock completes the write in the background, and before any read of it.
+  sequencer.set = (...request) => {
+    sequencer.set = set;
+    const completed = jobs.cluster.sleep(1000).then(() => set(...request));
+    sequencer.read = (location, settings) =>
+      location.recordKey === request[1].recordKey
+        ? completed.then(() => read(location, settings))
+        : read(location, settings);
+    return Promise.reject(new RingletError('RINGLET_TIMEOUT', 'late', { definite: false }));
+  };
+  const added = Promise.all([jobs.queue.add('first'), jobs.queue.add('second')]);
+  await t.throwsAsync(jobs.settle(added), { code: 'RINGLET_TIMEOUT' });
+  await jobs.run(2000);
+  t.deepEqual(jobs.begun, ['first', 'second']);
 });
