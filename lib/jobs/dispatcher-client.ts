@@ -33,6 +33,9 @@ export interface DispatcherClientOptions {
   readonly onFailed: (error: unknown) => void;
 }
 
+/** How long a stopping worker tries to replace a lost session before it gives up its lease. */
+const STOP_RECONNECT_MS = 2000;
+
 export class DispatcherClient<Task> {
   private readonly store: JobStore<Task>;
   private readonly options: DispatcherClientOptions;
@@ -40,8 +43,13 @@ export class DispatcherClient<Task> {
   private readonly worker: string;
   /** Woken when the session is abandoned. */
   private readonly waiter: Waiter;
+  /** Woken when the state changes, or when the last request for a job is answered. */
+  private readonly stopWaiter: Waiter;
   /** The id of the latest session. */
   private session = '';
+  private sessionCount = 0;
+  /** The number of the latest session's unanswered requests for a job. */
+  private wantingCount = 0;
   private state: 'opening' | 'open' | 'lost' | 'ended' = 'lost';
   /** Resolves when the next session is open, or the client has ended. */
   private opened = Promise.withResolvers<void>();
@@ -56,6 +64,7 @@ export class DispatcherClient<Task> {
     this.options = options;
     this.callService = serviceCallerOf(store.jobs, dispatchService);
     this.waiter = new Waiter(store.environment.time);
+    this.stopWaiter = new Waiter(store.environment.time);
   }
 
   get isOpen(): boolean {
@@ -70,20 +79,40 @@ export class DispatcherClient<Task> {
 
   /** Sends a `NextRequest` in the open session. Returns `null` if that session has been lost. */
   next(ended: EndedAttempt | null, wantsJob: boolean): Promise<NextResponse | null> {
+    if (wantsJob) this.wantingCount++;
     return this.call({ type: 'next', session: this.session, ended, wantsJob });
   }
 
-  /** Ends the waiting requests for jobs, and waits until their claims in flight are released. */
+  /**
+   * Ends the waiting requests for jobs, and waits until each claim has arrived or is released. A lost
+   * session may have lost a claim, which only a new session can release. The client waits
+   * {@link STOP_RECONNECT_MS} for one.
+   */
   async stop(): Promise<void> {
-    if (this.isOpen) await this.call({ type: 'stop', session: this.session });
+    const { time } = this.store.environment;
+    if (this.sessionCount === 0 || (this.isOpen && (await this.stopSession()))) return;
+    const endMs = time.nowMs + STOP_RECONNECT_MS;
+    while (!this.hasEnded && time.nowMs < endMs) {
+      if (!this.isOpen) await this.stopWaiter.wait(endMs - time.nowMs);
+      else if (await this.stopSession()) return;
+    }
+  }
+
+  /** Returns false if the session was lost before all of its requests for jobs were answered. */
+  private async stopSession(): Promise<boolean> {
+    const { session } = this;
+    await this.call({ type: 'stop', session, isResumed: this.sessionCount > 1 });
+    while (this.isCurrent(session) && this.wantingCount > 0)
+      await this.stopWaiter.wait(Number.POSITIVE_INFINITY);
+    return this.isCurrent(session);
   }
 
   /** Keeps a session open until the signal is aborted, and then deletes the worker's lease. */
   async run(signal: AbortSignal): Promise<void> {
     const { held, environment } = this.store;
     signal.addEventListener('abort', () => this.end());
-    for (let count = 1; !this.hasEnded; count++) {
-      await this.runSession(`${this.worker} ${count}`);
+    while (!this.hasEnded) {
+      await this.runSession();
       // A renewal in flight must not overlap the next one, or bring back a deleted lease.
       await this.renewal;
       if (!this.hasEnded) await environment.time.sleep(backoffMs(RETRY_BACKOFF, this.retryCount++));
@@ -103,11 +132,13 @@ export class DispatcherClient<Task> {
   }
 
   /** Opens a session, and returns when it has been lost. */
-  private async runSession(session: string): Promise<void> {
+  private async runSession(): Promise<void> {
     const { store, worker, options } = this;
     const heartbeat = await this.renewLease();
     if (this.hasEnded) return;
+    const session = `${worker} ${++this.sessionCount}`;
     this.session = session;
+    this.wantingCount = 0;
     this.state = 'opening';
     const texts = Object.entries(store.settings).map(([name, value]) => [name, String(value)]);
     await this.call({
@@ -123,6 +154,7 @@ export class DispatcherClient<Task> {
     this.state = 'open';
     this.opened.resolve();
     this.opened = Promise.withResolvers();
+    this.stopWaiter.wake();
     this.listen(session, heartbeat).catch(this.fail);
     while (this.isOpen) await this.waiter.wait(Number.POSITIVE_INFINITY);
   }
@@ -153,9 +185,12 @@ export class DispatcherClient<Task> {
       this.checkError(error);
     }
     if (!this.isCurrent(request.session)) return null;
+    if (request.type === 'next' && request.wantsJob && --this.wantingCount === 0)
+      this.stopWaiter.wake();
     if (response !== null) return response as Responses[Request['type']];
     this.state = 'lost';
     this.waiter.wake();
+    this.stopWaiter.wake();
     return null;
   }
 
@@ -189,5 +224,6 @@ export class DispatcherClient<Task> {
     this.state = 'ended';
     this.opened.resolve();
     this.waiter.wake();
+    this.stopWaiter.wake();
   }
 }

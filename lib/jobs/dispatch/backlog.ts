@@ -14,7 +14,7 @@ import { CLOCK_CHECK_MS } from '../waiter.ts';
 import { watchWithRetry } from '../watch-with-retry.ts';
 import { backfillSortKeys, findPriorities, LEGACY_INDEX, listLane } from './lanes.ts';
 import { PollSchedule } from './poll-schedule.ts';
-import type { Lane, PrefetchQueue } from './prefetch-queue.ts';
+import type { Lane, PageItem, PrefetchQueue } from './prefetch-queue.ts';
 
 export interface BacklogListener {
   /** Called after a job has changed. `job` is `undefined` if it no longer exists. */
@@ -114,13 +114,21 @@ export class Backlog {
 
   /** Reads the next page of a lane into the prefetch queue. */
   read(lane: Lane): Promise<void> {
-    const list = async (after: string, count: number) => {
-      const page = await listLane(this.store, lane.priority, after, count);
-      for (const { id, job } of page)
-        if (job?.worker !== undefined) this.listener.onRunning(id, job.worker);
-      return page;
-    };
+    const list = (after: string, count: number) => this.list(lane.priority, after, count);
     return this.prefetch.read(lane, list, this.store);
+  }
+
+  /** Reports the running jobs among the first `count` jobs of each lane, without caching them. */
+  async findRunning(count: number): Promise<void> {
+    for (const priority of [null, ...(await findPriorities(this.store))])
+      await this.list(priority, '', count);
+  }
+
+  private async list(priority: number | null, after: string, count: number): Promise<PageItem[]> {
+    const page = await listLane(this.store, priority, after, count);
+    for (const { id, job } of page)
+      if (job?.worker !== undefined) this.listener.onRunning(id, job.worker);
+    return page;
   }
 
   /** The time until the next poll, which is `Infinity` in a cluster. */

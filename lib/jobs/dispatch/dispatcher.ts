@@ -41,7 +41,7 @@ import {
   type Shard,
   SUSPECT_LIMITER,
 } from './prefetch-queue.ts';
-import type { ListenRequest, NextRequest, NextResponse, Notice } from './protocol.ts';
+import type { ListenRequest, NextRequest, NextResponse, Notice, StopRequest } from './protocol.ts';
 import { WorkerPool } from './worker-pool.ts';
 import type { WorkerSession } from './worker-session.ts';
 
@@ -115,6 +115,7 @@ export class Dispatcher {
     const earlier = this.pool.sessions.get(worker);
     this.pool.sessions.set(worker, session);
     if (earlier !== undefined) this.close(earlier);
+    for (const id of earlier?.held.keys() ?? []) this.onRunning(id, worker);
     for (const id of session.held.keys()) session.onJobChanged(id);
     for (const id of this.backlog.prefetch.jobsOf(worker)) this.onRunning(id, worker);
     for (const name of this.registry.barrierNames) this.pool.reportBarrier(name);
@@ -154,9 +155,11 @@ export class Dispatcher {
     return new Promise((resolve) => session.listen(resolve));
   }
 
-  async stop(session: WorkerSession): Promise<true> {
+  async stop(session: WorkerSession, { isResumed }: StopRequest): Promise<true> {
     session.stop();
     this.writer.releaseSurplus(session);
+    // A dispatcher reads jobs only while a worker wants one, so it may not have seen a lost claim.
+    if (isResumed) await this.backlog.findRunning(this.options.limits.pageSize);
     while (session.operations.size > 0) await Promise.all(session.operations);
     return true;
   }

@@ -76,12 +76,17 @@ export interface Notice {
   readonly itemErrors: ErrorData[];
 }
 
-/**
- * `stop` ends the waiting requests for jobs, and is answered once no write for the worker is in
- * flight. `close` ends the session.
- */
-export interface EndRequest {
-  readonly type: 'stop' | 'close';
+/** Ends the waiting requests for jobs. It is answered once no write for the worker is in flight. */
+export interface StopRequest {
+  readonly type: 'stop';
+  readonly session: string;
+  /** True if the worker has had an earlier session, in which a claim may have been lost. */
+  readonly isResumed: boolean;
+}
+
+/** Ends the session. */
+export interface CloseRequest {
+  readonly type: 'close';
   readonly session: string;
 }
 
@@ -92,7 +97,7 @@ export interface AddRequest {
   readonly jobs: readonly (readonly [id: string, job: Job<unknown>])[];
 }
 
-export type SessionRequest = OpenRequest | NextRequest | ListenRequest | EndRequest;
+export type SessionRequest = OpenRequest | NextRequest | ListenRequest | StopRequest | CloseRequest;
 
 export type DispatchRequest = SessionRequest | AddRequest;
 

@@ -55,7 +55,7 @@ class DispatchService {
       case 'listen':
         return dispatcher.listen(session, request);
       case 'stop':
-        return dispatcher.stop(session);
+        return dispatcher.stop(session, request);
       case 'close':
         dispatcher.close(session);
         return Promise.resolve(true);

@@ -223,7 +223,7 @@ export class SimulatedJobs<Task> {
       end.abort();
       return this.cluster.settle(ended);
     };
-    return { process, queue, stop };
+    return { process, queue, stop, abort: () => end.abort() };
   }
 
   settle<T>(promise: Promise<T>): Promise<T> {

@@ -88,6 +88,38 @@ test('a claim whose response is lost is released, and its attempt does not count
   }
 });
 
+test('a claim whose response is lost while the worker stops does not count as an attempt', async (t) => {
+  for (const isDispatcherReplaced of [false, true]) {
+    for (const stopMoment of ['before the loss', 'after the loss']) {
+      const jobs = new SimulatedJobs<string>({ attemptsMax: 1 });
+      const { process, abort, stop } = jobs.work();
+      process.onAnswer = (response) => {
+        if (!hasClaim(response)) return;
+        if (stopMoment === 'before the loss') abort();
+        else void jobs.cluster.sleep(1).then(abort);
+        if (isDispatcherReplaced) process.reconnect();
+        lose();
+      };
+      await jobs.add('a', { id: 'a' });
+      await jobs.run(1000);
+      await stop();
+      const scenario = `stop ${stopMoment}, dispatcher replaced: ${isDispatcherReplaced}`;
+      t.like(await jobs.get('a'), { state: 'waiting', attempts: 0 }, scenario);
+    }
+  }
+});
+
+test('a stopping worker waits only two seconds for an unreachable dispatcher', async (t) => {
+  const jobs = new SimulatedJobs<string>();
+  const { process, stop } = jobs.work();
+  await jobs.run(500);
+  process.onRequest = lose;
+  process.reconnect();
+  const startMs = jobs.cluster.nowMs;
+  await stop();
+  t.true(jobs.cluster.nowMs - startMs < 4000);
+});
+
 test('a retry that is claimed in a lost response is released when the outcome is resent', async (t) => {
   const jobs = new SimulatedJobs<string>({ retryMs: 0, attemptsMax: 2 });
   const attempts: number[] = [];
