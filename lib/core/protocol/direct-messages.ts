@@ -34,7 +34,7 @@ const acknowledgedCommits: FieldType<readonly AcknowledgedCommit[]> = listOf(
     },
   },
   4,
-  12,
+  18,
 );
 
 /**

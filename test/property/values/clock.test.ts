@@ -147,7 +147,7 @@ class Cluster {
   private readonly lastWriterWins: boolean;
   private readonly writes: Write[] = [];
   private readonly replicas: State[];
-  private readonly incarnations: number[] = new Array(REPLICA_COUNT).fill(0);
+  private readonly incarnations: number[] = new Array(REPLICA_COUNT).fill(1);
   private readonly contexts: { vector: VersionVector; ids: ReadonlySet<number> }[];
   /** Every state that ever was, with the replica that had it. */
   readonly history: (State & { readonly replica: number })[] = [];
@@ -353,7 +353,7 @@ testProp(
   [threeRelatedSets, fc.nat(), fc.option(fc.uint8Array({ maxLength: 200 })), fc.nat(9)],
   (t, [set, other, third], choice, value, floor) => {
     const known = contextOf(set).map(({ actor }) => actor);
-    const actors = [...known, createActorId(0, 0), createActorId(9, 1)];
+    const actors = [...known, createActorId(0, 1), createActorId(9, 1)];
     const self = actors[choice % actors.length]!;
     for (const before of [set, other, third, emptyVersionSet(false, set.replicationFactor)]) {
       const isEmpty = contextOf(before).length === 0;

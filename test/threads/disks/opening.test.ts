@@ -158,12 +158,18 @@ test('a rollback to after the last saved progress is reported when the nodes det
   const setBack = snapshot(folders[0]!);
   const notes = path.join(folders[1]!, 'cluster.json');
   const earlier = fs.readFileSync(notes);
-  await writeRound(options, 2);
+  {
+    await using cluster = await Cluster.open(options);
+    await setItems(cluster, 2);
+    // A node detects the loss from a dot of its own, which only bucket writes have.
+    await cluster.bucket('carts').put('ann', Uint8Array.of(1), { coordinator: 'a', w: 3 });
+  }
   setBack();
-  // A process that is killed leaves notes that are some seconds old.
+  // A process that is killed leaves a cluster.json that is some seconds old.
   fs.writeFileSync(notes, earlier);
   await using cluster = await Cluster.open(options);
   t.deepEqual(await valuesOf(cluster), [2]);
+  await cluster.bucket('carts').get('ann', { r: 3 });
   const detail = `"${folders[0]}": the store is older than the state that other nodes last saw`;
   const told = await eventsOf(cluster).next(({ type }) => type === 'store');
   t.like(told, { status: 'rolled-back', detail });
