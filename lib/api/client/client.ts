@@ -326,6 +326,7 @@ export class Client {
    */
   private directOwnersOf(request: PutRequest, nowMs: number): readonly ActorAddress[] | null {
     if (request.bytes > DIRECT_WRITE_BYTES_MAX || this.requests.tracer !== null) return null;
+    if (request.settings.coordinatorId !== undefined) return null;
     const owners = this.nodes.lists.of(request.partition, request.replicationFactor);
     if (!this.nodes.areHealthy(owners, nowMs)) return null;
     const areResponsive = this.direct?.areResponsive(owners, this.ring.epoch) === true;

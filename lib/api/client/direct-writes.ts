@@ -364,13 +364,13 @@ export class DirectWrites {
   /** Stops waiting for a node that has stopped. */
   onMemberDown(member: ActorAddress): void {
     const nowMs = this.options.link.nowMs();
+    // All of the node's messages are removed first, so that no failed write expedites one of them.
     const writes = this.queued.get(member) ?? [];
     this.queued.delete(member);
+    const lost = [...this.sent].filter(([, batch]) => batch.node === member);
+    for (const [requestId] of lost) this.sent.delete(requestId);
     this.failBatch({ node: member, writes }, 'moved', nowMs);
-    for (const [requestId, batch] of [...this.sent]) {
-      if (batch.node !== member || !this.sent.delete(requestId)) continue;
-      this.failBatch(batch, 'lost', nowMs);
-    }
+    for (const [, batch] of lost) this.failBatch(batch, 'lost', nowMs);
     this.endDrains();
   }
 

@@ -445,7 +445,15 @@ export class ClientRequests {
     request.isDirect = false;
     request.mayHaveApplied = mayBeStored;
     const node = this.choose(request, NO_NODES, nowMs);
-    if (node === null) {
+    if (node === null && !mayBeStored && this.mayAwaitNodes(request)) {
+      // No node has the write, so each sweep retries it until the nodes have restarted.
+      request.countsWaiting = true;
+      request.rejection = {
+        ...DIRECTLY_STORED,
+        status: 'unavailable',
+        needed: request.writeQuorum,
+      };
+    } else if (node === null) {
       this.fail(
         request,
         mayBeStored ? stoppedError(request, 'a replica node') : this.unavailable(request),

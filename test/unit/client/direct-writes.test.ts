@@ -1,0 +1,355 @@
+/**
+ * The client's side of direct writes: when it acknowledges a write, what it resends, and when it
+ * falls back to a coordinator. The test plays the nodes.
+ */
+import test from 'ava';
+import { a, b, c } from '../../helpers/cluster/on-disks.ts';
+import { DirectWriteClient } from '../../helpers/protocol/direct-write-client.ts';
+
+/** Returns a client that has sent the write `k` to all three nodes. */
+function withWriteInFlight(options?: Parameters<DirectWriteClient['write']>[1]) {
+  const direct = new DirectWriteClient();
+  const record = direct.write('k', options);
+  direct.runRounds();
+  return { direct, record };
+}
+
+/** Returns a client that has sent the write `k` to nodes a and b, and has deferred it for node c. */
+function withDeferredReplica(): DirectWriteClient {
+  const direct = new DirectWriteClient();
+  direct.startSteadyStream();
+  direct.write('k');
+  direct.runRounds();
+  return direct;
+}
+
+// ------------------------------------------------------------------------------------- Quorums
+
+test('a write is acknowledged after W replies, and counts once in the metrics', (t) => {
+  const { direct } = withWriteInFlight();
+  direct.reply(a);
+  t.false(direct.outcomes.has('k'));
+  direct.reply(b);
+  t.is(direct.outcomes.get('k'), 'stored');
+  direct.reply(c);
+  t.deepEqual(direct.counted, ['put succeeded']);
+  t.deepEqual(direct.relayed, []);
+  t.is(direct.client.pendingCount, 0);
+});
+
+test('the writes of one round share one message for each node', (t) => {
+  const direct = new DirectWriteClient();
+  for (const key of ['x', 'y', 'z']) direct.write(key);
+  direct.runRounds();
+  t.is(direct.inFlight.length, 3);
+  for (const node of [a, b, c]) t.deepEqual(direct.keysTo(node), ['x', 'y', 'z']);
+});
+
+test('a write waits for a second disk', (t) => {
+  const direct = new DirectWriteClient({ disks: 'xxy' });
+  direct.write('k');
+  direct.runRounds();
+  direct.reply(a);
+  direct.reply(b);
+  t.false(direct.outcomes.has('k'));
+  direct.reply(c);
+  t.is(direct.outcomes.get('k'), 'stored');
+});
+
+test('the only replica on the second disk is never deferred', (t) => {
+  const direct = new DirectWriteClient({ disks: 'xxy' });
+  direct.startSteadyStream();
+  direct.write('k');
+  direct.runRounds();
+  t.deepEqual(direct.keysTo(c), ['k']);
+  t.is(direct.inFlight.find(({ node }) => node === c)?.message.answer, 'synced');
+});
+
+test('a write that the second disk rejects goes to a coordinator', (t) => {
+  const direct = new DirectWriteClient({ disks: 'xxy' });
+  direct.write('k');
+  direct.runRounds();
+  direct.reply(c, 'disk-full');
+  direct.replyToAll();
+  t.false(direct.outcomes.has('k'));
+  t.is(direct.relayed.length, 1);
+});
+
+// ------------------------------------------------------------------ Falling back to a coordinator
+
+for (const status of ['moved', 'overloaded', 'disk-full', 'superseded'] as const) {
+  test(`a coordinator gets the same record if two nodes reply "${status}"`, (t) => {
+    const { direct, record } = withWriteInFlight();
+    direct.reply(a, status);
+    direct.reply(b, status);
+    direct.reply(c);
+    t.false(direct.outcomes.has('k'));
+    t.deepEqual(
+      direct.relayed.map(({ message }) => message.made?.record),
+      [record],
+    );
+  });
+}
+
+test('a coordinator takes over before the timeout if two nodes do not reply', (t) => {
+  const { direct } = withWriteInFlight({ timeoutMs: 10_000 });
+  direct.reply(c);
+  direct.advance(5000);
+  t.is(direct.relayed[0]?.node, c);
+});
+
+test('a large record goes to a coordinator', (t) => {
+  const { direct } = withWriteInFlight({ valueBytes: 1_000_000 });
+  t.deepEqual([direct.inFlight.length, direct.relayed.length], [0, 1]);
+});
+
+test('a write with the `coordinator` option goes to that node', (t) => {
+  const { direct } = withWriteInFlight({ coordinatorId: 'n2' });
+  t.deepEqual(direct.inFlight, []);
+  t.is(direct.relayed[0]?.node, c);
+});
+
+test('a write goes to a coordinator while one of its replica nodes is down', (t) => {
+  const direct = new DirectWriteClient();
+  direct.client.onMemberStatus(c, 'down');
+  direct.write('k');
+  direct.runRounds();
+  t.deepEqual([direct.inFlight.length, direct.relayed.length], [0, 1]);
+});
+
+test('a write whose nodes stop while it is in flight fails with an indefinite error', (t) => {
+  const { direct } = withWriteInFlight();
+  for (const node of [a, b, c]) direct.client.onMemberStatus(node, 'down');
+  t.is(direct.outcomes.get('k'), 'RINGLET_NODE_STOPPED indefinite');
+});
+
+test('a write whose nodes stop before it is sent fails with a definite error, and is never sent', (t) => {
+  const direct = new DirectWriteClient();
+  direct.write('k');
+  for (const node of [a, b, c]) direct.client.onMemberStatus(node, 'down');
+  direct.advance(100);
+  t.is(direct.outcomes.get('k'), 'RINGLET_UNAVAILABLE definite');
+  t.deepEqual(direct.inFlight, []);
+});
+
+test('an unsent write waits for nodes that are restarting', (t) => {
+  const direct = new DirectWriteClient();
+  direct.write('k');
+  for (const node of [a, b, c]) direct.client.onMemberStatus(node, 'returning');
+  direct.advance(100);
+  t.false(direct.outcomes.has('k'));
+  for (const node of [a, b, c]) direct.client.onMemberStatus(node, 'up');
+  direct.advance(100);
+  t.is(direct.relayed.length, 1);
+});
+
+test('an unsent write fails at its timeout if its nodes are still restarting', (t) => {
+  const direct = new DirectWriteClient();
+  direct.write('k', { timeoutMs: 200 });
+  for (const node of [a, b, c]) direct.client.onMemberStatus(node, 'returning');
+  direct.advance(200);
+  t.is(direct.outcomes.get('k'), 'RINGLET_UNAVAILABLE definite');
+});
+
+test('a write is retried if the send buffer is full', (t) => {
+  const direct = new DirectWriteClient();
+  direct.isLinkFull = true;
+  direct.write('k');
+  direct.runRounds();
+  direct.isLinkFull = false;
+  direct.advance(20);
+  t.false(direct.outcomes.has('k'));
+  t.is(direct.relayed.length, 1);
+});
+
+// ------------------------------------------------------------- Timeouts, aborts and backpressure
+
+test("a write fails at the caller's timeout, and counts as failed", (t) => {
+  const { direct } = withWriteInFlight({ timeoutMs: 50 });
+  direct.reply(a);
+  direct.advance(49);
+  t.false(direct.outcomes.has('k'));
+  direct.advance(1);
+  t.is(direct.outcomes.get('k'), 'RINGLET_TIMEOUT indefinite');
+  direct.replyToAll();
+  t.deepEqual(direct.counted, ['put failed']);
+  t.is(direct.outcomes.get('k'), 'RINGLET_TIMEOUT indefinite');
+});
+
+test('falling back to a coordinator does not extend the timeout', (t) => {
+  const { direct } = withWriteInFlight({ timeoutMs: 50 });
+  direct.advance(40);
+  for (const node of [a, b, c]) direct.reply(node, 'moved');
+  t.true(direct.relayed[0]!.message.timeoutMs <= 10);
+  direct.advance(10);
+  t.regex(direct.outcomes.get('k')!, /^RINGLET_TIMEOUT/);
+});
+
+test('an abort fails a write in flight immediately, and no coordinator gets it later', (t) => {
+  const aborter = new AbortController();
+  const { direct } = withWriteInFlight({ signal: aborter.signal });
+  t.is(direct.inFlight.length, 3);
+  aborter.abort();
+  t.is(direct.outcomes.get('k'), 'RINGLET_ABORTED indefinite');
+  for (const node of [a, b, c]) direct.reply(node, 'moved');
+  t.deepEqual(direct.relayed, []);
+});
+
+test('a write that is already aborted is not sent', (t) => {
+  const { direct } = withWriteInFlight({ signal: AbortSignal.abort() });
+  t.is(direct.outcomes.get('k'), 'RINGLET_ABORTED definite');
+  t.deepEqual(direct.inFlight, []);
+});
+
+test('the send window limits the writes in flight, and the rest follow in order', (t) => {
+  const direct = new DirectWriteClient({ limits: { clientSentCountMax: 8 } });
+  const keys = Array.from({ length: 50 }, (_, index) => `k${index}`);
+  for (const key of keys) direct.write(key);
+  direct.runRounds();
+  const sent: string[] = [];
+  while (direct.keysTo(a).length > 0) {
+    t.true(direct.keysTo(a).length <= 8);
+    sent.push(...direct.keysTo(a));
+    direct.replyToAll();
+  }
+  t.deepEqual(sent, keys);
+  t.deepEqual(
+    [...direct.outcomes.values()],
+    keys.map(() => 'stored'),
+  );
+});
+
+// ------------------------------------------------------------------------- Tombstone GC epochs
+
+const epochsInFlight = ({ inFlight }: DirectWriteClient): number[] =>
+  inFlight.flatMap(({ message }) => message.copies.map(({ epoch }) => epoch));
+
+test('a stale write is resent with the newer GC epoch while its request is waiting', (t) => {
+  const { direct } = withWriteInFlight();
+  for (const node of [a, b, c]) direct.reply(node, 'stale', 5);
+  t.deepEqual(epochsInFlight(direct), [5, 5, 5]);
+  direct.replyToAll();
+  t.is(direct.outcomes.get('k'), 'stored');
+  t.deepEqual(direct.relayed, []);
+});
+
+const endings: Record<string, (direct: DirectWriteClient, aborter: AbortController) => void> = {
+  'was acknowledged': (direct) => direct.reply(b),
+  'has timed out': (direct) => direct.advance(50),
+  'was aborted': (_, aborter) => aborter.abort(),
+};
+
+for (const [ending, end] of Object.entries(endings)) {
+  test(`a stale write is not resent with a newer GC epoch after its request ${ending}`, (t) => {
+    const aborter = new AbortController();
+    const { direct } = withWriteInFlight({ timeoutMs: 50, signal: aborter.signal });
+    direct.reply(a);
+    end(direct, aborter);
+    t.true(direct.outcomes.has('k'));
+    direct.reply(c, 'stale', 5);
+    direct.advance(100);
+    t.deepEqual(direct.keysTo(c), []);
+    t.deepEqual(direct.relayed, []);
+  });
+}
+
+test('a deferred write keeps its GC epoch when a later write learns a newer one', (t) => {
+  const direct = withDeferredReplica();
+  direct.replyToAll();
+  direct.write('later');
+  direct.runRounds();
+  direct.reply(a, 'stale', 5);
+  direct.advance(100);
+  t.deepEqual(direct.keysTo(c), ['k', 'later']);
+  t.is(direct.inFlight.find(({ node }) => node === c)!.message.copies[0]!.epoch, 0);
+});
+
+// --------------------------------------------------------------- Deferred and missed replicas
+
+test('a deferred replica is sent without any further write', (t) => {
+  const direct = withDeferredReplica();
+  t.deepEqual(direct.keysTo(c), []);
+  direct.replyToAll();
+  t.is(direct.outcomes.get('k'), 'stored');
+  t.true(direct.client.pendingCount > 0, 'the host keeps sweeping');
+  direct.advance(100);
+  t.deepEqual(direct.keysTo(c), ['k']);
+});
+
+test('a deferred replica is sent immediately if the quorum needs it', (t) => {
+  const direct = withDeferredReplica();
+  direct.reply(a, 'overloaded');
+  t.is(direct.inFlight.find(({ node }) => node === c)?.message.answer, 'synced');
+  direct.replyToAll();
+  t.is(direct.outcomes.get('k'), 'stored');
+});
+
+test('draining sends the deferred replicas, and waits for their replies', (t) => {
+  const direct = withDeferredReplica();
+  direct.replyToAll();
+  let isDrained = false;
+  direct.client.drainWrites(() => {
+    isDrained = true;
+  });
+  t.deepEqual(direct.keysTo(c), ['k']);
+  t.false(isDrained);
+  direct.reply(c);
+  t.true(isDrained);
+});
+
+test('draining does not wait for a node that stopped with deferred writes in flight', (t) => {
+  const direct = withDeferredReplica();
+  direct.replyToAll();
+  direct.advance(1);
+  direct.write('later');
+  direct.runRounds();
+  direct.client.onMemberStatus(c, 'down');
+  direct.runRounds();
+  for (const node of [a, b]) direct.reply(node);
+  let isDrained = false;
+  direct.client.drainWrites(() => {
+    isDrained = true;
+  });
+  t.true(isDrained);
+});
+
+const misses: Record<string, (direct: DirectWriteClient) => void> = {
+  'rejects a write': (direct) => direct.reply(c, 'overloaded'),
+  'rejects a late write as stale': (direct) => direct.reply(c, 'stale', 5),
+  stops: (direct) => direct.client.onMemberStatus(c, 'down'),
+  'never replies': (direct) => direct.advance(60_000),
+};
+
+for (const [miss, cause] of Object.entries(misses)) {
+  test(`if a node ${miss}, a node that has the write is told to repair it`, (t) => {
+    const { direct } = withWriteInFlight();
+    direct.reply(b);
+    direct.reply(a);
+    cause(direct);
+    direct.advance(100);
+    t.is(direct.repairers.length, 1);
+    t.not(direct.repairers[0], c);
+    t.is(direct.client.pendingCount, 0);
+  });
+}
+
+test('a write that all nodes have stored needs no repair', (t) => {
+  const { direct } = withWriteInFlight();
+  direct.replyToAll();
+  direct.advance(60_000);
+  t.deepEqual(direct.repairers, []);
+});
+
+test('the commit that a node has acknowledged is passed on to the other nodes', (t) => {
+  const { direct } = withWriteInFlight();
+  const commitNumber = direct.reply(a);
+  direct.replyToAll();
+  direct.advance(100);
+  direct.write('later');
+  direct.runRounds();
+  const told = direct.inFlight.filter(({ node }) => node === b);
+  t.deepEqual(
+    told.flatMap(({ message }) => message.commits).filter(({ node }) => node === a),
+    [{ node: a, incarnation: 7, commitNumber }],
+  );
+});
