@@ -39,7 +39,7 @@ export class ClientEndpoint implements ClientLink {
    * is newer.
    */
   private readonly noticed = new Set<ActorAddress>();
-  private isFlushScheduled = false;
+  private isRoundScheduled = false;
   /** The callbacks to run in the next iteration of the event loop. */
   private delayed: (() => void)[] = [];
   private sweepTimer: HostTimer | null = null;
@@ -149,10 +149,7 @@ export class ClientEndpoint implements ClientLink {
     if (this.threads[target] === undefined) this.onUnknownNode();
     const port = this.ports.get(this.threads[target]!);
     if (port === undefined || !port.send(source, target, message)) return false;
-    if (!this.isFlushScheduled) {
-      this.isFlushScheduled = true;
-      setImmediate(this.flush);
-    }
+    this.scheduleRound();
     return true;
   }
 
@@ -163,13 +160,27 @@ export class ClientEndpoint implements ClientLink {
   }
 
   inNextRound(callback: () => void): void {
-    if (this.delayed.push(callback) === 1) setImmediate(this.callDelayed);
+    this.delayed.push(callback);
+    this.scheduleRound();
   }
 
-  private readonly callDelayed = (): void => {
+  private scheduleRound(): void {
+    if (this.isRoundScheduled) return;
+    this.isRoundScheduled = true;
+    setImmediate(this.endRound);
+  }
+
+  /** Runs the delayed callbacks, and then sends all messages, including those of the callbacks. */
+  private readonly endRound = (): void => {
     const { delayed } = this;
     this.delayed = [];
-    for (const callback of delayed) callback();
+    try {
+      for (const callback of delayed) callback();
+    } finally {
+      this.isRoundScheduled = false;
+      if (this.delayed.length > 0) this.scheduleRound();
+      this.flush();
+    }
   };
 
   close(): void {
@@ -180,7 +191,6 @@ export class ClientEndpoint implements ClientLink {
   }
 
   readonly flush = (): void => {
-    this.isFlushScheduled = false;
     for (const port of this.ports.values()) port.flush();
   };
 

@@ -322,7 +322,8 @@ export class Client {
   /**
    * Returns the replica nodes of a sequencer's write if it can go to them directly. That requires
    * that all of them are healthy. Direct writes bypass the links between nodes, so a coordinator is
-   * also needed while those links have faults, zone latency or observers, and for tracing.
+   * also needed while those links have faults, zone latency or observers, for tracing, and if the
+   * caller names one.
    */
   private directOwnersOf(request: PutRequest, nowMs: number): readonly ActorAddress[] | null {
     if (request.bytes > DIRECT_WRITE_BYTES_MAX || this.requests.tracer !== null) return null;

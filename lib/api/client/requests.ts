@@ -104,6 +104,9 @@ interface ClientRequestsOptions {
   readonly directOwnersOf: (request: PutRequest, nowMs: number) => readonly ActorAddress[] | null;
 }
 
+/** The destination of a request: its coordinator, or the replica nodes of a direct write. */
+type Route = ActorAddress | readonly ActorAddress[];
+
 /** The reply that stands for the acknowledgments of a direct write. */
 const DIRECTLY_STORED = clientPutReply({
   requestId: NOT_SENT,
@@ -174,8 +177,8 @@ export class ClientRequests {
     if (rejection !== null) return this.refuse(request, rejection);
 
     const nowMs = this.options.link.nowMs();
-    const coordinator = this.choose(request, NO_NODES, nowMs);
-    if (coordinator === null && !this.mayAwaitNodes(request)) {
+    const route = this.routeOf(request, nowMs);
+    if (route === null && !this.mayAwaitNodes(request)) {
       return this.refuse(request, this.unavailable(request));
     }
 
@@ -188,8 +191,8 @@ export class ClientRequests {
     // The request is sent only if the window has room and no earlier request is queued.
     const { bytes, isThrottled, settings } = request;
     const mayBegin = !isThrottled || (this.queued.count === 0 && this.window.hasRoom(bytes));
-    const isSent = coordinator !== null && mayBegin && this.sendFirst(request, coordinator, nowMs);
-    const list = coordinator === null ? this.awaiting : this.queued;
+    const isSent = route !== null && mayBegin && this.sendFirst(request, route, nowMs);
+    const list = route === null ? this.awaiting : this.queued;
     if (!isSent && !this.enqueue(request, list)) {
       this.table.remove(request);
       const problem = `${callName(request.caller)}: the client's request queue is full, with ${this.table.count} requests pending (\`limits.clientHeldCountMax\`, \`limits.clientHeldBytesMax\`)`;
@@ -198,6 +201,13 @@ export class ClientRequests {
     }
     if (settings.signal !== null) this.listen(request, settings.signal);
     return request.requestId;
+  }
+
+  /** Selects the route of a request's first attempt. Returns `null` if too few nodes are up. */
+  private routeOf(request: ClientRequest, nowMs: number): Route | null {
+    const isSequenced = request.kind === MessageKind.ClientPut && request.isSequenced;
+    const owners = isSequenced ? this.options.directOwnersOf(request, nowMs) : null;
+    return owners ?? this.choose(request, NO_NODES, nowMs);
   }
 
   /**
@@ -259,12 +269,13 @@ export class ClientRequests {
   // ----------------------------------------------------------- Sending and queueing requests
 
   /** Sends a request for the first time. Returns `false` if the send buffer is full. */
-  private sendFirst(request: ClientRequest, coordinator: ActorAddress, nowMs: number): boolean {
+  private sendFirst(request: ClientRequest, route: Route, nowMs: number): boolean {
     request.firstSentMs = request.countsWaiting ? request.openedMs : nowMs;
     const deadlineMs = request.firstSentMs + request.settings.timeoutMs;
     const isSent =
-      this.sendDirectly(request, nowMs, deadlineMs) ||
-      this.send(request, coordinator, nowMs, deadlineMs);
+      typeof route === 'number'
+        ? this.send(request, route, nowMs, deadlineMs)
+        : this.sendDirectly(request as PutRequest, route, nowMs, deadlineMs);
     if (!isSent) return false;
     this.dequeue(request);
     this.sent.add(request);
@@ -272,11 +283,14 @@ export class ClientRequests {
     return true;
   }
 
-  /** Starts a direct write. Returns `false` if the request needs a coordinator. */
-  private sendDirectly(request: ClientRequest, nowMs: number, deadlineMs: number): boolean {
-    if (request.kind !== MessageKind.ClientPut || !request.isSequenced) return false;
-    const owners = nowMs < deadlineMs ? this.options.directOwnersOf(request, nowMs) : null;
-    if (owners === null) return false;
+  /** Starts a direct write. Returns `false` if the deadline has passed. */
+  private sendDirectly(
+    request: PutRequest,
+    owners: readonly ActorAddress[],
+    nowMs: number,
+    deadlineMs: number,
+  ): boolean {
+    if (nowMs >= deadlineMs) return false;
     request.isDirect = true;
     request.lastSentMs = nowMs;
     request.deadlineMs = deadlineMs;
@@ -367,13 +381,13 @@ export class ClientRequests {
       if (this.isClosed || !this.window.hasRoom(first.bytes)) return;
       const { link } = this.options;
       const nowMs = link.nowMs();
-      const coordinator = this.choose(first, NO_NODES, nowMs);
-      if (coordinator === null) {
+      const route = this.routeOf(first, nowMs);
+      if (route === null) {
         if (this.mayAwaitNodes(first)) this.moveTo(this.awaiting, first);
         else this.fail(first, this.unavailable(first));
         continue;
       }
-      if (!this.sendFirst(first, coordinator, nowMs)) return;
+      if (!this.sendFirst(first, route, nowMs)) return;
     }
   }
 

@@ -115,9 +115,16 @@ export class ItemRequests {
     for (let retryCount = 0; ; retryCount++) {
       try {
         const own = this.remaining(settings);
-        const { context } = yield* wait<ClientPutResult>((onDone, onFailed) =>
-          this.client.startPut(partition, recordKey, sent, own, onDone, onFailed),
-        );
+        // Every write takes this path, so it yields directly instead of creating a `wait` coroutine.
+        const { context } = (yield (onDone, onFailed) =>
+          this.client.startPut(
+            partition,
+            recordKey,
+            sent,
+            own,
+            onDone,
+            onFailed,
+          )) as ClientPutResult;
         return Math.max(sequenceNumber, counterOf(context ?? EMPTY_VECTOR, SEQUENCER));
       } catch (error) {
         if (!isRingletError(error)) throw error;

@@ -234,11 +234,8 @@ export class Sequencer {
     const { recordKey } = location;
     const keys = [recordKey];
     // 1. Lock the key. The first change of a process also waits for recovery.
-    const timed = yield* this.lock(
-      keys,
-      this.withDeadline(operation, settings),
-      next.value?.length,
-    );
+    const called = this.withDeadline(operation, settings);
+    const timed = this.tryLock(keys) ? called : yield* this.lock(keys, called, next.value?.length);
     try {
       // 2. Complete an earlier write to the key whose outcome is unknown.
       if (this.unfinished.size > 0) yield* this.unfinished.finishFirst(recordKey, timed);
@@ -247,7 +244,7 @@ export class Sequencer {
       const needsOldValue = indexed !== null || this.changes.isWatched(recordKey);
       let found = next.isNew === true ? NO_ITEM : null;
       if (found === null && needsOldValue)
-        found = yield* this.currentUnlessCorrupt(location, timed);
+        found = this.latest.take(recordKey) ?? (yield* this.currentUnlessCorrupt(location, timed));
       const seenMs = this.environment.time.wallMs;
       this.latest.forget(recordKey);
       for (let above = found?.sequenceNumber ?? 0; ; ) {
@@ -293,9 +290,13 @@ export class Sequencer {
     settings: TimedSettings,
   ): Steps<readonly number[]> {
     const keys = locations.map(({ recordKey }) => recordKey);
-    const timed = yield* this.lock(keys, settings);
+    const timed = this.tryLock(keys) ? settings : yield* this.lock(keys, settings);
     try {
-      const found = yield* all(locations.map((location) => this.current(location, timed)));
+      const cached = keys.length === 1 ? this.latest.take(keys[0]!) : null;
+      const found =
+        cached === null
+          ? yield* all(locations.map((location) => this.current(location, timed)))
+          : [cached];
       const seenMs = this.environment.time.wallMs;
       const items = found.map((item) => itemAt(item, seenMs));
       let decision: Decision;
@@ -515,6 +516,11 @@ export class Sequencer {
   }
 
   // ---------------------------------------------- Locking items and reading their current state
+
+  /** Locks the keys if that needs no waiting, which is cheaper than the coroutine {@link lock}. */
+  private tryLock(keys: readonly RecordKey[]): boolean {
+    return !this.isClosed && this.recovery.isDone && this.queue.tryAcquire(keys);
+  }
 
   /**
    * Waits for recovery, and then locks the keys. The caller must release the locks.
