@@ -36,6 +36,7 @@ import { INTENT_PREFIX, type RecordKey } from '../../core/base/address.ts';
 import { callName } from '../../core/base/check.ts';
 import { bytes } from '../../core/base/codecs.ts';
 import { KeyQueue } from '../../core/base/key-queue.ts';
+import { mapList } from '../../core/base/map-list.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import type { Limits } from '../../core/config/limits.ts';
@@ -289,7 +290,7 @@ export class Sequencer {
     decide: Decide,
     settings: TimedSettings,
   ): Steps<readonly number[]> {
-    const keys = locations.map(({ recordKey }) => recordKey);
+    const keys = mapList(locations, ({ recordKey }) => recordKey);
     const timed = this.tryLock(keys) ? settings : yield* this.lock(keys, settings);
     try {
       const cached = keys.length === 1 ? this.latest.take(keys[0]!) : null;
@@ -298,7 +299,7 @@ export class Sequencer {
           ? yield* all(locations.map((location) => this.current(location, timed)))
           : [cached];
       const seenMs = this.environment.time.wallMs;
-      const items = found.map((item) => itemAt(item, seenMs));
+      const items = mapList(found, (item) => itemAt(item, seenMs));
       let decision: Decision;
       try {
         const decided = decide(items);
@@ -321,7 +322,7 @@ export class Sequencer {
         this.latest.put(first.location.recordKey, first.write);
       }
       for (const remove of cleanups) remove();
-      return items.map((item, index) => (decision[index] === null ? item.ticket : sequenceNumber));
+      return mapList(items, (item, index) => (decision[index] === null ? item.ticket : sequenceNumber));
     } finally {
       this.queue.release(keys);
     }
