@@ -6,6 +6,7 @@
  */
 import { antiEntropyMutants } from './gallery/anti-entropy.ts';
 import { deleteMutants } from './gallery/deletes.ts';
+import { directWriteMutants } from './gallery/direct-writes.ts';
 import { diskMutants } from './gallery/disks.ts';
 import { hintMutants } from './gallery/hints.ts';
 import { mapMutants } from './gallery/maps.ts';
@@ -26,5 +27,6 @@ export const gallery: readonly Mutant[] = [
   ...antiEntropyMutants,
   ...ringMutants,
   ...mapMutants,
+  ...directWriteMutants,
   ...diskMutants,
 ];

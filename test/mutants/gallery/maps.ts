@@ -186,6 +186,21 @@ export const mapMutants: readonly Mutant[] = [
     seedCountMax: 300,
   },
   {
+    id: 'items-are-sent-with-the-intent',
+    bug: 'a transaction sends its items together with its intent, so an item can survive a crash that the intent does not',
+    checkers: ['I19', 'I20', 'I22'],
+    changes: [
+      {
+        file: transaction,
+        replace: '    const { location, sequenceNumber, writes } = this.intent;\n',
+        by: '    const { location, sequenceNumber, writes } = this.intent;\n    for (const item of writes) runInBackground(this.requests.store(item.location, item.write, settings));\n',
+      },
+      { file: transaction, replace: 'import { all,', by: 'import { all, runInBackground,' },
+    ],
+    plan: items,
+    seedCountMax: 200,
+  },
+  {
     id: 'intent-outlives-a-delete',
     bug: 'an item is deleted while an intent still has its value, so a replay after tombstone garbage collection resurrects it',
     checkers: ['I19', 'I20', 'I22'],

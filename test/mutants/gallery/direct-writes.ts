@@ -1,0 +1,68 @@
+/** Mutants of direct writes, in which the sequencer's client sends records to their replica nodes. */
+import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import { type Mutant, threeCopies } from '../mutant.ts';
+
+const client = 'lib/api/client/direct-writes.ts';
+
+/** A plan with little traffic besides map writes, none of which starts at a coordinator. */
+const direct: Partial<Plan> = {
+  ...threeCopies,
+  strict: true,
+  sessions: 1,
+  mapSessions: 8,
+  directWriteShare: 1,
+  operationsPerSecond: 200,
+  timeoutMs: 400,
+  clientSentCountMax: 1024,
+  clientHeldCountMax: 262_144,
+};
+
+/** A plan in which the power often fails while fsyncs are in progress. */
+const powerLosses: Partial<Plan> = {
+  ...direct,
+  durability: 'full',
+  syncMs: 5,
+  faults: ['power-loss'],
+  faultsPerSecond: 4,
+};
+
+export const directWriteMutants: readonly Mutant[] = [
+  {
+    id: 'direct-write-needs-one-replica',
+    bug: 'a direct write succeeds at its first acknowledgment instead of waiting for W replicas',
+    checkers: ['I19', 'I20', 'I22', 'I23'],
+    changes: [{ file: client, replace: 'neededCount: writeQuorum,', by: 'neededCount: 1,' }],
+    plan: {
+      ...direct,
+      syncMs: 5,
+      threads: 5,
+      faults: ['crash', 'pause', 'power-loss'],
+      faultsPerSecond: 6,
+    },
+    seedCountMax: 200,
+  },
+  {
+    id: 'direct-reply-before-fsync',
+    bug: 'a replica node acknowledges a direct write before it is fsynced',
+    checkers: ['I19', 'I20', 'I22', 'I23'],
+    changes: [
+      {
+        file: 'lib/core/protocol/send-rules.ts',
+        replace: 'kind === MessageKind.CollectCheck ||',
+        by: 'kind === MessageKind.CollectCheck || kind === MessageKind.DirectPutReply ||',
+      },
+    ],
+    plan: powerLosses,
+    seedCountMax: 200,
+  },
+  {
+    id: 'rejected-direct-write-counts',
+    bug: 'a direct write that a node has rejected counts toward the quorum',
+    checkers: ['I19', 'I20', 'I22', 'I23'],
+    changes: [
+      { file: client, replace: "if (status === 'stored') {", by: "if (status !== 'lost') {" },
+    ],
+    plan: { ...direct, faults: ['join', 'leave'], faultsPerSecond: 2, gossipMs: 100 },
+    seedCountMax: 200,
+  },
+];
