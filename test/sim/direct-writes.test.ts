@@ -181,6 +181,17 @@ test('set retries with a higher sequence number if the item has a newer write', 
   }
 });
 
+test('update retries with a higher sequence number if the replicas have a newer write', async (t) => {
+  const fixture = await Fixture.open();
+  await fixture.set('k', 'cached');
+  const record = encodeSequencedRecord(writeOf(2 ** 52, 'ahead'), 3);
+  for (const node of fixture.nodes) fixture.sendRecord(node, 'k', record);
+  await fixture.cluster.run(100);
+  await fixture.settle(fixture.map.update('k', () => 'mine'));
+  await fixture.cluster.run(100);
+  for (const node of fixture.nodes) t.is(fixture.itemAt(node, 'k'), 'mine');
+});
+
 test('a node rejects direct writes during a ring change, and a coordinator replicates them', async (t) => {
   const fixture = await Fixture.open({ background: { gossipMs: 100 } });
   const { world } = fixture;

@@ -311,18 +311,26 @@ export class Sequencer {
         throw error;
       }
       if (decision.includes(null)) yield* this.writeBack(locations, found, timed);
-      const writes = this.writesOf(decision, locations, found, seenMs, timed);
-      const first = writes[0];
-      if (first === undefined) return items.map((item) => item.ticket);
-      const { sequenceNumber } = first.write;
-      const cleanups = this.indexes.isEmpty ? [] : yield* this.addEntries(writes, timed);
-      if (writes.length > 1) yield* this.writer.storeAtomically(sequenceNumber, writes, timed);
-      else {
-        yield* this.writer.store(first, timed);
-        this.latest.put(first.location.recordKey, first.write);
+      let above = 0;
+      for (const item of found) above = Math.max(above, item.sequenceNumber);
+      for (;;) {
+        const writes = this.writesOf(decision, locations, found, seenMs, above, timed);
+        const first = writes[0];
+        if (first === undefined) return items.map((item) => item.ticket);
+        const { sequenceNumber } = first.write;
+        const cleanups = this.indexes.isEmpty ? [] : yield* this.addEntries(writes, timed);
+        if (writes.length > 1) yield* this.writer.storeAtomically(sequenceNumber, writes, timed);
+        else {
+          above = yield* this.writer.store(first, timed);
+          // A replica that the read did not ask can have a higher number, as in `set`.
+          if (above > sequenceNumber) continue;
+          this.latest.put(first.location.recordKey, first.write);
+        }
+        for (const remove of cleanups) remove();
+        return mapList(items, (item, index) =>
+          decision[index] === null ? item.ticket : sequenceNumber,
+        );
       }
-      for (const remove of cleanups) remove();
-      return mapList(items, (item, index) => (decision[index] === null ? item.ticket : sequenceNumber));
     } finally {
       this.queue.release(keys);
     }
@@ -330,17 +338,16 @@ export class Sequencer {
 
   /**
    * Converts the new values that a change's callback returned into writes, which all share one
-   * sequence number.
+   * sequence number that is greater than `above`.
    */
   private writesOf(
     decision: Decision,
     locations: readonly ItemLocation[],
     found: readonly FoundItem[],
     seenMs: number,
+    above: number,
     settings: TimedSettings,
   ): DecidedWrite[] {
-    let above = 0;
-    for (const item of found) above = Math.max(above, item.sequenceNumber);
     const writes: DecidedWrite[] = [];
     for (let index = 0; index < decision.length; index++) {
       const next = decision[index]!;
