@@ -128,7 +128,8 @@ export class ItemIndexes {
     const oldEntries = yield* this.readOld(map, before, indexer);
     if (entries === null) yield* this.markIncomplete(map.name, settings);
     const isLonger = before === null || write.expiresMs > before.expiresMs;
-    if (!isLonger && areSame(entries, oldEntries)) return removeNothing;
+    const isUnindexed = entries?.every(({ length }) => length === 0) === true;
+    if ((!isLonger || isUnindexed) && areSame(entries, oldEntries)) return removeNothing;
     const next = this.entryLocationsOf(map, location, entries);
     const old = this.entryLocationsOf(map, location, oldEntries);
     const added = [...next].filter(([key]) => isLonger || !old.has(key));

@@ -1,16 +1,19 @@
 /** Decodes stored values and extracts their indexed fields. */
 
 import { show } from '../../../core/base/check.ts';
-import type { Codec } from '../../../core/base/codec.ts';
+import { type Codec, isExclusive } from '../../../core/base/codec.ts';
 import { bytes, string } from '../../../core/base/codecs.ts';
 import { json } from '../../../core/base/json.ts';
 import { RingletError } from '../../../core/errors.ts';
 import { entriesOf } from './entry-keys.ts';
 import type { ItemEntries } from './item-indexes.ts';
+import { lacksField } from './json-fields.ts';
 import type { MapIndex } from './map-index.ts';
 
 /** An `Indexer` whose codec is in this thread, so that it returns its result synchronously. */
 export type LocalIndexer = (value: Uint8Array, indexes: readonly MapIndex[]) => ItemEntries | null;
+
+const NO_ENTRIES: readonly string[] = [];
 
 const usual = json<unknown>();
 
@@ -32,10 +35,14 @@ export function hasFields(codec: Codec<never>): boolean {
  * bytes.
  */
 export function indexerOf<T>(codec: Codec<T>, keyBytesMax: number): LocalIndexer {
+  const isJson = codec.name === usual.name && isExclusive(codec.encode);
   return (value, indexes) => {
     // All indexes of a map use the same codec.
     const reader = readerFor(codec as Codec<unknown>, indexes[0]!);
     if (reader === null) return null;
+    // Bytes from any other codec must be decoded, because a write of invalid JSON is rejected.
+    if (isJson && reader === codec && indexes.every(({ fields }) => lacksField(value, fields[0]!)))
+      return indexes.map(() => NO_ENTRIES);
     let decoded: unknown;
     try {
       decoded = reader.decode(value);

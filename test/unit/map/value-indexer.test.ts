@@ -1,0 +1,44 @@
+/** The indexer skips decoding for JSON values that lack a field, which must not change its result. */
+import test from 'ava';
+import { lacksField } from '../../../lib/api/map/index/json-fields.ts';
+import type { MapIndex } from '../../../lib/api/map/index/map-index.ts';
+import { indexerOf } from '../../../lib/api/map/index/value-indexer.ts';
+import { bytes } from '../../../lib/core/base/codecs.ts';
+import { json } from '../../../lib/core/base/json.ts';
+
+const encode = (text: string) => new TextEncoder().encode(text);
+
+function indexOn(path: string): MapIndex {
+  return { id: 1, name: 'index', fields: [path], codec: 'json', isWhole: true } as MapIndex;
+}
+
+test('an object without the name of a field is recognized without decoding', (t) => {
+  t.true(lacksField(encode('{"task":{"prior":1},"state":"waiting"}'), 'priority'));
+});
+
+test('a field is indexed however its name is written', (t) => {
+  const cases = [
+    ['{"rank":1}', 'rank'],
+    ['{ "a" : { "b" : 1 } }', 'a.b'],
+    ['{"r\\u0061nk":1}', 'rank'],
+    ['{"größe":1}', 'größe'],
+    ['{"a\\"b":1}', 'a"b'],
+    ['[7]', '0'],
+  ] as const;
+  for (const [text, path] of cases) {
+    const indexes = [indexOn('missing'), indexOn(path)];
+    const counts = indexerOf(json(), 1024)(encode(text), indexes)?.map(({ length }) => length);
+    t.deepEqual(counts, [0, 1], text);
+  }
+});
+
+test('raw bytes that are not JSON are rejected even if they lack the field', (t) => {
+  t.throws(() => indexerOf(bytes, 1024)(encode('{broken'), [indexOn('rank')]), {
+    code: 'RINGLET_VALUE_UNREADABLE',
+  });
+});
+
+test('a custom codec that is named json decodes every value', (t) => {
+  const codec = { name: 'json', encode: () => encode('{}'), decode: () => ({ rank: 1 }) };
+  t.is(indexerOf(codec, 1024)(encode('{}'), [indexOn('rank')])?.[0]?.length, 1);
+});
