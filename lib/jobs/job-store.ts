@@ -13,6 +13,7 @@
 
 import {
   type ClusterMap,
+  changeItem,
   type Environment,
   encodeItem,
   environmentOf,
@@ -450,6 +451,10 @@ export class JobStore<Task> {
       others: readonly unknown[],
     ) => unknown[] | null,
   ): Promise<void> {
+    if (heldRecords.length + others.length === 0) {
+      await changeItem(this.jobs, id, (job) => (decide(job, [], []) ?? [job])[0] as typeof job);
+      return;
+    }
     const heldItems = heldRecords.map((name) => [this.held, heldKey(name)] as const);
     const items: readonly ItemOf[] = [[this.jobs, id], ...heldItems, ...others];
     const finish = 1 + heldRecords.length;

@@ -8,6 +8,7 @@ import type { ItemKey } from '../../core/base/key.ts';
 import { ClusterMap, environmentOfMap, handleOf } from './cluster-map.ts';
 import type { WantedIndex } from './index/map-index.ts';
 import type { SequencerEpoch } from './item-access.ts';
+import type { Decide } from './item-change.ts';
 import { MapAccess } from './map-access.ts';
 import type { MapServices, StoreEnvironment } from './map-environment.ts';
 import { MapFormat } from './map-format.ts';
@@ -65,6 +66,28 @@ export async function createItem<T>(
   const defining = ensureIndexes(settings);
   if (defining !== null) await defining;
   await items.set('add', location, next, settings);
+}
+
+/**
+ * Changes one item like a transaction, but does not validate arguments or encode an unchanged value.
+ *
+ * @param change Returns the new value, or its argument to change nothing. It must not mutate it.
+ * @throws {RingletError} The same errors as `cluster.transaction()`.
+ */
+export function changeItem<T>(
+  map: ClusterMap<T>,
+  key: ItemKey,
+  change: (value: T | undefined) => T | undefined,
+): Promise<unknown> {
+  const { items, location, settingsOf, decode, encode, ensureIndexes } = handleOf(map, key);
+  const settings = settingsOf(noOptions);
+  const decide: Decide = (found) => {
+    const value = decode(found[0]!);
+    const next = change(value);
+    return [next === value ? null : encode(next, noOptions)];
+  };
+  const write = () => items.change('transaction', [location], decide, settings);
+  return ensureIndexes(settings)?.then(write) ?? write();
 }
 
 /** Sends a request to a service. With `isEndless`, the call has no timeout. */
