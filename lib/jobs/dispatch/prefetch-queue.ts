@@ -17,10 +17,10 @@
  * prefers its own share of the first ready jobs of one priority, which can reorder those.
  */
 import { hashString } from '../../core/base/hash.ts';
-import { firstIndexOf } from '../../core/base/search.ts';
 import { dueOf, isJob, type Job, sortKeyOf } from '../job.ts';
 import { type JobRef, WORKER_LOST } from '../job-store.ts';
 import { barriersOf, keyLimiterName, leaseName, QUEUE_LIMITER } from '../leases-and-limiters.ts';
+import { SortedList } from './sorted-list.ts';
 
 export interface Entry extends JobRef {
   readonly lane: Lane;
@@ -109,46 +109,7 @@ const FIRST_PAGE_SIZE = 32;
  */
 const END_OF_LANE = '\uffff';
 
-/**
- * A sorted list of entries. The array is in reverse order, so that removing the first entry is
- * cheap.
- */
-class EntryList {
-  private readonly entries: Entry[] = [];
-  private readonly isBefore: (one: Entry, other: Entry) => boolean;
-
-  constructor(isBefore: EntryList['isBefore']) {
-    this.isBefore = isBefore;
-  }
-
-  get size(): number {
-    return this.entries.length;
-  }
-
-  get first(): Entry | undefined {
-    return this.entries.at(-1);
-  }
-
-  get last(): Entry | undefined {
-    return this.entries[0];
-  }
-
-  at(index: number): Entry | undefined {
-    return this.entries[this.entries.length - 1 - index];
-  }
-
-  add(entry: Entry): void {
-    this.entries.splice(this.indexAfter(entry), 0, entry);
-  }
-
-  remove(entry: Entry): void {
-    this.entries.splice(this.entries.lastIndexOf(entry, this.indexAfter(entry) - 1), 1);
-  }
-
-  private indexAfter(entry: Entry): number {
-    return firstIndexOf(this.entries, (other) => this.isBefore(other, entry));
-  }
-}
+type EntryList = SortedList<Entry>;
 
 function ranksBefore(
   one: Pick<Entry, 'lane' | 'sortKey'>,
@@ -175,8 +136,8 @@ export class PrefetchQueue {
   private readonly batchOf: (id: string) => string | undefined;
   private readonly lanes = new Map<number | null, Lane>();
   private readonly entries = new Map<string, Entry>();
-  private readonly ready = new EntryList(ranksBefore);
-  private readonly delayed = new EntryList((one, other) => one.dueMs < other.dueMs);
+  private readonly ready = new SortedList<Entry>(ranksBefore);
+  private readonly delayed = new SortedList<Entry>((one, other) => one.dueMs < other.dueMs);
   /**
    * Due jobs that cannot be claimed yet, keyed by the name of what blocks them, such as another
    * worker's lease, a concurrency limit or an earlier attempt.
@@ -325,7 +286,7 @@ export class PrefetchQueue {
       }
       const name = best && blockersOf(best).find(isBlocked);
       if (name === undefined) return best;
-      if (!this.blocked.has(name)) this.blocked.set(name, new EntryList(ranksBefore));
+      if (!this.blocked.has(name)) this.blocked.set(name, new SortedList<Entry>(ranksBefore));
       this.move(best!, this.blocked.get(name)!);
     }
   }
@@ -439,7 +400,7 @@ export class PrefetchQueue {
       const [pageSize, countMax] = [this.firstPageSize, this.limits.pageSize];
       lane = {
         priority,
-        entries: new EntryList(ranksBefore),
+        entries: new SortedList<Entry>(ranksBefore),
         readUpTo: END_OF_LANE,
         unreadDueMs: 0,
         pageSize,
