@@ -136,3 +136,18 @@ for (const [outcome, expected] of [
     await working;
   });
 }
+
+test('a batch is added in one transaction, because other stores cannot hold back its jobs', async (t) => {
+  const own = new InterceptedClient(server.url);
+  const store = await storeOn(server, 'batch', { client: own.client });
+  t.teardown(() => store.close());
+  const queue = new JobQueue<number>(store, 'mails');
+  await queue.add(0);
+  const writes: string[] = [];
+  own.intercept = (operation, _body, send) => {
+    if (/^(Put|Update|TransactWrite)/.test(operation)) writes.push(operation);
+    return send();
+  };
+  await Promise.all([1, 2, 3].map((task) => queue.add(task)));
+  t.deepEqual(writes, ['TransactWriteItems']);
+});
