@@ -6,8 +6,8 @@
  * Jobs are grouped in **lanes**: one for each priority in the index, and one for plain (unindexed)
  * jobs. For each lane, the cache holds all jobs up to the sort key `readUpTo`. The backlog extends
  * that prefix by reading pages, and keeps it current with the changes of jobs. A lane that
- * grows too long drops its tail, so the cache does not grow with the queue. Only blocked jobs can
- * make it grow, up to `countMax` entries.
+ * grows too long drops its tail, so the cache does not grow with the queue. Blocked jobs or many
+ * priorities can fill it up to `countMax` entries. The lowest priorities are then evicted first.
  *
  * Each cached job is in one list: `delayed` until it is due, then `ready`, or `blocked` while a
  * lease, limiter, barrier, pending batch or earlier attempt prevents its claim.
@@ -88,8 +88,8 @@ export interface PrefetchLimits {
   readonly pageSize: number;
   /**
    * A soft limit on the number of cached jobs. At this limit, more jobs are read only for
-   * priorities that have almost none cached. The cache can get this full if many jobs are blocked,
-   * for example by a concurrency key or a lease.
+   * priorities that have almost none cached, or that can displace a lower priority. The cache exceeds
+   * the limit by at most two pages, plus the first page of each priority.
    */
   readonly countMax: number;
 }
@@ -98,7 +98,7 @@ export const prefetchLimits: PrefetchLimits = { pageSize: 1024, countMax: 100_00
 
 /**
  * Limits the growth of the cache between two reads. Each priority may gain this many full pages of
- * jobs. Beyond that, its last jobs are evicted.
+ * jobs, and the whole cache may exceed its limit by as many. Beyond that, jobs are evicted.
  */
 const SPARE_PAGE_COUNT = 2;
 const FIRST_PAGE_SIZE = 32;
@@ -111,11 +111,16 @@ const END_OF_LANE = '\uffff';
 
 type EntryList = SortedList<Entry>;
 
+/** Returns the priority by which the jobs of a lane are ordered. */
+function rankOf({ priority }: Lane): number {
+  return priority ?? 0;
+}
+
 function ranksBefore(
   one: Pick<Entry, 'lane' | 'sortKey'>,
   other: Pick<Entry, 'lane' | 'sortKey'>,
 ): boolean {
-  const lead = (one.lane.priority ?? 0) - (other.lane.priority ?? 0);
+  const lead = rankOf(one.lane) - rankOf(other.lane);
   return lead === 0 ? one.sortKey < other.sortKey : lead > 0;
 }
 
@@ -239,8 +244,11 @@ export class PrefetchQueue {
     const entry = this.firstUnblocked(isBlocked);
     let dueMs = delayed.first?.dueMs ?? Number.POSITIVE_INFINITY;
     let unread: { lane: Lane; sortKey: string } | undefined;
+    const isFull = this.size >= limits.countMax;
+    const evictable = isFull ? this.laneToEvict() : undefined;
     for (const lane of this.lanes.values()) {
-      const hasRoom = this.size < limits.countMax || lane.entries.size < this.firstPageSize;
+      const canDisplace = evictable !== undefined && rankOf(evictable) < rankOf(lane);
+      const hasRoom = !isFull || canDisplace || lane.entries.size < this.firstPageSize;
       if (lane.readUpTo === END_OF_LANE || !hasRoom) continue;
       const rest = { lane, sortKey: lane.readUpTo };
       const best = unread ?? entry;
@@ -268,7 +276,7 @@ export class PrefetchQueue {
       const entry = this.ready.at(index);
       if (entry?.worker !== undefined && isBlocked(leaseName(entry.worker))) continue;
       const isFree = entry !== undefined && entry.key === undefined && entry.worker === undefined;
-      if (!isFree || (entry.lane.priority ?? 0) !== (first.lane.priority ?? 0)) break;
+      if (!isFree || rankOf(entry.lane) !== rankOf(first.lane)) break;
       const isOwn = hashString(entry.sortKey, 0) % shard.count === shard.index;
       if (isOwn && !blockersOf(entry).some(isBlocked)) return entry;
     }
@@ -360,7 +368,23 @@ export class PrefetchQueue {
     for (const limiter of limitersOfRunning(entry)) {
       this.running.set(limiter, (this.running.get(limiter) ?? new Set<Entry>()).add(entry));
     }
-    if (lane.entries.size <= lane.countMax) return;
+    const { countMax, pageSize } = this.limits;
+    if (lane.entries.size > lane.countMax) this.evictLast(lane);
+    else if (this.size > countMax + SPARE_PAGE_COUNT * pageSize) this.evictLast(this.laneToEvict());
+  }
+
+  /** Returns the lane with the lowest priority among those that have more than their first page. */
+  private laneToEvict(): Lane | undefined {
+    let lowest: Lane | undefined;
+    for (const lane of this.lanes.values()) {
+      if (lane.entries.size <= this.firstPageSize) continue;
+      if (lowest === undefined || rankOf(lane) < rankOf(lowest)) lowest = lane;
+    }
+    return lowest;
+  }
+
+  private evictLast(lane: Lane | undefined): void {
+    if (lane === undefined) return;
     this.remove(lane.entries.last!);
     this.truncate(lane, lane.entries.last!.sortKey, lane.entries.last!.dueMs);
   }
