@@ -6,6 +6,7 @@ import type { FaultModel } from '../faults/fault-model.ts';
 import type { LocatedKey } from '../plan/buckets.ts';
 import type { Plan } from '../plan/plan.ts';
 import type { World } from '../world/world.ts';
+import type { AcknowledgedItems } from './acknowledged-items.ts';
 import type { Oracle } from './oracle.ts';
 
 /** The objects that all workloads and checkers of a simulation run share. */
@@ -14,6 +15,7 @@ export interface SharedRun {
   readonly plan: Plan;
   readonly keys: readonly LocatedKey[];
   readonly oracle: Oracle;
+  readonly acknowledgedItems: AcknowledgedItems;
   readonly model: FaultModel;
   /** Reports an invariant violation. The first violation ends the run. */
   readonly report: (checker: string, message: string) => void;

@@ -3,34 +3,72 @@
  * other disks must hold every acknowledged write. This guarantee covers keys that have a replica
  * node on every disk.
  */
+import type { ActorAddress, PartitionId, RecordKey } from '../../core/base/address.ts';
+import { newestSequenceNumber } from '../../core/clock/sequenced-record.ts';
 import { decodeVersionSet } from '../../core/clock/version-set.ts';
 import { describeKey } from '../../core/protocol/describe.ts';
 import { plannedDiskOf } from '../plan/disks.ts';
 import type { SharedRun } from './checked-run.ts';
 import { writeNames } from './timeline.ts';
 
-export function checkDiskRedundancy({ world, plan, keys, oracle, model, report }: SharedRun): void {
+/** The acknowledged writes of a key that some nodes lack. */
+interface MissingWrites {
+  readonly key: RecordKey;
+  readonly names: string;
+}
+
+export function checkDiskRedundancy(run: SharedRun): void {
+  const { world, plan, report } = run;
   if (world.diskWatch === null) return;
   const disks = new Set(world.nodes.map((node) => plannedDiskOf(plan, node)!));
   for (const disk of disks) {
     const others = world.nodes.filter((node) => plannedDiskOf(plan, node) !== disk);
     if (others.length === 0 || !others.every((node) => world.isUp(node))) continue;
     if (!world.diskWatch.cover.canLose(disk)) continue;
-    for (const { key, partition, bucket } of keys) {
-      if (bucket.replication.n < plan.disks! || !model.isIntact(partition)) continue;
-      const sets = others
-        .flatMap((node) => [
-          world.store(node).get(partition, key),
-          world.node(node).hints.read(partition, key),
-        ])
-        .flatMap((record) => (record instanceof Uint8Array ? [decodeVersionSet(record)] : []));
-      const missing = oracle.missingFrom(key, sets);
-      if (missing.length === 0) continue;
-      report(
-        'I24 disks',
-        `${describeKey(key)}: only ${disk} holds ${writeNames(missing)}, although that disk is considered safe to lose`,
-      );
-      return;
-    }
+    const missing = missingFromBuckets(run, others) ?? missingFromMap(run, others);
+    if (missing === null) continue;
+    report(
+      'I24 disks',
+      `${describeKey(missing.key)}: only ${disk} holds ${missing.names}, although that disk is considered safe to lose`,
+    );
+    return;
   }
+}
+
+function missingFromBuckets(run: SharedRun, nodes: readonly ActorAddress[]): MissingWrites | null {
+  const { plan, keys, oracle, model } = run;
+  for (const { key, partition, bucket } of keys) {
+    if (bucket.replication.n < plan.disks! || !model.isIntact(partition)) continue;
+    const sets = recordsOn(run, nodes, partition, key).map((record) => decodeVersionSet(record));
+    const missing = oracle.missingFrom(key, sets);
+    if (missing.length > 0) return { key, names: writeNames(missing) };
+  }
+  return null;
+}
+
+function missingFromMap(run: SharedRun, nodes: readonly ActorAddress[]): MissingWrites | null {
+  const { plan, acknowledgedItems, model } = run;
+  if (plan.n < plan.disks! || !plan.isWithinModel) return null;
+  for (const { recordKey: key, partition, sequenceNumber } of acknowledgedItems.values()) {
+    if (!model.isIntact(partition)) continue;
+    const records = recordsOn(run, nodes, partition, key);
+    if (records.some((record) => newestSequenceNumber(record) >= sequenceNumber)) continue;
+    return { key, names: `the write with sequence number ${sequenceNumber}` };
+  }
+  return null;
+}
+
+/** Returns the records and hints that the nodes have for a key. */
+function recordsOn(
+  { world }: SharedRun,
+  nodes: readonly ActorAddress[],
+  partition: PartitionId,
+  key: RecordKey,
+): Uint8Array[] {
+  return nodes
+    .flatMap((node) => [
+      world.store(node).get(partition, key),
+      world.node(node).hints.read(partition, key),
+    ])
+    .filter((record) => record instanceof Uint8Array);
 }

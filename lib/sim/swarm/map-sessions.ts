@@ -369,7 +369,7 @@ export class MapSessions {
     operation: ItemOperation,
     isReading: boolean,
   ): void {
-    const { random } = this.options;
+    const { world, random, acknowledgedItems } = this.options;
     // An operation only reads, aborts in its callback, or writes some or all of the items that it
     // read.
     const drawn = random.pick(['read', 'abort', 'some', 'all', 'all', 'all'] as const);
@@ -380,6 +380,7 @@ export class MapSessions {
       const isKept = (index: number) => kind === 'read' || (kind === 'some' && index > 0);
       operation.writes = operation.keys.filter((_, index) => !isKept(index));
       operation.deletes = operation.writes.filter(() => random.chance(0.1));
+      for (const key of operation.deletes) acknowledgedItems.onDeleting(key, world.nowMs);
       return operation.keys.map((key, index) => {
         if (isKept(index)) return null;
         return operation.deletes.includes(key)
@@ -391,7 +392,7 @@ export class MapSessions {
       const steps = this.process.sequencer.read(locations[0]!, this.settings);
       this.follow(operation, steps, (item) => {
         operation.found = [foundValueOf(item)];
-        operation.end('done', this.options.world.nowMs);
+        operation.end('done', world.nowMs);
       });
       return;
     }
@@ -408,7 +409,14 @@ export class MapSessions {
     operation.end('done', this.options.world.nowMs, sequenceNumber);
     // Deletes are skipped, because deleting a missing item does not notify watchers.
     const written = operation.writes.filter((key) => !operation.deletes.includes(key));
-    for (const key of written) this.process.watchChecker?.onChanged(key, sequenceNumber);
+    for (const location of this.locations) {
+      if (!written.includes(location.recordKey)) continue;
+      this.process.watchChecker?.onChanged(location.recordKey, sequenceNumber);
+      this.options.acknowledgedItems.onAcknowledged(
+        { ...location, sequenceNumber },
+        operation.beganMs,
+      );
+    }
   }
 
   private follow<Result>(

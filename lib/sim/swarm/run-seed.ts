@@ -30,6 +30,7 @@ import { Prng } from '../../core/base/prng.ts';
 import { messageOf } from '../../core/errors.ts';
 import { describeAddress, describeKey } from '../../core/protocol/describe.ts';
 import { partitionOfHash } from '../../core/ring/ring.ts';
+import { AcknowledgedItems } from '../checkers/acknowledged-items.ts';
 import { DotBinder } from '../checkers/dot-binder.ts';
 import { Invariants } from '../checkers/invariants.ts';
 import { Oracle, type Write } from '../checkers/oracle.ts';
@@ -230,7 +231,18 @@ class Run {
     const sometimes = (id: string, condition: boolean) => this.probe.sometimes(id, condition);
     const isOver = () => this.isOver;
     const { oracle, dots } = this;
-    const shared = { world, plan, keys, oracle, model, report, sometimes, isOver };
+    const acknowledgedItems = new AcknowledgedItems();
+    const shared = {
+      world,
+      plan,
+      keys,
+      oracle,
+      acknowledgedItems,
+      model,
+      report,
+      sometimes,
+      isOver,
+    };
     const log = this.hooks.trace ?? null;
     const workload = new Workload({ ...shared, dots, random: this.split('sessions'), log });
     const nemesis = new Nemesis({

@@ -56,6 +56,14 @@ export const directWriteMutants: readonly Mutant[] = [
     seedCountMax: 200,
   },
   {
+    id: 'direct-write-needs-one-disk',
+    bug: 'a direct write is acknowledged although all of its W replicas are on one disk',
+    checkers: ['I24'],
+    changes: [{ file: client, replace: 'disks: spansDisks ? disks : null,', by: 'disks: null,' }],
+    plan: { ...direct, nodes: 3, disks: 2, isWithinModel: true },
+    seedCountMax: 50,
+  },
+  {
     id: 'rejected-direct-write-counts',
     bug: 'a direct write that a node has rejected counts toward the quorum',
     checkers: ['I19', 'I20', 'I22', 'I23'],
