@@ -30,10 +30,11 @@ export class ClientCache {
   get(key: RecordKey): Item | null {
     const cached = this.items.get(key);
     if (cached === undefined || this.writeCounts.has(key)) return null;
-    if (hostTime.nowMs >= this.leaseEndMs) return null;
-    if (!this.file.holds(cached.slot, cached.stamp)) return null;
+    // The expiry is checked first. After the other checks, the host may already have extended it.
     const { ticket, value, expiresMs } = cached.item;
     const isLive = value !== null && expiresMs > hostTime.wallMs;
+    if (hostTime.nowMs >= this.leaseEndMs) return null;
+    if (!this.file.holds(cached.slot, cached.stamp)) return null;
     // The value is copied, because a codec or the application may modify it.
     return { ticket, value: isLive ? copyBytes(value) : null, expiresMs };
   }
