@@ -1,8 +1,8 @@
 /**
  * `npm run verify -- shared-kills`: tests failover in a shared data directory. The host process is
  * repeatedly killed or suspended, copies the directory, or loses its socket or lock file. Exits
- * with status 1 if an acknowledged write is lost, a write is applied twice, two processes run the
- * nodes, or a new process cannot open the directory.
+ * with status 1 if an acknowledged write is lost, a write is applied twice, a read is stale, two
+ * processes run the nodes, or a new process cannot open the directory.
  */
 import fs from 'node:fs';
 import os from 'node:os';
@@ -43,7 +43,8 @@ const kills = await SharedKills.open(path.join(folder, 'data'), new Prng(options
 let problemCount = 0;
 const times: number[] = [];
 for (let round = 0; round < options.rounds; round++) {
-  const faults = kills.drawFaults();
+  // The first round always kills the host, so that even a short run includes a failover.
+  const faults = kills.drawFaults(round === 0);
   const { problems, wasContained, firstMs, lastMs } = await kills
     .runRound(round, faults)
     .catch(async (error: unknown) => {

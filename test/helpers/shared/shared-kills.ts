@@ -2,7 +2,8 @@
  * Runs processes (`shared-writer.ts`) that share a data directory, some of them in containers. In
  * each round, faults are injected into the host process while all processes write, and a new
  * process opens the directory. While a host is killed and replaced, one client process is blocked with
- * an item in its cache. After each round, every process reads the data back.
+ * an item in its cache. After each round, the host changes another such item, and every process reads
+ * the data back.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -17,7 +18,7 @@ import { SOCKET_FILE } from '../../../workers/directory/socket-path.ts';
 import { statusOf } from '../../../workers/system/processes.ts';
 import { inContainer } from './containers.ts';
 import { FILLED_MAP, type Lists, SharedLog } from './shared-log.ts';
-import { ask, loadWriter, type WriterProcess } from './writer-process.ts';
+import { answerOf, ask, loadWriter, type WriterProcess } from './writer-process.ts';
 
 /**
  * The library that the processes load: the source files, or the built package, which loads faster.
@@ -136,8 +137,10 @@ export class SharedKills {
   }
 
   /** Picks a random non-empty combination of faults. */
-  drawFaults(): readonly Fault[] {
-    const faults = allFaults.filter(() => this.random.int(2) === 0);
+  drawFaults(mustKill: boolean): readonly Fault[] {
+    const faults = allFaults.filter(
+      (fault) => this.random.int(2) === 0 || (mustKill && fault === 'killed'),
+    );
     return faults.length > 0 ? faults : ['killed'];
   }
 
@@ -179,6 +182,7 @@ export class SharedKills {
     }
     await setTimeout(this.random.int(LIFE_MS_MAX));
     await this.askAll('pause', 'paused');
+    await this.checkInvalidation(`${name}-idle`);
     await this.check(name);
     looking.abort();
     await looks;
@@ -212,6 +216,18 @@ export class SharedKills {
         ? hasStores(pid, this.dataDir)
         : pid === findOwner(this.dataDir)?.pid;
     return this.writers.find(isHost)!;
+  }
+
+  /**
+   * Lets the host change an item that a blocked client has cached. The client normally continues
+   * before its lease expires, so only the stamp file can tell it that the item is stale.
+   */
+  private async checkInvalidation(key: string): Promise<void> {
+    const host = this.findHost();
+    const client = this.random.pick(this.writers.filter((writer) => writer !== host));
+    await ask(client, `block ${key}`, 'blocked');
+    await ask(host, `signal ${key}`, 'signaled');
+    await answerOf(client, 'unblocked');
   }
 
   /** Checks that all processes read the same lists, and that these match the writes. */

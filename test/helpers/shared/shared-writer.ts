@@ -189,7 +189,7 @@ const commands: Record<string, (parameter: string) => unknown> = {
   },
   /**
    * Caches an item, and blocks the event loop until another process has changed the item. It then
-   * reads the item before it can notice that the host has gone.
+   * reads the item before it can receive a message or notice that the host has gone.
    */
   async block(key) {
     await signals.set(key, false);
@@ -200,7 +200,7 @@ const commands: Record<string, (parameter: string) => unknown> = {
       if (process.ppid !== parentPid) process.exit();
       Atomics.wait(never, 0, 0, POLL_MS);
     }
-    if (!(await signals.get(key))) printLine(`problem ${name} read a stale item after a failover`);
+    if (!(await signals.get(key))) printLine(`problem ${name} read the stale cached item ${key}`);
     printLine('unblocked');
   },
   /** Changes the item that a blocked process has cached, and lets that process continue. */

@@ -76,7 +76,8 @@ export async function ask(writer: WriterProcess, command: string, answer: string
   return answerOf(writer, answer);
 }
 
-async function answerOf({ name, lines }: WriterProcess, answer: string): Promise<string> {
+/** Waits for the next line that starts with `answer`. */
+export async function answerOf({ name, lines }: WriterProcess, answer: string): Promise<string> {
   const line = await lines.next((one) => one.startsWith(answer) || one === 'ended');
   if (line === 'ended') throw new Error(`${name} has ended before it said "${answer}"`);
   return line;
