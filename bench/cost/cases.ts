@@ -40,7 +40,7 @@ const web = {
   inFlight: 8,
   size: 500,
   warmUpCount: 4000,
-  countPerTurn: 400,
+  countPerTurn: 1000,
 } as const;
 const job = {
   ...single,

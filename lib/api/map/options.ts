@@ -57,7 +57,8 @@ export interface ItemOptions {
    * The ID of the node to send this call's requests to. A majority of the item's replicas must
    * still agree. See {@link RequestOptions.coordinator}.
    *
-   * @default the item's least busy replica node
+   * @default none for writes, which normally go directly to the item's replica nodes, and the least
+   * busy replica node for reads
    */
   readonly coordinator?: string | undefined;
 }

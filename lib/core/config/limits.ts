@@ -195,7 +195,8 @@ export interface Limits {
   readonly sessionKeyCountMax: number;
   /**
    * The total size in bytes of the shared-memory cache of recently read records, across all nodes,
-   * up to 64 GiB. Clients read cached records without sending a message. 0 disables the cache.
+   * up to 64 GiB. Clients read cached records without sending a message. 0 disables the cache,
+   * and also sends every map write through a coordinator.
    *
    * @default 134217728 (128 MiB)
    */
