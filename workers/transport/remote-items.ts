@@ -221,19 +221,17 @@ export class RemoteItems implements ItemAccess {
     const proposal = cached && callbacks.propose(cached);
     // The time that the callback took counts toward the timeout.
     const left = proposal === null ? settings : remaining(settings, startMs);
-    try {
-      const tickets = await this.callSequencer(
-        'change',
-        operation,
-        locations,
-        proposal,
-        left,
-        callbacks,
-      );
-      if (callbacks.thrown === null) return tickets;
-    } catch (error) {
-      if (callbacks.thrown === null) throw error;
-    }
+    const tickets = await this.callSequencer(
+      'change',
+      operation,
+      locations,
+      proposal,
+      left,
+      callbacks,
+    );
+    // The callback's error may depend on the values that it saw. It is therefore reported only after
+    // the sequencer has confirmed that they are current and stored on a majority.
+    if (callbacks.thrown === null) return tickets;
     throw callbacks.thrown.error;
   };
 

@@ -47,8 +47,8 @@ export class RequestCallbacks {
   }
 
   /**
-   * Runs the callback of a change on its locked items. If the callback throws, the sequencer
-   * receives the error and writes nothing.
+   * Runs the callback of a change on its locked items. If the callback throws, the decision leaves
+   * the items unchanged. The error stays here, because it can be any value of the application.
    */
   async decide(items: readonly Item[]): Promise<SentDecision> {
     // If there was a proposal, the sequencer has discarded it.
@@ -59,7 +59,7 @@ export class RequestCallbacks {
       return decision.map((next) => next && this.send(next));
     } catch (error) {
       this.thrown = { error };
-      throw error;
+      return items.map(() => null);
     }
   }
 }

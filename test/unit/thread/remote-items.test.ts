@@ -153,3 +153,33 @@ test('a change that has failed with a definite error gives the sequencer nothing
   await setImmediate();
   await t.throwsAsync(async () => (received[0]!.argument as Decide)([itemOf(1, null)]));
 });
+
+test('a callback can throw any value, which reaches the caller and leaves the client connected', async (t) => {
+  const { items, received, untilReceived } = connect(t);
+  const errors = [{ status: 409 }, () => {}].map((message) =>
+    Object.assign(new Error(), { message }),
+  );
+  for (const [index, error] of errors.entries()) {
+    const decide: Decide = () => {
+      throw error;
+    };
+    const thrown = items.change('update', [location], decide, settings).catch((found) => found);
+    await untilReceived(index + 1);
+    const { argument, resolve } = received[index]!;
+    t.deepEqual(await (argument as Decide)([itemOf(1, [1])]), [null]);
+    resolve([1]);
+    t.is(await thrown, error);
+  }
+});
+
+test("a callback's error is not reported if the sequencer cannot confirm the value that it saw", async (t) => {
+  const { items, received, untilReceived } = connect(t);
+  const decide: Decide = () => {
+    throw new Error('The account is empty');
+  };
+  const failed = t.throwsAsync(items.change('update', [location], decide, settings));
+  await untilReceived(1);
+  await Promise.allSettled([(received[0]!.argument as Decide)([itemOf(1, [0])])]);
+  received[0]!.reject(new RingletError('RINGLET_UNAVAILABLE', 'No majority', { definite: true }));
+  t.like(await failed, { code: 'RINGLET_UNAVAILABLE', definite: true });
+});
