@@ -101,7 +101,6 @@ export class CallPort<Offered extends Methods<Offered>, Called extends Methods<C
     const { id, method, isCancelable = true, request } = call;
     const aborter = isCancelable ? new AbortController() : null;
     if (aborter !== null) this.served.set(id, aborter);
-    let response: CallMessage;
     try {
       // The method is deferred, because messages are also read in the middle of other work, where
       // application code must not run.
@@ -109,12 +108,12 @@ export class CallPort<Offered extends Methods<Offered>, Called extends Methods<C
       if (!Object.hasOwn(this.methods, method))
         throw new Error(`Unknown remote method ${String(method)}`);
       const value = await this.methods[method as keyof Offered](request, aborter?.signal ?? null);
-      response = { type: 'answer', id, method, value };
+      // A result that cannot be encoded fails the call, instead of crashing this process.
+      this.post({ type: 'answer', id, method, value });
     } catch (error) {
-      response = { type: 'failure', id, error: encodeError(error) };
+      this.post({ type: 'failure', id, error: encodeError(error) });
     }
     if (aborter !== null) this.served.delete(id);
-    this.post(response);
   }
 
   private post(message: CallMessage): void {

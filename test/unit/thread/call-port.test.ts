@@ -8,6 +8,8 @@ interface Server {
   /** Asks the client to double a number, and adds one. */
   add(request: number): Promise<number>;
   fail(request: string): Promise<never>;
+  /** Returns a value that cannot be cloned. */
+  makeFunction(request: null): Promise<() => void>;
   /** Ends when nobody waits for it any more. */
   wait(request: null): Promise<void>;
 }
@@ -27,6 +29,7 @@ function open(t: ExecutionContext) {
     add: async (request) => 1 + (await server.call('double', request, waiting)),
     fail: (problem) =>
       Promise.reject(new RingletError('RINGLET_TIMEOUT', problem, { advice: 'Wait.' })),
+    makeFunction: async () => () => {},
     wait: (_, signal) => {
       signal!.addEventListener('abort', () => ended.resolve());
       return ended.promise;
@@ -89,4 +92,9 @@ test('calls end when their port closes', async (t) => {
   client.close();
   for (const call of calls) await t.throwsAsync(call, { message: 'closed' });
   await ended;
+});
+
+test('a result that cannot be sent fails its call', async (t) => {
+  const { client, waiting } = open(t);
+  await t.throwsAsync(client.call('makeFunction', null, waiting), { message: /cloned/ });
 });
