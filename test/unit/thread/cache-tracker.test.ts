@@ -149,3 +149,11 @@ test('if the stamp file fails, a write waits until the lease has expired, and ca
   await readTwice();
   t.is(cached.size, 0);
 });
+
+test('caching also ends if the stamp file fails while a full cache is cleared', async (t) => {
+  const { state, cached, tracker, readTwice } = open();
+  for (let index = 0; index < SLOT_COUNT; index++) tracker.onRequest(locationOf(String(index)));
+  state.isFileBroken = true;
+  await readTwice();
+  t.is(cached.size, 0);
+});

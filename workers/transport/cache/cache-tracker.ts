@@ -72,9 +72,10 @@ export class CacheTracker implements LockObserver {
     const tracked = this.items.get(recordKey);
     if (tracked !== undefined) return this.renew(tracked) ? tracked : null;
     // Index entries are not cached, because the sequencer writes them without their locks.
-    if (this.isStopped || recordKey >= INTENT_PREFIX) return null;
+    if (recordKey >= INTENT_PREFIX) return null;
     if (this.items.size === SLOT_COUNT || this.bytes + recordKey.length > CACHE_BYTES_MAX)
       this.clear();
+    if (this.isStopped) return null;
     this.bytes += recordKey.length;
     this.items.set(recordKey, {
       location,
