@@ -16,6 +16,7 @@ import {
   type PartitionId,
   type RecordKey,
 } from '../../lib/core/base/address.ts';
+import { NO_EXPIRY } from '../../lib/core/clock/version-set.ts';
 import type { Replication } from '../../lib/core/config/replication.ts';
 import { STAMP_FILE_ID } from './cache/stamp-file.ts';
 import {
@@ -65,6 +66,12 @@ type MethodFormats = {
 };
 
 const REPLICA_COUNT_MAX = 16;
+
+/** The longest delay of a timer. Only a call of a service may have no timeout. */
+const TIMEOUT_MS_MAX = 2 ** 31 - 1;
+
+/** The latest time that a `Date` can represent. Adding the current time leaves it a safe integer. */
+const EXPIRY_MS_MAX = 8.64e15;
 
 /**
  * The end of the key range of the sequencer's internal records (transaction intents and index
@@ -154,6 +161,8 @@ function request<Body>(
         callbacks: reader.varint(),
         body: body.read(reader),
       };
+      const isEndless = value.timeoutMs === Number.POSITIVE_INFINITY && body === serviceCall;
+      checkValid(value.timeoutMs <= TIMEOUT_MS_MAX || isEndless, 'timeout');
       checkValid(Number.isFinite(value.sentMs) && isValid(value), 'request');
       return value;
     },
@@ -252,20 +261,30 @@ const itemsToDecide: MethodFormats['decide'][0] = {
   read: (reader) => ({ callbacks: reader.varint(), items: items.read(reader) }),
 };
 
+/** A TTL or an expiry time. A write that cannot be encoded would block its key permanently. */
+const expiry: Format<number> = {
+  write: milliseconds.write,
+  read(reader) {
+    const value = milliseconds.read(reader);
+    checkValid(value <= EXPIRY_MS_MAX || value === NO_EXPIRY, 'expiry');
+    return value;
+  },
+};
+
 const indexerNumber = optional(varint);
 
 const sentValue: Format<SentValue> = {
   write(writer, { value, ttlMs, expiresMs, indexer = null, isNew = false }) {
     optionalBytes.write(writer, value);
-    milliseconds.write(writer, ttlMs);
-    milliseconds.write(writer, expiresMs);
+    expiry.write(writer, ttlMs);
+    expiry.write(writer, expiresMs);
     indexerNumber.write(writer, indexer);
     boolean.write(writer, isNew);
   },
   read: (reader) => ({
     value: optionalBytes.read(reader),
-    ttlMs: milliseconds.read(reader),
-    expiresMs: milliseconds.read(reader),
+    ttlMs: expiry.read(reader),
+    expiresMs: expiry.read(reader),
     indexer: indexerNumber.read(reader) ?? undefined,
     isNew: boolean.read(reader),
   }),

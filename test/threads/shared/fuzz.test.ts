@@ -1,0 +1,56 @@
+/** Corrupted requests that pass the decoder's checks cannot crash or block the host's sequencer. */
+import { setImmediate } from 'node:timers/promises';
+import type { NewValue } from '../../../lib/api/map/item-change.ts';
+import { openItems } from '../../../lib/api/map/open-items.ts';
+import { mapPrefix } from '../../../lib/core/base/address.ts';
+import { Prng } from '../../../lib/core/base/prng.ts';
+import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
+import { openHost } from '../../../workers/host/open-host.ts';
+import { seed } from '../../helpers/runner/seed.ts';
+import test from '../../helpers/runner/serial.ts';
+import { connectToItems, locationOf, settings } from '../../helpers/shared/item-connection.ts';
+
+const BATCH_COUNT = 2000;
+
+const [a, b] = [locationOf('a'), locationOf('b')];
+const next: NewValue = { value: Uint8Array.of(49), ttlMs: 60_000, expiresMs: NO_EXPIRY };
+
+test('the sequencer keeps working after it has executed corrupted batches [slow]', async (t) => {
+  t.log(`RINGLET_SEED=${seed}`);
+  const random = new Prng(seed);
+  const { environment, host } = await openHost({ nodes: 3, threads: 0, durability: 'memory' });
+  const own = openItems(environment);
+  const { items, batches, port } = connectToItems(own);
+  t.teardown(async () => {
+    port.close();
+    await own.close();
+    await host.close();
+  });
+  await items.set('set', a, next, settings);
+  await items.read(a, settings);
+  await items.setMany([{ location: b, next }], settings);
+  await items.change('transaction', [a, b], () => [next, next], settings);
+  for (let count = 0; count < 3; count++) await items.change('update', [a], () => [next], settings);
+  await items.setEphemeral(b, true, settings);
+  await items.indexes.define(
+    mapPrefix('n'),
+    [{ name: 'i', fields: ['f'], codec: 'json' }],
+    settings,
+  );
+  const range = { from: a.recordKey, to: b.recordKey, partition: null };
+  items.watch({ ...range, isInitial: true, isLatestOnly: false }, settings).close();
+  const valid = [...batches];
+
+  for (let count = 0; count < BATCH_COUNT; count++) {
+    const batch = random.pick(valid).slice();
+    for (let left = 1 + random.int(2); left > 0; left--)
+      batch[random.int(batch.length)] = random.pick([0, 1, 0x7f, 0x80, 0xff, random.int(256)]);
+    const other = connectToItems(own).port;
+    other.postMessage(batch);
+    await setImmediate();
+    other.close();
+  }
+
+  await items.change('transaction', [a, b], () => [next, next], settings);
+  t.deepEqual((await items.read(a, settings)).value, next.value);
+});
