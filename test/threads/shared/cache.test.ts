@@ -219,6 +219,14 @@ test('the time that a callback takes counts toward the timeout', async (t) => {
   t.is((await read()).byte, 1);
 });
 
+test('a response that arrives late does not renew the lease', async (t) => {
+  const { items, read } = await connect(t);
+  const late = items.read(locationOf('other'), settings);
+  for (const endMs = performance.now() + LEASE_MS; performance.now() < endMs; );
+  await late;
+  t.false((await read()).isHit);
+});
+
 test('a host that closes invalidates the cache, even if the client does not notice', async (t) => {
   const { server, read } = await connect(t);
   server.close();
@@ -302,7 +310,13 @@ test('updates of a hot key by several processes all succeed, in at most two atte
   const start = () => SharedProcess.start(t, { dataDir });
   const processes = [await start(), ...(await Promise.all([start(), start()]))];
   const update = async (own: Cluster, updateCount: number) => {
-    const map = own.map<{ count: number }>('m', { indexes: { byCount: 'count' } });
+    // The host cannot decode these values for a client, so it must ask for their index entries.
+    const codec = {
+      name: 'decimal',
+      encode: ({ count }: { count: number }) => new TextEncoder().encode(`#${count}`),
+      decode: (bytes: Uint8Array) => ({ count: Number(new TextDecoder().decode(bytes).slice(1)) }),
+    };
+    const map = own.map('m', { codec, indexes: { byCount: 'count' } });
     let attemptsMax = 0;
     for (let index = 0; index < updateCount; index++) {
       let attempts = 0;
@@ -311,13 +325,15 @@ test('updates of a hot key by several processes all succeed, in at most two atte
         return { count: (found?.count ?? 0) + 1 };
       });
     }
-    return attemptsMax;
+    const query = { index: 'byCount', equals: (await map.get('hot'))!.count };
+    return { attemptsMax, query, entryCount: await map.count(query) };
   };
-  const attempts = await Promise.all(processes.map((one) => one.call(update, 100)));
-  t.true(Math.max(...attempts) <= 2);
+  const results = await Promise.all(processes.map((one) => one.call(update, 100)));
+  t.true(results.every(({ attemptsMax }) => attemptsMax <= 2));
   // Without contention, these updates are conditional writes.
-  t.is(await processes[1]!.call(update, 10), 1);
-  const query = (own: Cluster) =>
-    own.map('m', { indexes: { byCount: 'count' } }).count({ index: 'byCount', equals: 310 });
-  t.is(await processes[2]!.call(query), 1);
+  t.deepEqual(await processes[1]!.call(update, 10), {
+    attemptsMax: 1,
+    query: { index: 'byCount', equals: 310 },
+    entryCount: 1,
+  });
 });

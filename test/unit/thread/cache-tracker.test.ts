@@ -133,6 +133,15 @@ test('the cache is limited in items and in bytes, and evicted items are invalid'
   }
 });
 
+test('the byte limit also holds when the values of tracked items grow', async (t) => {
+  const { cached, read } = open();
+  const count = CACHE_BYTES_MAX / VALUE_BYTES_MAX + 1;
+  const locations = Array.from({ length: count }, (_, index) => locationOf(String(index)));
+  for (const own of locations) await read(own);
+  for (const own of locations) await read(own, itemOf(2, VALUE_BYTES_MAX));
+  t.true(cached.size * VALUE_BYTES_MAX <= CACHE_BYTES_MAX);
+});
+
 test('index entries are not cached', async (t) => {
   const { cached, readTwice } = open();
   await readTwice({ ...location, recordKey: `${INDEXED_PREFIX}entry` as RecordKey });

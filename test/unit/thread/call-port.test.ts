@@ -25,7 +25,7 @@ function open(t: ExecutionContext) {
   const errorOf = (end: string) => new Error(end);
   // Other tests of the process may keep the thread for a minute.
   const waiting = { timeoutMs: 600_000, signal: null, errorOf };
-  const server: CallPort<Server, Client> = new CallPort(port1, {
+  const server: CallPort<Server, Client> = new CallPort<Server, Client>(port1, {
     add: async (request) => 1 + (await server.call('double', request, waiting)),
     fail: (problem) =>
       Promise.reject(new RingletError('RINGLET_TIMEOUT', problem, { advice: 'Wait.' })),

@@ -133,6 +133,19 @@ test('each request times out at its own deadline, although all share one timer',
   await patient;
 });
 
+test('a write that arrives after its deadline does not reach the sequencer', async (t) => {
+  const { items, received, read, untilReceived } = connect(t);
+  // The server measures delays relative to its fastest request, which took at most this long.
+  const startMs = performance.now();
+  void read().catch(() => {});
+  await untilReceived(1);
+  const transitMs = performance.now() - startMs;
+  const write = items.set('set', location, REMOVAL, { ...settings, timeoutMs: 5 });
+  for (const endMs = performance.now() + transitMs + 6; performance.now() < endMs; );
+  await t.throwsAsync(write, { code: 'RINGLET_TIMEOUT' });
+  t.is(received.length, 1);
+});
+
 test("aborting a request's signal aborts it in the sequencer", async (t) => {
   const { items, received, untilReceived } = connect(t);
   const aborter = new AbortController();
