@@ -222,7 +222,7 @@ test('every export of a public entry point has a docstring', (t) => {
 test('no file mentions a machine-specific path or a registry host', (t) => {
   const folder = ['', 'home', 'someone', 'ringlet'].join('/');
   const host = ['https://registry', 'npmjs.org'].join('.');
-  for (const text of [folder, `in ${folder}`, host]) {
+  for (const text of [folder, `in ${folder}`, host, host.replace('https://', '')]) {
     t.is(checkMachines({ path: 'README.md', text }).length, 1, text);
   }
   t.deepEqual(readTexts().flatMap(checkMachines), []);

@@ -434,12 +434,13 @@ function hasDocstring(node: ts.Node): boolean {
 
 /** Checks that a file mentions no machine-specific path or registry host. */
 export function checkMachines(file: { path: string; text: string }): string[] {
-  const pattern =
-    /(?<![\w.])(?:\/(?:home|Users|root|work|mnt)\/|[A-Z]:\\\\?Users)|\bregistry\.[a-z]/;
+  const path = /(?<![\w.])(?:\/(?:home|Users|root|work|mnt)\/|[A-Z]:\\\\?Users)/;
+  // A host is part of a URL or ends in a top-level domain, unlike a variable with the same name.
+  const host = /\/\/registry\.[a-z]|\bregistry(?:\.[a-z-]+)+\.(?:com|org|net|io|dev|internal)\b/;
   return file.text
     .split('\n')
     .flatMap((line, index) =>
-      pattern.test(line) ? [`${file.path}:${index + 1}: ${line.trim()}`] : [],
+      path.test(line) || host.test(line) ? [`${file.path}:${index + 1}: ${line.trim()}`] : [],
     );
 }
 
