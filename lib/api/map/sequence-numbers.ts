@@ -118,7 +118,10 @@ export class SequenceNumbers {
         this.isClean = found.sequenceNumber === 0 ? found.isOnMajority : before.isClosed;
       }
       const value = encodeRecord(replicationFactor, this.resolvedUpTo, false);
-      const write = { sequenceNumber: from + RESERVED_COUNT, value, expiresMs: NO_EXPIRY };
+      // Two reservations can start from the same number, for example during recovery. The later one
+      // needs a higher number, because replicas order the versions of the record by it.
+      const sequenceNumber = Math.max(from + RESERVED_COUNT, this.tried + 1);
+      const write = { sequenceNumber, value, expiresMs: NO_EXPIRY };
       this.tried = write.sequenceNumber;
       yield* requests.store(this.location, write, settings);
       this.last = Math.max(this.last, from);
@@ -136,7 +139,7 @@ export class SequenceNumbers {
     if (this.isReserving) return;
     const { requests, replicationFactor } = this.options;
     const value = encodeRecord(replicationFactor, this.resolvedUpTo, true);
-    const write = { sequenceNumber: this.reserved + 1, value, expiresMs: NO_EXPIRY };
+    const write = { sequenceNumber: this.tried + 1, value, expiresMs: NO_EXPIRY };
     yield* requests.store(this.location, write, settings);
   }
 

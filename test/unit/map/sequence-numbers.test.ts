@@ -3,7 +3,7 @@ import test from 'ava';
 import { type FoundItem, findItem, type ItemWrite } from '../../../lib/api/map/item.ts';
 import type { ItemRequests, TimedSettings } from '../../../lib/api/map/item-requests.ts';
 import { SequenceNumbers } from '../../../lib/api/map/sequence-numbers.ts';
-import { run, wait } from '../../../lib/api/map/steps.ts';
+import { run, type Steps, wait } from '../../../lib/api/map/steps.ts';
 import type { PartitionId } from '../../../lib/core/base/address.ts';
 
 const HOUR_MS = 3_600_000;
@@ -74,4 +74,42 @@ test("an unresponsive replica node uses up at most half of the first write's tim
     (error) => t.fail(String(error)),
   );
   t.is(storedMs, 600);
+});
+
+test('each version of the reservation record has a higher number, even if the clock stands still', (t) => {
+  const time = { nowMs: 0, wallMs: 1e12 };
+  let stored: FoundItem = findItem(null, true);
+  const numbers: number[] = [];
+  const requests = {
+    read: () => wait((onDone) => onDone(stored)),
+    readAllReplicas: () => wait((onDone) => onDone(stored)),
+    store: (_place: unknown, write: ItemWrite) =>
+      wait((onDone) => {
+        numbers.push(write.sequenceNumber);
+        // Like a replica, this acknowledges a write that does not replace the stored version.
+        if (write.sequenceNumber > stored.sequenceNumber) stored = { ...write, isOnMajority: true };
+        onDone(stored);
+      }),
+  } as unknown as ItemRequests;
+  const settings = () => ({}) as TimedSettings;
+  const options = { requests, time, partition: 0 as PartitionId, replicationFactor: 3, settings };
+  const finish = (steps: Steps<void>) =>
+    run(
+      steps,
+      () => {},
+      (error) => t.fail(String(error)),
+    );
+  let resolvedUpTo = 0;
+  for (const isClosed of [false, false, true, false]) {
+    const sequenceNumbers = new SequenceNumbers(options);
+    finish(sequenceNumbers.reserve(settings()));
+    t.is(sequenceNumbers.resolvedUpTo, resolvedUpTo, 'the previous recovery is remembered');
+    finish(sequenceNumbers.markEarlierResolved(settings()));
+    ({ resolvedUpTo } = sequenceNumbers);
+    if (isClosed) finish(sequenceNumbers.close(settings()));
+  }
+  t.deepEqual(
+    numbers,
+    [...new Set(numbers)].toSorted((a, b) => a - b),
+  );
 });
