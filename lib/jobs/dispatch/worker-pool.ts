@@ -41,19 +41,21 @@ export class WorkerPool {
   }
 
   /**
-   * Returns the next worker in round-robin order that can take a job. If all such workers have been
-   * silent for a while, it probes them and returns `null`.
+   * Returns the next worker in round-robin order that can take a job, or `null`. A worker that has
+   * been silent for a while is probed instead, and keeps its position for a later job.
    */
   choose(isSuspect: boolean, nowMs: number): WorkerSession | null {
-    const able = [...this.sessions.values()].filter((one) => this.canTake(one, isSuspect));
-    const session = able.find((one) => one.isResponsive(nowMs));
-    if (session === undefined) {
-      for (const silent of able) silent.probe();
-      return null;
+    for (const session of this.sessions.values()) {
+      if (!this.canTake(session, isSuspect)) continue;
+      if (!session.isResponsive(nowMs)) {
+        session.probe();
+        continue;
+      }
+      this.sessions.delete(session.worker);
+      this.sessions.set(session.worker, session);
+      return session;
     }
-    this.sessions.delete(session.worker);
-    this.sessions.set(session.worker, session);
-    return session;
+    return null;
   }
 
   /** Tells workers to lift a canceled job's barrier, once the outcome of its attempt is stored. */

@@ -57,6 +57,21 @@ test('jobs that are added together run in order, although their writes complete 
   t.deepEqual(jobs.begun, range(30));
 });
 
+test('an idle worker gets jobs although another worker keeps up with the queue', async (t) => {
+  const jobs = new SimulatedJobs<number>();
+  const counts = [0, 0];
+  jobs.work(() => counts[0]++, { concurrency: 50 });
+  jobs.work(() => counts[1]++, { concurrency: 50 });
+  await jobs.run(2000);
+  // At this pace, the worker that had the last job is responsive and the other one is silent.
+  for (const task of range(40)) {
+    await jobs.add(task);
+    await jobs.run(70);
+  }
+  await jobs.drain();
+  t.true(Math.min(...counts) >= 10, counts.join());
+});
+
 test('a batch that is stored in part fails with an indefinite error', async (t) => {
   const jobs = new SimulatedJobs<number>();
   const { sequencer } = jobs.producer;
