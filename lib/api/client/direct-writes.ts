@@ -19,6 +19,7 @@
  * 3. If a replica node misses a write, a node that has the write is told to run anti-entropy.
  */
 import type { ActorAddress, PartitionId, RequestId } from '../../core/base/address.ts';
+import { SmallMap } from '../../core/base/small-map.ts';
 import {
   type AcknowledgedCommit,
   type CollectionEpoch,
@@ -98,9 +99,9 @@ export class DirectWrites {
   /** The nodes that must acknowledge the current round without delay. */
   private readonly prompt = new PromptNodes();
   /** The writes that have not been sent yet, for each node that has any. */
-  private readonly queued = new Map<ActorAddress, DirectWrite[]>();
+  private readonly queued = new SmallMap<ActorAddress, DirectWrite[]>();
   /** The messages in flight by request ID, oldest first. */
-  private readonly sent = new Map<number, SentBatch>();
+  private readonly sent = new SmallMap<number, SentBatch>();
   /** The highest tombstone GC epoch that a node has reported for each partition. */
   private readonly epochs: CollectionEpoch[] = [];
   /** The commits that nodes have acknowledged, and that no other node has been told of yet. */
@@ -165,7 +166,7 @@ export class DirectWrites {
 
   private enqueue(node: ActorAddress, write: DirectWrite): void {
     const writes = this.queued.get(node);
-    if (writes === undefined) this.queued.set(node, [write]);
+    if (writes === undefined) this.queued.add(node, [write]);
     else writes.push(write);
   }
 
@@ -203,7 +204,7 @@ export class DirectWrites {
       this.commits.clear();
     }
     const unsent: SentBatch[] = [];
-    for (const [node, writes] of queued) {
+    for (const [node, writes] of queued.entries()) {
       const isPrompt = prompt.has(node);
       if (!isPrompt && !includesDeferred) continue;
       queued.delete(node);
@@ -234,7 +235,7 @@ export class DirectWrites {
     const message = directPut({ requestId, ringEpoch, answer, latencyUs, commits, copies });
     if (!link.send(address(), node, message)) return false;
     nodes.health.onSent(node, sentMs);
-    this.sent.set(requestId, batch);
+    this.sent.add(requestId, batch);
     return true;
   }
 
@@ -324,7 +325,7 @@ export class DirectWrites {
     for (const batch of this.sent.values()) {
       if (batch.node !== node || !batch.isDeferred) continue;
       batch.isDeferred = false;
-      if (!this.queued.has(node)) this.queued.set(node, []);
+      if (!this.queued.has(node)) this.queued.add(node, []);
     }
     if (this.queued.has(node)) this.prompt.add(node);
   }
@@ -342,7 +343,7 @@ export class DirectWrites {
    */
   sweep(nowMs: number): void {
     const { health } = this.options.nodes;
-    for (const [requestId, batch] of [...this.sent]) {
+    for (const [requestId, batch] of this.sent.entries()) {
       const { node, writes, sentMs } = batch;
       if (nowMs - sentMs >= LOST_MS) {
         if (this.sent.delete(requestId)) this.failBatch(batch, 'lost', nowMs);
@@ -367,7 +368,7 @@ export class DirectWrites {
     // All of the node's messages are removed first, so that no failed write expedites one of them.
     const writes = this.queued.get(member) ?? [];
     this.queued.delete(member);
-    const lost = [...this.sent].filter(([, batch]) => batch.node === member);
+    const lost = this.sent.entries().filter(([, batch]) => batch.node === member);
     for (const [requestId] of lost) this.sent.delete(requestId);
     this.failBatch({ node: member, writes }, 'moved', nowMs);
     for (const [, batch] of lost) this.failBatch(batch, 'lost', nowMs);
