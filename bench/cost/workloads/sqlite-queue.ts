@@ -2,6 +2,7 @@
  * The baseline of the job workload: a minimal job queue on SQLite. Adding, claiming and deleting a
  * job each take one commit. A claimed job becomes due again when its lease expires.
  */
+import { setImmediate } from 'node:timers/promises';
 import type Database from 'better-sqlite3';
 import type { Queue } from './queue.ts';
 
@@ -32,9 +33,13 @@ export function sqliteQueue<Task>(db: Database.Database): Queue<Task> {
       const runJobs = async () => {
         while (!signal.aborted) {
           const nowMs = Date.now();
-          const { id, task } = claim.get(nowMs + LEASE_MS, nowMs)!;
-          await handle(JSON.parse(task));
-          remove.run(id);
+          const job = claim.get(nowMs + LEASE_MS, nowMs);
+          // While this process waited for the lock, others may have run all jobs that were due.
+          if (job === undefined) await setImmediate();
+          else {
+            await handle(JSON.parse(job.task));
+            remove.run(job.id);
+          }
         }
       };
       await Promise.all(Array.from({ length: concurrency }, runJobs));
