@@ -59,7 +59,7 @@ test('jobs that are added together run in order, although their writes complete 
 
 test('an idle worker gets jobs although another worker keeps up with the queue', async (t) => {
   const jobs = new SimulatedJobs<number>();
-  const counts = [0, 0];
+  const counts: [number, number] = [0, 0];
   jobs.work(() => counts[0]++, { concurrency: 50 });
   jobs.work(() => counts[1]++, { concurrency: 50 });
   await jobs.run(2000);
