@@ -1,6 +1,7 @@
 /** `SmallMap`, with `Map` as the oracle. */
 import { fc, testProp } from '@fast-check/ava';
 import { SmallMap } from '../../../lib/core/base/small-map.ts';
+import '../../helpers/runner/same-cases.ts';
 
 testProp(
   'a small map has the same entries in the same order as a Map',
