@@ -147,7 +147,7 @@ ${exitStatuses({
 export const tryHelp: CommandHelp = {
   summary: 'Run your tests with injected DynamoDB and Redis faults',
   description:
-    'Run your test command against a local DynamoDB and Redis server, first without faults and then with the faults that occur in production. The command reports each call site in your code that mishandles a fault. It confirms each finding with three runs that have the fault and three that do not.',
+    'Run your test command against a local DynamoDB and Redis server, first without faults and then with the faults that occur in production. The command diagnoses each line of your code that mishandles a fault or can lose an update, and writes a bug report for it.',
   details: `
 Requests from Node.js and boto3 are redirected to the server automatically.
 Other clients must use port 8000, or read the address from the environment
@@ -160,6 +160,10 @@ Faults that are injected by default, if they apply to your requests:
   small-pages      a Query or Scan page ends after its first item
   late-indexes     a global secondary index does not show a recent write yet
   stale-reads      a read without ConsistentRead does not see a recent write
+
+Checks that need no fault, and run by default:
+  lost-updates       a write destroys a change that was made after the read
+  table-definitions  a table has a definition that AWS rejects
 
 Faults that are injected only if you select them with --only:
   slow-tables      a new table cannot be used for half a second
@@ -176,11 +180,13 @@ Examples:
   ringlet try -- npm test
   ringlet try -- npx vitest run src/cart.test.ts
   ringlet try --only lost-answers,conflicts -- pytest
+  ringlet try --baseline ringlet-baseline.json --budget 10m -- npm test
 
 ${exitStatuses({
-  0: 'no test failed with an injected fault',
-  1: 'a test failed with an injected fault',
-  2: 'nothing was tested: the arguments are invalid, the test command fails\nwithout faults, or no request reached the server',
+  0: 'passed: there is no new finding with the severity of --fail-on',
+  1: 'there is such a finding, or the test command failed with faults and\nthe cause was not found',
+  2: 'the tests could not be run: the arguments are invalid, the test command\nfails without faults, or no request reached the server',
+  3: 'nothing meaningful was tested: no fault or check applied to a request,\nor the time budget ended before the first run with faults did',
 })}`,
 };
 

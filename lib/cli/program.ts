@@ -275,6 +275,32 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       'time limit for each run (default: 10 times the duration of the run without faults, at least 60)',
       number(1, 86_400),
     )
+    .option(
+      '--budget <time>',
+      'time limit for all runs together, such as 90s or 10m; reports what was found until then',
+      parseInterval,
+    )
+    .option('--test <name>', 'test only the test with this full name, as a bug report shows it')
+    .option('--test-file <file>', 'run only this test file')
+    .option(
+      '--test-code <path>',
+      'treat this directory, file or glob pattern as test code, or with a leading ! as application code; repeatable',
+      addValue,
+      [],
+    )
+    .option('--baseline <file>', 'do not fail for the findings that this file accepts')
+    .option(
+      '--update-baseline',
+      'accept all current findings, by writing them to the --baseline file',
+    )
+    .addOption(
+      new Option('--fail-on <severity>', 'lowest severity of a new finding that fails the command')
+        .choices(['error', 'warning', 'note'])
+        .default('error'),
+    )
+    .option('--sarif <file>', 'write the findings to this file in SARIF 2.1.0')
+    .option('--annotations', 'print GitHub annotations (default: in GitHub Actions)')
+    .option('--no-annotations', 'print no GitHub annotations')
     .option('--logs <dir>', 'directory for logs and reports (default: a temporary directory)')
     .option(
       '--port <number>',

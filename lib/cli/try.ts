@@ -1,149 +1,180 @@
 /**
  * The `ringlet try` command. It runs an application's tests with injected production faults, and
- * reports each call site that mishandles one. The implementation is in `lib/try/`.
+ * diagnoses each line that mishandles one. The implementation is in `lib/try/`.
  */
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { suggestion } from '../core/base/suggestion.ts';
 import { quote } from '../core/errors.ts';
-import { DYNAMO_PORT } from '../serve/ports.ts';
 import { asInput, ExitStatus, InputError } from '../terminal/exit.ts';
-import type { Output } from '../terminal/output.ts';
+import { type Output, plural } from '../terminal/output.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
-import { removeBugReports, writeBugReport } from '../try/bug-report.ts';
-import { formatCommand } from '../try/command-line.ts';
-import { reportsPasses } from '../try/failed-tests.ts';
-import { describeRuns, hasEndedBadly, unexplainedIn } from '../try/json-report.ts';
-import { type Finding, type PlanResult, PlanRunner } from '../try/plan-runner.ts';
-import { MIXED, narrow, type Plan, planNames, plansOf } from '../try/plans.ts';
-import { NO_SETTINGS, readSettings } from '../try/project-settings.ts';
 import {
-  lineOfFinding,
-  linesOfBaseline,
-  linesOfEnd,
-  NAMED_COUNT_MAX,
-  nameOfFault,
-} from '../try/report.ts';
-import type { Run } from '../try/run.ts';
+  type BaselineEntry,
+  entryOf,
+  formatBaseline,
+  matchBaseline,
+} from '../try/findings/baseline.ts';
+import { isAtLeast, type Severity } from '../try/findings/finding.ts';
+import { type Investigation, investigate } from '../try/investigation.ts';
+import { checkNames, MIXED, onlyNames, type Plan, plansOf } from '../try/plans.ts';
+import { NO_SETTINGS, readSettings } from '../try/project-settings.ts';
+import { annotationOf } from '../try/reports/annotations.ts';
+import { bugReportFileOf, bugReportOf, removeBugReports } from '../try/reports/bug-report.ts';
+import { linesOfOutcome } from '../try/reports/console.ts';
+import { jsonOf } from '../try/reports/json-report.ts';
+import type { Outcome } from '../try/reports/outcome.ts';
+import { Progress } from '../try/reports/progress.ts';
+import { repositoryPaths } from '../try/reports/repository-paths.ts';
+import { sarifOf } from '../try/reports/sarif.ts';
+import { commandForFinding, type Invocation } from '../try/reproduction.ts';
 import { RunClusters } from '../try/run-clusters.ts';
-import type { SuiteOptions } from '../try/suite-runner.ts';
+import { WHOLE_RUN } from '../try/test-names.ts';
+import { checkOutputFile, readBaseline, writeOutputFile } from './try-files.ts';
 
 /** The command's options, as commander parses them. */
-export interface TryArguments {
+export interface TryArguments extends Omit<Invocation, 'command'> {
   readonly only?: readonly string[];
   readonly mixed?: number;
-  readonly seed: number;
   readonly timeout?: number;
+  /** The time budget in milliseconds. */
+  readonly budget?: number;
+  readonly test?: string;
+  readonly testFile?: string;
+  readonly baseline?: string;
+  readonly updateBaseline?: boolean;
+  readonly failOn: Severity;
+  readonly sarif?: string;
+  readonly annotations?: boolean;
   readonly logs?: string;
-  readonly port?: number;
-  readonly redisPort: number;
   readonly json?: boolean;
 }
 
 /** The number of runs with mixed faults if `--only` names `mixed` and `--mixed` is not given. */
 const MIXED_COUNT = 3;
 
-/** The default timeout of the baseline run, which runs the tests without faults. */
-const BASELINE_TIMEOUT_MS = 3_600_000;
-/**
- * If the baseline run (the tests without faults) takes longer than this, the command warns that the
- * tests may be hanging.
- */
-const HINT_MS = 60_000;
-const LATER_TIMEOUT_MS = 60_000;
-/**
- * Faults slow tests down, so the default timeout of a run with faults is at least this multiple of
- * the duration of the run without faults.
- */
-const SLOWDOWN_MAX = 10;
+const statuses = {
+  passed: ExitStatus.Ok,
+  failed: ExitStatus.Failed,
+  untested: ExitStatus.Untested,
+};
 
 export async function tryCommand(
   command: readonly string[],
   given: TryArguments,
   { output, signal }: Terminal,
 ): Promise<ExitStatus> {
-  const { only = null, seed, timeout } = given;
-  const mixed = given.mixed ?? (only?.includes(MIXED) ? MIXED_COUNT : 0);
-  const unknown = only?.find((name) => !planNames.includes(name));
-  if (unknown !== undefined) {
-    const advice = suggestion(unknown, planNames) || `Valid faults are: ${planNames.join(', ')}.`;
-    throw new InputError(`Unknown fault ${quote(unknown)} in --only. ${advice}`);
+  const { only = null, seed, timeout, budget = Number.POSITIVE_INFINITY } = given;
+  const { redisPort, port = null, testCode = [], test = null, testFile = null } = given;
+  const endMs = performance.now() + budget;
+  const wanted = wantedPlans(given);
+  if (testFile !== null && !fs.existsSync(testFile)) {
+    throw new InputError(`The file ${quote(testFile)} in --test-file does not exist.`);
   }
-  const wanted = plansOf(only, seed, mixed);
-  if (wanted.length === 0)
-    throw new InputError(
-      `--only ${MIXED} with --mixed 0 selects no runs. Set --mixed to 1 or more, or omit it.`,
-    );
+  const entries = await readBaseline(given.baseline, given.updateBaseline ?? false);
+  if (given.sarif !== undefined) checkOutputFile(given.sarif);
   const directory = openDirectory(given.logs);
-  const { redisPort, port = null } = given;
-  const timeoutMs = timeout === undefined ? null : timeout * 1000;
   const root = process.cwd();
   await using clusters = new RunClusters(seed);
-  const bugReports: string[] = [];
-  const onFinding = (finding: Finding) => {
-    const repeat = reproductionCommand(command, given, finding.plan, nameOfFault(finding));
-    bugReports.push(writeBugReport(finding, { directory, number: bugReports.length + 1, repeat }));
-    output.say(lineOfFinding(finding));
-  };
-  const program: SuiteOptions = {
+  const investigation = await investigate(wanted, only, {
     ...{ command, root, seed, port, redisPort, directory, signal, clusters },
+    ...{ endMs, testCode, test, testFile },
     settings: port === null ? readSettings(root) : NO_SETTINGS,
-    timeoutMs: timeoutMs ?? BASELINE_TIMEOUT_MS,
+    timeoutMs: timeout === undefined ? null : timeout * 1000,
     missesEarlierCalls: only !== null,
-  };
-  const runs = new PlanRunner(program, onFinding);
-  const laterTimeoutMs = (durationMs: number) =>
-    timeoutMs ?? Math.max(LATER_TIMEOUT_MS, SLOWDOWN_MAX * durationMs);
-  const baseline = await withHint(output, directory, () => runs.runBaseline(laterTimeoutMs));
-  checkBaseline(baseline, port === null);
-  for (const line of linesOfBaseline(command, baseline, directory)) output.say(line);
-  const plans = wanted.flatMap((plan) => narrow(plan, (fault) => runs.isInjectable(fault)) ?? []);
-  const results: PlanResult[] = [];
-  for (const plan of plans) results.push(await runs.run(plan));
-  for (const line of linesOfEnd(wanted, results, bugReports, only !== null, baseline.asked))
-    output.say(line);
-  const findings = results.flatMap((one) => one.findings);
-  output.result({
-    command,
-    folder: directory,
-    requestCount: baseline.met.requestCount,
-    failedBefore: baseline.failed,
-    findings: findings.map((finding, index) => {
-      const { suspect, error, tests, withFault, without } = finding;
-      const { place: parent, request } = suspect;
-      const fault = nameOfFault(finding);
-      return {
-        fault,
-        place: parent,
-        request,
-        error,
-        tests,
-        withFault,
-        without,
-        story: bugReports[index],
-      };
-    }),
-    unexplained: results.flatMap(unexplainedIn),
-    runs: describeRuns(wanted, results, baseline, (plan, kind) =>
-      reproductionCommand(command, given, plan, kind),
-    ),
+    listener: new Progress(output, directory),
   });
-  return findings.length > 0 || results.some(hasEndedBadly) ? ExitStatus.Failed : ExitStatus.Ok;
+  const invocation = { ...given, command };
+  const baseline = given.updateBaseline
+    ? updateBaseline(given, entries, investigation, output)
+    : entries;
+  const outcome = judge(investigation, baseline, invocation, directory);
+  writeReports({ ...outcome, wanted }, invocation, directory, output);
+  return statuses[outcome.verdict];
 }
 
-async function withHint(output: Output, directory: string, work: () => Promise<Run>): Promise<Run> {
-  const hint = setTimeout(() => {
-    const file = path.join(directory, 'none.log');
-    output.say(
-      `The baseline run (without faults) has not finished yet. Its output is in ${file}. If the tests hang, stop them with Ctrl-C or set --timeout.`,
-    );
-  }, HINT_MS);
-  try {
-    return await work();
-  } finally {
-    clearTimeout(hint);
+function wantedPlans({ only, seed, mixed }: TryArguments): Plan[] {
+  const unknown = only?.find((name) => !onlyNames.includes(name));
+  if (unknown !== undefined) {
+    const advice = suggestion(unknown, onlyNames) || `Valid faults are: ${onlyNames.join(', ')}.`;
+    throw new InputError(`Unknown fault ${quote(unknown)} in --only. ${advice}`);
   }
+  const wanted = plansOf(only ?? null, seed, mixed ?? (only?.includes(MIXED) ? MIXED_COUNT : 0));
+  if (wanted.length > 0 || Object.values(checkNames).some((name) => only?.includes(name)))
+    return wanted;
+  throw new InputError(
+    `--only ${MIXED} with --mixed 0 selects no runs. Set --mixed to 1 or more, or omit it.`,
+  );
+}
+
+/** True if the command would have found the finding of a baseline entry, had it still existed. */
+function isTested({ fault }: BaselineEntry, given: TryArguments, done: Investigation): boolean {
+  const { only, test, testFile } = given;
+  const isWhole = done.isComplete && done.isMeaningful && (test ?? testFile) === undefined;
+  const byDefault = [
+    ...plansOf(null, 0, 0)[0]!.kinds.map(({ name }) => name),
+    ...Object.values(checkNames),
+  ];
+  return isWhole && (only ?? byDefault).includes(fault);
+}
+
+/** Rewrites the baseline so that it accepts all findings, and returns its new entries. */
+function updateBaseline(
+  given: TryArguments,
+  entries: readonly BaselineEntry[],
+  done: Investigation,
+  output: Output,
+): readonly BaselineEntry[] {
+  const { accepted, unused } = matchBaseline(entries, done.findings);
+  const updated = [
+    ...done.findings.map((finding) => ({ ...accepted.get(finding), ...entryOf(finding) })),
+    ...unused.filter((entry) => !isTested(entry, given, done)),
+  ];
+  writeOutputFile(given.baseline!, formatBaseline(updated));
+  output.remark(`Wrote ${plural(updated.length, 'accepted finding')} to ${given.baseline}.`);
+  return updated;
+}
+
+function judge(
+  done: Investigation,
+  entries: readonly BaselineEntry[],
+  invocation: Invocation & TryArguments,
+  directory: string,
+): Omit<Outcome, 'wanted'> {
+  const { accepted, unused } = matchBaseline(entries, done.findings);
+  const findings = done.findings.map((finding, index) => ({
+    ...finding,
+    acceptedBy: accepted.get(finding) ?? null,
+    repeat: commandForFinding(invocation, finding),
+    reportFile: bugReportFileOf(directory, finding, index + 1),
+  }));
+  const hasFailed =
+    findings.some((one) => one.acceptedBy === null && isAtLeast(one.severity, invocation.failOn)) ||
+    done.results.some(({ unexplained }) => unexplained.includes(WHOLE_RUN));
+  const verdict = hasFailed ? 'failed' : done.isMeaningful ? 'passed' : 'untested';
+  const outdated = unused.filter((entry) => isTested(entry, invocation, done));
+  return { ...done, findings, outdated, verdict };
+}
+
+function writeReports(
+  outcome: Outcome,
+  invocation: Invocation & TryArguments,
+  directory: string,
+  output: Output,
+): void {
+  const { only, sarif, annotations = process.env.GITHUB_ACTIONS === 'true' } = invocation;
+  const pathOf = repositoryPaths(process.cwd());
+  for (const finding of outcome.findings) {
+    writeOutputFile(finding.reportFile, bugReportOf(finding));
+    if (!annotations || finding.acceptedBy !== null) continue;
+    // GitHub reads commands from both streams, and stdout must be valid JSON with `--json`.
+    (output.isJson ? output.remark : output.say)(annotationOf(finding, pathOf));
+  }
+  for (const line of linesOfOutcome(outcome, only !== undefined)) output.say(line);
+  output.result(jsonOf(outcome, invocation, directory));
+  if (sarif === undefined) return;
+  writeOutputFile(sarif, `${JSON.stringify(sarifOf(outcome, pathOf), null, 2)}\n`);
 }
 
 function openDirectory(given: string | undefined): string {
@@ -166,65 +197,4 @@ function openDirectory(given: string | undefined): string {
     'Pass a writable directory with --logs.',
   );
   return directory;
-}
-
-const NO_REQUEST =
-  "The tests sent no requests to Ringlet's server. Make the application read its endpoint from AWS_ENDPOINT_URL_DYNAMODB or REDIS_URL, or pass the port that it uses with --port or --redis-port.";
-
-/** Matches the messages of shells and npm about a missing command or script. */
-const NOT_BEGUN = /not found|not recognized as|missing script|no test specified/i;
-
-/**
- * Checks that the baseline run (the tests without faults) can be compared with the later runs that
- * inject faults.
- * @param isFree True if the user did not pass `--port`.
- * @throws {InputError} if the tests did not complete or sent no requests
- */
-function checkBaseline(run: Run, isFree: boolean): void {
-  const { outcome, signal, failed, lastLines, output, met, logFile, port } = run;
-  const hasRequests = met.requestCount > 0;
-  const isTaken = isFree && port !== DYNAMO_PORT;
-  const noRequest = isTaken
-    ? `${NO_REQUEST} The usual DynamoDB port, ${DYNAMO_PORT}, is in use by another process.`
-    : NO_REQUEST;
-  // If the tests failed without sending a request, they probably could not reach the server. The
-  // exception is output which shows that the test command did not start at all.
-  const advice =
-    hasRequests || NOT_BEGUN.test(lastLines.join('\n'))
-      ? 'Make the command pass on its own first.'
-      : noRequest;
-  // A nonzero exit status is acceptable if the tests ran, because some commands fail even after all
-  // tests have passed.
-  const isNamed = failed.length > 0 || reportsPasses(output);
-  const isComplete = outcome === 'failed' && signal === null && isNamed;
-  const isUsable = outcome === 'passed' || (isComplete && hasRequests);
-  if (!isUsable) {
-    const ended = signal === null ? 'failed' : `were killed by ${signal}`;
-    const what = outcome === 'timeout' ? 'timed out' : ended;
-    const named = [...failed, ...lastLines].slice(0, NAMED_COUNT_MAX).join('; ');
-    const reason = named === '' ? ' and printed nothing' : `: ${named} (full output in ${logFile})`;
-    throw new InputError(`The tests ${what} before any fault was injected${reason}. ${advice}`);
-  }
-  if (!hasRequests) throw new InputError(noRequest);
-}
-
-/**
- * Returns the `ringlet try` command line that repeats one test run with the same faults and seed.
- * @param only The comma-separated faults to include, by default all faults of the run's plan.
- */
-function reproductionCommand(
-  command: readonly string[],
-  { port, redisPort }: TryArguments,
-  { name, kinds, seed }: Plan,
-  only = kinds.map((kind) => kind.name).join(','),
-): string {
-  const isMixed = name.startsWith(MIXED);
-  const options = [
-    `--only ${isMixed ? MIXED : only}`,
-    ...(isMixed ? ['--mixed 1'] : []),
-    `--seed ${seed}`,
-    ...(port ? [`--port ${port}`] : []),
-    ...(redisPort === 0 ? [] : [`--redis-port ${redisPort}`]),
-  ];
-  return `npx ringlet try ${options.join(' ')} -- ${formatCommand(command)}`;
 }

@@ -3,6 +3,7 @@
  * faults at the configured rates. A selector records each request, and vetoes the faults that the
  * current run does not test.
  */
+import type { Exchange } from './dynamo/exchange.ts';
 import type { FaultName } from './fault-options.ts';
 import type { Sender } from './sender.ts';
 
@@ -20,6 +21,8 @@ export interface FaultSelector {
   begin(operation: string, about: string, sender: Sender | null, timeMs: number): RequestSelection;
   /** Returns true if test code sent the request, rather than the application under test. */
   isByTest(sender: Sender | null): boolean;
+  /** Records that a table was created from a definition that AWS would reject for these reasons. */
+  onInvalidTable(table: string, problems: readonly string[], sender: Sender | null): void;
 }
 
 /** Selects and records the faults of one request. */
@@ -33,6 +36,6 @@ export interface RequestSelection {
   inject(fault: FaultName): boolean;
   /** Returns true if a stale read may miss the writes of this sender. */
   mayMiss(writer: Sender | null): boolean;
-  /** Records the result of the request. */
-  end(outcome: string): void;
+  /** Records the result of a DynamoDB request. */
+  end(exchange: Exchange): void;
 }

@@ -10,6 +10,7 @@
 import { hostTime } from '../../workers/system/host-time.ts';
 import { checkBoolean, checkNumber, invalidOption, readOptions } from '../core/base/check.ts';
 import type { Cluster } from '../index.ts';
+import type { Exchange } from './dynamo/exchange.ts';
 import type { Lags } from './dynamo/tables/catalog.ts';
 import { FaultLog } from './fault-log.ts';
 import {
@@ -44,6 +45,8 @@ export interface FaultDraws {
    * test code is exempt.
    */
   mayInject(fault: FaultName, sender: Sender | null): boolean;
+  /** The object through which `ringlet try` observes requests, or `null` outside of that command. */
+  readonly selector?: Pick<FaultSelector, 'onInvalidTable'> | null;
 }
 
 /** Draws and records the faults of one request. */
@@ -75,8 +78,8 @@ export interface DrawnRequest {
    * have a visible effect.
    */
   readonly isTried: boolean;
-  /** Records the result of the request: `ok`, or the name of an error. */
-  end(outcome: string): void;
+  /** Records the result of a DynamoDB request. */
+  end(exchange: Exchange): void;
 }
 
 /** A request into which no fault is ever injected. */
@@ -132,7 +135,7 @@ export class Faults implements FaultDraws {
    * no fault under {@link FaultOptions.retriesSucceed}.
    */
   private readonly exemptions = new RetryExemptions();
-  private readonly selector: FaultSelector | null;
+  readonly selector: FaultSelector | null;
   options: FaultOptions = {};
   isOn = false;
   log = new FaultLog();
@@ -212,12 +215,12 @@ export class Faults implements FaultDraws {
       mayInject: (fault) => selection?.mayInject(fault) ?? true,
       mayMiss: ({ writer }) => selection?.mayMiss(writer) ?? true,
       isTried: selection !== null,
-      end: (outcome) => {
-        selection?.end(outcome);
+      end: (exchange) => {
+        selection?.end(exchange);
         // A retry can fail because its first attempt was applied. The next request for the item is
         // then exempt from faults too, so that an application that starts over, for example to
         // acquire a lock, also finishes.
-        if (isExempt && outcome !== 'ok') exemptions.add(name);
+        if (isExempt && exchange.error !== null) exemptions.add(name);
       },
     };
   }

@@ -40,6 +40,11 @@ export interface Caller {
 export const CALLER_HEADER = 'x-ringlet-caller';
 /** The header with the address that a request had before `ringlet try` redirected it. */
 export const ADDRESS_HEADER = 'x-ringlet-address';
+/**
+ * Separates the address in {@link ADDRESS_HEADER} from the ID of the emulator that the tests have
+ * started at that address, if they have started one.
+ */
+export const EMULATOR_SEPARATOR = '#';
 export const INVOCATION_HEADER = 'amz-sdk-invocation-id';
 /**
  * The Redis command whose argument is an encoded {@link Caller}. That caller applies to the

@@ -16,7 +16,14 @@ import {
 } from '../core/errors.ts';
 import { watchNpmParent } from './npm-parent.ts';
 
-export const ExitStatus = { Ok: 0, Failed: 1, BadInput: 2, Interrupted: 130 } as const;
+export const ExitStatus = {
+  Ok: 0,
+  Failed: 1,
+  BadInput: 2,
+  /** `ringlet try` ran the tests, but could not test anything meaningful. */
+  Untested: 3,
+  Interrupted: 130,
+} as const;
 export type ExitStatus = (typeof ExitStatus)[keyof typeof ExitStatus];
 
 /**

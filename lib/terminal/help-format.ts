@@ -6,6 +6,7 @@ export const HELP_COLUMNS = 80;
 interface StatusMeanings {
   readonly 0: string;
   readonly 1: string;
+  readonly 3?: string;
   readonly 2?: string;
   /**
    * The help text for exit status 130 (interrupted), or `null` to omit that status for a command

@@ -43,9 +43,9 @@ function report(server: ServedCluster): void {
   if (runConfig === null) return;
   try {
     writeReport(runConfig, faultLogCount, { ...EMPTY_REPORT, met: server.faultsMet() });
-    const { asked, events } = trial!.report();
-    if (asked.length > 0)
-      writeReport(runConfig, --requestReportCount, { ...EMPTY_REPORT, asked, events });
+    const recorded = trial!.report();
+    if (recorded.asked.length > 0 || recorded.observations.length > 0)
+      writeReport(runConfig, --requestReportCount, { ...EMPTY_REPORT, ...recorded });
   } catch (error) {
     // A failure to write the report is only a warning. Throwing would skip the server's reset after
     // a test, and `ringlet try` would blame the test.

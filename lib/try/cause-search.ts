@@ -1,237 +1,400 @@
 /**
- * Isolates the faults that make a test fail, by bisection. A *suspect* is one kind of fault at one
- * call site. The search reruns each failed test with ever smaller subsets of its suspects injected.
- * Each step has two independent runs, and all failed tests share them.
+ * Decides which faults each run injects into each test, and isolates those that make tests fail. A
+ * *suspect* is one kind of fault at one call site. All tests share each run, and the search needs
+ * few runs, because they take nearly all of the command's time.
+ *
+ * The first run injects nearly all suspects. A failure needs no further run if the requests explain
+ * it. Otherwise the test is rerun with its likeliest suspect alone, and then with ever smaller groups
+ * of the others.
  *
  * Invariants:
- * 1. A cause has been observed in isolation: the test fails when no other fault is injected.
- * 2. A cause is confirmed by {@link RUN_COUNT} failing runs with it, and as many passing runs
- *    without it.
+ * 1. Each suspect is tried in each of its tests until it explains a failure or the test passes with
+ *    it. A fault that ends a test early therefore hides no other fault.
+ * 2. Unless the requests explain it, a cause has made a test fail in isolation. That test has failed
+ *    in {@link RUN_COUNT} runs with the fault, and passed in as many without it.
  */
-import { keyOf, type RecordedRequest, type Suspect, type TestSuspect } from './trial/trial.ts';
+import type { FaultName } from '../serve/fault-options.ts';
+import { recordedNamesOf, WHOLE_RUN } from './test-names.ts';
+import { keyOf, type Suspect, type TestSuspect } from './trial/suspects.ts';
+import type { RecordedRequest } from './trial/trial.ts';
 
 /** The number of runs with a fault, and also of runs without it, that confirm it as a cause. */
-export const RUN_COUNT = 3;
+export const RUN_COUNT = 2;
 
-/** The placeholder test name for a run that failed although its output names no failed test. */
-export const WHOLE_RUN = '';
+/**
+ * A suspect that many tests share, for example in their setup, gets only this many of them in the
+ * first run. If it ended all of them, it would hide their other suspects.
+ */
+const FIRST_TEST_COUNT = 3;
+
+/** These faults rarely end a test, and only some tests notice them, so none is postponed. */
+const staleFaults: readonly FaultName[] = ['staleReads', 'indexLagMs'];
+
+/** The test name that selects every test in a {@link TestSuspect}. */
+const EVERY_TEST = '';
 
 export interface Tally {
   runs: number;
   failed: number;
 }
 
-export interface Cause {
+export interface SearchedRun {
+  readonly asked: readonly RecordedRequest[];
+}
+
+/** What a run has shown. */
+export interface RunResult<Run> {
+  readonly run: Run;
+  /** The printed names of the tests that failed, except those that fail without faults. */
+  readonly failed: readonly string[];
+  /** The keys of the suspects that the requests alone have proved to be bugs so far. */
+  readonly proven: ReadonlySet<string>;
+  /** True if the test's error shows that this fault caused it, so no rerun is needed. */
+  isConclusive(test: string, suspect: Suspect): boolean;
+}
+
+export interface Cause<Run> {
   readonly suspect: Suspect;
-  /** The names of the tests that fail, as their runner prints them. */
+  /** The printed names of the tests that the fault makes fail. */
   readonly tests: string[];
+  /** The run in which the first of them failed. */
+  readonly run: Run;
   readonly withFault: Tally;
   readonly without: Tally;
+  isConfirmed: boolean;
 }
 
-/** One rerun of the search: the tests to run, and the only faults to inject into them. */
+/** The faults of one run. */
 export interface Round {
-  readonly only: readonly TestSuspect[];
-  /** The names of the tests that must be part of the rerun. */
-  readonly tests: readonly string[];
+  /** The only faults to inject, or `null` for all. */
+  readonly only: readonly TestSuspect[] | null;
+  readonly except: readonly TestSuspect[];
+  /** The test files that must run, or `null` for all. */
+  readonly files: readonly string[] | null;
 }
 
-/**
- * The candidate faults to inject next for one failed test. Each search step has two runs, so there
- * is one list for each run.
- */
-type Probes = readonly [readonly Suspect[], readonly Suspect[]];
+type Group = readonly Suspect[];
 
-/**
- * The search state of one failed test. Failed tests whose requests cannot be told apart share one
- * case.
- */
-interface Case {
-  readonly tests: readonly string[];
-  /**
-   * The test names that were recorded with the requests of these failed tests. It is
-   * {@link EVERY_TEST} if the requests could not be attributed to a test.
-   */
-  readonly recordedAs: readonly string[];
-  /**
-   * The candidate faults that have not been confirmed or ruled out, in groups that are injected
-   * together. The likeliest group is first.
-   */
-  candidates: readonly (readonly Suspect[])[];
-  /**
-   * The faults that were identified as causes by rerunning these tests. A fault that another test's
-   * reruns identified first is not included.
-   */
-  readonly causes: Cause[];
-  /**
-   * The results of the control runs. In a control run, no fault that makes these tests fail is
-   * injected.
-   */
-  readonly without: Tally;
+/** The search state of one test, or of all failures that belong to no known test. */
+interface Case<Run> {
+  /** The test's recorded name, or {@link EVERY_TEST}. */
+  readonly test: string;
+  readonly files: Set<string>;
+  /** The suspects that remain to be tried, in groups that are injected together. */
+  groups: Group[];
+  /** The cause that this test is confirming. */
+  cause: Cause<Run> | null;
+  /** The keys of the suspects that were injected when the test failed. */
+  readonly failedWith: Set<string>;
+  /** The groups with which the test has passed. */
+  readonly passedWith: Group[];
+  /** True once the likeliest suspect has been tried alone, so that groups are now halved. */
+  isBisecting: boolean;
+  /** True if the test has also failed with other suspects while it was confirming its cause. */
+  hasOtherCause: boolean;
 }
 
-const EVERY_TEST: readonly string[] = [''];
+export class CauseSearch<Run extends SearchedRun> {
+  /** The causes by the keys of their suspects, including those that are not confirmed yet. */
+  readonly causes = new Map<string, Cause<Run>>();
+  /** True if a test failed in a run of some files although no fault was injected into its file. */
+  needsOtherTests = false;
+  private readonly injectable: readonly RecordedRequest[];
+  private readonly cases = new Map<string, Case<Run>>();
+  /** For each test that has failed, the keys of the suspects that may have caused it. */
+  private readonly failures = new Map<string, Set<string>>();
+  private proven: ReadonlySet<string> = new Set();
+  /** The group that the current run injects into each test, or `null` before the first run. */
+  private probes: Map<Case<Run>, Group> | null = null;
+  private isFirst = true;
 
-export function isConfirmed({ withFault, without }: Cause): boolean {
-  const isDeterministic = withFault.failed === withFault.runs && without.failed === 0;
-  return isDeterministic && withFault.runs >= RUN_COUNT && without.runs >= RUN_COUNT;
-}
+  /** @param injectable The requests of the run without faults, with the faults that apply to each. */
+  constructor(injectable: readonly RecordedRequest[]) {
+    this.injectable = injectable;
+    for (const [test, requests] of byTest(injectable)) {
+      if (test !== '') this.caseOf(test, requests).groups = [suspectsOf(requests)];
+    }
+  }
 
-export class CauseSearch {
-  readonly causes: Cause[] = [];
-  private readonly cases: readonly Case[];
-  /**
-   * The faults that were injected in the original failing run. Each key identifies a fault and its
-   * call site.
-   */
-  private readonly injectedFirst: ReadonlySet<string>;
-  private currentProbes = new Map<Case, Probes>();
+  /** The tests that have failed with faults, and that no confirmed cause explains. */
+  get unexplained(): string[] {
+    const isExplained = (key: string) => this.proven.has(key) || this.causes.get(key)?.isConfirmed;
+    return [...this.failures]
+      .filter(([, keys]) => ![...keys].some(isExplained))
+      .map(([test]) => test);
+  }
 
-  /**
-   * Starts a search for the faults that made the given tests fail.
-   * @param met The requests of the failing run, each with its injected faults.
-   * @param injectable The requests of the baseline run, each with the faults that apply to it. The
-   * failing run may lack some of these requests, because a fault can end a test early.
-   * @param isLikely Returns true if a failed test's output mentions the suspect's call site.
-   */
-  constructor(
-    failed: readonly string[],
-    met: readonly RecordedRequest[],
-    injectable: readonly RecordedRequest[],
-    isLikely: (test: string, suspect: Suspect) => boolean,
-  ) {
-    const all = [...met, ...injectable].filter((one) => Object.keys(one.met).length > 0);
-    this.injectedFirst = new Set(suspectsOf(met).map(keyOf));
-    const caseOf = (
-      tests: readonly string[],
-      own: readonly RecordedRequest[],
-      recordedAs: readonly string[],
-    ) => {
-      const suspects = suspectsOf(own);
-      const likely = suspects.find((one) => tests.some((test) => isLikely(test, one)));
-      const first = likely ?? suspects[0];
-      const others = suspects.filter((one) => one !== first);
-      return {
-        tests,
-        recordedAs,
-        candidates: [first === undefined ? [] : [first], others].filter(({ length }) => length > 0),
-        causes: [],
-        // The baseline run counts as the first passing run without faults.
-        without: { runs: 1, failed: 0 },
-      };
-    };
-    const named = failed.flatMap((test) => {
-      const own = all.filter((one) => test !== WHOLE_RUN && isPartOf(one.test, test));
-      if (own.every((one) => one.test === '')) return [];
-      return caseOf([test], own, [...new Set(own.map((one) => one.test))]);
+  /** Returns the faults of the next run, or `null` if the search is complete. */
+  next(): Round | null {
+    if (this.probes === null) return this.firstRound();
+    const probed = [...this.cases.values()].flatMap((one) => {
+      const group = this.probeOf(one);
+      return group === null ? [] : [[one, group] as const];
     });
-    const unnamed = failed.filter((test) => !named.some(({ tests }) => tests.includes(test)));
-    this.cases = [...named, ...(unnamed.length > 0 ? [caseOf(unnamed, all, EVERY_TEST)] : [])];
+    // Failures that belong to no known test are searched last, because their faults are injected
+    // into every test and would disturb the other searches.
+    const named = probed.filter(([{ test }]) => test !== EVERY_TEST);
+    this.probes = new Map(named.length > 0 ? spread(named) : probed);
+    if (this.probes.size === 0) return null;
+    const only = [...this.probes].flatMap(([{ test }, group]) => inTest(group, test));
+    const files = new Set([...this.probes.keys()].flatMap((one) => [...one.files]));
+    return { only, except: [], files: files.size === 0 || files.has('') ? null : [...files] };
   }
 
-  /**
-   * True if a test failed in a rerun without faults, which suggests that it depends on tests that
-   * were not rerun.
-   */
-  get needsOtherTests(): boolean {
-    return this.cases.some(({ without }) => without.failed > 0);
+  private firstRound(): Round {
+    const counts = new Map<string, number>();
+    const tests = byTest(this.injectable);
+    const cases = [...this.cases.values()].toSorted((a, b) => size(a) - size(b));
+    const except: TestSuspect[] = [];
+    this.probes = new Map();
+    for (const one of cases) {
+      const [all = []] = one.groups;
+      const postponed = all.filter((suspect) => {
+        // Each caller of a shared function gets its own tests, because it may handle faults itself.
+        const name = `${keyOf(suspect)} ${callerOf(suspect, tests.get(one.test)!)}`;
+        counts.set(name, (counts.get(name) ?? 0) + 1);
+        const mayWait = all.length > 1 && !staleFaults.includes(suspect.fault);
+        return mayWait && counts.get(name)! > FIRST_TEST_COUNT;
+      });
+      one.groups = [all.filter((suspect) => !postponed.includes(suspect)), postponed];
+      this.probes.set(one, one.groups[0]!);
+      except.push(...inTest(postponed, one.test));
+    }
+    return { only: null, except, files: null };
   }
 
-  /**
-   * Returns the next two runs, which are independent of each other, or `null` if the search is
-   * complete.
-   */
-  next(): readonly Round[] | null {
-    const probed = this.cases.flatMap((one) => {
-      const probes = this.probesOf(one);
-      return probes === null ? [] : [[one, probes] as const];
-    });
-    // Failed tests whose requests could not be identified are searched last, because their faults
-    // are injected into every test and would disturb the other searches.
-    const named = probed.filter(([{ recordedAs }]) => recordedAs !== EVERY_TEST);
-    this.currentProbes = new Map(named.length > 0 ? named : probed);
-    if (this.currentProbes.size === 0) return null;
-    return [0, 1].map((index) => ({
-      tests: [...this.currentProbes.keys()].flatMap(({ tests }) => tests),
-      only: [...this.currentProbes].flatMap(([{ recordedAs }, probes]) =>
-        recordedAs.flatMap((test) => probes[index]!.map((suspect) => ({ ...suspect, test }))),
-      ),
-    }));
+  private probeOf(one: Case<Run>): Group | null {
+    one.groups = one.groups
+      .map((group) => group.filter((suspect) => !this.isKnown(suspect)))
+      .filter(({ length }) => length > 0);
+    const { cause, groups } = one;
+    if (cause === null) return groups[0] ?? null;
+    if (cause.withFault.runs < RUN_COUNT) return [cause.suspect];
+    // A run with the remaining suspects can also show that the test passes without the cause.
+    return one.hasOtherCause ? [] : (groups[0] ?? []);
   }
 
-  private probesOf({ candidates, causes, without }: Case): Probes | null {
-    if (candidates.length > 0) return [candidates[0]!, candidates[1] ?? []];
-    const next = causes.find(({ withFault }) => withFault.runs < RUN_COUNT);
-    if (next !== undefined) return [[next.suspect], []];
-    return causes.length > 0 && without.runs < RUN_COUNT ? [[], []] : null;
+  private isKnown(suspect: Suspect): boolean {
+    return this.proven.has(keyOf(suspect)) || this.causes.has(keyOf(suspect));
   }
 
-  /**
-   * Records the results of the runs that {@link next} returned.
-   * @param failed For each run, the tests that failed.
-   */
-  record(failed: readonly ReadonlySet<string>[]): void {
-    for (const [one, probes] of this.currentProbes) {
-      const isSearch = one.candidates.length > 0;
-      for (const [index, suspects] of probes.entries()) {
-        const tests = one.tests.filter((test) => failed[index]!.has(test));
-        if (suspects.length === 0) count(one.without, tests);
-        else if (isSearch) this.evaluate(one, suspects, tests);
-        else count(this.causeOf(suspects[0]!)!.withFault, tests);
+  /** Records the result of the run that {@link next} returned. */
+  record(result: RunResult<Run>): void {
+    const { run, failed } = result;
+    const probes = this.probes!;
+    this.proven = result.proven;
+    const tests = byTest(run.asked);
+    const everywhere = this.cases.get(EVERY_TEST);
+    if (everywhere !== undefined && probes.has(everywhere)) {
+      this.evaluate(everywhere, suspectsOf(run.asked), failed, result);
+      return;
+    }
+    if (this.isFirst) {
+      for (const [test, requests] of tests) {
+        const isNew = test !== '' && !this.cases.has(test) && suspectsOf(requests).length > 0;
+        if (isNew) probes.set(this.caseOf(test, requests), []);
       }
     }
+    const names = [...tests.keys()];
+    const failedAs = new Map(failed.map((test) => [test, recordedNamesOf(test, names)]));
+    const traced = new Set<string>();
+    for (const one of probes.keys()) {
+      const own = failed.filter((test) => failedAs.get(test)!.includes(one.test));
+      const injected = suspectsOf(tests.get(one.test) ?? []);
+      if (injected.length > 0) for (const test of own) traced.add(test);
+      // The runner may have stopped at an earlier failure, in which case the test is tried again.
+      if (!tests.has(one.test) && failed.length > 0) continue;
+      if (injected.length === 0 && own.length > 0) this.onFailureWithoutFault(one, run);
+      else this.evaluate(one, injected, own, result);
+    }
+    const untraced = failed.filter((test) => !traced.has(test));
+    this.traceOthers(untraced, (test) => failedAs.get(test)!, result);
+    this.isFirst = false;
+  }
+
+  /** Handles a test that failed although no fault was injected into it. */
+  private onFailureWithoutFault(one: Case<Run>, { asked }: Run): void {
+    const isDisturbed = suspectsOf(asked.filter(({ file }) => one.files.has(file))).length > 0;
+    // Another test of the file may have left bad data, so this test is tried again in the next run.
+    if (isDisturbed) return;
+    if (!this.isFirst) this.needsOtherTests = true;
+    this.discardCause(one);
+    one.groups = [];
+  }
+
+  /** Handles the failures that faults in other tests, or outside of any test, may have caused. */
+  private traceOthers(
+    untraced: readonly string[],
+    recordedAs: (test: string) => readonly string[],
+    result: RunResult<Run>,
+  ): void {
+    const { asked } = result.run;
+    const open = untraced.filter((test) => {
+      const files = asked
+        .filter((one) => recordedAs(test).includes(one.test))
+        .map((one) => one.file);
+      const nearby = asked.filter((one) => one.test !== '' && files.includes(one.file));
+      this.blame(test, suspectsOf(nearby));
+      // Tests of one file often share items, so a known bug in one of them can fail the others.
+      return !suspectsOf(nearby).some((suspect) => this.isKnown(suspect));
+    });
+    const outside = suspectsOf(asked.filter(({ test }) => test === ''));
+    const unexplained = outside.length > 0 ? this.unexplained : [];
+    const tests = [...new Set([...open, ...result.failed.filter((t) => unexplained.includes(t))])];
+    if (tests.length === 0 || this.cases.has(EVERY_TEST)) return;
+    const group = suspectsOf(
+      [...asked, ...this.injectable].filter(({ test }) => open.length > 0 || test === ''),
+    );
+    const everywhere = this.caseOf(EVERY_TEST, []);
+    everywhere.groups = [group];
+    this.probes!.set(everywhere, group);
+    // A known bug in one test explains a crash of the whole run, but not another test's failure.
+    const isOwn = (suspect: Suspect) => !this.isKnown(suspect) || outside.some(isSame(suspect));
+    const injected = suspectsOf(asked).filter((one) => open.includes(WHOLE_RUN) || isOwn(one));
+    if (open.length > 0) this.evaluate(everywhere, injected, open, result);
   }
 
   /**
-   * Narrows down the candidate faults of a failed test, using the result of one run.
-   * @param suspects The only faults that the run injected into the test.
-   * @param tests The tests of `one` that failed in the run.
+   * Narrows down the suspects of a test, using the result of one run.
+   * @param injected The suspects that were really injected into the test, the likeliest first.
+   * @param failed The printed names under which the test failed. It is empty if the test passed.
    */
-  private evaluate(one: Case, suspects: readonly Suspect[], tests: readonly string[]): void {
-    one.candidates = one.candidates.filter((group) => group !== suspects);
-    if (tests.length === 0) {
-      // The test passed, so none of these faults is the cause. The run therefore counts as a
-      // passing run without the real cause.
-      one.without.runs++;
-      return;
+  private evaluate(
+    one: Case<Run>,
+    injected: Group,
+    failed: readonly string[],
+    result: RunResult<Run>,
+  ): void {
+    const probe = this.probes!.get(one)!;
+    const rest = one.groups.filter((group) => group !== probe);
+    const isConfirming = one.cause !== null && probe[0] === one.cause.suspect;
+    for (const test of failed) this.blame(test, injected);
+    if (failed.length === 0) {
+      one.groups = rest;
+      one.passedWith.push(probe);
+      if (isConfirming) this.discardCause(one);
+    } else if (isConfirming) {
+      one.cause!.withFault.runs++;
+      one.cause!.withFault.failed++;
+    } else if (injected.length === 0) {
+      this.discardCause(one);
+      one.groups = [];
+    } else {
+      one.hasOtherCause = one.cause !== null;
+      // Faults can provoke requests that the run without faults did not have.
+      const group = distinct([...injected, ...probe]);
+      one.groups = [...this.narrow(one, group, injected, failed, result), ...rest];
+      for (const suspect of injected) one.failedWith.add(keyOf(suspect));
     }
-    if (suspects.length > 1) {
-      one.candidates = [...this.split(suspects), ...one.candidates];
-      return;
-    }
-    const [suspect] = suspects as [Suspect];
-    const known = this.causeOf(suspect);
+    const { cause } = one;
+    if (cause === null) return;
+    // The run without faults is the first passing run.
+    const controls = one.passedWith.filter((group) => !group.some(isSame(cause.suspect)));
+    cause.without.runs = 1 + controls.length;
+    cause.isConfirmed = cause.withFault.runs >= RUN_COUNT && cause.without.runs >= RUN_COUNT;
+    if (cause.isConfirmed) one.cause = null;
+  }
+
+  /** Returns the groups that remain to be tried after a test has failed with `group`. */
+  private narrow(
+    one: Case<Run>,
+    group: Group,
+    injected: Group,
+    failed: readonly string[],
+    { run, isConclusive }: RunResult<Run>,
+  ): Group[] {
+    const [likeliest] = injected as [Suspect];
+    const add = (suspect: Suspect, runs: number, isConfirmed: boolean) => {
+      const cause = this.causes.get(keyOf(suspect)) ?? {
+        ...{ suspect, run, isConfirmed, tests: [] as string[] },
+        withFault: { runs, failed: runs },
+        without: { runs: 1, failed: 0 },
+      };
+      cause.tests.push(...failed.filter((test) => !cause.tests.includes(test)));
+      this.causes.set(keyOf(suspect), cause);
+      return cause;
+    };
+    const isEvident = !this.isKnown(likeliest) && isConclusive(failed[0]!, likeliest);
+    const known = isEvident ? likeliest : injected.find((suspect) => this.isKnown(suspect));
     if (known !== undefined) {
-      known.tests.push(...tests.filter((test) => !known.tests.includes(test)));
-      return;
+      add(known, 1, true);
+      return [group];
     }
-    const runs = this.injectedFirst.has(keyOf(suspect)) ? 2 : 1;
-    const withFault = { runs, failed: runs };
-    const cause = { suspect, tests: [...tests], withFault, without: one.without };
-    this.causes.push(cause);
-    one.causes.push(cause);
+    if (injected.length === 1) {
+      if (one.cause !== null) return [[likeliest], group.slice(1)];
+      one.cause = add(likeliest, one.failedWith.has(keyOf(likeliest)) ? 2 : 1, false);
+      return [group];
+    }
+    const count = one.isBisecting ? Math.ceil(injected.length / 2) : 1;
+    one.isBisecting = true;
+    return [group.slice(0, count), group.slice(count)];
   }
 
-  /**
-   * Splits a group of candidate faults in half. Faults that already explain another test's failure
-   * are the likeliest, so they are tried individually instead.
-   */
-  private split(suspects: readonly Suspect[]): readonly (readonly Suspect[])[] {
-    const known = suspects.filter((suspect) => this.causeOf(suspect) !== undefined);
-    const others = suspects.filter((suspect) => !known.includes(suspect));
-    if (known.length > 0) return [...known.map((one) => [one]), others].filter((one) => one.length);
-    const half = Math.ceil(others.length / 2);
-    return [others.slice(0, half), others.slice(half)];
+  private discardCause(one: Case<Run>): void {
+    if (one.cause !== null) this.causes.delete(keyOf(one.cause.suspect));
+    const { suspect } = one.cause ?? {};
+    if (suspect) one.groups = one.groups.map((group) => group.filter((s) => !isSame(suspect)(s)));
+    one.cause = null;
   }
 
-  private causeOf(suspect: Suspect): Cause | undefined {
-    return this.causes.find((cause) => keyOf(cause.suspect) === keyOf(suspect));
+  private blame(test: string, suspects: Group): void {
+    const keys = this.failures.get(test) ?? new Set();
+    this.failures.set(test, keys);
+    for (const suspect of suspects) keys.add(keyOf(suspect));
+  }
+
+  private caseOf(test: string, requests: readonly RecordedRequest[]): Case<Run> {
+    const files = new Set(requests.map(({ file }) => file));
+    const one: Case<Run> = {
+      ...{ test, files, groups: [], cause: null, passedWith: [], isBisecting: false },
+      failedWith: new Set(),
+      hasOtherCause: false,
+    };
+    this.cases.set(test, one);
+    return one;
   }
 }
 
-function count(tally: Tally, failed: readonly string[]): void {
-  tally.runs++;
-  if (failed.length > 0) tally.failed++;
+/**
+ * Lets only two tests isolate the same suspect in one run. The others try their next group in that
+ * run instead, which often saves a run.
+ */
+function spread<Run>(
+  probes: readonly (readonly [Case<Run>, Group])[],
+): (readonly [Case<Run>, Group])[] {
+  const counts = new Map<string, number>();
+  return probes.map(([one, group]) => {
+    if (group.length !== 1 || one.cause !== null) return [one, group];
+    const key = keyOf(group[0]!);
+    counts.set(key, (counts.get(key) ?? 0) + 1);
+    return [one, counts.get(key)! > 2 ? (one.groups[1] ?? group) : group];
+  });
+}
+
+function size({ groups }: Case<unknown>): number {
+  return groups.flat().length;
+}
+
+function isSame(suspect: Suspect): (other: Suspect) => boolean {
+  return (other) => keyOf(other) === keyOf(suspect);
+}
+
+function inTest(group: Group, test: string): TestSuspect[] {
+  return group.map((suspect) => ({ ...suspect, test }));
+}
+
+function byTest(requests: readonly RecordedRequest[]): Map<string, RecordedRequest[]> {
+  return Map.groupBy(requests, ({ test }) => test);
+}
+
+/** Returns the line in the application that calls a suspect's call site, if there is one. */
+function callerOf(suspect: Suspect, requests: readonly RecordedRequest[]): string {
+  const { chain = [] } = requests.find(({ place }) => place === suspect.place) ?? {};
+  return chain[chain.indexOf(suspect.place) + 1] ?? '';
+}
+
+function distinct(suspects: Group): Suspect[] {
+  return [...Map.groupBy(suspects, keyOf).values()].map(([first]) => first!);
 }
 
 /**
@@ -239,51 +402,15 @@ function count(tally: Tally, failed: readonly string[]): void {
  * fault often ends its test.
  */
 function suspectsOf(recorded: readonly RecordedRequest[]): Suspect[] {
-  const suspects = new Map<string, Suspect>();
-  for (const { request, place, met } of recorded.toSorted((a, b) => b.timeMs - a.timeMs)) {
-    for (const fault of Object.keys(met) as (keyof typeof met)[]) {
-      const suspect = { fault, request, place };
-      suspects.set(keyOf(suspect), suspects.get(keyOf(suspect)) ?? suspect);
-    }
-  }
-  const found = [...suspects.values()];
-  const isKnown = ({ fault, request }: Suspect) =>
-    found.some((one) => one.fault === fault && one.request === request && one.place !== '');
-  return found.filter((suspect) => suspect.place !== '' || !isKnown(suspect));
-}
-
-/** True if no other fault than `suspect` was injected into the first test in `tests`. */
-export function wasOnlyFault(
-  recorded: readonly RecordedRequest[],
-  { suspect, tests: [first = WHOLE_RUN] }: Pick<Cause, 'suspect' | 'tests'>,
-): boolean {
-  const own = recorded.filter(({ test }) => first === WHOLE_RUN || isPartOf(test, first));
-  const met = new Set(suspectsOf(own).map(keyOf));
-  return met.size === 1 && met.has(keyOf(suspect));
-}
-
-/**
- * True if a recorded request belongs to a given test or to one of its suites. The match is fuzzy,
- * because runners join suite and test names in different ways, and some omit the suites.
- * @param recordedAs The test name that was recorded with the request.
- * @param printed The test's name as the runner printed it.
- */
-export function isPartOf(recordedAs: string, printed: string): boolean {
-  // A request that was sent outside of any test may affect every test.
-  if (recordedAs === '') return true;
-  const [recorded, shown] = [` ${wordsOf(recordedAs)} `, ` ${wordsOf(printed)} `];
-  return shown.includes(recorded) || recorded.includes(shown);
-}
-
-/**
- * True if the name that a request recorded and the name that the runner printed refer to the same
- * test.
- */
-export function isSameTest(recordedAs: string, printed: string): boolean {
-  const [recorded, shown] = [` ${wordsOf(recordedAs)}`, ` ${wordsOf(printed)}`];
-  return shown.endsWith(recorded) || recorded.endsWith(shown);
-}
-
-function wordsOf(name: string): string {
-  return name.replace(/[\s›>»:/\\|-]+/g, ' ').trim();
+  const found = distinct(
+    recorded
+      .toSorted((a, b) => b.timeMs - a.timeMs)
+      .flatMap(({ request, place, met }) =>
+        (Object.keys(met) as FaultName[]).map((fault) => ({ fault, request, place })),
+      ),
+  );
+  const located = new Set(
+    found.filter(({ place }) => place !== '').map(({ fault, request }) => `${fault} ${request}`),
+  );
+  return found.filter(({ fault, request, place }) => place || !located.has(`${fault} ${request}`));
 }

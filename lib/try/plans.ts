@@ -68,11 +68,23 @@ const USUAL = 'usual';
 const clusterWideNames: readonly string[] = ['dead-node', 'slow-links', 'late-expiry'];
 
 export const MIXED = 'mixed';
-export const planNames: readonly string[] = [...kinds.map(({ name }) => name), MIXED];
+/** The checks of the run without faults. `--only` selects them like faults. */
+export const checkNames = { lostUpdates: 'lost-updates', tables: 'table-definitions' } as const;
+/** All names that `--only` accepts. */
+export const onlyNames: readonly string[] = [
+  ...kinds.map(({ name }) => name),
+  MIXED,
+  ...Object.values(checkNames),
+];
+
+/** Returns the command-line name of a fault, such as `stale-reads`. */
+export function nameOfFault(fault: FaultName): string {
+  return kinds.find((kind) => kind.fault === fault)?.name ?? fault;
+}
 
 /**
- * The server options for all default faults. The baseline run sets them to record which requests
- * they apply to, without injecting them.
+ * The server options for all default faults. The run without faults sets them to record which
+ * requests they apply to, without injecting them.
  */
 export const defaultFaults: FaultOptions = optionsOf(
   kinds.filter(({ name }) => defaultNames.includes(name)),

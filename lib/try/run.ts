@@ -14,9 +14,11 @@ import { type InputError, inputErrorOf } from '../terminal/exit.ts';
 import { listen } from '../terminal/listen.ts';
 import { environmentOf } from './child-environment.ts';
 import { launchOf } from './command-line.ts';
-import { failedTests, lastLines } from './failed-tests.ts';
+import { failedTests, lastLines, reasonOf } from './failed-tests.ts';
 import type { ProjectSettings } from './project-settings.ts';
 import type { RunClusters } from './run-clusters.ts';
+import { isSameTest } from './test-names.ts';
+import { readFailures, type TestFailure } from './trial/reported-failures.ts';
 import { writeRunConfig } from './trial/run-config.ts';
 import { addReports, readReports, type ServerReport } from './trial/server-reports.ts';
 import { Trial, type TrialOptions } from './trial/trial.ts';
@@ -46,6 +48,8 @@ export interface RunPlan {
   readonly trial: TrialOptions;
   /** The test files to run if the runner supports selecting files, or `null` for all. */
   readonly files: readonly string[] | null;
+  /** The only test to run if the runner supports that, or `null` for all. */
+  readonly test: string | null;
 }
 
 export interface Run extends ServerReport {
@@ -55,6 +59,8 @@ export interface Run extends ServerReport {
   readonly signal: string | null;
   /** The names of the failed tests. The array is empty if the output names none. */
   readonly failed: readonly string[];
+  /** The failures that the hooks for Mocha and pytest have reported. */
+  readonly reported: readonly TestFailure[];
   /** The end of the output, if it names no failed test. */
   readonly lastLines: readonly string[];
   /** The command's output, or only its end if it is very long. */
@@ -71,6 +77,8 @@ export interface Run extends ServerReport {
  */
 const READ_BYTES_MAX = 4 * 1024 * 1024;
 const LAST_LINE_COUNT = 5;
+/** Matches the name under which Mocha prints the failure of a test's hook. */
+const MOCHA_HOOK = /^"\w+ each" hook.* for "(.*)"$/;
 
 /**
  * Runs the test command once against a fresh cluster with the plan's faults.
@@ -78,7 +86,7 @@ const LAST_LINE_COUNT = 5;
  */
 export async function runPlan(plan: RunPlan, options: RunOptions): Promise<Run> {
   const { port, redisPort, directory, signal, clusters, settings } = options;
-  const { name, faults, seed, trial: trialOptions, files } = plan;
+  const { name, faults, seed, trial: trialOptions, files, test } = plan;
   const logFile = path.join(directory, `${name}.log`);
   // The directory for the test servers' reports is hidden, because users only need the logs and bug
   // reports.
@@ -96,7 +104,7 @@ export async function runPlan(plan: RunPlan, options: RunOptions): Promise<Run> 
     settings.ports.filter((one) => one !== ownPort),
     ownPort,
   );
-  const runVariables = writeRunConfig(reports, { faults, seed, trial: trialOptions, files });
+  const runVariables = writeRunConfig(reports, { faults, seed, trial: trialOptions, files, test });
   const env = environmentOf(server, runVariables, reports, settings.variables);
   const startMs = performance.now();
   const status = await runCommand(options, env, logFile);
@@ -104,10 +112,16 @@ export async function runPlan(plan: RunPlan, options: RunOptions): Promise<Run> 
   signal.throwIfAborted();
   const durationMs = performance.now() - startMs;
   const own = { met: server.faultsMet(), ...trial.report() };
-  const { met, asked, events } = addReports(own, readReports(reports));
+  const { met, asked, events, observations } = addReports(own, readReports(reports));
   writeFaultLog(met, path.join(directory, `${name}.faults`));
   const output = readEnd(logFile);
-  const failed = failedTests(output);
+  const reported = readFailures(reports);
+  const named = [...new Set(reported.map((one) => one.test))];
+  // A command may start several runners, of which only some have a hook.
+  const printed = failedTests(output).filter(
+    (one) => !named.some((other) => isSameTest(other, one.replace(MOCHA_HOOK, '$1'))),
+  );
+  const failed = [...named, ...printed];
   // The exit status alone is not enough, because a test that calls `process.exit(0)` can hide
   // earlier failures.
   const isPassed = status === 0 && failed.length === 0;
@@ -117,15 +131,30 @@ export async function runPlan(plan: RunPlan, options: RunOptions): Promise<Run> 
     outcome,
     signal: endedBy,
     failed,
+    reported,
     lastLines: last,
     output,
     met,
     asked,
     events,
+    observations,
     durationMs,
     logFile,
     port: ownPort,
   };
+}
+
+/** Returns the error of a test that has failed in a run, on one line and in full. */
+export function failureOf(run: Run, test: string): Omit<TestFailure, 'test'> {
+  const { error, text } =
+    run.reported.find((one) => one.test === test) ?? reasonOf(run.output, test);
+  return { error: error || endOf(run), text };
+}
+
+/** Describes how a run ended, for when its output has no error message for the test. */
+function endOf({ outcome, signal, lastLines: [first = 'the tests failed'] }: Run): string {
+  if (outcome === 'timeout') return 'the tests timed out';
+  return signal === null ? first : `the tests were killed by ${signal}`;
 }
 
 function removeReports(directory: string): void {

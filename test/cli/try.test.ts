@@ -26,6 +26,7 @@ interface Report {
   readonly failedBefore: readonly string[];
   readonly findings: readonly {
     readonly fault: string;
+    readonly severity: string;
     readonly place: string;
     readonly request: string;
     readonly error: string;
@@ -73,22 +74,31 @@ test('the five bugs of the shop are found at their call sites, also if tests use
     ['partial-batches', 'BatchWriteItem books', line('new BatchWriteCommand')],
     ['stale-reads', 'GetItem carts', line('new GetCommand')],
   ]);
-  for (const { withFault, without } of findings) {
-    t.true(withFault.runs >= 3 && withFault.failed === withFault.runs);
-    t.true(without.runs >= 3 && without.failed === 0);
+  for (const { fault, severity, withFault, without } of findings) {
+    // The requests prove the other mistakes, so only stale reads need confirmation runs.
+    const runs = ['stale-reads', 'late-indexes'].includes(fault) ? 2 : 1;
+    t.deepEqual(
+      [withFault, without],
+      [
+        { runs, failed: runs },
+        { runs, failed: 0 },
+      ],
+      fault,
+    );
+    t.is(severity, fault === 'conflicts' ? 'warning' : 'error');
   }
   const lost = findings.find(({ fault }) => fault === 'lost-answers')!;
   t.deepEqual(lost.tests, ['each visit counts once']);
   t.regex(lost.error, /^AssertionError: \d !== 3$/);
   const story = fs.readFileSync(lost.story, 'utf8');
   t.regex(story, /^1\. `.*shop\.ts:\d+`: UpdateItem .*the response was lost/m);
-  t.regex(story, /^2\. .* \(automatic retry by the SDK\): succeeded$/m);
+  t.regex(story, /^2\. .* \(automatic retry\): succeeded \(`visits: 1 → 2`\)$/m);
+  t.regex(story, /^# UpdateItem is not idempotent: it is applied twice when the client retries$/m);
+  t.regex(story, /docs\.aws\.amazon\.com/);
   t.regex(
     story,
-    /^# `UpdateItem` on `pages` at `.*shop\.ts:\d+` mishandles a retry after a lost response$/m,
+    /^npx ringlet try --only lost-answers --seed 7 .* --test 'each visit counts once' -- /m,
   );
-  t.regex(story, /docs\.aws\.amazon\.com/);
-  t.regex(story, /^npx ringlet try --only lost-answers --seed 7 -- /m);
   t.is(runs.find(({ fault }) => fault === 'conflicts')!.outcome, 'failed');
   t.deepEqual(
     runs.filter(({ metCount }) => metCount === 0).map(({ fault }) => fault),
@@ -142,7 +152,10 @@ test('the bugs in a Redis rate limiter and lock are found, and the fixed version
     ['redis.eval(script, 1, `orders', 'EVAL orders:ann'],
     ['redis.set(name, owner', 'SET report'],
   ] as const) {
-    t.true(stdout.includes(`${lineOf(limits, text)}  ${request}  lost-answers: `), stdout);
+    t.regex(
+      stdout,
+      new RegExp(`${lineOf(limits, text)}  error  .*\\n +lost-answers, ${request}, `),
+    );
   }
   const mended = await runCommand(command, { env: { LIMITS: './mended.ts' } });
   t.is(mended.status, 0, mended.stdout);
@@ -224,7 +237,8 @@ test('a fault that applies to no request is reported as untested [slow]', async 
   const options = ['--only', 'conflicts', '--logs', openFolder(t)];
   const program = [execPath, '--input-type=module', '--eval', asking('')];
   const { status, stdout } = await runCommand(['try', ...options, '--', ...program]);
-  t.is(status, 0);
+  t.is(status, 3);
+  t.regex(stdout, /^Nothing meaningful was tested/m);
   t.regex(stdout, /^Faults not tested, because they applied to no request: conflicts\.$/m);
 });
 
@@ -328,7 +342,7 @@ test('a hang or a process exit under a fault is traced to its request [slow]', a
   };
   const [hung, ended] = [await run('hang'), await run('exit')];
   t.is(hung.status, 1, `${hung.stdout}${hung.stderr}`);
-  t.regex(hung.stdout, /INCR visits {2}lost-answers: the tests timed out \(failed 3\/3/);
+  t.regex(hung.stdout, /lost-answers, INCR visits, 1 test failed: the tests timed out/);
   t.is(ended.status, 1, `${ended.stdout}${ended.stderr}`);
-  t.regex(ended.stdout, /INCR visits {2}lost-answers: too many visits \(failed 3\/3/);
+  t.regex(ended.stdout, /lost-answers, INCR visits, 1 test failed: too many visits/);
 });

@@ -13,19 +13,19 @@ import type { Sender } from '../sender.ts';
 import { ReplicationLag } from './changes/recent-changes.ts';
 import { conflict } from './changes/transaction-locks.ts';
 import { DynamoError, toDynamoError } from './errors.ts';
+import type { AppliedWrite } from './exchange.ts';
 import { type NamedRequest, nameOfRequest } from './request-names.ts';
 import { arnOf } from './tables/arns.ts';
 import { type Catalog, notFound } from './tables/catalog.ts';
-import { keyOfItem, nameOfKey, type PrimaryKey } from './tables/key-schema.ts';
+import { nameOfKey, namesOf, type PrimaryKey } from './tables/key-schema.ts';
 import type { Table } from './tables/table.ts';
-import { areNew, type ReadConsistency, STRONGLY_CONSISTENT } from './tables/table-items.ts';
+import { type ReadConsistency, STRONGLY_CONSISTENT } from './tables/table-items.ts';
 import {
   CapacityCharge,
   type ConsumedCapacity,
   type RequestKind,
   type ThrottlingReason,
 } from './throughput.ts';
-import { readItem } from './values/attribute-value.ts';
 
 /** The context of a request: its operation, the fault configuration, and its client. */
 export interface RequestContext {
@@ -56,6 +56,8 @@ export interface RequestFaults
    * present only under `ringlet try`.
    */
   readonly reportRetryEffect?: (isObservable: boolean) => void;
+  /** Reports an applied write. The callback is present only under `ringlet try`. */
+  readonly reportWrite?: (write: AppliedWrite) => void;
 }
 
 /** The fault hooks for a request into which nothing is injected. */
@@ -101,14 +103,30 @@ export async function withFaults(
   const { options } = faults;
   if (!faults.isOn) return perform({ ...faultFree, options, client, sender });
   const request = faults.begin(operation, await nameOfRequest(catalog, target.request), sender);
+  const writes: AppliedWrite[] = [];
+  const keyNames = request.isTried ? await keyNamesOf(catalog, target.tables) : NO_KEY_NAMES;
+  const exchange = { request: target.request, writes, keyNames };
+  const hooks = request.isTried && { reportWrite: (write: AppliedWrite) => writes.push(write) };
+  let response: object;
   try {
-    const response = await execute(catalog, perform, target, request, { options, client, sender });
-    request.end('ok');
-    return response;
+    const given = { options, client, sender, ...hooks };
+    response = await execute(catalog, perform, target, request, given);
   } catch (error) {
-    request.end(toDynamoError(error).type);
+    request.end({ ...exchange, response: null, error: toDynamoError(error) });
     throw error;
   }
+  request.end({ ...exchange, response, error: null });
+  return response;
+}
+
+const NO_KEY_NAMES: ReadonlyMap<string, readonly string[]> = new Map();
+
+async function keyNamesOf(
+  catalog: Catalog,
+  tables: readonly string[],
+): Promise<ReadonlyMap<string, readonly string[]>> {
+  const found = await Promise.all(tables.map((name) => catalog.table(name)));
+  return new Map(found.map(({ record }) => [record.name, namesOf(record.keys)]));
 }
 
 async function execute(
@@ -116,9 +134,10 @@ async function execute(
   perform: PreparedRequest,
   target: RequestTarget,
   request: DrawnRequest,
-  { options, client, sender }: Pick<RequestFaults, 'options' | 'client' | 'sender'>,
+  context: Pick<RequestFaults, 'options' | 'client' | 'sender' | 'reportWrite'>,
 ): Promise<object> {
   const { kind } = target;
+  const { options } = context;
   await injectRejections(catalog, target, request);
   let isResponseLost = kind === 'Write' && !request.isTried && request.draw('lostAnswers');
   const charge = CapacityCharge.begin(kind, options);
@@ -142,9 +161,7 @@ async function execute(
       },
     }),
     isTried: request.isTried,
-    options,
-    client,
-    sender,
+    ...context,
     openLag: (ms: number) => {
       const lag = new ReplicationLag(ms, request.mayMiss, target.index ?? undefined);
       lags.push(lag);
@@ -200,22 +217,11 @@ async function injectRejections(
     throw throttled(await Promise.all(tables.map(reasonFor)));
   }
   const isSingle = !isBatch && !('TransactItems' in given) && !('TransactStatements' in given);
-  if (kind === 'Read' || !isSingle) return;
+  // Under `ringlet try`, a single write conflicts only with a transaction that is really in flight.
+  if (kind === 'Read' || !isSingle || request.isTried) return;
   const table = await catalog.table(tables[0]!);
   if (!catalog.transactionLocks.hasWritten(table.items)) return;
-  if (request.isTried && (await isNew(table, given))) return;
   if (request.draw('conflicts')) throw conflict();
-}
-
-/**
- * True if the item that a write addresses does not exist yet. No other client knows a new item, so
- * injecting a conflict on it would be unrealistic.
- */
-async function isNew({ record, items }: Table, request: NamedRequest): Promise<boolean> {
-  const given = 'Key' in request ? request.Key : 'Item' in request ? request.Item : undefined;
-  if (given === undefined) return false;
-  const key = keyOfItem(record.keys, readItem(given as Readonly<Record<string, unknown>>));
-  return areNew([{ items, key }]);
 }
 
 /**

@@ -34,6 +34,7 @@ import {
 } from './request-faults.ts';
 import * as itemRequests from './requests/item-requests.ts';
 import { toExpressions } from './requests/legacy-parameters.ts';
+import { repairDefinition } from './requests/lenient-definitions.ts';
 import { readRequest, type Shape } from './requests/shapes.ts';
 import * as tableRequests from './requests/table-requests.ts';
 import * as toolRequests from './requests/tool-requests.ts';
@@ -132,8 +133,12 @@ function onStatements<T extends CapacityRequest>(
 
 const operations: Readonly<Record<string, Operation>> = {
   CreateTable: async (catalog, given, { faults, sender }) => {
-    const request = readRequest(tableRequests.createTable, given);
+    const repaired = faults.selector ? repairDefinition(given) : null;
+    const request = readRequest(tableRequests.createTable, repaired?.request ?? given);
     const response = await tables.createTable(catalog, request);
+    if (repaired?.problems.length) {
+      faults.selector?.onInvalidTable(request.TableName, repaired.problems, sender);
+    }
     if (faults.mayInject('tableLagMs', sender)) catalog.delayActivation(request.TableName);
     return response;
   },

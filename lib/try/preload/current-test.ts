@@ -1,5 +1,4 @@
 /** Determines which test is currently running in Vitest, Jest, Mocha or `node:test`. */
-import module from 'node:module';
 
 export interface CurrentTest {
   /**
@@ -28,14 +27,6 @@ interface VitestTask {
   readonly file?: VitestTask & { readonly filepath: string };
 }
 
-/** The parts of Mocha's `Runnable` that are used here: a test, or a hook. */
-interface Runnable {
-  readonly type: string;
-  readonly file?: string;
-  readonly ctx?: { readonly currentTest?: Runnable };
-  fullTitle(): string;
-}
-
 /** The current test of Mocha or `node:test`, which a hook sets whenever a test starts. */
 let tracked: CurrentTest = { test: '', file: '' };
 
@@ -59,48 +50,22 @@ function namesOf(task: VitestTask | undefined): string[] {
  */
 const FIRST = 'RINGLET_TRY_TEST';
 
-/**
- * Matches Mocha's entry files. When it is given Node.js options, Mocha respawns itself as
- * its `cli.js`.
- */
-const MOCHA = /[\\/](?:_?mocha(?:\.c?js)?|mocha[\\/]lib[\\/]cli[\\/]cli\.js)$/;
-
-export function trackTests(program: string): void {
-  const { env } = process;
-  if (MOCHA.test(program)) {
-    trackMocha();
-  } else if (env.NODE_TEST_CONTEXT !== undefined && env[FIRST] === undefined) {
-    env[FIRST] = String(process.pid);
-    // A static import of `node:test` would make every process print a test report. Node.js releases
-    // before 20.16 lack `getBuiltinModule`, so their tests are not tracked.
-    process.getBuiltinModule?.('node:test').beforeEach((context) => {
-      const { name, fullName = name } = context as { name: string; fullName?: string };
-      tracked = { test: fullName.replaceAll(' > ', ' '), file: program };
-    });
-  }
+export function setCurrentTest(current: CurrentTest): void {
+  tracked = current;
 }
 
-interface ModuleLoader {
-  _load(request: string, ...rest: unknown[]): unknown;
+/** True in the process that `node:test` started for a test file, until its tests are tracked. */
+export function isNodeTestFile(): boolean {
+  return process.env.NODE_TEST_CONTEXT !== undefined && process.env[FIRST] === undefined;
 }
 
-function trackMocha(): void {
-  const loader = module as unknown as ModuleLoader;
-  const { _load: load } = loader;
-  loader._load = function (request, ...rest) {
-    const loaded = load.call(this, request, ...rest);
-    if (!/[\\/]runnable(?:\.js)?$/.test(request)) return loaded;
-    const { prototype } = loaded as {
-      prototype?: Runnable & { run(...given: unknown[]): unknown };
-    };
-    if (prototype?.run === undefined) return loaded;
-    loader._load = load;
-    const { run } = prototype;
-    prototype.run = function (...given) {
-      const test = this.type === 'test' ? this : this.ctx?.currentTest;
-      tracked = { test: test?.fullTitle() ?? '', file: test?.file ?? this.file ?? '' };
-      return run.apply(this, given);
-    };
-    return loaded;
-  };
+export function trackNodeTests(program: string): void {
+  if (!isNodeTestFile()) return;
+  process.env[FIRST] = String(process.pid);
+  // A static import of `node:test` would make every process print a test report. Node.js releases
+  // before 20.16 lack `getBuiltinModule`, so their tests are not tracked.
+  process.getBuiltinModule?.('node:test').beforeEach((context) => {
+    const { name, fullName = name } = context as { name: string; fullName?: string };
+    tracked = { test: fullName.replaceAll(' > ', ' '), file: program };
+  });
 }

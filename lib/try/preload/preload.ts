@@ -22,9 +22,13 @@ import { ADDRESS_HEADER, CALLER_HEADER, type Caller, writeCaller } from '../../s
 import { markedServers } from '../../serve/test-environment.ts';
 import { readRunConfig } from '../trial/run-config.ts';
 import { currentCallSites } from './call-sites.ts';
-import { currentTest, type Realm, trackTests } from './current-test.ts';
+import { currentTest, type Realm, trackNodeTests } from './current-test.ts';
+import { trackEmulators, withEmulator } from './emulators.ts';
+import { hookGenerators } from './generator-calls.ts';
+import { hookMocha } from './mocha-hooks.ts';
 import { hookRedis } from './redis-callers.ts';
 import { hookSdks, sdkCallSites } from './sdk-hooks.ts';
+import { patchSources } from './source-patches.ts';
 import { selectTests } from './test-selection.ts';
 
 type RequestFunction = (...given: unknown[]) => ClientRequest;
@@ -44,7 +48,7 @@ let callCount = 0;
 function currentCaller(realm: Realm): Caller {
   const called = sdkCallSites();
   return {
-    places: [...called, ...currentCallSites()],
+    places: [...called, ...currentCallSites(called.length === 0)],
     calledCount: called.length,
     ...currentTest(realm),
     call: calls.getStore() ?? '',
@@ -110,7 +114,7 @@ function redirectOf(
   const url = new URL(server);
   const redirected: Headers = { ...headers, [CALLER_HEADER]: writeCaller(currentCaller(realm)) };
   const isLocal = LOOPBACK.some((host) => address === `${host}:${url.port}`);
-  if (!isLocal) redirected[ADDRESS_HEADER] = address;
+  if (!isLocal) redirected[ADDRESS_HEADER] = withEmulator(address);
   for (const name of Object.keys(redirected))
     if (name.toLowerCase() === 'host') redirected[name] = url.host;
   return { url, headers: redirected };
@@ -161,9 +165,11 @@ function redirectingFetch(original: typeof fetch): typeof fetch {
 const runConfig = readRunConfig(process.env);
 if (runConfig !== null) {
   const [, program = ''] = process.argv;
-  selectTests(program, runConfig.files);
-  trackTests(program);
-  hookSdks(currentCallSites);
+  selectTests(program, runConfig);
+  trackNodeTests(program);
+  hookMocha(program, runConfig);
+  patchSources([hookSdks(currentCallSites), hookGenerators()]);
+  trackEmulators(runConfig.directory);
   trackIncomingRequests(http.Server as unknown as { readonly prototype: { emit: Emit } });
   const httpRequest = http.request as RequestFunction;
   const httpsRequest = https.request as RequestFunction;

@@ -3,13 +3,10 @@
  * traces only across a native `await`. In code that is compiled to older JavaScript, the call sites
  * would therefore be lost by the time the request is sent.
  *
- * The SDKs' source is patched as it is compiled, because Jest has its own module loader. An SDK
- * release with a different layout is left unchanged.
+ * An SDK release with a different layout is left unchanged.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import http from 'node:http';
-import module from 'node:module';
-import vm from 'node:vm';
+import { publish, type SourcePatch } from './source-patches.ts';
 
 const callers = new AsyncLocalStorage<readonly string[]>();
 
@@ -17,12 +14,6 @@ const callers = new AsyncLocalStorage<readonly string[]>();
 export function sdkCallSites(): readonly string[] {
   return callers.getStore() ?? [];
 }
-
-/**
- * The name of the symbol on `node:http` through which code in any VM context finds the function
- * that installs the hook.
- */
-const NAME = 'ringlet.try';
 
 type Method = (this: unknown, ...given: unknown[]) => unknown;
 
@@ -32,14 +23,20 @@ const sdkModules = [
     owner: 'module.exports.Client',
     method: 'send',
   },
+  {
+    // Early releases of version 3 have one file for each class.
+    file: /[\\/]@(?:smithy|aws-sdk)[\\/]smithy-client[\\/]dist(?:-|[\\/])cjs[\\/]client\.js$/,
+    owner: 'module.exports.Client',
+    method: 'send',
+  },
   { file: /[\\/]aws-sdk[\\/]lib[\\/]request\.js$/, owner: 'AWS.Request', method: 'runTo' },
 ] as const;
 
 /**
- * Patches the SDKs that are loaded from now on, so that each call records its call sites.
+ * Returns the patch that makes each call of an SDK record its call sites.
  * @param capture Returns the call sites in the current stack.
  */
-export function hookSdks(capture: () => readonly string[]): void {
+export function hookSdks(capture: () => readonly string[]): SourcePatch {
   const remember = (owner: { readonly prototype: Record<string, Method> }, method: string) => {
     const { [method]: call } = owner.prototype;
     if (call === undefined) return;
@@ -47,33 +44,11 @@ export function hookSdks(capture: () => readonly string[]): void {
       return callers.run(capture(), () => call.apply(this, given));
     };
   };
-  Object.defineProperty(http, Symbol.for(NAME), { value: remember });
-  const prototype = module.prototype as unknown as { _compile: Method };
-  const { _compile: compile } = prototype;
-  prototype._compile = function (code, file, ...rest) {
-    const end = hookCodeFor(file);
-    return compile.call(this, end === '' ? code : `${code}${end}`, file, ...rest);
+  const hook = publish('sdk', remember);
+  return (code, file) => {
+    const part = sdkModules.find((one) => one.file.test(file));
+    if (part === undefined) return null;
+    const { owner, method } = part;
+    return { code, end: `if (${owner} && ${hook}) ${hook}(${owner}, '${method}');` };
   };
-  const { Script } = vm;
-  vm.Script = class extends Script {
-    constructor(code: string, options?: vm.ScriptOptions | string) {
-      const end = hookCodeFor(typeof options === 'object' ? options.filename : options);
-      // Jest has already wrapped the module in a function, so the hook goes before the wrapper's
-      // end.
-      super(end === '' ? code : code.replace(/\}\}\);?\s*$/, (last) => `${end}${last}`), options);
-    }
-  };
-}
-
-/**
- * Returns the code to append to a file to hook it, or an empty string if the file is not an SDK
- * module.
- */
-function hookCodeFor(file: unknown): string {
-  const part = sdkModules.find((one) => typeof file === 'string' && one.file.test(file));
-  if (part === undefined) return '';
-  const { owner, method } = part;
-  // The generated code checks that the hook exists, because a test may have mocked `http`.
-  const remember = `require('http')[Symbol.for('${NAME}')]`;
-  return `\n;if (${owner} && ${remember}) ${remember}(${owner}, '${method}');\n`;
 }

@@ -21,6 +21,8 @@ export interface RunConfig {
   readonly trial: TrialOptions;
   /** The test files to run if the runner supports selecting files, or `null` for all. */
   readonly files: readonly string[] | null;
+  /** The name of the only test to run if the runner supports that, or `null` for all. */
+  readonly test: string | null;
 }
 
 export interface LoadedRunConfig extends RunConfig {

@@ -18,7 +18,12 @@ export interface ServerReport extends TrialReport {
 }
 
 const NO_FAULTS: FaultsMet = { requestCount: 0, counts: {}, last: [] };
-export const EMPTY_REPORT: ServerReport = { met: NO_FAULTS, asked: [], events: [] };
+export const EMPTY_REPORT: ServerReport = {
+  met: NO_FAULTS,
+  asked: [],
+  events: [],
+  observations: [],
+};
 
 /** The extension of a complete report. A file without it may be only partly written. */
 const ENDING = '.json';
@@ -51,6 +56,7 @@ export function addReports(a: ServerReport, b: ServerReport): ServerReport {
     met: addFaults(a.met, b.met),
     asked: [...a.asked, ...b.asked],
     events: [...a.events, ...b.events],
+    observations: [...a.observations, ...b.observations],
   };
 }
 

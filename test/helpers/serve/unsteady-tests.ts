@@ -12,9 +12,8 @@ const runs = path.join(process.env.UNSTEADY_FOLDER!, 'runs');
 
 test('fails always', () => assert.fail());
 
-test('fails in the second run', async () => {
+test('fails in the second run', () => {
   fs.appendFileSync(runs, '.');
-  await countTwice('steady', 1);
   assert.notEqual(fs.statSync(runs).size, 2);
 });
 

@@ -62,8 +62,8 @@ test('calls end when the server is closed, and an address that was set before is
 test('the server is reset even if its report for ringlet try cannot be written [slow]', async (t) => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'testing-'));
   t.teardown(() => fs.rmSync(folder, { recursive: true, force: true }));
-  const trial = { faults: [] } as never;
-  const variables = writeRunConfig(folder, { faults: {}, seed: 1, trial, files: null });
+  const trial = { faults: [], except: [] } as never;
+  const variables = writeRunConfig(folder, { faults: {}, seed: 1, trial, files: null, test: null });
   const program = `
     import fs from 'node:fs';
     import { server } from ${JSON.stringify(entry)};

@@ -1,34 +1,11 @@
-/**
- * The search that isolates the faults that make tests fail, by rerunning them with subsets of the
- * faults.
- */
+/** The search that decides which faults each run injects, and isolates those that fail tests. */
 import { fc, testProp } from '@fast-check/ava';
 import test from 'ava';
-import {
-  CauseSearch,
-  isPartOf,
-  isSameTest,
-  RUN_COUNT,
-  WHOLE_RUN,
-  wasOnlyFault,
-} from '../../../lib/try/cause-search.ts';
-import { keyOf, type RecordedRequest, type Suspect } from '../../../lib/try/trial/trial.ts';
+import { CauseSearch, RUN_COUNT, type SearchedRun } from '../../../lib/try/cause-search.ts';
+import { recordedNamesOf } from '../../../lib/try/test-names.ts';
+import { keyOf, type Suspect, SuspectSet } from '../../../lib/try/trial/suspects.ts';
+import type { RecordedRequest } from '../../../lib/try/trial/trial.ts';
 import '../../helpers/runner/same-cases.ts';
-
-const askedIn = (name: string, suspects: readonly Suspect[]): RecordedRequest[] =>
-  suspects.map(({ fault, request, place }, index) => ({
-    request,
-    place,
-    places: [place],
-    isByTest: false,
-    isKnown: true,
-    test: name,
-    file: 'a.test.ts',
-    count: 1,
-    met: { [fault]: 1 },
-    about: '',
-    timeMs: index,
-  }));
 
 const suspectAt = (line: number): Suspect => ({
   fault: 'lostAnswers',
@@ -36,97 +13,97 @@ const suspectAt = (line: number): Suspect => ({
   place: `cart.ts:${line}`,
 });
 
-/** Runs tests that fail if they meet one of their bugs. */
-function search(
-  bugs: Readonly<Record<string, readonly number[]>>,
-  lineCount: number,
-  isBlind: boolean,
-) {
+function requestAt(line: number, name: string, isFaulty: boolean): RecordedRequest {
+  const { request, place } = suspectAt(line);
+  const origin = { place, places: [place], chain: [place], isByTest: false };
+  const met = isFaulty ? { lostAnswers: 1 } : {};
+  return { ...origin, request, test: name, file: `${name}.ts`, count: 1, met, timeMs: line };
+}
+
+interface Suite {
+  /** For each test, the lines at which a fault ends it. Every test sends requests from ten lines. */
+  readonly bugs: Readonly<Record<string, readonly number[]>>;
+  /** True if the requests do not name their tests. */
+  readonly isBlind?: boolean;
+  /** The lines whose bugs the requests prove. */
+  readonly proven?: readonly number[];
+  readonly isFlaky?: (runCount: number) => boolean;
+}
+
+function search({ bugs, isBlind = false, proven = [], isFlaky = () => false }: Suite) {
+  const lines = Array.from({ length: 10 }, (_, line) => line);
   const tests = Object.keys(bugs);
-  const lines = Array.from({ length: lineCount }, (_, line) => suspectAt(line));
-  const asked = tests.flatMap((name) => askedIn(isBlind ? '' : name, lines));
-  const found = new CauseSearch(tests, asked, [], () => false);
-  let stepCount = 0;
-  for (let rounds = found.next(); rounds !== null; rounds = found.next()) {
-    stepCount++;
-    found.record(
-      rounds.map(({ only }) => {
-        const isMet = (name: string, line: number) =>
-          only.some(
-            (one) => (one.test === name || isBlind) && keyOf(one) === keyOf(suspectAt(line)),
-          );
-        return new Set(tests.filter((name) => bugs[name]!.some((line) => isMet(name, line))));
-      }),
-    );
+  const nameOf = (name: string) => (isBlind ? '' : name);
+  const found = new CauseSearch<SearchedRun>(
+    tests.flatMap((name) => lines.map((line) => requestAt(line, nameOf(name), true))),
+  );
+  let runCount = 0;
+  for (let round = found.next(); round !== null && runCount < 200; round = found.next()) {
+    runCount++;
+    const [only, except] = [round.only && new SuspectSet(round.only), new SuspectSet(round.except)];
+    const asked: RecordedRequest[] = [];
+    const fails = (name: string) =>
+      lines.some((line) => {
+        const suspect = { ...suspectAt(line), test: nameOf(name) };
+        const isFaulty = (only?.has(suspect) ?? true) && !except.has(suspect);
+        asked.push(requestAt(line, nameOf(name), isFaulty));
+        return isFaulty && bugs[name]!.includes(line);
+      });
+    const failed = tests.filter((name) => fails(name) || isFlaky(runCount));
+    const keys = new Set(proven.map((line) => keyOf(suspectAt(line))));
+    found.record({ run: { asked }, failed, proven: keys, isConclusive: () => false });
   }
-  return { causes: found.causes, stepCount };
+  const causes = [...found.causes.values()].filter(({ isConfirmed }) => isConfirmed);
+  return { causes, runCount, unexplained: found.unexplained };
 }
 
 for (const isBlind of [false, true]) {
-  const what = isBlind ? 'although no request tells its test' : 'each in its tests';
   testProp(
-    `all causes are found, ${what}`,
-    [
-      fc.array(fc.uniqueArray(fc.nat(9), { minLength: 1, maxLength: 3 }), {
-        minLength: 1,
-        maxLength: 5,
-      }),
-    ],
+    `all causes are found${isBlind ? ', although no request names its test' : ''}`,
+    [fc.array(fc.uniqueArray(fc.nat(9), { maxLength: 3 }), { minLength: 1, maxLength: 6 })],
     (t, lines) => {
       const bugs = Object.fromEntries(lines.map((own, index) => [`test ${index} end`, own]));
-      const { causes } = search(bugs, 10, isBlind);
-      const found = causes.map(({ suspect, tests }) => [suspect.place, tests.toSorted()]);
-      const expected = [...new Set(lines.flat())].map((line) => [
-        `cart.ts:${line}`,
-        Object.keys(bugs).filter((name) => bugs[name]!.includes(line)),
-      ]);
-      t.deepEqual(found.toSorted(), expected.toSorted());
+      const { causes, unexplained } = search({ bugs, isBlind });
+      t.deepEqual(
+        causes.map(({ suspect }) => suspect.place).toSorted(),
+        [...new Set(lines.flat())].map((line) => `cart.ts:${line}`).toSorted(),
+      );
+      t.deepEqual(unexplained, []);
       for (const { withFault, without } of causes) {
         t.true(withFault.runs >= RUN_COUNT && without.runs >= RUN_COUNT);
         t.deepEqual([withFault.failed, without.failed], [withFault.runs, 0]);
       }
     },
-    { seed: 4711, numRuns: 100 },
+    { seed: 4711, numRuns: 200 },
   );
 }
 
-test('the cause of a test with one bug is confirmed in two steps, however many other tests fail', (t) => {
+test('a bug that all tests share is confirmed in three runs', (t) => {
   const bugs = Object.fromEntries(Array.from({ length: 20 }, (_, at) => [`test ${at} end`, [9]]));
-  // The request that came last is the likeliest.
-  t.is(search(bugs, 10, false).stepCount, 2);
+  t.is(search({ bugs }).runCount, 3);
 });
 
-test('no cause is confirmed for a flaky test', (t) => {
-  const found = new CauseSearch(['a'], askedIn('a', [suspectAt(1), suspectAt(2)]), [], () => false);
-  for (let rounds = found.next(); rounds !== null; rounds = found.next()) {
-    found.record(rounds.map(() => new Set()));
+test('a bug that the requests prove is not confirmed by further runs', (t) => {
+  const { runCount, unexplained } = search({ bugs: { a: [0] }, proven: [0] });
+  // The second run tries the faults that the failure has hidden.
+  t.deepEqual([runCount, unexplained], [2, []]);
+});
+
+test('no cause is confirmed for a test that fails once, or in every run with faults enabled', (t) => {
+  for (const isFlaky of [(count: number) => count === 1, () => true]) {
+    const { causes, unexplained } = search({ bugs: { a: [] }, isFlaky });
+    t.deepEqual([causes, unexplained], [[], ['a']]);
   }
-  t.deepEqual(found.causes, []);
 });
 
 test('a request is matched to the test name that its runner prints', (t) => {
-  const printed = {
-    Vitest: 'test/a.test.ts > carts > shows a book',
-    Jest: 'carts › shows a book',
-    Mocha: 'shows a book',
-    pytest: 'py/test_cart.py::TestCart::test_id[c d]',
-  };
-  for (const name of [printed.Vitest, printed.Jest, printed.Mocha]) {
-    t.true(isSameTest('carts shows a book', name), name);
-    t.false(isSameTest('carts shows a bookshelf', name), name);
-    t.true(isPartOf('', name), 'what comes before all tests belongs to each');
+  const recorded = ['', 'carts', 'carts shows a book', 'carts shows a book twice'];
+  for (const name of [
+    'test/a.test.ts > carts > shows a book',
+    'carts › shows a book',
+    'shows a book',
+  ]) {
+    t.deepEqual(recordedNamesOf(name, recorded), ['carts shows a book'], name);
   }
-  t.true(isSameTest(printed.pytest, printed.pytest));
-  t.true(isPartOf('carts', printed.Jest), 'a group prepares its tests');
-  t.false(isSameTest('carts', printed.Jest));
-});
-
-test('a fault at one call site counts as a single fault even if it affects several tables', (t) => {
-  const [first, other] = [suspectAt(1), suspectAt(2)];
-  const asked = askedIn('saves', [first, { ...first, request: 'PutItem orders' }]);
-  const cause = { suspect: first, tests: ['saves'] };
-  t.true(wasOnlyFault([...asked, ...askedIn('loads', [other])], cause));
-  t.false(wasOnlyFault([...asked, ...askedIn('saves', [other])], cause));
-  t.false(wasOnlyFault(asked, { ...cause, suspect: other }));
-  t.true(wasOnlyFault(asked, { ...cause, tests: [WHOLE_RUN] }));
+  t.deepEqual(recordedNamesOf('carts › other', recorded), ['carts'], 'a suite prepares its tests');
 });

@@ -1,7 +1,8 @@
 /** The plans of `ringlet try`, and its summary of untested faults. */
 import test from 'ava';
 import { plansOf } from '../../../lib/try/plans.ts';
-import { linesOfEnd } from '../../../lib/try/report.ts';
+import { linesOfInjected } from '../../../lib/try/reports/console.ts';
+import type { Run } from '../../../lib/try/run.ts';
 
 test('no plan throttles so many requests that tests would time out', (t) => {
   const shares = plansOf(null, 1, 100).map(({ faults }) => faults.throttled ?? 0);
@@ -11,7 +12,9 @@ test('no plan throttles so many requests that tests would time out', (t) => {
 
 test('the report recommends --only just for faults that could affect a request', (t) => {
   const recommended = (request: string) => {
-    const lines = linesOfEnd(plansOf(null, 1, 0), [], [], false, [{ request }]);
+    const faultFree = { asked: [{ request }] } as unknown as Run;
+    const outcome = { wanted: plansOf(null, 1, 0), results: [], faultFree, isComplete: true };
+    const lines = linesOfInjected(outcome, false);
     return /--only (\S+)\.$/.exec(lines.at(-1)!)?.[1];
   };
   t.is(recommended('PutItem orders'), undefined);

@@ -1,7 +1,8 @@
 /** Which requests get faults under `ringlet try`, and which writes a stale read may miss. */
 import test from 'ava';
 import type { Sender } from '../../../lib/serve/sender.ts';
-import { isInTest, Trial, type TrialOptions } from '../../../lib/try/trial/trial.ts';
+import { isInTest } from '../../../lib/try/trial/origins.ts';
+import { Trial, type TrialOptions } from '../../../lib/try/trial/trial.ts';
 
 const root = '/srv/tests/shop';
 const options: TrialOptions = {
@@ -13,6 +14,9 @@ const options: TrialOptions = {
   missesEarlierCalls: false,
   meetsTests: false,
   only: null,
+  except: [],
+  test: null,
+  testCode: [],
 };
 
 const senderAt = (places: readonly string[], more = {}): Sender => ({
@@ -61,6 +65,21 @@ test('test files are recognized by their paths', (t) => {
     ],
   ];
   for (const file of programs) t.false(isInTest(`${file}:3:1`), file);
+});
+
+test('--test-code overrides the usual names, and its last match wins', (t) => {
+  const patterns = ['harness', '**/*.check.ts', '!scripts/**', '!harness/app.ts'];
+  const files = [
+    'harness/db.ts',
+    'src/a.check.ts',
+    'scripts/import.ts',
+    'harness/app.ts',
+    'harnessed.ts',
+  ];
+  t.deepEqual(
+    files.map((file) => isInTest(`${file}:3`, patterns)),
+    [true, true, false, false, false],
+  );
 });
 
 test('requests from test code get no faults, unless there is no application code', (t) => {

@@ -160,9 +160,7 @@ export async function prepareBatchWrite(
       plans.map(async ({ name, parts, table, writes }) => {
         const results = await Promise.all(
           writes.map((write) =>
-            isUnprocessed.shift()
-              ? null
-              : attempt(() => writeOne(table, write, mode, faults.sender)),
+            isUnprocessed.shift() ? null : attempt(() => writeOne(table, write, mode, faults)),
           ),
         );
         const left = parts.filter((_, index) => results[index] === null);
@@ -186,10 +184,13 @@ async function writeOne(
   { items, record }: Table,
   { key, item }: Write,
   mode: CapacityMode | undefined,
-  sender: RequestFaults['sender'],
+  { sender, reportWrite }: RequestFaults,
 ): Promise<{ readonly ConsumedCapacity?: object }> {
-  if (returnsCapacity(mode)) {
-    return consumedByWrite(mode, record, await items.change(key, () => item, sender));
+  if (returnsCapacity(mode) || reportWrite !== undefined) {
+    const decide = () => item;
+    const changed = await items.change(key, decide, sender);
+    reportWrite?.({ table: record.name, decide, paths: [], ...changed });
+    return consumedByWrite(mode, record, changed);
   }
   await items.put(key, item, sender);
   return {};

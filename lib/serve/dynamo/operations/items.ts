@@ -68,14 +68,15 @@ function prepareWrite(
   needsOld: boolean,
 ): PreparedRequest {
   const { table, key, decide, paths } = planned;
-  return async ({ sender, reportRetryEffect }) => {
+  return async ({ sender, reportRetryEffect, reportWrite }) => {
     const { items, record } = table;
     catalog.transactionLocks.checkUnlocked(items, key);
-    if (!needsOld) {
+    if (!needsOld && reportWrite === undefined) {
       await items.put(key, decide(undefined), sender);
       return {};
     }
     const changed = await items.change(key, decide, sender);
+    reportWrite?.({ table: record.name, decide, paths, ...changed });
     reportRetryEffect?.(isRetryObservable(request, planned, changed));
     const attributes = returnedAttributes(request, changed, paths);
     return {

@@ -39,6 +39,7 @@ export interface PlannedWrite {
   readonly decide: DecideItem;
   /** The paths that the write changes, for `ReturnValues`. Empty if it replaces the whole item. */
   readonly paths: readonly Path[];
+  readonly hasCondition: boolean;
 }
 
 export const NO_ITEM: Item = Object.freeze(emptyItem());
@@ -66,7 +67,7 @@ export async function planPut(
     check(old);
     return item;
   };
-  return { table, key, decide, paths: [] };
+  return { table, key, decide, paths: [], hasCondition: request.ConditionExpression !== undefined };
 }
 
 type KeyRequest = Plan<DeleteItem> & Pick<DeleteItem, 'Key'>;
@@ -89,7 +90,7 @@ export async function planCheck(catalog: Catalog, request: KeyRequest): Promise<
     check(old);
     return old;
   };
-  return { table, key, decide, paths: [] };
+  return { table, key, decide, paths: [], hasCondition: request.ConditionExpression !== undefined };
 }
 
 export async function planUpdate(
@@ -116,7 +117,8 @@ export async function planUpdate(
     checkItemSize(next, true);
     return next;
   };
-  return { table, key, decide, paths: actions.map(({ path }) => path) };
+  const paths = actions.map(({ path }) => path);
+  return { table, key, decide, paths, hasCondition: ConditionExpression !== undefined };
 }
 
 async function findKey(

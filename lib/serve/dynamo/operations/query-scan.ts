@@ -295,6 +295,12 @@ async function readPage(
     last = item;
     break;
   }
+  // A table with one item in a test has more in production, so `ringlet try` also ends the page of
+  // such a Scan early. A Query for one item may be a lookup by a unique key.
+  const isScan = !('KeyConditionExpression' in request);
+  if (isSmall && last === null && previous !== null && isScan && faults.isTried) {
+    if (faults.inject('smallPages')) last = previous;
+  }
   return {
     ...(request.Select === 'COUNT' ? {} : { Items: found }),
     Count: found.length,

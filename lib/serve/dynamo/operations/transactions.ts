@@ -17,7 +17,14 @@ import type {
 } from '../requests/item-requests.ts';
 import type { Catalog } from '../tables/catalog.ts';
 import { readKey } from '../tables/key-schema.ts';
-import { areNew, changeItems, type ItemRef, nameOfItem, readItems } from '../tables/table-items.ts';
+import {
+  areNew,
+  type Changed,
+  changeItems,
+  type ItemRef,
+  nameOfItem,
+  readItems,
+} from '../tables/table-items.ts';
 import { type Item, readItem } from '../values/attribute-value.ts';
 import { itemSize } from '../values/item-size.ts';
 import {
@@ -105,14 +112,18 @@ export function prepareTransaction(
   const digest = token === undefined ? '' : digestOf(content).toString('base64');
   const tables = [...new Set(planned.map(({ table }) => table.record))];
   return async (faults) => {
-    const createsAllItems = faults.isTried && (await areNew(refs));
-    if (!createsAllItems && faults.draw('conflicts')) {
+    // No other client knows the keys of new items, so `ringlet try` injects no conflict there. A
+    // condition shows that the application does expect other writers, as for a unique name.
+    const isPrivate =
+      faults.isTried && !planned.some(({ hasCondition }) => hasCondition) && (await areNew(refs));
+    if (!isPrivate && faults.draw('conflicts')) {
       throw conflictOf(refs.map((_, index) => index === 0));
     }
     // Every item is evaluated, because the response has a cancellation reason for each one.
     const errors: (DynamoError | null)[] = [];
     /** For each item, the larger of its sizes before and after the write. */
     const sizes: number[] = [];
+    const changed: Changed[] = [];
     const changes = refs.map((ref, index) => ({
       ...ref,
       sender: faults.sender,
@@ -121,6 +132,7 @@ export function prepareTransaction(
         try {
           const next = planned[index]!.decide(old);
           sizes[index] = Math.max(itemSize(old ?? NO_ITEM), itemSize(next ?? NO_ITEM));
+          changed[index] = { before: old, after: next };
           return next;
         } catch (error) {
           errors[index] = toDynamoError(error);
@@ -139,6 +151,11 @@ export function prepareTransaction(
       const work = isPartial ? () => commitInParts(changes, check, faults, commit) : commit;
       return catalog.transactionLocks.run(refs, conflictOf, work);
     });
+    // The list is empty if the client token identified the request as a retry.
+    for (const [index, versions] of changed.entries()) {
+      const { table, decide, paths } = planned[index]!;
+      faults.reportWrite?.({ table: table.record.name, decide, paths, ...versions });
+    }
     // A retry is idempotent only if the request has a client token.
     faults.reportRetryEffect?.(token === undefined);
     return consumedBy(planned, mode, (index) => 2 * writeUnits(sizes[index] ?? 0));
@@ -188,7 +205,9 @@ export async function prepareTransactGet(
   return async (faults) => {
     const { transactionLocks } = catalog;
     const isWritten = planned.some(({ items }) => transactionLocks.hasWritten(items));
-    if (isWritten && faults.draw('conflicts')) throw conflictOf(planned.map((_, at) => at === 0));
+    if (isWritten && !faults.isTried && faults.draw('conflicts')) {
+      throw conflictOf(planned.map((_, at) => at === 0));
+    }
     transactionLocks.checkAllUnlocked(planned, conflictOf);
     const found = await readItems(planned);
     const responses = planned.map(({ show }, index) => {

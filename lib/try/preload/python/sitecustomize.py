@@ -15,7 +15,8 @@ DIRECTORY = os.path.dirname(os.path.abspath(__file__))
 # Frames in this directory, in the standard library and in installed scripts are not call sites.
 LIBRARIES = (DIRECTORY, os.path.dirname(os.__file__), os.path.dirname(os.path.abspath(sys.executable)))
 FOREIGN = ("site-packages", "dist-packages")
-CALL_SITE_COUNT_MAX = 12
+CALL_SITE_COUNT_MAX = 16
+PLUGIN = "ringlet_pytest"
 
 
 def call_sites():
@@ -39,7 +40,7 @@ def caller():
     return urllib.parse.quote(json.dumps(fields))
 
 
-def patch(module):
+def patch_botocore(module):
     make_request = module.Endpoint.make_request
 
     def redirect(self, operation_model, request_dict):
@@ -56,25 +57,40 @@ def patch(module):
     module.Endpoint.make_request = redirect
 
 
+def add_pytest_plugin(module):
+    """Makes pytest load the plugin in this directory, which is not on the module search path."""
+    spec = importlib.util.spec_from_file_location(PLUGIN, os.path.join(DIRECTORY, PLUGIN + ".py"))
+    sys.modules[PLUGIN] = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(sys.modules[PLUGIN])
+    module.default_plugins = (*module.default_plugins, PLUGIN)
+
+
 class Finder(importlib.abc.MetaPathFinder):
-    """Patches botocore when it is imported, so that other programs need not load it."""
+    """Patches a module when it is imported, so that other programs need not load it."""
+
+    def __init__(self, name, patch):
+        self.name = name
+        self.patch = patch
 
     def find_spec(self, name, path, target=None):
-        if name != "botocore.endpoint":
+        if name != self.name:
             return None
         sys.meta_path.remove(self)
         spec = importlib.util.find_spec(name)
+        if spec is None:
+            return None
         load = spec.loader.exec_module
 
         def load_and_patch(module):
             load(module)
-            patch(module)
+            self.patch(module)
 
         spec.loader.exec_module = load_and_patch
         return spec
 
 
-sys.meta_path.insert(0, Finder())
+sys.meta_path.insert(0, Finder("botocore.endpoint", patch_botocore))
+sys.meta_path.insert(0, Finder("_pytest.config", add_pytest_plugin))
 
 # Python loads only the first `sitecustomize` on its path, so the system's own is loaded here.
 sys.path[:] = [directory for directory in sys.path if os.path.abspath(directory) != DIRECTORY]

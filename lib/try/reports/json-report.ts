@@ -1,30 +1,62 @@
-/**
- * Builds the `runs` array of `ringlet try --json`. It has one entry for each fault, even if several
- * faults shared a run.
- */
-import { round } from '../terminal/output.ts';
-import { WHOLE_RUN } from './cause-search.ts';
-import type { PlanResult } from './plan-runner.ts';
-import { type FaultKind, MIXED, type Plan } from './plans.ts';
-import type { Run } from './run.ts';
+/** Builds the output of `ringlet try --json`. */
+import { round } from '../../terminal/output.ts';
+import { fixOf, titleOf } from '../findings/rules.ts';
+import type { PlanResult } from '../plan-runner.ts';
+import { type FaultKind, MIXED, type Plan } from '../plans.ts';
+import { commandForPlan, type Invocation } from '../reproduction.ts';
+import type { Run } from '../run.ts';
+import { WHOLE_RUN } from '../test-names.ts';
+import type { Outcome, ReportedFinding } from './outcome.ts';
+
+/** @param folder The log directory. */
+export function jsonOf(outcome: Outcome, invocation: Invocation, folder: string): object {
+  const { faultFree, wanted, results, findings, verdict, isComplete, outdated } = outcome;
+  const repeat = (plan: Plan, only?: string) => commandForPlan(invocation, plan, only);
+  return {
+    command: invocation.command,
+    folder,
+    verdict,
+    isComplete,
+    requestCount: faultFree?.met.requestCount ?? 0,
+    failedBefore: faultFree?.failed ?? [],
+    findings: findings.map(describeFinding),
+    unexplained: results.flatMap(({ unexplained }) => unexplained),
+    outdatedBaseline: outdated,
+    runs: faultFree === null ? [] : describeRuns(wanted, results, faultFree, repeat),
+  };
+}
+
+function describeFinding(finding: ReportedFinding): object {
+  const { fault, rule, severity, place, request, error, tests, withFault, without } = finding;
+  const { source, chain, repeat, acceptedBy, reportFile } = finding;
+  return {
+    ...{ fault, rule, severity, title: titleOf(finding), place, request },
+    function: source?.functionName ?? '',
+    code: source?.text ?? null,
+    callChain: chain.map((one) => one.place),
+    ...{ error, tests, withFault, without, fix: fixOf(finding), repeat },
+    isAccepted: acceptedBy !== null,
+    story: reportFile,
+  };
+}
 
 /**
- * Returns the JSON entries for all requested faults.
+ * Returns one entry for each requested fault, even if several faults shared a run.
  * @param wanted All requested plans (sets of faults that share a run), including those that were
  * skipped because their faults applied to no request.
  */
-export function describeRuns(
+function describeRuns(
   wanted: readonly Plan[],
   results: readonly PlanResult[],
-  baseline: Run,
+  faultFree: Run,
   repeat: (plan: Plan, only?: string) => string,
 ) {
-  const met = { requestCount: baseline.met.requestCount, counts: {}, last: [] };
-  const run: Run = { ...baseline, outcome: 'passed', met, asked: [] };
+  const met = { requestCount: faultFree.met.requestCount, counts: {}, last: [] };
+  const run: Run = { ...faultFree, outcome: 'passed', met, asked: [] };
   return wanted.flatMap((plan) => {
     const kinds = plan.isByRequest ? plan.kinds : [null];
     return kinds.map((kind) => {
-      const untested = { plan, run, failed: [], searched: [], findings: [], injectedCounts: {} };
+      const untested = { plan, run, failed: [], findings: [], injectedCounts: {} };
       const result = resultOf(results, plan, kind) ?? untested;
       return { ...describeKind(result, kind), repeat: repeat(plan, kind?.name) };
     });
@@ -35,10 +67,13 @@ export function describeRuns(
  * Returns the JSON entry for one fault of a plan, or for all of its faults together if `kind` is
  * `null`.
  */
-function describeKind(result: PlanResult, kind: FaultKind | null) {
+function describeKind(
+  result: Omit<PlanResult, 'unexplained' | 'isComplete'>,
+  kind: FaultKind | null,
+) {
   const { plan, run, failed, findings } = result;
   const isAlone = kind === null || plan.kinds.length === 1;
-  const found = findings.filter(({ suspect }) => isAlone || suspect.fault === kind.fault);
+  const found = findings.filter(({ fault }) => isAlone || fault === kind.name);
   const isFound = (test: string) => found.some(({ tests }) => tests.includes(test));
   const own = isAlone ? failed : failed.filter(isFound);
   const faults = faultsOf(plan, kind);
@@ -48,7 +83,7 @@ function describeKind(result: PlanResult, kind: FaultKind | null) {
     fault: plan.name.startsWith(MIXED) ? MIXED : (kind?.name ?? plan.name),
     seed: plan.seed,
     options: kind?.options ?? plan.faults,
-    outcome: isAlone || isTimeout ? run.outcome : own.length > 0 ? 'failed' : 'passed',
+    outcome: isTimeout ? run.outcome : own.length > 0 ? 'failed' : isAlone ? run.outcome : 'passed',
     failed: own.filter((name) => name !== WHOLE_RUN),
     lastLines: run.lastLines,
     metCount: injectedCountOf(result, kind),
@@ -68,7 +103,7 @@ function faultsOf(plan: Plan, kind: FaultKind | null) {
  * faults of the plan.
  */
 export function injectedCountOf(
-  { plan, run, injectedCounts }: PlanResult,
+  { plan, run, injectedCounts }: Pick<PlanResult, 'plan' | 'run' | 'injectedCounts'>,
   kind: FaultKind | null,
 ): number {
   const total = faultsOf(plan, kind).reduce((sum, fault) => sum + (injectedCounts[fault] ?? 0), 0);
@@ -87,20 +122,4 @@ export function resultOf(
 ): PlanResult | undefined {
   if (kind === null) return results.find((one) => one.plan === plan);
   return results.find((one) => one.plan.isByRequest && one.plan.kinds.includes(kind));
-}
-
-/**
- * Returns the tests that failed with faults, but whose failure could not be reproduced with any
- * single fault.
- */
-export function unexplainedIn({ searched, findings }: PlanResult): string[] {
-  return searched.filter((test) => !findings.some(({ tests }) => tests.includes(test)));
-}
-
-/**
- * True if the test command as a whole failed with faults, and the failure could not be traced to a
- * call site.
- */
-export function hasEndedBadly(result: PlanResult): boolean {
-  return unexplainedIn(result).includes(WHOLE_RUN);
 }

@@ -1,0 +1,34 @@
+/**
+ * The full record of a DynamoDB request and its outcome. The server builds it only under `ringlet
+ * try`, which diagnoses mistakes from it.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { DynamoError } from './errors.ts';
+import type { Path } from './expressions/paths.ts';
+import type { Changed, DecideItem } from './tables/table-items.ts';
+
+/** A write of one item that the server has applied. */
+export interface AppliedWrite extends Changed {
+  readonly table: string;
+  /** Computes what the same write would do to another version of the item. */
+  readonly decide: DecideItem;
+  /** The paths that the write changes. The list is empty if it replaces the whole item. */
+  readonly paths: readonly Path[];
+}
+
+export interface Exchange {
+  readonly request: object;
+  /** The response, or `null` if the request failed. */
+  readonly response: object | null;
+  readonly error: DynamoError | null;
+  /** The writes that were applied. A request whose response was lost has writes and an error. */
+  readonly writes: readonly AppliedWrite[];
+  /** The names of the key attributes of each table that the request accesses. */
+  readonly keyNames: ReadonlyMap<string, readonly string[]>;
+}
+
+/** True if two versions of an item, or two attribute values, have the same content. */
+export function isSameContent(a: object | undefined, b: object | undefined): boolean {
+  // Items from the store have a prototype and items from requests have none, so both are copied.
+  return a === b || isDeepStrictEqual(structuredClone(a), structuredClone(b));
+}

@@ -1,0 +1,133 @@
+/**
+ * Confirms a lost update by changing the item between the application's read and its write.
+ *
+ * The other writer runs the same code as the application, so it makes the same write first, with
+ * one attribute set to another value. That also increments a version attribute if there is one. The
+ * server then applies the application's write, including its condition, to the changed item. The
+ * update is lost if that write succeeds and leaves no trace of the other value.
+ *
+ * Invariant: the changed item is never stored, so the tests cannot notice the check.
+ */
+import { type AppliedWrite, isSameContent } from '../../serve/dynamo/exchange.ts';
+import { applyUpdate } from '../../serve/dynamo/expressions/apply-update.ts';
+import { type Path, valueAt } from '../../serve/dynamo/expressions/paths.ts';
+import {
+  type AttributeValue,
+  type Item,
+  membersOf,
+} from '../../serve/dynamo/values/attribute-value.ts';
+import { addDecimals, formatDecimal, parseDecimal } from '../../serve/dynamo/values/decimal.ts';
+import type { Overwrite } from './observations.ts';
+import { describeValue } from './request-events.ts';
+
+export interface LostChange {
+  readonly overwrite: Overwrite;
+  readonly attribute: string;
+  /** What the other writer changed, such as `stock: 5 → 104`. */
+  readonly change: string;
+  /** What the application's write then made of that change. */
+  readonly result: string;
+}
+
+/** The ways to overwrite a value, from the strongest evidence that the write depends on the read. */
+const strengths: readonly Overwrite[] = ['collection', 'step', 'unchanged', 'number', 'replaced'];
+
+/** Matches the names of timestamps, for which the last writer is meant to win. */
+const TIMESTAMP = /(?:^|_)(?:at|on|time|timestamp|date|ttl|expir\w*|modified|updated|created)$/;
+
+const PATH_COUNT_MAX = 100;
+const OTHER = 'other';
+
+/** True if the same write would fail a second time, so only one of two concurrent callers wins. */
+export function isExclusive({ decide, after }: AppliedWrite): boolean {
+  return attempt(() => decide(after) ?? {}) === undefined;
+}
+
+/**
+ * Returns the concurrent change that a write would destroy, or `null` if there is none.
+ * @param read The item as the application read it.
+ */
+export function findLostChange(
+  read: Item | undefined,
+  write: AppliedWrite,
+  keyNames: readonly string[],
+): LostChange | null {
+  const { before, after } = write;
+  if (after === undefined || (read === undefined) !== (before === undefined)) return null;
+  const written: readonly Path[] =
+    write.paths.length > 0 ? write.paths : Object.keys(after).map((name) => [name]);
+  const paths = written
+    .filter(([name]) => !keyNames.includes(name) && !isTimestamp(name))
+    .slice(0, PATH_COUNT_MAX);
+  // A write that changes only timestamps still destroys concurrent changes of what it writes back.
+  if (isSameContent(before, after)) return null;
+  const candidates = paths.flatMap((path) => {
+    const value = valueAt(after, path);
+    const overwrite = read === undefined ? 'created' : overwriteOf(valueAt(read, path), value);
+    return overwrite === null || value === undefined ? [] : [{ path, value, overwrite }];
+  });
+  candidates.sort((a, b) => strengths.indexOf(a.overwrite) - strengths.indexOf(b.overwrite));
+  for (const { path, value, overwrite } of candidates) {
+    const other = otherValue(value);
+    if (other === null) continue;
+    const action = { kind: 'SET', path, value: { kind: 'value', value: other } } as const;
+    const result = attempt(() => write.decide(applyUpdate(after, [action])));
+    if (result === undefined || !isSameContent(valueAt(result, path), value)) continue;
+    const attribute = path.join('.');
+    const [old, theirs, ours] = [read && valueAt(read, path), other, value].map(describeValue);
+    return {
+      overwrite,
+      attribute,
+      change: `${attribute}: ${old} → ${theirs}`,
+      result: `${attribute}: ${theirs} → ${ours}`,
+    };
+  }
+  return null;
+}
+
+function isTimestamp(name: string): boolean {
+  return TIMESTAMP.test(name.replace(/([a-z])([A-Z])/g, '$1_$2').toLowerCase());
+}
+
+function overwriteOf(
+  old: AttributeValue | undefined,
+  next: AttributeValue | undefined,
+): Overwrite | null {
+  if (old === undefined || next === undefined) return null;
+  if (isSameContent(old, next)) return 'unchanged';
+  if ('N' in old && 'N' in next) {
+    return Math.abs(Number(old.N) - Number(next.N)) === 1 ? 'step' : 'number';
+  }
+  const [before, after] = [elementsOf(old), elementsOf(next)];
+  if (before === null || after === null) return 'replaced';
+  const kept = new Set(before);
+  const isOneEdit = before.length + after.length === 1;
+  return isOneEdit || after.some((element) => kept.has(element)) ? 'collection' : 'replaced';
+}
+
+function elementsOf(value: AttributeValue): readonly string[] | null {
+  const parts = 'L' in value ? value.L : 'M' in value ? Object.entries(value.M) : membersOf(value);
+  return parts?.map((part) => JSON.stringify(part)) ?? null;
+}
+
+/** Returns a different value of the same type, or `null` if there is no natural one. */
+function otherValue(value: AttributeValue): AttributeValue | null {
+  if ('S' in value) return { S: OTHER === value.S ? `${OTHER} value` : OTHER };
+  if ('BOOL' in value) return { BOOL: !value.BOOL };
+  if ('L' in value) return { L: [...value.L, { S: OTHER }] };
+  if ('M' in value) return { M: { ...value.M, [OTHER]: { S: OTHER } } };
+  if ('SS' in value) return { SS: [...value.SS, OTHER] };
+  if ('NS' in value) return { NS: [...value.NS, '987654321'] };
+  if ('B' in value) return { B: btoa(OTHER) };
+  if (!('N' in value)) return null;
+  return { N: formatDecimal(addDecimals(parseDecimal(value.N), parseDecimal('100'))) };
+}
+
+/** Returns `undefined` if the write fails, which is usually because of its condition. */
+function attempt(write: () => Item | undefined): Item | undefined {
+  try {
+    return write();
+  } catch {
+    return undefined;
+  }
+}

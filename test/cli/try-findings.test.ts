@@ -1,0 +1,105 @@
+/** The findings that `ringlet try` makes from the requests alone, and its options for CI. */
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import type { ExecutionContext } from 'ava';
+import { runBriefly, runCommand } from '../helpers/command/command.ts';
+import test from '../helpers/runner/serial.ts';
+
+const store = 'test/helpers/serve/careless-store.ts';
+
+function openFolder(t: ExecutionContext): string {
+  const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-try-test-'));
+  t.teardown(() => fs.rmSync(folder, { recursive: true, force: true }));
+  return folder;
+}
+
+async function tryStore(folder: string, ...options: string[]) {
+  const given = ['try', '--json', '--port', '0', '--logs', folder, ...options];
+  const tests = [process.execPath, '--test', 'test/helpers/serve/careless-tests.ts'];
+  const result = await runCommand([...given, '--test-code', `!${store}`, '--', ...tests]);
+  const report = JSON.parse(result.stdout || '{}') as {
+    findings: Record<string, string>[];
+    requestCount: number;
+    outdatedBaseline: object[];
+  };
+  return { ...result, ...report };
+}
+
+test('mistakes that no test notices are diagnosed once each, in two runs [slow]', async (t) => {
+  const folder = openFolder(t);
+  const sarif = path.join(folder, 'new', 'findings.sarif');
+  const { status, stderr, findings } = await tryStore(folder, '--sarif', sarif, '--annotations');
+  t.is(status, 1, stderr);
+  t.deepEqual(
+    findings.map((one) => [one.severity, one.rule, one.function]),
+    [
+      ['error', 'ignored-page', 'firstPage'],
+      ['error', 'repeated-page', 'endlessLoop'],
+      ['error', 'dropped-unprocessed', 'getMany'],
+      ['error', 'lost-update', 'join'],
+      ['warning', 'invalid-table', ''],
+    ],
+  );
+  t.is(stderr.match(/^Run \d/gm)!.length, 2);
+  const story = fs.readFileSync(findings[3]!.story!, 'utf8');
+  t.regex(story, /^> +\d+ \| +await db\.put\(/m);
+  t.regex(story, /^2\. Another client changes the item \(`players: \["ann"\] → /m);
+  t.true(story.includes('```` joins ``` <b>100%</b> [x](y) ::error:: ````'), story);
+  t.is(stderr.match(/^::(?:error|warning) file=test\/helpers\/serve\/careless-/gm)!.length, 5);
+  t.regex(stderr, /<b>100%25<\/b>/);
+  const [{ results }] = JSON.parse(fs.readFileSync(sarif, 'utf8')).runs;
+  t.is(results[3].locations[0].physicalLocation.artifactLocation.uri, store);
+  t.true(results[3].message.text.includes('\\[x\\](y)'));
+});
+
+test('a baseline accepts findings by their function, and keeps the entries that were not tested [slow]', async (t) => {
+  const folder = openFolder(t);
+  const file = path.join(folder, 'baseline.json');
+  const entry = { fault: 'lost-updates', operation: 'PutItem', file: store, function: 'join' };
+  const [accepted, fixed, untested] = [
+    { ...entry, code: 'an earlier version', reason: 'One writer.' },
+    { ...entry, function: 'leave' },
+    { ...entry, fault: 'conflicts' },
+  ];
+  const text = JSON.stringify({ version: 1, accepted: [accepted, fixed, untested] });
+  fs.writeFileSync(file, `\ufeff${text}\r\n`, 'utf16le');
+  const options = ['--only', 'lost-updates', '--baseline', file];
+  t.like(await tryStore(folder, ...options), { status: 0, outdatedBaseline: [fixed] });
+  t.like(await tryStore(folder, ...options, '--update-baseline'), { status: 0 });
+  const updated = JSON.parse(fs.readFileSync(file, 'utf8')).accepted;
+  t.is(updated.length, 2);
+  t.like(updated, [untested, { ...entry, reason: 'One writer.' }]);
+});
+
+test('--test runs only the named test [slow]', async (t) => {
+  const result = await tryStore(openFolder(t), '--only', 'small-pages', '--test', 'users');
+  // The setup sends six requests.
+  t.like(result, { status: 1, requestCount: 7, findings: [{ request: 'Scan users' }] });
+  t.is(result.findings.length, 1);
+});
+
+test('a budget that ends during the first run is not a pass [slow]', async (t) => {
+  const given = ['try', '--port', '0', '--logs', openFolder(t), '--budget', '1s', '--'];
+  const result = await runCommand([...given, process.execPath, '-e', 'setInterval(() => {}, 1e3)']);
+  t.is(result.status, 3, result.stderr);
+  t.regex(result.stdout, /The time budget .* was reached/);
+});
+
+test('a damaged baseline is rejected before the tests run, and is not overwritten', async (t) => {
+  const file = path.join(openFolder(t), 'baseline.json');
+  for (const [text, message] of [
+    ['{"version":1,"accepted":[', /is not valid JSON/],
+    ['null', /must be an object/],
+    ['{"version":2}', /has version 2.*Upgrade/],
+    ['{"version":1,"accepted":[{"fault":"x"}]}', /has no "operation" string in entry 1/],
+    ['{\n<<<<<<< HEAD\n', /merge conflict/],
+  ] as const) {
+    fs.writeFileSync(file, text);
+    const given = ['try', '--baseline', file, '--update-baseline', '--', 'false'];
+    const { status, stderr } = await runBriefly(given);
+    t.is(status, 2);
+    t.regex(stderr, message);
+    t.is(fs.readFileSync(file, 'utf8'), text);
+  }
+});
