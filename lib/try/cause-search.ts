@@ -42,7 +42,7 @@ export interface SearchedRun {
   readonly asked: readonly RecordedRequest[];
 }
 
-/** What a run has shown. */
+/** The failures of a run, and the evidence that can explain them. */
 export interface RunResult<Run> {
   readonly run: Run;
   /** The printed names of the tests that failed, except those that fail without faults. */

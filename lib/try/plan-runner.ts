@@ -103,8 +103,7 @@ export class PlanRunner {
         const suspect = suspectOf(observation);
         if (suspect === null || !faults.includes(suspect.fault)) continue;
         observed.push(observation);
-        const severity = builder.ofObservation(observation, plan)?.severity;
-        if (severity !== undefined) proven.add(keyOf(suspect));
+        if (builder.ofObservation(observation, plan) !== null) proven.add(keyOf(suspect));
       }
       const isConclusive = (test: string, suspect: Suspect) => {
         const once = { runs: 1, failed: 1 };

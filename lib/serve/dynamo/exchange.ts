@@ -1,8 +1,7 @@
 /**
- * The full record of a DynamoDB request and its outcome. The server builds it only under `ringlet
- * try`, which diagnoses mistakes from it.
+ * The full record of a DynamoDB request and its outcome. `ringlet try` diagnoses mistakes
+ * from it. Outside of that command, it has no writes and no key names.
  */
-import { isDeepStrictEqual } from 'node:util';
 import type { DynamoError } from './errors.ts';
 import type { Path } from './expressions/paths.ts';
 import type { Changed, DecideItem } from './tables/table-items.ts';
@@ -25,10 +24,4 @@ export interface Exchange {
   readonly writes: readonly AppliedWrite[];
   /** The names of the key attributes of each table that the request accesses. */
   readonly keyNames: ReadonlyMap<string, readonly string[]>;
-}
-
-/** True if two versions of an item, or two attribute values, have the same content. */
-export function isSameContent(a: object | undefined, b: object | undefined): boolean {
-  // Items from the store have a prototype and items from requests have none, so both are copied.
-  return a === b || isDeepStrictEqual(structuredClone(a), structuredClone(b));
 }

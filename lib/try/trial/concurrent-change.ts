@@ -8,7 +8,7 @@
  *
  * Invariant: the changed item is never stored, so the tests cannot notice the check.
  */
-import { type AppliedWrite, isSameContent } from '../../serve/dynamo/exchange.ts';
+import type { AppliedWrite } from '../../serve/dynamo/exchange.ts';
 import { applyUpdate } from '../../serve/dynamo/expressions/apply-update.ts';
 import { type Path, valueAt } from '../../serve/dynamo/expressions/paths.ts';
 import {
@@ -18,14 +18,14 @@ import {
 } from '../../serve/dynamo/values/attribute-value.ts';
 import { addDecimals, formatDecimal, parseDecimal } from '../../serve/dynamo/values/decimal.ts';
 import type { Overwrite } from './observations.ts';
-import { describeValue } from './request-events.ts';
+import { describeValue, isSameValue } from './request-events.ts';
 
 export interface LostChange {
   readonly overwrite: Overwrite;
   readonly attribute: string;
-  /** What the other writer changed, such as `stock: 5 → 104`. */
+  /** The other writer's change of the attribute, such as `stock: 5 → 104`. */
   readonly change: string;
-  /** What the application's write then made of that change. */
+  /** The application's later change of the attribute, such as `stock: 104 → 4`. */
   readonly result: string;
 }
 
@@ -60,7 +60,7 @@ export function findLostChange(
     .filter(([name]) => !keyNames.includes(name) && !isTimestamp(name))
     .slice(0, PATH_COUNT_MAX);
   // A write that changes only timestamps still destroys concurrent changes of what it writes back.
-  if (isSameContent(before, after)) return null;
+  if (isSameValue(before && { M: before }, { M: after })) return null;
   const candidates = paths.flatMap((path) => {
     const value = valueAt(after, path);
     const overwrite = read === undefined ? 'created' : overwriteOf(valueAt(read, path), value);
@@ -72,7 +72,7 @@ export function findLostChange(
     if (other === null) continue;
     const action = { kind: 'SET', path, value: { kind: 'value', value: other } } as const;
     const result = attempt(() => write.decide(applyUpdate(after, [action])));
-    if (result === undefined || !isSameContent(valueAt(result, path), value)) continue;
+    if (result === undefined || !isSameValue(valueAt(result, path), value)) continue;
     const attribute = path.join('.');
     const [old, theirs, ours] = [read && valueAt(read, path), other, value].map(describeValue);
     return {
@@ -94,7 +94,7 @@ function overwriteOf(
   next: AttributeValue | undefined,
 ): Overwrite | null {
   if (old === undefined || next === undefined) return null;
-  if (isSameContent(old, next)) return 'unchanged';
+  if (isSameValue(old, next)) return 'unchanged';
   if ('N' in old && 'N' in next) {
     return Math.abs(Number(old.N) - Number(next.N)) === 1 ? 'step' : 'number';
   }

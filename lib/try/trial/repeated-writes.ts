@@ -1,5 +1,6 @@
 /** Detects a write that takes effect twice because the client retries it after a lost response. */
-import { type Exchange, isSameContent } from '../../serve/dynamo/exchange.ts';
+import { isDeepStrictEqual } from 'node:util';
+import type { Exchange } from '../../serve/dynamo/exchange.ts';
 import { type EndedRequest, mayBeSameCall, type Observations } from './observations.ts';
 import { changedAttributes } from './request-events.ts';
 
@@ -35,7 +36,7 @@ export class RepeatedWrites {
     const isRetry =
       first !== undefined &&
       (event.isAgain || (exchange !== null && mayBeSameCall(first.origin, origin))) &&
-      isSameContent(first.parameters, exchange?.request);
+      isDeepStrictEqual(first.parameters, exchange?.request);
     if (isRetry) {
       this.awaited.delete(name);
       const attributes = exchange?.writes.flatMap(changedAttributes) ?? [];

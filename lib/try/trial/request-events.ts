@@ -1,6 +1,6 @@
 /** Describes requests and their outcomes for the timelines of bug reports. */
 import { shorten } from '../../core/base/check.ts';
-import { type AppliedWrite, type Exchange, isSameContent } from '../../serve/dynamo/exchange.ts';
+import type { AppliedWrite, Exchange } from '../../serve/dynamo/exchange.ts';
 import { JsonText } from '../../serve/dynamo/json-text.ts';
 import {
   type AttributeValue,
@@ -8,6 +8,7 @@ import {
   contentOf,
   type Item,
 } from '../../serve/dynamo/values/attribute-value.ts';
+import { equalValues } from '../../serve/dynamo/values/compare.ts';
 import type { FaultName } from '../../serve/fault-options.ts';
 
 /** One request and its outcome. */
@@ -24,7 +25,7 @@ export interface RequestEvent {
   readonly faults: readonly FaultName[];
   /** The result of the request: `ok`, or the name of an error. */
   readonly outcome: string;
-  /** What the response contained or the write changed, such as `visits: 1 → 2`. */
+  /** A summary of the response or of the changed attributes, such as `visits: 1 → 2`. */
   readonly detail: string;
 }
 
@@ -68,11 +69,16 @@ function plainOf(value: AttributeValue): unknown {
   return Object.fromEntries(Object.entries(value.M).map(([name, one]) => [name, plainOf(one)]));
 }
 
+/** Like {@link equalValues}, for attributes that may be missing. */
+export function isSameValue(a: AttributeValue | undefined, b: AttributeValue | undefined): boolean {
+  return a === undefined || b === undefined ? a === b : equalValues(a, b);
+}
+
 /** Returns the names of the attributes that a write has changed. */
 export function changedAttributes({ before = {}, after = {} }: AppliedWrite): string[] {
   const names = new Set([...Object.keys(before), ...Object.keys(after)]);
   return [...names].filter(
-    (name) => !isSameContent(attributeOf(before, name), attributeOf(after, name)),
+    (name) => !isSameValue(attributeOf(before, name), attributeOf(after, name)),
   );
 }
 
