@@ -167,6 +167,23 @@ for (const [name, end] of Object.entries(endings)) {
   });
 }
 
+test('recovery replays a delete whose tombstone has just been garbage-collected', async (t) => {
+  const cluster = SimulatedCluster.open({ seed: 1, nodes: 3 });
+  const first = startProcess(cluster);
+  await cluster.settle(first.write('a', 'b', 1));
+  await cluster.settle(first.write('a', 'b', undefined));
+  first.state.isDead = true;
+  const { partition, recordKey } = locate(cluster, 'a');
+  const { world } = cluster;
+  const hasTombstone = () =>
+    world.nodes.some((node) => world.store(node).get(partition, recordKey) !== null);
+  const endMs = cluster.wallMs + COLLECTION_MS;
+  while (hasTombstone() && cluster.wallMs < endMs) await cluster.run(500);
+  t.false(hasTombstone());
+  const { map } = startProcess(cluster);
+  t.deepEqual(await cluster.settle(map.getMany(['a', 'b'])), [undefined, undefined]);
+});
+
 /** Ways in which the intent that names `a` stays stored, although its record was written again. */
 const lostWrites: Record<
   string,
@@ -214,9 +231,13 @@ for (const [lossName, lose] of Object.entries(lostWrites)) {
   });
 }
 
-function corruptAllReplicas(cluster: SimulatedCluster, key: string): void {
+function locate(cluster: SimulatedCluster, key: string) {
   const own = Reflect.get(cluster.bucket('b'), 'environment') as ClusterEnvironment;
-  const { partition, recordKey } = new MapFormat('m', own).locate(key);
+  return new MapFormat('m', own).locate(key);
+}
+
+function corruptAllReplicas(cluster: SimulatedCluster, key: string): void {
+  const { partition, recordKey } = locate(cluster, key);
   for (const node of cluster.world.nodes) rotRecord(cluster.world.disk(node), partition, recordKey);
 }
 

@@ -31,7 +31,9 @@ export function adoptForwardedWrite(
   const readEpoch = isSequenced ? replica.epochOf(partition) : epoch;
   const status = replica.merge(context, partition, key, record, readEpoch, hintFor);
   if (status !== 'stored' && status !== 'stale') return { status };
-  const held = replica.readWithHint(partition, key);
+  // The node accepts a tombstone without storing it if it has just garbage-collected that same
+  // tombstone. This happens when recovery replays a transaction that deleted the key.
+  const held = replica.readWithHint(partition, key) ?? (status === 'stored' ? record : null);
   if (!(held instanceof Uint8Array)) return { status: 'unavailable' };
   // The forwarded record is rejected as stale if it predates a GC round. Only the first coordinator
   // could read a current version. The write can still continue if this node already stores it,
