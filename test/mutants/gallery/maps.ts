@@ -226,7 +226,7 @@ export const mapMutants: readonly Mutant[] = [
   {
     id: 'dead-process-writes-later',
     bug: 'an in-doubt write of a crashed process appears after the next process has read the item',
-    checkers: ['I20'],
+    checkers: ['I20', 'I19'],
     changes: [
       {
         file: recovery,

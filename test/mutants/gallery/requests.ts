@@ -15,7 +15,7 @@ export const requestMutants: readonly Mutant[] = [
   {
     id: 'unmet-is-definite',
     bug: 'a write that some replicas stored fails with a definite error',
-    checkers: ['I3', 'I18'],
+    checkers: ['I3', 'I18', 'I19'],
     changes: [{ file: putCore, replace: ": 'quorum-unmet';", by: ": 'unavailable';" }],
     seedCountMax: 200,
   },
@@ -243,7 +243,7 @@ export const requestMutants: readonly Mutant[] = [
       {
         file: clientRequests,
         replace: 'this.options.link.keepSweeping();',
-        by: 'if (coordinator !== null) this.options.link.keepSweeping();',
+        by: 'if (route !== null) this.options.link.keepSweeping();',
       },
     ],
     plan: { faults: ['thread-death', 'crash'], faultsPerSecond: 8 },
