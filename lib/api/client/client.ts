@@ -266,6 +266,9 @@ export class Client {
     const direct = this.directFor(settings);
     if (direct === null) return null;
     const { replication, reader } = settings;
+    // A single replica may still cache the predecessor of a deferred write. A message to it arrives
+    // after that write.
+    if (reader !== undefined && this.requests.directWrites.pendingCount > 0) return null;
     const { link, onEnded } = this.options;
     const beganMs = link.nowMs();
     const owners = reader === undefined ? this.nodes.lists.of(partition, replication.n) : [reader];

@@ -128,6 +128,18 @@ test.serial(
   },
 );
 
+test.serial('without faults, a read of one replica sees the write before it', async (t) => {
+  await using cluster = await Cluster.open({ dataDir: temporaryFolder(t), nodes: 3, threads: 1 });
+  const counts = cluster.map<number>('counts');
+  for (let count = 0; count < 200; count++) {
+    await counts.set('key', count);
+    // Repeated reads fill the nodes' read caches, which a deferred write clears only on arrival.
+    for (let repeat = 0; repeat < 3; repeat++) {
+      t.is(await counts.get('key', { copy: 'oldest' }), count);
+    }
+  }
+});
+
 test.serial('the transactions of a killed process are applied atomically [slow]', async (t) => {
   const dataDir = temporaryFolder(t);
   const accountCount = 10;
