@@ -5,7 +5,7 @@
  * The cluster's checkers need increasing sequence numbers, but a table's etags are random. Each
  * value therefore carries the time at which it was computed, from the monotonic clock that all
  * processes on a machine share. A change computes its value after reading the previous one, so
- * these times increase like sequence numbers.
+ * these times increase like sequence numbers. See `write-order.ts` for the one exception.
  */
 import { printLine } from '../crash/print-line.ts';
 

@@ -19,6 +19,7 @@ import {
   type Told,
   type Value,
 } from './item-notes.ts';
+import { orderWrites, STEP_US } from './write-order.ts';
 
 /** The lists and items at the end of a round. */
 export interface TableState {
@@ -40,6 +41,8 @@ export class TableLedger {
   /** The changes that the watch reported, or `null` if there is no watch. */
   private told: Told[] | null = null;
   private declaredUs = 0;
+  /** Gives the position of a write among all writes, once the round has ended. */
+  private orderOf = orderWrites([], [], new Map());
 
   /** Processes one line of output. Returns `false` if the line is not meant for the checker. */
   note(line: string): boolean {
@@ -72,6 +75,7 @@ export class TableLedger {
     for (const [key, value] of [...last, ...Object.entries(items)]) {
       this.readings.push({ type: 'read', beganUs: endedUs, endedUs, keys: [key], found: [value] });
     }
+    this.orderOf = orderWrites([...this.decisions.values()], this.readings, this.acknowledgedUs);
     return [
       ...this.log.check('list.', lists),
       ...this.judgeSteps(),
@@ -91,7 +95,7 @@ export class TableLedger {
     const foundOf = (value: Found) =>
       value === null
         ? { sequenceNumber: 0, writer: -1 }
-        : { sequenceNumber: value.sequenceNumber, writer: numbers.get(value.id)! };
+        : { sequenceNumber: this.orderOf(value), writer: numbers.get(value.id)! };
     for (const [at, note] of notes.entries()) {
       const operation = operations[at]!;
       if (note.type === 'read') operation.end('done', note.endedUs);
@@ -112,15 +116,13 @@ export class TableLedger {
    * Records a change's outcome. An unacknowledged change has no end time, because its request may
    * still arrive.
    */
-  private endChange(
-    operation: ItemOperation,
-    { id, sequenceNumber, writes, deletes }: Decision,
-  ): void {
+  private endChange(operation: ItemOperation, decision: Decision): void {
+    const { id, writes, deletes } = decision;
     const outcome = outcomes[this.log.outcomeOf(id)];
     operation.writes = writes.map(recordKeyOf);
     operation.deletes = deletes.map(recordKeyOf);
     const endedUs = this.acknowledgedUs.get(id) ?? Number.POSITIVE_INFINITY;
-    operation.end(outcome, endedUs, outcome === 'done' ? sequenceNumber : 0);
+    operation.end(outcome, endedUs, outcome === 'done' ? this.orderOf(decision) : 0);
   }
 
   /**
@@ -161,13 +163,17 @@ export class TableLedger {
     for (const { key, value, before } of this.told) {
       // A delete has no value to carry its time, so it is ordered just after the value that it
       // removed.
-      const sequenceNumber = value?.sequenceNumber ?? (before?.sequenceNumber ?? 0) + 0.5;
+      const sequenceNumber = value
+        ? this.orderOf(value)
+        : (before ? this.orderOf(before) : 0) + STEP_US / 2;
       tell(key, sequenceNumber, value, before);
       spans.set(key, [spans.get(key)?.[0] ?? sequenceNumber, sequenceNumber]);
     }
     // Acknowledged writes are checked too, because a missed create and delete would leave no gap
     // between the reported changes.
-    for (const { id, sequenceNumber, writes, deletes } of this.decisions.values()) {
+    for (const decision of this.decisions.values()) {
+      const { id, writes, deletes } = decision;
+      const sequenceNumber = this.orderOf(decision);
       for (const key of this.acknowledgedUs.has(id) ? writes : []) {
         const [from, to] = spans.get(key) ?? [0, 0];
         const isDue = sequenceNumber > from && sequenceNumber < to && !deletes.includes(key);
