@@ -63,6 +63,8 @@ export class TableItems {
   writeCount = 0;
   readonly environment: TableEnvironment;
   map: ClusterMap<Item>;
+  /** The name that opens the map. In a table namespace, `map.name` also has a prefix. */
+  private readonly mapName: string;
   /** The same map with a codec that returns each item's stored JSON without parsing it. */
   private readonly texts: ClusterMap<string>;
   /** The change log that receives all writes, or `null` if the table has no enabled stream. */
@@ -81,6 +83,7 @@ export class TableItems {
   constructor(environment: TableEnvironment, mapName: string, mayHaveItems: boolean) {
     this.mayHaveItems = mayHaveItems;
     this.environment = environment;
+    this.mapName = mapName;
     this.recentChanges = new RecentChanges(environment.lagMs);
     this.map = environment.cluster.map(mapName, { codec: itemCodec });
     this.texts = environment.cluster.map(mapName, { codec: textCodec });
@@ -88,7 +91,7 @@ export class TableItems {
 
   /** Sets the map's indexes. New indexes are backfilled with entries for the existing items. */
   setIndexes(indexes: IndexOptions): void {
-    this.map = this.environment.cluster.map(this.map.name, { codec: itemCodec, indexes });
+    this.map = this.environment.cluster.map(this.mapName, { codec: itemCodec, indexes });
   }
 
   /** Starts logging changes. Resolves when all earlier, unlogged writes have finished. */
