@@ -39,16 +39,19 @@ const withoutCaches = (directory: string) => ({
  * @param given Variables to set in addition to the server's addresses.
  * @param directory The run's directory.
  * @param names Further variables in which this project expects the DynamoDB endpoint.
+ * @param setsRegion False to leave `AWS_REGION` as it is.
  */
 export function environmentOf(
   server: Addresses,
   given: Readonly<Record<string, string>>,
   directory: string,
   names: readonly string[],
+  setsRegion = true,
 ): Environment {
   const env: Environment = { ...process.env };
   clearAddresses(env);
   redirectClients(env, server, TRY_MARK);
+  if (!setsRegion && !process.env.AWS_REGION) delete env.AWS_REGION;
   for (const name of names) env[name] = server.url;
   // Python's clients would otherwise send even loopback requests through a configured proxy.
   for (const name of ['NO_PROXY', 'no_proxy'])

@@ -33,6 +33,8 @@ export interface RunOptions {
   readonly port: number | null;
   readonly redisPort: number;
   readonly settings: ProjectSettings;
+  /** False if the tests must run without the default for `AWS_REGION`. @default true */
+  readonly setsRegion?: boolean;
   readonly timeoutMs: number;
   /** The log directory, which receives each run's output and its list of injected faults. */
   readonly directory: string;
@@ -105,7 +107,7 @@ export async function runPlan(plan: RunPlan, options: RunOptions): Promise<Run> 
     ownPort,
   );
   const runVariables = writeRunConfig(reports, { faults, seed, trial: trialOptions, files, test });
-  const env = environmentOf(server, runVariables, reports, settings.variables);
+  const env = environmentOf(server, runVariables, reports, settings.variables, options.setsRegion);
   const startMs = performance.now();
   const status = await runCommand(options, env, logFile);
   const endedBy = signalOf(status);

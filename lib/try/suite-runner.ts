@@ -81,6 +81,9 @@ export class SuiteRunner {
       this.options = { ...this.options, port: this.options.port ?? 0, settings };
       run = await this.rehearse();
     }
+    if (run?.outcome === 'failed' && !hasApplicationRequests(run) && !process.env.AWS_REGION) {
+      run = await this.rehearseWithoutRegion(run);
+    }
     if (this.options.test !== null && (run?.outcome === 'failed' || run?.asked.length === 0)) {
       this.canRunAlone = false;
       run = await this.rehearse();
@@ -107,11 +110,26 @@ export class SuiteRunner {
     return { ...run, asked: run.asked.map(located), observations };
   }
 
-  private rehearse(): Promise<Run | null> {
+  /**
+   * Repeats a failed run without `AWS_REGION`, which some applications take as a sign that they run
+   * on AWS. The variable stays unset only if that makes the application send requests.
+   */
+  private async rehearseWithoutRegion(failed: Run): Promise<Run | null> {
+    // Without any request, the tests did not reach the server, which has other causes.
+    if (failed.met.requestCount === 0) return failed;
+    const { options } = this;
+    this.options = { ...options, setsRegion: false };
+    const run = await this.rehearse(`${FAULT_FREE}-without-region`);
+    if (run === null || hasApplicationRequests(run)) return run;
+    this.options = options;
+    return failed;
+  }
+
+  private rehearse(name = FAULT_FREE): Promise<Run | null> {
     const faults = Object.keys(defaultFaults) as FaultName[];
     const trial = { ...this.trialOf(faults, { only: null, except: [] }), isRehearsal: true };
     const { seed } = this.options;
-    return this.start({ name: FAULT_FREE, faults: defaultFaults, seed, trial }, null);
+    return this.start({ name, faults: defaultFaults, seed, trial }, null);
   }
 
   /** Runs the tests with the faults of a plan. It returns `null` if the time budget ends first. */
@@ -176,6 +194,10 @@ export class SuiteRunner {
       isRehearsal: false,
     };
   }
+}
+
+function hasApplicationRequests({ asked }: Run): boolean {
+  return asked.some(({ chain }) => chain.length > 0);
 }
 
 /**

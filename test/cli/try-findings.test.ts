@@ -79,6 +79,17 @@ test('--test runs only the named test [slow]', async (t) => {
   t.is(result.findings.length, 1);
 });
 
+test('tests that fail whenever AWS_REGION is set are run without it [slow]', async (t) => {
+  const { env } = process;
+  process.env = { ...env, REJECTS_REGION: 'yes', AWS_REGION: '' };
+  t.teardown(() => {
+    process.env = env;
+  });
+  const { status, stderr, findings } = await tryStore(openFolder(t), '--only', 'lost-updates');
+  t.is(status, 1, stderr);
+  t.like(findings, [{ function: 'join' }]);
+});
+
 test('a budget that ends during the first run is not a pass [slow]', async (t) => {
   const given = ['try', '--port', '0', '--logs', openFolder(t), '--budget', '1s', '--'];
   const result = await runCommand([...given, process.execPath, '-e', 'setInterval(() => {}, 1e3)']);

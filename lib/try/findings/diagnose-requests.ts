@@ -116,7 +116,7 @@ function returnsResponse(body: string): boolean {
 }
 
 /** These ways to overwrite a value show that the new value was computed from the read. */
-const derived: readonly Overwrite[] = ['collection', 'step', 'unchanged'];
+const derived: readonly Overwrite[] = ['collection', 'step', 'cleared', 'unchanged'];
 
 function diagnoseLostUpdate(
   { origin }: Observation,
@@ -125,7 +125,7 @@ function diagnoseLostUpdate(
 ): Diagnosis | null {
   const details = readChain.slice(0, 1).map((place) => ['Read', place] as const);
   if (!isOneCall) {
-    // A test may pass the same values to two calls, so an unchanged value proves nothing here.
+    // A test may pass the same values to two calls, or reset a value that it has just checked.
     if (overwrite !== 'collection' && overwrite !== 'step') return null;
     return { rule: 'lost-update', severity: 'warning', place: origin.place, details };
   }

@@ -77,9 +77,11 @@ function bySeverity(a: Finding, b: Finding): number {
   return severities.indexOf(a.severity) - severities.indexOf(b.severity);
 }
 
-/** Prefers the more severe finding, then an endless loop, and then one with a failed test. */
+/** The rules that say more, or less, than others about the same line. */
+const ruleScores: Partial<Record<RuleId, number>> = { 'repeated-page': 2, 'racing-create': -1 };
+
+/** Prefers the more severe finding, then the more informative rule, and then a failed test. */
 function byEvidence(a: Finding, b: Finding): number {
-  const score = ({ rule, tests }: Finding) =>
-    (rule === 'repeated-page' ? 2 : 0) + Math.min(tests.length, 1);
+  const score = ({ rule, tests }: Finding) => (ruleScores[rule] ?? 0) + Math.min(tests.length, 1);
   return bySeverity(a, b) || score(b) - score(a);
 }

@@ -41,6 +41,9 @@ export function linesOfOutcome(outcome: Outcome, missesEarlierCalls: boolean): s
   const paragraphs = [
     fresh.flatMap(linesOfFinding),
     listOf(`${plural(broken.length, 'test')} failed without faults and could not be used:`, broken),
+    faultFree?.outcome === 'failed' && broken.length === 0
+      ? [`The test command failed without faults, but named no test. See ${faultFree.logFile}`]
+      : [],
     results.flatMap(linesOfUnexplained),
     listOf(
       'These entries of the baseline match no finding. Remove them with --update-baseline:',

@@ -25,7 +25,7 @@ export class Progress implements RunListener {
 
   onStart({ name, files }: RunPlan): (run: Run | null) => void {
     const scope = files === null ? '' : ` in ${plural(files.length, 'file')}`;
-    const label = `Run ${++this.runCount}, ${name === FAULT_FREE ? 'without' : 'with'} faults${scope}`;
+    const label = `Run ${++this.runCount}, ${name.startsWith(FAULT_FREE) ? 'without' : 'with'} faults${scope}`;
     const log = path.join(this.directory, `${name}.log`);
     const startMs = performance.now();
     const timer = setInterval(() => {

@@ -30,7 +30,14 @@ export interface LostChange {
 }
 
 /** The ways to overwrite a value, from the strongest evidence that the write depends on the read. */
-const strengths: readonly Overwrite[] = ['collection', 'step', 'unchanged', 'number', 'replaced'];
+const strengths: readonly Overwrite[] = [
+  'collection',
+  'step',
+  'cleared',
+  'unchanged',
+  'number',
+  'replaced',
+];
 
 /** Matches the names of timestamps, for which the last writer is meant to win. */
 const TIMESTAMP = /(?:^|_)(?:at|on|time|timestamp|date|ttl|expir\w*|modified|updated|created)$/;
@@ -96,13 +103,25 @@ function overwriteOf(
   if (old === undefined || next === undefined) return null;
   if (isSameValue(old, next)) return 'unchanged';
   if ('N' in old && 'N' in next) {
-    return Math.abs(Number(old.N) - Number(next.N)) === 1 ? 'step' : 'number';
+    if (Math.abs(Number(old.N) - Number(next.N)) !== 1) return 'number';
+    return Number(next.N) === 0 ? 'cleared' : 'step';
   }
   const [before, after] = [elementsOf(old), elementsOf(next)];
   if (before === null || after === null) return 'replaced';
+  if (before.length + after.length === 1) return after.length === 0 ? 'cleared' : 'collection';
+  return isEdit(before, after, 'L' in next) ? 'collection' : 'replaced';
+}
+
+/**
+ * True if a collection keeps some of its elements. A list that keeps its length must keep most of
+ * them in place, because a new list may draw from the same few values, as a shuffled deck does.
+ */
+function isEdit(before: readonly string[], after: readonly string[], isList: boolean): boolean {
+  if (isList && before.length === after.length) {
+    return 2 * after.filter((element, at) => element === before[at]).length >= after.length;
+  }
   const kept = new Set(before);
-  const isOneEdit = before.length + after.length === 1;
-  return isOneEdit || after.some((element) => kept.has(element)) ? 'collection' : 'replaced';
+  return after.some((element) => kept.has(element));
 }
 
 function elementsOf(value: AttributeValue): readonly string[] | null {

@@ -7,6 +7,7 @@ import type { Exchange } from '../../serve/dynamo/exchange.ts';
 import { canonicalText } from '../../serve/dynamo/operations/digests.ts';
 import { tableNameOf } from '../../serve/dynamo/tables/arns.ts';
 import type { Item } from '../../serve/dynamo/values/attribute-value.ts';
+import { splitPlace } from '../findings/source-code.ts';
 import { type EndedRequest, mayBeSameCall, type Observations } from './observations.ts';
 import type { Origin } from './origins.ts';
 import { responseOf } from './request-events.ts';
@@ -136,7 +137,7 @@ export class Continuations {
     const batches = this.batchesByItem.get(item) ?? new Set();
     for (const batch of batches) {
       // A retry from a timer or a queue has other callers, but starts in the same file.
-      const isSameFile = fileOf(batch.origin.place) === fileOf(origin.place);
+      const isSameFile = splitPlace(batch.origin.place).file === splitPlace(origin.place).file;
       const isRetry = mayBeSameCall(batch.origin, origin) || (isSameFile && origin.call === null);
       if (!isRetry) continue;
       batches.delete(batch);
@@ -165,10 +166,6 @@ export class Continuations {
 
 function faultOf({ request, origin }: OpenPage) {
   return { fault: 'smallPages', request, origin } as const;
-}
-
-function fileOf(place: string): string {
-  return place.replace(/:\d+$/, '');
 }
 
 function nameOfListing(request: string, about: string, { test, call, place }: Origin): string {

@@ -11,12 +11,20 @@ import type { RequestEvent } from './request-events.ts';
  * How a write relates to the value that the application read before it.
  * - `collection`: It adds or removes elements of a list, set or map.
  * - `step`: It changes a number by one.
+ * - `cleared`: It removes the last element, or changes a number from one to zero.
  * - `number`: It changes a number by another amount.
  * - `unchanged`: It writes the value back unchanged, together with other changes.
  * - `replaced`: It sets another value.
  * - `created`: The read found no item.
  */
-export type Overwrite = 'collection' | 'step' | 'number' | 'unchanged' | 'replaced' | 'created';
+export type Overwrite =
+  | 'collection'
+  | 'step'
+  | 'cleared'
+  | 'number'
+  | 'unchanged'
+  | 'replaced'
+  | 'created';
 
 export type Mistake =
   | {

@@ -2,7 +2,7 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
 import { DynamoDBDocument } from '@aws-sdk/lib-dynamodb';
 
-export const db = DynamoDBDocument.from(new DynamoDBClient({}));
+export const db = DynamoDBDocument.from(new DynamoDBClient({ region: 'local' }));
 const TableName = 'games';
 
 export async function firstPage(table: string) {
@@ -46,4 +46,14 @@ export async function joinWithVersion(id: string, player: string) {
   const condition = { ConditionExpression: 'version = :v' };
   const values = { ExpressionAttributeValues: { ':v': Item!.version } };
   await db.put({ TableName, Item: next, ...condition, ...values }).catch(() => {});
+}
+
+export async function read(id: string) {
+  return (await db.get({ TableName, Key: { id }, ConsistentRead: true })).Item;
+}
+
+/** Overwrites the players without reading them, so it cannot lose an update. */
+export async function setPlayers(id: string, players: readonly string[]) {
+  const values = { ExpressionAttributeValues: { ':p': players } };
+  await db.update({ TableName, Key: { id }, UpdateExpression: 'SET players = :p', ...values });
 }

@@ -30,9 +30,19 @@ const calls = {
   batch: () => store.getMany(['a', 'b']),
   'joins ``` <b>100%</b> [x](y) ::error::': () => store.join('a', 'bob'),
   version: () => store.joinWithVersion('b', 'bob'),
+  'shuffles and clears': async () => {
+    await store.setPlayers('b', ['ann', 'bob', 'cy']);
+    await store.read('b');
+    await store.setPlayers('b', ['cy', 'ann', 'bob']);
+    await store.setPlayers('b', ['ann']);
+    await store.read('b');
+    await store.setPlayers('b', []);
+  },
 };
 for (const [name, call] of Object.entries(calls)) {
   test(name, async () => {
+    // Some applications take the region as a sign that they run on AWS, and then fail locally.
+    if (process.env.REJECTS_REGION && process.env.AWS_REGION) throw new Error('not on AWS');
     await call();
   });
 }
