@@ -109,14 +109,19 @@ function wantedPlans({ only, seed, mixed }: TryArguments): Plan[] {
 }
 
 /** True if the command would have found the finding of a baseline entry, had it still existed. */
-function isTested({ fault }: BaselineEntry, given: TryArguments, done: Investigation): boolean {
+function isTested(entry: BaselineEntry, given: TryArguments, done: Investigation): boolean {
+  const { fault, file } = entry;
   const { only, test, testFile } = given;
   const isWhole = done.isComplete && done.isMeaningful && (test ?? testFile) === undefined;
   const byDefault = [
     ...plansOf(null, 0, 0)[0]!.kinds.map(({ name }) => name),
     ...Object.values(checkNames),
   ];
-  return isWhole && (only ?? byDefault).includes(fault);
+  // The entry may come from a run with `--only`, in which reads also miss the writes of earlier calls.
+  const isWeaker = only === undefined && ['stale-reads', 'late-indexes'].includes(fault);
+  return (
+    isWhole && (only ?? byDefault).includes(fault) && !isWeaker && !done.untestedFiles.has(file)
+  );
 }
 
 /** Rewrites the baseline so that it accepts all findings, and returns its new entries. */
@@ -152,7 +157,9 @@ function judge(
   const hasFailed =
     findings.some((one) => one.acceptedBy === null && isAtLeast(one.severity, invocation.failOn)) ||
     done.results.some(({ unexplained }) => unexplained.includes(WHOLE_RUN));
-  const verdict = hasFailed ? 'failed' : done.isMeaningful ? 'passed' : 'untested';
+  // A failure whose cause was not confirmed in time may be a bug, so the result is not a pass.
+  const isOpen = done.results.some((one) => !one.isComplete && one.unexplained.length > 0);
+  const verdict = hasFailed ? 'failed' : done.isMeaningful && !isOpen ? 'passed' : 'untested';
   const outdated = unused.filter((entry) => isTested(entry, invocation, done));
   return { ...done, findings, outdated, verdict };
 }

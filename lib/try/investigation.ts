@@ -1,5 +1,6 @@
 /** Runs all plans and checks on a test suite, and decides whether anything meaningful was tested. */
 import { type Finding, mergeFindings } from './findings/finding.ts';
+import { splitPlace } from './findings/source-code.ts';
 import { checkFirstRun } from './first-run.ts';
 import { type PlanResult, PlanRunner } from './plan-runner.ts';
 import { checkNames, narrow, type Plan } from './plans.ts';
@@ -11,6 +12,8 @@ export interface Investigation {
   readonly faultFree: Run | null;
   readonly results: readonly PlanResult[];
   readonly findings: readonly Finding[];
+  /** The application's files that a test reached although it fails without faults. */
+  readonly untestedFiles: ReadonlySet<string>;
   /** False if the time budget or the limit on runs has cut the tests short. */
   readonly isComplete: boolean;
   /** True if a fault was injected, or a check was applied to a request of the application. */
@@ -34,7 +37,8 @@ export async function investigate(
   if (faultFree !== null) checkFirstRun(faultFree, options.port === null);
   options.listener.release();
   if (faultFree === null) {
-    return { faultFree, results: [], findings: [], isComplete: false, isMeaningful: false };
+    const nothing = { results: [], findings: [], untestedFiles: new Set<string>() };
+    return { ...nothing, faultFree, isComplete: false, isMeaningful: false };
   }
   const plans = wanted.flatMap((plan) => narrow(plan, (fault) => runner.isInjectable(fault)) ?? []);
   const results: PlanResult[] = [];
@@ -48,11 +52,20 @@ export async function investigate(
     ...runner.faultFreeFindings.filter(({ fault }) => isSelected(fault)),
   ]);
   const hasFaults = results.some(({ injectedCounts }) => Object.keys(injectedCounts).length > 0);
-  const hasWrites = runner.testable.some(({ request }) => WRITE.test(request));
+  const hasWrites = runner.testable.some(
+    // Only the clients that report their callers are checked for lost updates.
+    ({ request, places }) => WRITE.test(request) && places.length > 0,
+  );
   const isChecked =
     (hasWrites && isSelected(checkNames.lostUpdates)) || only?.includes(checkNames.tables) === true;
+  const testable = new Set(runner.testable);
+  const untestedFiles = new Set(
+    faultFree.asked
+      .flatMap((one) => (testable.has(one) ? [] : one.chain))
+      .map((place) => splitPlace(place).file),
+  );
   return {
-    ...{ faultFree, results, findings },
+    ...{ faultFree, results, findings, untestedFiles },
     isComplete: results.length === plans.length && results.every(({ isComplete }) => isComplete),
     isMeaningful: hasFaults || (isChecked && (plans.length === 0 || results.length > 0)),
   };

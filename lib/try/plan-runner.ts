@@ -176,7 +176,10 @@ export class PlanRunner {
 
   private newFailuresIn(run: Run): string[] {
     const before = new Set(failedIn(this.faultFree!));
-    return failedIn(run).filter((name) => !before.has(name));
+    const failed = failedIn(run).filter((name) => !before.has(name));
+    // A test that always fails must not hide a hang or a crash.
+    const isCutShort = run.outcome === 'timeout' || run.signal !== null;
+    return failed.length === 0 && isCutShort ? [WHOLE_RUN] : failed;
   }
 }
 

@@ -150,7 +150,12 @@ export class SuiteRunner {
       this.canSelect = false;
       return this.run(plan, name, round);
     }
-    if (run.outcome !== 'passed') return run;
+    if (run.outcome === 'timeout') return run;
+    if (run.outcome === 'failed') {
+      throw new InputError(
+        `The tests sent requests in the first run, but failed before sending any in a later run. Make sure that the test command can run repeatedly. The output is in ${run.logFile}.`,
+      );
+    }
     throw new InputError(
       `The tests sent requests in the run without faults but none in a later run, so the test runner may have cached their results. Disable its cache and run again. The output is in ${run.logFile}.`,
     );

@@ -214,3 +214,88 @@ test('registers a user', async () => {
     stderr,
   );
 });
+
+const smallPagesTest = (body: string) => `
+import fs from 'node:fs';
+import { CreateTableCommand } from '@aws-sdk/client-dynamodb';
+import { addUser, connect, listUsers } from './app.mjs';
+const isFirstRun = !fs.existsSync('ran');
+fs.writeFileSync('ran', '');
+const db = connect();
+async function useApplication() {
+  await db.send(new CreateTableCommand(${JSON.stringify(usersTable)}));
+  for (const id of ['ann', 'bob']) await addUser(db, id);
+  await listUsers(db);
+}
+${body}
+`;
+
+test('a test that always fails does not hide a crash under faults [slow]', async (t) => {
+  const folder = writeProject(t, {
+    'app.mjs': app,
+    'app.test.mjs': smallPagesTest(`
+console.log('not ok 1 - always fails');
+await useApplication();
+if (!isFirstRun) process.kill(process.pid, 'SIGKILL');
+process.exit(1);`),
+  });
+  const tests = [process.execPath, 'app.test.mjs'];
+  const { status, stderr, failedBefore } = await tryProject(folder, 'small-pages', tests);
+  t.deepEqual(failedBefore, ['always fails']);
+  t.is(status, 1, stderr);
+});
+
+test('tests that can run only once are rejected instead of blamed on faults [slow]', async (t) => {
+  const folder = writeProject(t, {
+    'app.mjs': app,
+    'app.test.mjs': smallPagesTest('if (!isFirstRun) process.exit(1);\nawait useApplication();'),
+  });
+  const { status, stdout, stderr } = await tryProject(folder, 'small-pages', nodeTests);
+  t.is(status, 2);
+  t.regex(stdout + stderr, /can run repeatedly/);
+});
+
+test('a request that a mock passes through has no valid signature [slow]', async (t) => {
+  const folder = writeProject(t, {
+    'app.mjs': app,
+    'app.test.mjs': smallPagesTest(`
+import { once } from 'node:events';
+import http from 'node:http';
+await useApplication();
+const other = http.createServer((request, response) => {
+  fs.writeFileSync('authorization', request.headers.authorization);
+  response.end();
+});
+await once(other.listen(0, '127.0.0.1'), 'listening');
+class MockAgent extends http.Agent {}
+const headers = { 'x-amz-target': 'DynamoDB_20120810.Scan', Authorization: 'AWS4 Signature=ab12' };
+const target = { host: '127.0.0.1', port: other.address().port, agent: new MockAgent(), headers };
+await once(http.request(target).end(), 'response');
+process.exit(0);`),
+  });
+  await tryProject(folder, 'lost-updates', nodeTests);
+  t.is(fs.readFileSync(path.join(folder, 'authorization'), 'utf8'), 'AWS4 Signature=0');
+});
+
+needing(
+  'pytest with boto3',
+  python !== undefined,
+  test,
+)('boto3 is redirected even if a test clears the environment [slow]', async (t) => {
+  const folder = writeProject(t, {
+    'test_app.py': `
+import os
+import boto3
+
+def test_without_environment():
+    os.environ.clear()
+    keys = {"aws_access_key_id": "test", "aws_secret_access_key": "test"}
+    client = boto3.client("dynamodb", "local", endpoint_url="http://127.0.0.1:1", **keys)
+    client.create_table(**${JSON.stringify(usersTable)})
+    client.put_item(TableName="users", Item={"id": {"S": "ann"}})
+    os.environ["PYTEST_CURRENT_TEST"] = ""
+`,
+  });
+  const { status, stderr } = await tryProject(folder, 'lost-updates', [python!, '-m', 'pytest']);
+  t.is(status, 0, stderr);
+});

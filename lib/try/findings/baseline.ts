@@ -4,8 +4,9 @@
  */
 import { quote } from '../../core/errors.ts';
 import { InputError } from '../../terminal/exit.ts';
+import { onlyNames } from '../plans.ts';
 import { operationOf } from '../trial/suspects.ts';
-import type { Finding } from './finding.ts';
+import { type Finding, isAtLeast, type Severity } from './finding.ts';
 import { splitPlace } from './source-code.ts';
 
 const VERSION = 1;
@@ -18,6 +19,8 @@ export interface BaselineEntry {
   readonly function: string;
   /** The source line. It only chooses between several findings in the same function. */
   readonly code?: string;
+  /** The highest severity that the entry accepts. Without it, the entry accepts any. */
+  readonly severity?: Severity;
   /** The maintainers' own comment, which an update keeps. */
   readonly reason?: string;
 }
@@ -31,7 +34,7 @@ export interface BaselineMatch {
 
 const keyFields = ['fault', 'operation', 'file', 'function'] as const;
 
-export function entryOf({ fault, request, place, source }: Finding): BaselineEntry {
+export function entryOf({ fault, request, place, source, severity }: Finding): BaselineEntry {
   return {
     // The name of a run with mixed faults ends in its seed.
     fault: fault.replace(/-\d+$/, ''),
@@ -39,6 +42,7 @@ export function entryOf({ fault, request, place, source }: Finding): BaselineEnt
     file: splitPlace(place).file,
     function: source?.functionName ?? '',
     code: source?.text ?? '',
+    severity,
   };
 }
 
@@ -76,8 +80,11 @@ export function parseBaseline(text: string, file: string): BaselineEntry[] {
   for (const [index, entry] of accepted.entries()) {
     const missing = keyFields.find((name) => typeof entry?.[name] !== 'string');
     if (missing !== undefined) throw fail(`has no "${missing}" string in entry ${index + 1}`);
+    if (!onlyNames.includes(entry.fault)) {
+      throw fail(`has the unknown fault ${quote(entry.fault)} in entry ${index + 1}`);
+    }
   }
-  return accepted;
+  return accepted.map((entry) => ({ ...entry, file: entry.file.replaceAll('\\', '/') }));
 }
 
 export function formatBaseline(entries: readonly BaselineEntry[]): string {
@@ -93,13 +100,20 @@ export function matchBaseline(
   findings: readonly Finding[],
 ): BaselineMatch {
   const accepted = new Map<Finding, BaselineEntry>();
-  const unused = Map.groupBy(entries, keyOfEntry);
+  const keyOfFile = (entry: BaselineEntry) => keyOfEntry({ ...entry, function: '' });
+  const unused = Map.groupBy(entries, keyOfFile);
   for (const needsSameCode of [true, false]) {
     for (const finding of findings) {
       if (accepted.has(finding)) continue;
       const own = entryOf(finding);
-      const candidates = unused.get(keyOfEntry(own)) ?? [];
-      const index = candidates.findIndex(({ code }) => !needsSameCode || code === own.code);
+      const candidates = unused.get(keyOfFile(own)) ?? [];
+      const index = candidates.findIndex(
+        (entry) =>
+          // The function is unknown if the source cannot be read.
+          (entry.function === own.function || finding.source === null) &&
+          isAtLeast(entry.severity ?? 'error', finding.severity) &&
+          (!needsSameCode || entry.code === own.code),
+      );
       if (index !== -1) accepted.set(finding, candidates.splice(index, 1)[0]!);
     }
   }

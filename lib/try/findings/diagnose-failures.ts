@@ -10,7 +10,7 @@ const CLIENT_ERROR =
   /ConditionalCheckFailed|conditional request failed|Transaction ?Cancel|TransactionConflict|Internal ?Server ?Error|Connection is closed|MaxRetries|ECONNRESET|Socket closed/i;
 /** Matches a failed comparison, and the errors of a program that has crashed on unexpected data. */
 const WRONG_RESULT =
-  /^(?:Expected|Received|Different|expect\(|assert|Failed: DID NOT RAISE)|\b(?:Assertion|Type|Reference|Key|Attribute|Index)Error\b/;
+  /^(?:Expected|Received|Different|expect\(|assert|Failed: DID NOT RAISE)|\b(?:Assertion|Type|Reference|Key|Attribute|Index)Error\b|\b(?:want(?:ed)?|Not equal)\b[: ]/;
 /** Matches a test that has received an error where it expected a result. */
 const REJECTED =
   /rejected .*instead of resolv|promise rejected|unwanted rejection|(?:Received:|got|expected|assert) [45]\d\d\b|\b[45]\d\d !== 2\d\d\b/i;

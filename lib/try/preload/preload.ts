@@ -5,7 +5,7 @@
  * and test.
  *
  * Invariants:
- * 1. No DynamoDB request leaves the machine.
+ * 1. No DynamoDB request reaches a real table.
  * 2. Nothing else changes and nothing here throws, so the application cannot notice the module.
  *
  * The package bundles this directory into one CommonJS file, which runs on any Node.js release that
@@ -92,6 +92,17 @@ function isMocked({ agent }: Options): boolean {
   return typeof agent === 'object' && /^Mock/.test(agent.constructor.name);
 }
 
+/** Invalidates a request's signature, so that AWS rejects it if a mock passes it through. */
+function withoutSignature(headers: Headers): Headers {
+  const invalid = (value: unknown) => String(value).replace(/Signature=\w+/, 'Signature=0');
+  return Object.fromEntries(
+    Object.entries(headers).map(([name, value]) => [
+      name,
+      name.toLowerCase() === 'authorization' ? invalid(value) : value,
+    ]),
+  );
+}
+
 /**
  * The server's URL at startup, which is the fallback if the application changes its environment
  * variables.
@@ -127,12 +138,16 @@ function redirectingRequest(
 ): RequestFunction {
   return function request(this: unknown, ...given) {
     const options = given.find(hasHeaders);
-    const isRedirected =
-      options !== undefined &&
-      !Array.isArray(options.headers) &&
-      isForDynamo(options.headers) &&
-      !isMocked(options);
-    if (!isRedirected) return original.apply(this, given);
+    if (options === undefined || Array.isArray(options.headers) || !isForDynamo(options.headers)) {
+      return original.apply(this, given);
+    }
+    if (isMocked(options)) {
+      const unsigned = { ...options, headers: withoutSignature(options.headers) };
+      return original.apply(
+        this,
+        given.map((one) => (one === options ? unsigned : one)),
+      );
+    }
     const address = `${options.hostname ?? options.host}:${options.port ?? ''}`;
     const { url, headers } = redirectOf(realmOf(options), options.headers, address);
     const isAtServer = original === httpRequest && headers[ADDRESS_HEADER] === undefined;

@@ -11,8 +11,12 @@ import { oneLine } from './text.ts';
 const SCHEMA =
   'https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json';
 
-/** @param pathOf Converts a path relative to the project into one for the repository. */
-export function sarifOf({ findings, verdict }: Outcome, pathOf: (file: string) => string): object {
+/**
+ * Accepted findings are left out, because GitHub shows suppressed results as open alerts.
+ * @param pathOf Converts a path relative to the project into one for the repository.
+ */
+export function sarifOf(outcome: Outcome, pathOf: (file: string) => string): object {
+  const findings = outcome.findings.filter(({ acceptedBy }) => acceptedBy === null);
   const byRule = Map.groupBy(findings, ({ rule }) => rule);
   const rules = [...byRule].map(([id, [first]]) => {
     const { what, page } = explanationOf(first!);
@@ -33,12 +37,12 @@ export function sarifOf({ findings, verdict }: Outcome, pathOf: (file: string) =
     return { ...resultOf(finding, pathOf), partialFingerprints: fingerprint };
   });
   const tool = { driver: { name: 'Ringlet', version: readVersion(), rules } };
-  const invocations = [{ executionSuccessful: verdict !== 'untested' }];
+  const invocations = [{ executionSuccessful: outcome.verdict !== 'untested' }];
   return { $schema: SCHEMA, version: '2.1.0', runs: [{ tool, invocations, results }] };
 }
 
 function resultOf(finding: ReportedFinding, pathOf: (file: string) => string): object {
-  const { rule, severity, place, chain, file, repeat, acceptedBy } = finding;
+  const { rule, severity, place, chain, file, repeat } = finding;
   const locationOf = (one: string) => {
     const { file: name, line } = splitPlace(one);
     const uri = pathOf(name).toWellFormed().split('/').map(encodeURIComponent).join('/');
@@ -49,14 +53,15 @@ function resultOf(finding: ReportedFinding, pathOf: (file: string) => string): o
   // GitHub rejects a result without a location, so the test file or the manifest stands in.
   const location = locationOf(place || `${file || 'package.json'}:1`);
   const frames = chain.map((one) => ({ location: locationOf(one.place) }));
-  const reason = typeof acceptedBy?.reason === 'string' && { justification: acceptedBy.reason };
   return {
     ruleId: rule,
     level: severity,
-    message: { text: `${titleOf(finding)}. To reproduce: ${literal(repeat)}` },
+    // The rule's help comes from its first finding, whose operation may need another fix.
+    message: {
+      text: `${titleOf(finding)}. ${literal(`${fixOf(finding)} To reproduce: ${repeat}`)}`,
+    },
     locations: [location],
     ...(frames.length > 0 && { stacks: [{ frames }] }),
-    suppressions: acceptedBy === null ? [] : [{ kind: 'external', ...reason }],
   };
 }
 

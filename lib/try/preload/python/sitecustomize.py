@@ -19,6 +19,14 @@ CALL_SITE_COUNT_MAX = 16
 PLUGIN = "ringlet_pytest"
 
 
+def marked_server():
+    return os.environ.get("RINGLET_TESTING", "").split(" ")[1:2]
+
+
+# The server at startup is the fallback if a test clears the environment.
+FIRST_SERVER = marked_server()
+
+
 def call_sites():
     """Returns the project's call sites in the current stack, innermost first."""
     found = []
@@ -49,7 +57,7 @@ def patch_botocore(module):
                 request_dict["headers"]["x-ringlet-caller"] = caller()
             except OSError:
                 pass  # The working directory may have been deleted.
-            server = os.environ.get("RINGLET_TESTING", "").split(" ")[1:2]
+            server = marked_server() or FIRST_SERVER
             if server:
                 request_dict["url"] = server[0] + urllib.parse.urlsplit(request_dict["url"]).path
         return make_request(self, operation_model, request_dict)
