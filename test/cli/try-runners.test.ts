@@ -299,3 +299,18 @@ def test_without_environment():
   const { status, stderr } = await tryProject(folder, 'lost-updates', [python!, '-m', 'pytest']);
   t.is(status, 0, stderr);
 });
+
+test('tests can delete a table that was created with deletion protection [slow]', async (t) => {
+  const folder = writeProject(t, {
+    'app.mjs': app,
+    'app.test.mjs': smallPagesTest(`
+import { DeleteTableCommand } from '@aws-sdk/client-dynamodb';
+await useApplication();
+const table = { ...${JSON.stringify(usersTable)}, TableName: 'protected' };
+await db.send(new CreateTableCommand({ ...table, DeletionProtectionEnabled: true }));
+await db.send(new DeleteTableCommand({ TableName: 'protected' }));`),
+  });
+  const result = await tryProject(folder, 'table-definitions', nodeTests);
+  t.like(result, { status: 0, failedBefore: [], findings: [] }, result.stderr);
+  t.deepEqual(result.failedBefore, []);
+});

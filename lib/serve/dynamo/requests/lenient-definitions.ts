@@ -22,6 +22,9 @@ const INDEX_LISTS = ['GlobalSecondaryIndexes', 'LocalSecondaryIndexes'] as const
 export function repairDefinition(given: unknown): RepairedDefinition {
   if (!isFields(given)) return { request: given, problems: [] };
   const table = structuredClone(given);
+  // This is no mistake, but dynalite ignores it, and a suite's cleanup may wait forever for the
+  // table to be deleted.
+  delete table.DeletionProtectionEnabled;
   const repairs = [repairIndexes, repairThroughput, repairAttributes, repairStream];
   return { request: table, problems: [...new Set(repairs.flatMap((one) => [...one(table)]))] };
 }
