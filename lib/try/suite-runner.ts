@@ -81,7 +81,7 @@ export class SuiteRunner {
       this.options = { ...this.options, port: this.options.port ?? 0, settings };
       run = await this.rehearse();
     }
-    if (run?.outcome === 'failed' && !hasApplicationRequests(run) && !process.env.AWS_REGION) {
+    if (run?.outcome === 'failed' && !isPastSetup(run) && !process.env.AWS_REGION) {
       run = await this.rehearseWithoutRegion(run);
     }
     if (this.options.test !== null && (run?.outcome === 'failed' || run?.asked.length === 0)) {
@@ -112,7 +112,7 @@ export class SuiteRunner {
 
   /**
    * Repeats a failed run without `AWS_REGION`, which some applications take as a sign that they run
-   * on AWS. The variable stays unset only if that makes the application send requests.
+   * on AWS. The variable stays unset only if that lets the tests get past their setup.
    */
   private async rehearseWithoutRegion(failed: Run): Promise<Run | null> {
     // Without any request, the tests did not reach the server, which has other causes.
@@ -120,7 +120,7 @@ export class SuiteRunner {
     const { options } = this;
     this.options = { ...options, setsRegion: false };
     const run = await this.rehearse(`${FAULT_FREE}-without-region`);
-    if (run === null || hasApplicationRequests(run)) return run;
+    if (run === null || isPastSetup(run)) return run;
     this.options = options;
     return failed;
   }
@@ -201,8 +201,9 @@ export class SuiteRunner {
   }
 }
 
-function hasApplicationRequests({ asked }: Run): boolean {
-  return asked.some(({ chain }) => chain.length > 0);
+/** True if the application or a test has sent a request, rather than only a setup tool. */
+function isPastSetup({ asked }: Run): boolean {
+  return asked.some(({ chain, test }) => chain.length > 0 || test !== '');
 }
 
 /**
