@@ -28,7 +28,7 @@ export function createDispatchService(limits: PrefetchLimits): Service<StoreEnvi
 }
 
 class DispatchService {
-  private readonly maps: Maps;
+  private readonly environment: StoreEnvironment;
   private readonly limits: PrefetchLimits;
   /** The running dispatchers, by the name and options of their queues. */
   private readonly dispatchers = new Map<string, Dispatcher>();
@@ -36,16 +36,16 @@ class DispatchService {
   private readonly batches: PendingBatches;
 
   constructor(environment: StoreEnvironment, limits: PrefetchLimits) {
-    this.maps = mapsOf(environment);
+    this.environment = environment;
     this.limits = limits;
-    this.batches = new PendingBatches(this.maps, (name) => {
+    this.batches = new PendingBatches(mapsOf(environment), (name) => {
       for (const dispatcher of this.dispatchers.values()) dispatcher.unblock(name);
     });
   }
 
   readonly handle = (request: DispatchRequest, settings: RequestSettings): Promise<unknown> => {
     if (request.type === 'add') return this.batches.add(request, settings.timeoutMs);
-    if (request.type === 'open') return this.open(request, settings.signal);
+    if (request.type === 'open') return this.open(request, settings);
     const found = this.sessions.get(request.session);
     if (found === undefined) return Promise.resolve(null);
     const { dispatcher, session } = found;
@@ -64,9 +64,10 @@ class DispatchService {
     }
   };
 
-  private async open(request: OpenRequest, disconnect: AbortSignal | null): Promise<true | null> {
+  private async open(request: OpenRequest, settings: RequestSettings): Promise<true | null> {
+    const { signal: disconnect, timeoutMs } = settings;
     if (disconnect?.aborted === true) return null;
-    const dispatcher = this.dispatcherOf(request);
+    const dispatcher = this.dispatcherOf(request, timeoutMs);
     const close = () => dispatcher.close(session);
     const session = new WorkerSession(request, () => {
       this.sessions.delete(request.session);
@@ -78,17 +79,32 @@ class DispatchService {
     return true;
   }
 
-  private dispatcherOf({ queue, settings }: OpenRequest): Dispatcher {
+  private dispatcherOf({ queue, settings }: OpenRequest, timeoutMs: number): Dispatcher {
     const key = JSON.stringify([queue, settings]);
     let dispatcher = this.dispatchers.get(key);
     if (dispatcher === undefined) {
       const numbers = Object.entries(settings).map(([name, text]) => [name, Number(text)]);
-      const store = new JobStore(this.maps, queue, Object.fromEntries(numbers) as QueueSettings);
+      const store = new JobStore(
+        this.mapsFor(timeoutMs),
+        queue,
+        Object.fromEntries(numbers) as QueueSettings,
+      );
       const { limits, batches } = this;
       const onEnd = () => this.dispatchers.delete(key);
       dispatcher = new Dispatcher(store, { limits, batches, onEnd });
       this.dispatchers.set(key, dispatcher);
     }
     return dispatcher;
+  }
+
+  /**
+   * Returns maps whose requests get at least the worker's timeout. The host may be another process
+   * whose own timeout is too short for the dispatcher to make progress.
+   */
+  private mapsFor(requestTimeoutMs: number): Maps {
+    const { environment } = this;
+    const isLonger =
+      'requestTimeoutMs' in environment && requestTimeoutMs > environment.requestTimeoutMs;
+    return mapsOf(isLonger ? { ...environment, requestTimeoutMs } : environment);
   }
 }

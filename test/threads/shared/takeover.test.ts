@@ -67,6 +67,23 @@ test('all goes on in another process when the one with the nodes is killed', asy
   t.truthy(await cluster.client());
 });
 
+test("jobs run although the host's request timeout is too short for any request", async (t) => {
+  const dataDir = path.join(temporaryFolder(t), 'data');
+  const options = { ...sharedOptions, dataDir };
+  await using host = await Cluster.open({ ...options, requestTimeoutMs: 1 });
+  await host.network.setDefault({ latencyMs: 5 });
+  await using cluster = await Cluster.open(options);
+  const jobs = new JobQueue<string>(cluster, 'jobs');
+  const done: string[] = [];
+  const stop = new AbortController();
+  const work = jobs.work((task) => void done.push(task), { signal: stop.signal });
+  await jobs.add('task', { id: 'task' });
+  await askUntil(() => done.length > 0);
+  stop.abort();
+  await work;
+  t.deepEqual(done, ['task']);
+});
+
 test('writes that were given up while the process with the nodes was suspended never come [slow]', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'data');
   const host = await SharedProcess.start(t, { dataDir });
