@@ -8,7 +8,7 @@ import { Worker } from 'node:worker_threads';
 import { inParallel } from '../../lib/core/base/parallel.ts';
 import type { Plan } from '../../lib/sim/plan/plan.ts';
 import type { Change } from './loader.ts';
-import type { Mutant } from './mutant.ts';
+import type { Mutant, NamedTest } from './mutant.ts';
 
 /** One run of the simulator. */
 interface HuntRun {
@@ -18,7 +18,7 @@ interface HuntRun {
 }
 
 /**
- * The input of a worker thread: the source changes, and the seeds, scenario or power-loss test to
+ * The input of a worker thread: the source changes, and the seeds, scenario or test to
  * run against them.
  */
 export interface Hunt {
@@ -26,11 +26,12 @@ export interface Hunt {
   readonly runs: readonly HuntRun[];
   readonly scenario: string | null;
   readonly powerCuts: Mutant['powerCuts'] | null;
+  readonly test: NamedTest | null;
 }
 
 /** The first violation that was detected in a mutant. */
 export interface Found {
-  /** The failing seed, or `null` if a scenario or the power-loss test detected the bug. */
+  /** The failing seed, or `null` if a scenario or a test detected the bug. */
   readonly seed: number | null;
   readonly checker: string;
   readonly message: string;
@@ -70,9 +71,9 @@ export async function huntMutants(
   onOutcome: (outcome: Outcome) => void = () => {},
 ): Promise<Outcome[]> {
   return huntEach(mutants, async (mutant) => {
-    const { changes, seedCountMax, scenario = null, powerCuts = null } = mutant;
+    const { changes, seedCountMax, scenario = null, powerCuts = null, test = null } = mutant;
     const runs = Array.from({ length: seedCountMax }, (_, index) => runOf(mutant, index + 1));
-    const result = await hunt({ changes, runs, scenario, powerCuts });
+    const result = await hunt({ changes, runs, scenario, powerCuts, test });
     const isCaught = result.found !== null && mutant.checkers.includes(invariantOf(result.found));
     const outcome = { ...result, mutant, isCaught };
     onOutcome(outcome);
@@ -81,9 +82,9 @@ export async function huntMutants(
 }
 
 /**
- * Runs the unmodified code with the seeds that detected mutants. A violation there is a real bug,
- * and may be the actual reason why a mutant seemed to be detected.
- * @returns at most one violation per core
+ * Runs the unmodified code with the seeds and tests that detected mutants. A violation there is a real
+ * bug, and may be the actual reason why a mutant seemed to be detected.
+ * @returns at most one violation per core and per test
  */
 export async function huntSound(outcomes: readonly Outcome[]): Promise<Found[]> {
   const runs = outcomes.flatMap(({ mutant, found }) =>
@@ -92,9 +93,13 @@ export async function huntSound(outcomes: readonly Outcome[]): Promise<Found[]> 
   const shares = Array.from({ length: availableParallelism() }, (_, core) =>
     runs.filter((_run, index) => index % availableParallelism() === core),
   );
-  const results = await huntEach(shares, (share) =>
-    hunt({ changes: [], runs: share, scenario: null, powerCuts: null }),
-  );
+  const tests = new Set(outcomes.flatMap(({ mutant }) => mutant.test ?? []));
+  const unmodified: Hunt = { changes: [], runs: [], scenario: null, powerCuts: null, test: null };
+  const hunts = [
+    ...shares.map((share) => ({ ...unmodified, runs: share })),
+    ...[...tests].map((test) => ({ ...unmodified, test })),
+  ];
+  const results = await huntEach(hunts, hunt);
   return results.flatMap(({ found }) => found ?? []);
 }
 

@@ -2,6 +2,12 @@
 import type { Plan } from '../../lib/sim/plan/plan.ts';
 import type { Change } from './loader.ts';
 
+/** Selects the AVA tests of one file whose titles contain `title`. */
+export interface NamedTest {
+  readonly file: string;
+  readonly title: string;
+}
+
 export interface Mutant {
   readonly id: string;
   /** A one-sentence description of the bug. */
@@ -26,6 +32,11 @@ export interface Mutant {
    * store, which the simulator does not run. See `test/helpers/store/power-losses.ts`.
    */
   readonly powerCuts?: 'full' | 'normal';
+  /**
+   * The test that must fail with the bug and pass without it. Such a mutant has the checker `test`,
+   * and a `seedCountMax` of 0.
+   */
+  readonly test?: NamedTest;
   /** The number of seeds, starting at 1, within which the bug must be detected. */
   readonly seedCountMax: number;
 }

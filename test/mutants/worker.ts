@@ -1,24 +1,30 @@
 /**
  * The worker thread for one mutant. It applies the source changes, and then runs seeds, a scenario
- * or the power-loss test until the bug is detected.
+ * or a test until the bug is detected.
  */
+
 import { parentPort, workerData } from 'node:worker_threads';
 import { readText } from '../helpers/project/project-files.ts';
 import type { Found, Hunt, HuntResult } from './hunt.ts';
 import { installChanges } from './loader.ts';
+import { runTest } from './run-test.ts';
 
-const { changes, runs, scenario, powerCuts }: Hunt = workerData;
+const { changes, runs, scenario, powerCuts, test }: Hunt = workerData;
 
 installChanges(changes);
 const startedMs = performance.now();
-const { found, seedCount } =
-  scenario !== null
-    ? await runScenario(scenario)
-    : powerCuts
-      ? await cutPower(powerCuts)
-      : await runAll();
+const { found, seedCount } = await search();
 const result: HuntResult = { found, seedCount, wallMs: performance.now() - startedMs };
 parentPort!.postMessage(result);
+
+async function search(): Promise<{ found: Found | null; seedCount: number }> {
+  if (scenario !== null) return runScenario(scenario);
+  if (powerCuts) return cutPower(powerCuts);
+  if (test === null) return runAll();
+  const message = runTest(test, changes);
+  const found = message === null ? null : { seed: null, checker: 'test', message, step: 0 };
+  return { found, seedCount: 0 };
+}
 
 async function runAll(): Promise<{ found: Found | null; seedCount: number }> {
   const { drawPlan, runSeed } = await import('../../lib/simulator.ts');
