@@ -29,9 +29,10 @@ import {
   type StoreEntry,
 } from '../../lib/core/store/partition-store.ts';
 import type { LogRecord } from '../wal/log-file.ts';
+import { correctByte } from './corrupt-byte.ts';
 import { LargeRecords } from './large-records.ts';
 import type { SealedRow } from './packed-rows.ts';
-import { RowOrder, tableNames } from './row-order.ts';
+import { checkTablePages, RowOrder, tableNames } from './row-order.ts';
 import { RunCursor } from './run.ts';
 import { RunTables } from './run-tables.ts';
 import {
@@ -42,6 +43,7 @@ import {
   sealRecord,
   unsealRecord,
 } from './sealed-record.ts';
+import { RowOrderError } from './store-errors.ts';
 import { TablePages } from './table-pages.ts';
 
 /**
@@ -83,15 +85,11 @@ export class OrderedTables implements Layer {
   private readonly rest: Layer = {
     entries: (...page) => this.sealedEntries(...page),
     nextPartition: (space, after) => {
+      this.verify(space);
       const found = this.statements[space].nextPartition.get(after ?? -1);
       return (found ?? null) as PartitionId | null;
     },
   };
-  /**
-   * True if a scan has returned a corrupt record. Its key may be corrupt too, so {@link has} must
-   * then bypass the Bloom filters for the record to be removable.
-   */
-  private hasListedCorruption = false;
   /** True if reads have found large records that have not been moved to the overflow table yet. */
   hasMisplaced = false;
   /**
@@ -101,12 +99,15 @@ export class OrderedTables implements Layer {
   private readonly statements: Readonly<Record<SpaceName, TableStatements>>;
   /** The ordered tables that have no rows, which reads skip. In large stores, they stay empty. */
   private readonly emptyTables = new Set<SpaceName>();
+  private readonly verified = new Set<SpaceName>();
+  private readonly database: Database.Database;
 
   /**
    * The caller must close {@link runs} afterwards. If the database is read-only, {@link write}
    * throws.
    */
   constructor(database: Database.Database) {
+    this.database = database;
     this.large = new LargeRecords(database);
     this.order = new RowOrder(database);
     this.statements = bySpace((space) => prepareStatements(database, space));
@@ -120,7 +121,9 @@ export class OrderedTables implements Layer {
   begin(): void {
     this.large.begin();
     for (const space of spaceNames) {
-      if (this.rest.nextPartition(space, null) === null) this.emptyTables.add(space);
+      if (this.statements[space].selectAll.get() !== undefined) continue;
+      this.verify(space);
+      this.emptyTables.add(space);
     }
   }
 
@@ -128,7 +131,6 @@ export class OrderedTables implements Layer {
     const keyBytes = Buffer.from(key, 'latin1');
     if (this.runs.runs.length > 0) {
       const recent = this.runs.get(keyspaceId, keyBytes, key);
-      if (recent === CORRUPT) return CORRUPT;
       if (recent !== null) {
         const record = this.find(keyspaceId, keyBytes, recent);
         return record === null ? CORRUPT : isRemoval(record) ? null : record;
@@ -138,40 +140,31 @@ export class OrderedTables implements Layer {
     if (this.emptyTables.has(space)) return null;
     const sealed = this.statements[space].select.get(partitionOfKeyspace(keyspaceId), keyBytes);
     if (sealed !== undefined) return this.unseal(keyspaceId, key, sealed as Buffer);
-    // A key that is not found is certainly absent if the table's row order has been verified.
-    // Otherwise the neighboring rows are checked for corruption that could have misled the search.
-    return this.order.verified.has(space) ? null : this.absent(keyspaceId, keyBytes);
+    this.verify(space);
+    return null;
   }
 
   /**
-   * Decides whether a key that was not found is absent or corrupt. A corrupt row next to the key's
-   * position may be the wanted row, or may have misled the search.
+   * Verifies once per session that no row of a table is hidden by a corrupt page or key. Only then
+   * can a search prove that a key is absent, or a scan that it is complete.
+   *
+   * @throws {RowOrderError} if a row may be hidden
    */
-  private absent(keyspaceId: KeyspaceId, keyBytes: Buffer): null | typeof CORRUPT {
-    const space = spaceOf(keyspaceId);
-    for (const [partition, key, sealed] of this.order.around(
-      space,
-      partitionOfKeyspace(keyspaceId),
-      keyBytes,
-    )) {
-      if (sealed === null) continue;
-      if (!isPossible(partition)) return CORRUPT;
-      if (unsealRecord(keyspaceIdOf(space, partition), key, sealed) === null) return CORRUPT;
+  private verify(space: SpaceName): void {
+    if (this.verified.has(space)) return;
+    checkTablePages(this.database, tableNames[space]);
+    for (const row of this.statements[space].selectAll.iterate()) {
+      if (hasCorruptKey(space, row as PartitionRow)) throw new RowOrderError();
     }
-    return null;
+    this.verified.add(space);
   }
 
   /** Returns true if the key has a row, even a corrupt one. */
   has(keyspaceId: KeyspaceId, key: RecordKey): boolean {
     const keyBytes = Buffer.from(key, 'latin1');
     const recent = this.runs.get(keyspaceId, keyBytes, key);
-    if (recent !== null)
-      return recent === CORRUPT || !isRemovalSealed(keyspaceId, keyBytes, recent);
-    if (
-      this.hasListedCorruption &&
-      this.runs.runs.some((run) => run.search(keyspaceId, keyBytes) !== null)
-    )
-      return true;
+    if (recent !== null) return !isRemovalSealed(keyspaceId, keyBytes, recent);
+    this.verify(spaceOf(keyspaceId));
     const { find } = this.statements[spaceOf(keyspaceId)];
     return find.get(partitionOfKeyspace(keyspaceId), keyBytes) !== undefined;
   }
@@ -186,11 +179,10 @@ export class OrderedTables implements Layer {
     const { runs } = this.runs;
     const layers = this.emptyTables.has(spaceOf(keyspaceId)) ? runs : [...runs, this.rest];
     const entries = mergedPage(layers, keyspaceId, after, countMax, order ?? 'ascending', through);
-    return entries.map(({ key, record: sealed }) => {
-      const record = this.unseal(keyspaceId, key, sealed as Uint8Array);
-      if (record === CORRUPT) this.hasListedCorruption = true;
-      return { key, record };
-    });
+    return entries.map(({ key, record }) => ({
+      key,
+      record: this.unseal(keyspaceId, key, record as Uint8Array),
+    }));
   }
 
   private sealedEntries(
@@ -202,19 +194,8 @@ export class OrderedTables implements Layer {
   ): StoreEntry[] {
     const space = spaceOf(keyspaceId);
     const partition = partitionOfKeyspace(keyspaceId);
-    const entries = this.statements[space].pages.read(
-      partition,
-      { after, through },
-      countMax,
-      order,
-    );
-    if (!this.order.verified.has(space)) {
-      // A corrupt row may have made the scan start or end too early, so the rows at both ends are
-      // checked.
-      this.order.around(space, partition, Buffer.from(after ?? '', 'latin1'));
-      this.order.around(space, partition, Buffer.from(entries.at(-1)?.key ?? '', 'latin1'));
-    }
-    return entries;
+    this.verify(space);
+    return this.statements[space].pages.read(partition, { after, through }, countMax, order);
   }
 
   nextPartition(space: SpaceName, after: PartitionId | null): PartitionId | null {
@@ -231,6 +212,8 @@ export class OrderedTables implements Layer {
   write(change: LogRecord): void {
     const { keyspaceId, key, record } = change;
     const keyBytes = Buffer.from(key, 'latin1');
+    // A write may rebuild a corrupt page, which would erase the evidence that rows are missing.
+    this.verify(spaceOf(keyspaceId));
     const isLong = isLarge(key, record);
     if (isLong || !this.large.isEmpty) this.large.change(change);
     if (isRemoval(record)) this.remove(keyspaceId, keyBytes);
@@ -350,6 +333,15 @@ const NO_KEY = Buffer.alloc(0);
 
 function isPossible(partition: number): partition is PartitionId {
   return partition >= 0 && partition < PARTITION_COUNT_MAX;
+}
+
+/** Returns true if a row fails its checksum because of a corrupt byte in its partition or key. */
+function hasCorruptKey(space: SpaceName, [partition, key, sealed]: PartitionRow): boolean {
+  if (!isPossible(partition)) return true;
+  const id = Uint32Array.of(keyspaceIdOf(space, partition));
+  const isIntact = () => unsealRecord(id[0] as KeyspaceId, key, sealed) !== null;
+  if (isIntact()) return false;
+  return correctByte(new Uint8Array(id.buffer), isIntact) || correctByte(key, isIntact);
 }
 
 type TableStatements = ReturnType<typeof prepareStatements>;

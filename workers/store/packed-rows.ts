@@ -17,6 +17,7 @@ import { crc32 } from 'node:zlib';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { firstIndexWhere } from '../../lib/core/base/search.ts';
 import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
+import { correctByte } from './corrupt-byte.ts';
 import { isRemovalSealed, unsealRecord } from './sealed-record.ts';
 
 const COUNT = 4;
@@ -116,17 +117,25 @@ export class PackedRows {
   }
 
   /**
-   * Returns true if corruption may explain why {@link find} missed a key. A corrupt row may have
-   * misdirected the binary search, or may be the wanted row. Only the rows that the search compared
-   * are checked, since they include both neighbors of its result.
+   * Verifies all rows, and corrects a corrupt byte in a row's keyspace ID, key length or key.
+   *
+   * @returns the indexes of the rows that failed their checksum, whether or not they were corrected
    */
-  hasMisled(keyspaceId: KeyspaceId, key: Uint8Array): boolean {
-    let hasCorruption = false;
-    firstIndexWhere(this.count, (index) => {
-      hasCorruption ||= this.isCorrupt(index);
-      return this.compare(index, keyspaceId, key) >= 0;
-    });
-    return hasCorruption;
+  correctKeys(): number[] {
+    const failed: number[] = [];
+    for (let index = 0; index < this.count; index++) {
+      if (!this.isCorrupt(index)) continue;
+      failed.push(index);
+      const fields = this.bytes.subarray(this.startOf(index), this.keyEnd(index));
+      correctByte(fields, () => !this.isCorrupt(index));
+    }
+    return failed;
+  }
+
+  /** Works like {@link compare}, with the key of another row. */
+  compareTo(index: number, other: PackedRows, otherIndex: number): number {
+    const key = Buffer.from(other.keyAt(otherIndex), 'latin1');
+    return this.compare(index, other.keyspaceIdAt(otherIndex), key);
   }
 
   /**

@@ -2,9 +2,7 @@
  * Verifies that the rows of the ordered tables are sorted by key. A corrupt page can break the
  * order. SQLite does not detect that, and then fails to find rows that exist.
  *
- * The scrub checks all rows, one slice at a time. Until it has finished, a search that finds
- * nothing also checks the neighboring rows, because a row that misled the search is next to the
- * position where the search ended.
+ * The scrub checks all rows, one slice at a time.
  *
  * Invariant: each slice starts with the last row of the previous slice, so every pair of neighbors
  * is compared.
@@ -21,17 +19,21 @@ export const tableNames = {
 } as const satisfies Record<SpaceName, string>;
 
 type RowKey = [partition: number, key: Buffer];
+
 /**
- * A row next to a searched key. `sealed` is its record with the checksum, or `null` if the row is
- * too large to be read for this check.
+ * Runs SQLite's integrity check on one table. Unlike a query, it notices a page whose header counts
+ * too few rows.
+ *
+ * @throws {RowOrderError} if the table is corrupt
  */
-type Neighbor = [partition: number, key: Buffer, sealed: Buffer | null];
+export function checkTablePages(database: Database.Database, table: string): void {
+  const result = database.pragma(`integrity_check(${table})`, { simple: true });
+  if (result !== 'ok') throw new RowOrderError();
+}
 
 /** Checks the row order of an open store file. The methods pass on SQLite's errors. */
 export class RowOrder {
   private readonly statements: Readonly<Record<SpaceName, ReturnType<typeof prepareStatements>>>;
-  /** The tables whose rows have all been verified to be in order. */
-  readonly verified = new Set<SpaceName>();
   /**
    * The index of the table that is being checked. `last` is its last checked row, or `null` at the
    * start.
@@ -41,9 +43,6 @@ export class RowOrder {
 
   constructor(database: Database.Database) {
     this.statements = bySpace((space) => prepareStatements(database, space));
-    for (const space of spaceNames) {
-      if (this.statements[space].first.get(1) === undefined) this.verified.add(space);
-    }
   }
 
   /**
@@ -65,7 +64,6 @@ export class RowOrder {
     if (!isFound) throw new RowOrderError();
     this.last = rows.at(-1) ?? null;
     if (rows.length === wantedCount) return true;
-    this.verified.add(space);
     this.last = null;
     this.spaceIndex = (this.spaceIndex + 1) % spaceNames.length;
     return this.spaceIndex > 0;
@@ -79,25 +77,12 @@ export class RowOrder {
     const { last } = this;
     if (last === null || spaceNames[this.spaceIndex] !== space) return;
     if (compareRows(last, [partition, key]) !== 0) return;
-    const [, before] = this.statements[space].below.all(partition, key) as Neighbor[];
+    const [, before] = this.statements[space].below.all(partition, key) as RowKey[];
     this.last = before === undefined ? null : [before[0], before[1]];
-  }
-
-  /**
-   * Returns the rows on both sides of a key's position, including the key's own row if it has one.
-   *
-   * @throws {RowOrderError} if the rows are out of order
-   */
-  around(space: SpaceName, partition: number, key: Buffer): Neighbor[] {
-    const { below, above } = this.statements[space];
-    const before = (below.all(partition, key) as Neighbor[]).reverse();
-    const after = above.all(partition, key) as Neighbor[];
-    checkOrder([...before, ...after]);
-    return [...before.slice(-1), ...after.slice(0, 1)];
   }
 }
 
-function checkOrder(rows: readonly (RowKey | Neighbor)[]): void {
+function checkOrder(rows: readonly RowKey[]): void {
   for (const [index, row] of rows.entries()) {
     // The values of a corrupt row may have any type.
     const isRow = typeof row[0] === 'number' && row[1] instanceof Uint8Array;
@@ -105,28 +90,20 @@ function checkOrder(rows: readonly (RowKey | Neighbor)[]): void {
   }
 }
 
-function compareRows(a: RowKey | Neighbor, b: RowKey | Neighbor): number {
+function compareRows(a: RowKey, b: RowKey): number {
   return a[0] - b[0] || Buffer.compare(a[1], b[1]);
 }
 
 function prepareStatements(database: Database.Database, space: SpaceName) {
   const table = tableNames[space];
   const name = `SELECT partition, key FROM ${table}`;
-  // Rows in store format 1 can be many megabytes long, so the query skips the content of large
-  // ones.
-  const neighbor = `SELECT partition, key, iif(length(sealed) < 4096, sealed, NULL) FROM ${table}`;
   return {
     first: database.prepare(`${name} ORDER BY partition, key LIMIT ?`).raw(),
     from: database
       .prepare(`${name} WHERE (partition, key) >= (?, ?) ORDER BY partition, key LIMIT ?`)
       .raw(),
     below: database
-      .prepare(
-        `${neighbor} WHERE (partition, key) <= (?, ?) ORDER BY partition DESC, key DESC LIMIT 2`,
-      )
-      .raw(),
-    above: database
-      .prepare(`${neighbor} WHERE (partition, key) > (?, ?) ORDER BY partition, key LIMIT 2`)
+      .prepare(`${name} WHERE (partition, key) <= (?, ?) ORDER BY partition DESC, key DESC LIMIT 2`)
       .raw(),
   };
 }

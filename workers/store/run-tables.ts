@@ -26,12 +26,12 @@
 import type Database from 'better-sqlite3';
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import type { KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
-import type { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import { hashOf, type WriteBuffer } from '../wal/write-buffer.ts';
 import { BlockFile } from './block-file.ts';
 import { BlockList } from './block-list.ts';
 import { LegacyBlocks } from './legacy-blocks.ts';
 import { PageAllocator } from './page-allocator.ts';
+import { checkTablePages } from './row-order.ts';
 import { Run, type RunRow } from './run.ts';
 import { CorruptBlockError } from './store-errors.ts';
 
@@ -111,6 +111,7 @@ export class RunTables {
   }
 
   private readRuns(): Run[] {
+    checkTablePages(this.database, 'run');
     const all = (sql: string) => this.database.prepare(sql).raw().all();
     const rows = all(SELECT_RUNS) as RunRow[];
     const listed = this.hasTable('block_list') ? all('SELECT number, list FROM block_list') : [];
@@ -154,7 +155,7 @@ export class RunTables {
     keyBytes: Uint8Array,
     key: RecordKey,
     runs = this.runs,
-  ): Uint8Array | typeof CORRUPT | null {
+  ): Uint8Array | null {
     if (runs.length === 0) return null;
     const hash = hashOf(keyspaceId, key);
     for (const run of runs) {

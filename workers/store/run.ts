@@ -6,6 +6,8 @@
  * Invariants:
  * 1. The block index `starts` has the keyspace ID and key of the first row of each block.
  * 2. Reading a block that is corrupt, missing or from another run throws {@link CorruptBlockError}.
+ * 3. A cursor returns every row under its true key, or throws. Only a cursor can establish that a
+ *    key is absent or that a range has ended.
  */
 import {
   isBefore,
@@ -21,7 +23,7 @@ import {
   type SpaceName,
 } from '../../lib/core/store/keyspace-id.ts';
 import type { Layer } from '../../lib/core/store/layers.ts';
-import { CORRUPT, type StoreEntry } from '../../lib/core/store/partition-store.ts';
+import type { StoreEntry } from '../../lib/core/store/partition-store.ts';
 import { hashOf } from '../wal/write-buffer.ts';
 import { BLOCK_BYTES, type BlockFile } from './block-file.ts';
 import type { BlockList } from './block-list.ts';
@@ -145,13 +147,31 @@ export class Run implements Layer {
         ? sources.legacyBlocks!.read(this.firstBlock + index)
         : sources.blocks.readAll(list.pagesOf(index));
     const rows = this.rowsIn(bytes, index);
+    this.verifyKeys(rows, index);
     this.last = { index, rows };
     return rows;
   }
 
   /**
-   * Works like {@link readBlock}, but uses a shared buffer. The rows are valid until the next call
-   * on any run.
+   * Verifies that the keys of a block can be trusted. The key of a row that fails its checksum must
+   * be in order and in the Bloom filter. The block index has no checksum, so it is compared too.
+   */
+  private verifyKeys(rows: PackedRows, block: number): void {
+    for (const index of rows.correctKeys()) {
+      const isPlausible =
+        this.mayHave(hashOf(rows.keyspaceIdAt(index), rows.keyAt(index))) &&
+        (index === 0 || rows.compareTo(index, rows, index - 1) > 0) &&
+        (index === rows.count - 1 || rows.compareTo(index, rows, index + 1) < 0);
+      if (!isPlausible) throw new CorruptBlockError('has a row with a corrupt key');
+    }
+    if (rows.compareTo(0, this.starts, block) !== 0) {
+      throw new CorruptBlockError('does not match its block index');
+    }
+  }
+
+  /**
+   * Works like {@link readBlock}, but uses a shared buffer and does not verify the keys. The rows
+   * are valid until the next call on any run.
    */
   private peekBlock(index: number): PackedRows {
     const page = this.list?.pageOf(index) ?? null;
@@ -195,7 +215,7 @@ export class Run implements Layer {
    *
    * @param hash The hash of the keyspace ID and key, for the Bloom filter.
    */
-  get(keyspaceId: KeyspaceId, key: Uint8Array, hash: number): Uint8Array | typeof CORRUPT | null {
+  get(keyspaceId: KeyspaceId, key: Uint8Array, hash: number): Uint8Array | null {
     return this.mayHave(hash) ? this.search(keyspaceId, key) : null;
   }
 
@@ -204,17 +224,15 @@ export class Run implements Layer {
     return this.filter?.mayHave(hash) !== false;
   }
 
-  /**
-   * Works like {@link get}, but bypasses the Bloom filter, so it also finds a row whose key is
-   * corrupt.
-   */
-  search(keyspaceId: KeyspaceId, key: Uint8Array): Uint8Array | typeof CORRUPT | null {
+  private search(keyspaceId: KeyspaceId, key: Uint8Array): Uint8Array | null {
     const rows = this.peekBlock(this.blockOf(keyspaceId, key));
     const index = rows.find(keyspaceId, key);
     if (index < rows.count && rows.compare(index, keyspaceId, key) === 0) {
       return Buffer.from(rows.sealedAt(index));
     }
-    return rows.hasMisled(keyspaceId, key) ? CORRUPT : null;
+    const { row } = new RunCursor(this, keyspaceId, key);
+    const isFound = row?.keyspaceId === keyspaceId && Buffer.from(row.key, 'latin1').equals(key);
+    return isFound ? row.sealed : null;
   }
 
   entries(
@@ -238,18 +256,15 @@ export class Run implements Layer {
     }
     const found: StoreEntry[] = [];
     let last = after;
-    let isPastEnd = false;
     for (; found.length < countMax; isAscending ? cursor.next() : cursor.back()) {
       const { row } = cursor;
       if (row === null || row.keyspaceId !== keyspaceId) break;
       if (last !== null && (isAscending ? row.key <= last : row.key >= last)) {
         throw new RowOrderError();
       }
-      // A corrupt key can look like the end of the range, so the order of one more row is checked.
-      if (isPastEnd) break;
       last = row.key;
-      isPastEnd = through !== null && isBefore(through, last, order);
-      if (!isPastEnd) found.push({ key: row.key, record: row.sealed });
+      if (through !== null && isBefore(through, last, order)) break;
+      found.push({ key: row.key, record: row.sealed });
     }
     return found;
   }

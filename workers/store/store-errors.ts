@@ -25,7 +25,7 @@ export class RowOrderError extends Error {
   override readonly name = 'RowOrderError';
 
   constructor() {
-    super('the rows of the store are out of order');
+    super('the rows of the store are missing or out of order');
   }
 }
 

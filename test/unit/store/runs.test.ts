@@ -333,30 +333,6 @@ function recordAt(index: number): Uint8Array {
   return record;
 }
 
-test('a row of a run whose key is damaged can be removed', (t) => {
-  const file = path.join(temporaryFolder(t), 'a.db');
-  const open = () =>
-    openNodeStore(
-      storeOptions(file, { durability: 'normal', limits: smallLimits, writesRuns: true }),
-    );
-  const first = open();
-  for (const key of ['one', 'two-two', 'zzz']) first.put(partitionId(0), keyOf(key), bytesOf('v'));
-  first.close();
-  damageText(file, 'two-two');
-
-  const store = open();
-  const listed = store.entries(partitionId(0), null, 10);
-  const damaged = listed.filter(({ record }) => typeof record === 'symbol');
-  t.is(damaged.length, 1);
-  store.remove(partitionId(0), damaged[0]!.key);
-  store.close();
-
-  const again = open();
-  const left = again.entries(partitionId(0), null, 10).map(({ key }) => String(key));
-  t.deepEqual(left, ['one', 'zzz']);
-  again.close();
-});
-
 test('a corrupt key in a run that looks like the end of a range does not hide later rows', (t) => {
   const file = path.join(temporaryFolder(t), 'a.db');
   const options = { durability: 'normal', limits: smallLimits, writesRuns: true } as const;
@@ -367,7 +343,11 @@ test('a corrupt key in a run that looks like the end of a range does not hide la
   damageText(file, 'key b');
 
   const store = openNodeStore(storeOptions(file, options));
-  t.throws(() => store.entries(partitionId(0), null, 10, 'ascending', keyOf('key c')));
+  const listed = store.entries(partitionId(0), null, 10, 'ascending', keyOf('key c'));
+  t.deepEqual(
+    listed.map(({ key }) => String(key)),
+    ['key a', 'key b', 'key c'],
+  );
   store.discard();
 });
 
