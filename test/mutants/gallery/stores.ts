@@ -433,4 +433,13 @@ export const storeMutants: readonly Mutant[] = [
     plan: { faults: ['io-error'] },
     seedCountMax: 200,
   },
+  // ------------------------------------------------------------------------------- corruption
+  {
+    id: 'run-trusts-corrupt-keys',
+    bug: 'a sorted run takes a corrupt keyspace ID or key for the end of a range',
+    checkers: ['test'],
+    changes: [{ file: 'workers/store/run.ts', replace: 'this.verifyKeys(rows, index);', by: '' }],
+    test: { file: 'test/unit/store/field-flips.test.ts', title: 'sorted runs' },
+    seedCountMax: 0,
+  },
 ];

@@ -11,6 +11,7 @@ import { fc, testProp } from '@fast-check/ava';
 import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
 import { isRingletError } from '../../../lib/core/errors.ts';
+import type { PartitionStore } from '../../../lib/core/store/partition-store.ts';
 import {
   combineReports,
   type DirectoryReport,
@@ -101,10 +102,7 @@ function openReally(
       const { directory, stores } = openFolder(folder, nodeIds, 'full', [id]);
       const store = stores.get(id)!;
       const { openReport } = store;
-      const partitions = Array.from({ length: FILLED_PARTITIONS }, (_, index) =>
-        partitionId(index),
-      );
-      const count = partitions.flatMap((partition) => store.entries(partition, null, 100)).length;
+      const count = countRecords(store);
       store.discard();
       directory.close();
       return { ...openReport, isWhole: count === FILLED_COUNT };
@@ -723,3 +721,14 @@ test('an interrupt ends it and removes the copy', async (t) => {
     is: reason,
   });
 });
+
+/** Returns the number of a store's records, or `null` if the store finds that its file is corrupt. */
+function countRecords(store: PartitionStore): number | null {
+  const partitions = Array.from({ length: FILLED_PARTITIONS }, (_, index) => partitionId(index));
+  try {
+    return partitions.flatMap((partition) => store.entries(partition, null, 100)).length;
+  } catch (error) {
+    if (!isRingletError(error, 'RINGLET_STORE_FAILED')) throw error;
+    return null;
+  }
+}
