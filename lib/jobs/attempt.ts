@@ -82,6 +82,10 @@ const PROGRESS_BYTES_MAX = 4096;
 
 const codec = json<unknown>();
 
+function copyOf<Task>(task: Task): Task {
+  return typeof task === 'object' ? (codec.decode(codec.encode(task)) as Task) : task;
+}
+
 /**
  * The job whose handler is running in the current async context. It is not set for jobs with
  * generated ids, because AsyncLocalStorage slows down promises.
@@ -151,7 +155,9 @@ export class Attempt<Task> {
     const context: HandlerContext = { queue, id, job, isRunning: true };
     const call = async () => {
       try {
-        return await handle(job.task, running);
+        // The task of a kept job is stored again with its result, so the handler gets a copy.
+        const task = job.keepMs === undefined ? job.task : copyOf(job.task);
+        return await handle(task, running);
       } finally {
         context.isRunning = false;
       }

@@ -11,6 +11,7 @@
  *    is still running.
  */
 
+import { json } from '../core/base/json.ts';
 import {
   type ClusterMap,
   changeItem,
@@ -124,6 +125,8 @@ export const CANCELLED = 'it was cancelled';
  * reword it.
  */
 export const WORKER_LOST = 'its worker died, or was silent for longer than leaseMs';
+
+const codec = json<unknown>();
 
 export class JobStore<Task> {
   readonly source: Maps;
@@ -303,8 +306,8 @@ export class JobStore<Task> {
       doneMs: this.wallMs,
     };
     try {
-      encodeItem(this.done, id, { ...done, result });
-      return { ...done, result };
+      // The record is a copy, because the application can modify the result before it is stored.
+      return codec.decode(encodeItem(this.done, id, { ...done, result })) as DoneJob<Task>;
     } catch (error) {
       return { ...done, problem: problemOf(error).slice(0, 4 * SHORT_PROBLEM_LENGTH) };
     }
