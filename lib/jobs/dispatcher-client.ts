@@ -9,6 +9,7 @@
 import { ownProcessName } from '../../workers/system/processes.ts';
 import { type ServiceCaller, serviceCallerOf, setEphemeral } from '../api/map/internal.ts';
 import { backoffMs } from '../core/base/backoff.ts';
+import type { FailureStreak } from '../core/base/failure-streak.ts';
 import type {
   EndedAttempt,
   Heartbeat,
@@ -36,6 +37,9 @@ export interface DispatcherClientOptions {
 /** How long a stopping worker tries to replace a lost session before it gives up its lease. */
 const STOP_RECONNECT_MS = 2000;
 
+/** A session that has stayed open for this long ends a streak of failed sessions. */
+const STABLE_SESSION_MS = 5000;
+
 export class DispatcherClient<Task> {
   private readonly store: JobStore<Task>;
   private readonly options: DispatcherClientOptions;
@@ -57,11 +61,17 @@ export class DispatcherClient<Task> {
   private renewal: Promise<Heartbeat> = Promise.resolve('failed');
   /** The number of sessions that were lost since the last one that received a notice. */
   private retryCount = 0;
+  private readonly sessionFailures: FailureStreak;
+  private readonly renewalFailures: FailureStreak;
+  /** The monotonic time at which the latest session was opened. */
+  private openedMs = 0;
 
   constructor(store: JobStore<Task>, worker: string, options: DispatcherClientOptions) {
     this.store = store;
     this.worker = worker;
     this.options = options;
+    this.sessionFailures = store.newStreak('Calling the dispatcher');
+    this.renewalFailures = store.newStreak("Renewing a worker's lease");
     this.callService = serviceCallerOf(store.jobs, dispatchService);
     this.waiter = new Waiter(store.environment.time);
     this.stopWaiter = new Waiter(store.environment.time);
@@ -152,6 +162,7 @@ export class DispatcherClient<Task> {
     });
     if (!this.isCurrent(session)) return;
     this.state = 'open';
+    this.openedMs = store.environment.time.nowMs;
     this.opened.resolve();
     this.opened = Promise.withResolvers();
     this.stopWaiter.wake();
@@ -183,6 +194,7 @@ export class DispatcherClient<Task> {
       response = await this.callService(request, isEndless);
     } catch (error) {
       this.checkError(error);
+      if (this.isCurrent(request.session)) this.onSessionFailed(error);
     }
     if (!this.isCurrent(request.session)) return null;
     if (request.type === 'next' && request.wantsJob && --this.wantingCount === 0)
@@ -194,6 +206,12 @@ export class DispatcherClient<Task> {
     return null;
   }
 
+  private onSessionFailed(error: unknown): void {
+    const { nowMs } = this.store.environment.time;
+    if (this.isOpen && nowMs - this.openedMs >= STABLE_SESSION_MS) this.sessionFailures.reset();
+    this.sessionFailures.add(error);
+  }
+
   private renewLease(): Promise<Heartbeat> {
     const { held, settings } = this.store;
     const key = heldKey(leaseName(this.worker));
@@ -201,9 +219,11 @@ export class DispatcherClient<Task> {
       try {
         const epoch = await setEphemeral(held, key, true);
         await held.set(key, { leaseMs: settings.leaseMs, ...epoch, process: ownProcessName() });
+        this.renewalFailures.reset();
         return { term: epoch.term };
       } catch (error) {
         this.checkError(error);
+        if (!this.hasEnded) this.renewalFailures.add(error);
         return 'failed';
       }
     };

@@ -11,7 +11,6 @@
  *    is still running.
  */
 
-import { json } from '../core/base/json.ts';
 import {
   type ClusterMap,
   changeItem,
@@ -24,7 +23,9 @@ import {
   withExpiry,
 } from '../api/map/internal.ts';
 import { backoffMs } from '../core/base/backoff.ts';
-import { invalidOption } from '../core/base/check.ts';
+import { invalidOption, show } from '../core/base/check.ts';
+import { FailureStreak } from '../core/base/failure-streak.ts';
+import { json } from '../core/base/json.ts';
 import { isRingletError, problemOf } from '../core/errors.ts';
 import type { Failure } from './failure.ts';
 import { type DoneJob, isSameTask, type Job, movedSortKey, newSortKey, sortKeyOf } from './job.ts';
@@ -136,6 +137,8 @@ export class JobStore<Task> {
   readonly held: ClusterMap<LeaseOrLimiter>;
   readonly settings: QueueSettings;
   readonly environment: Environment;
+  /** Identifies the queue in warnings. */
+  readonly label: string;
 
   constructor(source: Maps, name: string, settings: QueueSettings) {
     if (typeof source?.map !== 'function' || typeof source.transaction !== 'function') {
@@ -149,6 +152,7 @@ export class JobStore<Task> {
       throw invalidOption('name', name, `a string of 1 to ${NAME_BYTES_MAX} bytes`);
     }
     this.source = source;
+    this.label = `in the queue ${show(name)}`;
     this.settings = settings;
     this.dead = source.map(name + DEAD_SUFFIX);
     this.done = source.map(name + DONE_SUFFIX);
@@ -170,6 +174,11 @@ export class JobStore<Task> {
   /** Returns a new sort key for a job that is due at `dueMs`, or now if that is `null`. */
   newSortKey(dueMs: number | null): string {
     return newSortKey(this.environment.time, this.environment.random, dueMs);
+  }
+
+  /** Returns a failure streak for one of the queue's background tasks, such as `Reading jobs`. */
+  newStreak(activity: string): FailureStreak {
+    return new FailureStreak(this.environment.time, `${activity} ${this.label}`);
   }
 
   /** Returns a random id for a new worker. */

@@ -1,5 +1,6 @@
 /** The retry loop for the store operations that workers and dispatchers run in the background. */
 import { type Backoff, backoffMs } from '../core/base/backoff.ts';
+import type { FailureStreak } from '../core/base/failure-streak.ts';
 import type { HostTime } from '../core/base/time.ts';
 import { isClosed, isFatal, isItemError, isOutage } from './error-kinds.ts';
 import { RETRY_DELAY_MS } from './waiter.ts';
@@ -8,6 +9,7 @@ export const RETRY_BACKOFF: Backoff = { firstMs: 20, maxMs: RETRY_DELAY_MS };
 
 export interface RetryOptions {
   readonly time: HostTime;
+  readonly failures: FailureStreak;
   /** Asked after each transient error. */
   readonly shouldGiveUp: () => boolean;
   /** Called after each error. */
@@ -23,7 +25,7 @@ export interface RetryOptions {
  */
 export async function retryTransient<T>(
   operation: () => Promise<T>,
-  { time, shouldGiveUp, onFailed, onItemError }: RetryOptions,
+  { time, failures, shouldGiveUp, onFailed, onItemError }: RetryOptions,
 ): Promise<T | null> {
   for (let retryCount = 0; ; retryCount++) {
     try {
@@ -33,6 +35,7 @@ export async function retryTransient<T>(
       if (isFatal(error) || isClosed(error)) throw error;
       if (isItemError(error)) onItemError?.(error);
       if (!isOutage(error) || shouldGiveUp()) return null;
+      failures.add(error);
     }
     await time.sleep(backoffMs(RETRY_BACKOFF, retryCount));
   }

@@ -27,6 +27,12 @@ const AWAITED_COUNT = 1000;
  */
 const EMPTY_SCAN_COUNT = 3;
 
+/**
+ * In a cluster, a wait also checks the stored state at this interval, because a job whose replicas
+ * are lost disappears without a change.
+ */
+const RECHECK_MS = 30_000;
+
 interface Wait<Task> {
   readonly name: string;
   readonly watched: WatchOptions;
@@ -51,6 +57,7 @@ async function waitFor<Task>(
   const waiter = new Waiter(time);
   const finished = new AbortController();
   const signal = given === null ? finished.signal : AbortSignal.any([given, finished.signal]);
+  const failures = store.newStreak(`Checking jobs for ${wait.name}()`);
   let hasEnded = false;
   const watching = watchWithRetry(
     store.jobs,
@@ -66,7 +73,7 @@ async function waitFor<Task>(
   watching.catch(() => {});
   try {
     for (;;) {
-      await waiter.wait(queues?.pollMs ?? Number.POSITIVE_INFINITY);
+      await waiter.wait(queues?.pollMs ?? RECHECK_MS);
       checkAborted(wait.name, given);
       if (hasEnded) break;
       try {
@@ -74,8 +81,10 @@ async function waitFor<Task>(
         // as the request for the watch, so its response proves that the watch is active.
         if (queues === undefined) await store.jobs.indexNames();
         if (await wait.check()) return;
+        failures.reset();
       } catch (error) {
         if (!isOutage(error)) throw error;
+        failures.add(error);
         await time.sleep(RETRY_DELAY_MS);
         waiter.wake();
       }

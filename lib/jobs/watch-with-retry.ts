@@ -11,6 +11,8 @@ import {
   queueWatcherOf,
   type WatchOptions,
 } from '../api/map/internal.ts';
+import { show } from '../core/base/check.ts';
+import { FailureStreak } from '../core/base/failure-streak.ts';
 import { isRingletError } from '../core/errors.ts';
 import { isClosed, isFatal } from './error-kinds.ts';
 import { RETRY_DELAY_MS } from './waiter.ts';
@@ -30,17 +32,25 @@ export async function watchWithRetry<T>(
   options: WatchOptions & { readonly signal: AbortSignal },
   listener: WatchListener<T>,
 ): Promise<void> {
+  const { time } = environmentOf(map);
+  const failures = new FailureStreak(time, `Watching the map ${show(map.name)}`);
   while (!options.signal.aborted) {
     try {
       const changes = queueWatcherOf(map).watch(options);
       listener.onStart();
-      for await (const change of changes) listener.onChange(change);
+      for await (const change of changes) {
+        if (!change.isInitial) failures.reset();
+        listener.onChange(change);
+      }
       return;
     } catch (error) {
       if (isFatal(error)) throw error;
       if (isClosed(error) || options.signal.aborted) return;
-      if (!isRingletError(error, 'RINGLET_WATCH_BEHIND'))
-        await environmentOf(map).time.sleep(RETRY_DELAY_MS);
+      if (isRingletError(error, 'RINGLET_WATCH_BEHIND')) failures.reset();
+      else {
+        failures.add(error);
+        await time.sleep(RETRY_DELAY_MS);
+      }
     }
   }
 }

@@ -175,7 +175,10 @@ export class Worker<Task> {
     shouldGiveUp = () => this.shutdown.signal.aborted,
   ): void {
     const { time } = this.store.environment;
-    retryTransient(operation, { time, shouldGiveUp, onItemError: this.warn }).catch(this.fail);
+    const failures = this.store.newStreak('Updating a job');
+    retryTransient(operation, { time, failures, shouldGiveUp, onItemError: this.warn }).catch(
+      this.fail,
+    );
   }
 
   private readonly warn = (cause: Error): void => {

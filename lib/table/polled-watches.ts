@@ -16,6 +16,7 @@ import type { Item } from '../api/map/item.ts';
 import { ChangeQueue } from '../api/map/watch/change-queue.ts';
 import type { ChangeSource, WatchRequest } from '../api/map/watch/change-source.ts';
 import type { RecordKey } from '../core/base/address.ts';
+import { FailureStreak } from '../core/base/failure-streak.ts';
 import { isTransient } from '../core/base/transient.ts';
 import { NO_RECORD, recordAsItem } from './table-format.ts';
 import type { TableLists } from './table-lists.ts';
@@ -83,11 +84,17 @@ export class PolledWatches {
   /** Runs until the watch ends. Its timer keeps the process alive, as a stream reader does. */
   private async poll(watch: PolledWatch, settings: RequestSettings): Promise<never> {
     const { requests, pollMs } = this.options;
+    const failures = new FailureStreak(
+      hostTime,
+      'Polling the table for the changes of a job queue',
+    );
     for (let isFirst = true; ; isFirst = false) {
       try {
         if (watch.request.isInitial) await this.compare(watch, settings, isFirst);
+        failures.reset();
       } catch (error) {
         if (!isTransient(error)) throw error;
+        failures.add(error);
       }
       await requests.sleep(pollMs, callOf('watch', settings));
     }

@@ -16,6 +16,7 @@ import { ChangeQueue } from '../api/map/watch/change-queue.ts';
 import type { ChangeSource, WatchRequest } from '../api/map/watch/change-source.ts';
 import { ExpiryQueue } from '../api/map/watch/expiry-queue.ts';
 import { type RecordKey, splitRecordKey } from '../core/base/address.ts';
+import { FailureStreak } from '../core/base/failure-streak.ts';
 import { isTransient } from '../core/base/transient.ts';
 import { NO_EXPIRY } from '../core/clock/version-set.ts';
 import { problemOf, RingletError } from '../core/errors.ts';
@@ -67,6 +68,10 @@ export class TableWatches {
   private readonly expiries: ExpiryQueue;
   /** The expired items that are waiting to be deleted. */
   private readonly due = new Map<RecordKey, ItemLocation>();
+  private readonly expiryFailures = new FailureStreak(
+    hostTime,
+    'Deleting the expired items of a watch',
+  );
   private expiringCount = 0;
   private isReading = false;
   /** The number of consecutive polls of the stream that have failed. */
@@ -228,14 +233,16 @@ export class TableWatches {
   private async loadExpiries(watch: TableWatch): Promise<void> {
     const { catalog, settings } = this.options;
     const { name } = splitRecordKey(watch.request.from);
+    const failures = new FailureStreak(hostTime, 'Reading the expiry times of watched items');
     while (!watch.queue.hasEnded) {
       try {
         const { map } = await catalog.read(name, callOf('watch', settings));
         if (map.hasEnds) for await (const _ of this.recordsOf(watch, true, settings));
         return;
       } catch (error) {
-        if (isTransient(error)) await hostTime.sleep(RETRY_DELAY_MS, true);
-        else watch.queue.close(error);
+        if (!isTransient(error)) return watch.queue.close(error);
+        failures.add(error);
+        await hostTime.sleep(RETRY_DELAY_MS, true);
       }
     }
   }
@@ -294,10 +301,12 @@ export class TableWatches {
       this.due.delete(key);
       try {
         this.trackExpiry(location, await this.options.expire(location), true);
+        this.expiryFailures.reset();
       } catch (error) {
-        if (isTransient(error))
+        if (isTransient(error)) {
+          this.expiryFailures.add(error);
           this.expiries.scheduleIfEarlier(location, hostTime.wallMs + RETRY_DELAY_MS);
-        else for (const watch of this.started) if (watch.has(key)) watch.queue.close(error);
+        } else for (const watch of this.started) if (watch.has(key)) watch.queue.close(error);
       }
     }
     this.expiringCount--;

@@ -4,10 +4,13 @@
  *
  * Invariant: sweeping is advisory. It runs in the background, and no scan fails because of it.
  */
+
 import { hostTime } from '../../workers/system/host-time.ts';
 import type { RequestSettings } from '../api/client/client.ts';
 import type { ItemLocation } from '../api/map/item-requests.ts';
 import { type RecordKey, splitRecordKey } from '../core/base/address.ts';
+import { FailureStreak } from '../core/base/failure-streak.ts';
+import { isRingletError } from '../core/errors.ts';
 import type { MapCatalog } from './map-catalog.ts';
 import { REQUEST_MS_MAX, type TableRecord } from './table-format.ts';
 import type { TableRecords } from './table-records.ts';
@@ -44,6 +47,7 @@ const PAUSE_MS = 60_000;
 export class TombstoneSweeper {
   private readonly options: SweeperOptions;
   private readonly backlog = new Map<RecordKey, readonly [ItemLocation, TableRecord]>();
+  private readonly failures = new FailureStreak(hostTime, 'Removing tombstones from the table');
   private inFlightCount = 0;
   private pausedUntilMs = 0;
 
@@ -72,8 +76,10 @@ export class TombstoneSweeper {
       for (const [key, [location, record]] of this.backlog) {
         this.backlog.delete(key);
         await this.sweep(location, record);
+        this.failures.reset();
       }
-    } catch {
+    } catch (error) {
+      if (!isRingletError(error, 'RINGLET_CLOSED')) this.failures.add(error);
       this.backlog.clear();
       this.pausedUntilMs = hostTime.nowMs + PAUSE_MS;
     }

@@ -4,11 +4,13 @@
  * has at least one. The simulator must detect each mutant within its seed budget, so a surviving
  * mutant reveals a bug in a checker.
  */
+
 import { antiEntropyMutants } from './gallery/anti-entropy.ts';
 import { deleteMutants } from './gallery/deletes.ts';
 import { directWriteMutants } from './gallery/direct-writes.ts';
 import { diskMutants } from './gallery/disks.ts';
 import { hintMutants } from './gallery/hints.ts';
+import { jobMutants } from './gallery/jobs.ts';
 import { mapMutants } from './gallery/maps.ts';
 import { quorumMutants } from './gallery/quorums.ts';
 import { requestMutants } from './gallery/requests.ts';
@@ -29,4 +31,5 @@ export const gallery: readonly Mutant[] = [
   ...mapMutants,
   ...directWriteMutants,
   ...diskMutants,
+  ...jobMutants,
 ];

@@ -6,10 +6,12 @@
  * All code that runs on the application's thread imports them from here, under their usual names.
  * `test/tidy.test.ts` enforces this.
  */
+
 import { performance as nodePerformance } from 'node:perf_hooks';
 import timers from 'node:timers';
 import { runInNewContext } from 'node:vm';
 import type { HostTime } from '../../lib/core/base/time.ts';
+import { backgroundWarnings } from './background-warnings.ts';
 
 /** The timer handle that this file's `setTimeout` returns. */
 export interface HostTimer {
@@ -74,6 +76,7 @@ export const hostTime: HostTime = {
       const timer = setTimeout(resolve, durationMs);
       if (isIdle) timer.unref();
     }),
+  onKeepsFailing: backgroundWarnings(performance.now),
 };
 
 /**

@@ -23,10 +23,11 @@
 
 import { INTENT_PREFIX, type PartitionId, type RecordKey } from '../../core/base/address.ts';
 import { type Backoff, backoffMs } from '../../core/base/backoff.ts';
+import { FailureStreak } from '../../core/base/failure-streak.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import type { Replication } from '../../core/config/replication.ts';
-import { isRingletError } from '../../core/errors.ts';
+import { isRingletError, RingletError } from '../../core/errors.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import type { Client } from '../client/client.ts';
 import type { FoundItem } from './item.ts';
@@ -141,12 +142,19 @@ export class InDoubtWrites {
   }
 
   private *compareAll(): Steps<void> {
+    const failures = new FailureStreak(
+      this.options.time,
+      'Resolving in-doubt map writes after a crash',
+    );
     for (let retryCount = 0; ; retryCount++) {
       for (const partition of [...this.partitions]) {
         if (this.isClosed) return;
         if (yield* this.compare(partition)) this.partitions.delete(partition);
       }
       if (this.partitions.size === 0) return;
+      const problem = `The replicas of ${this.partitions.size} partitions cannot be compared`;
+      const advice = 'Restart or replace the nodes that are down. Map reads are slower until then.';
+      failures.add(new RingletError('RINGLET_UNAVAILABLE', problem, { advice }));
       yield* sleep(this.options.time, backoffMs(BACKOFF, retryCount), true);
     }
   }

@@ -21,6 +21,7 @@ export { pageOptionNames, readPage } from '../bucket/page.ts';
 export type { RequestSettings } from '../client/client.ts';
 export { withExpiry } from './expiry.ts';
 export type { WatchOptions } from './options.ts';
+export { rescanUntilSettled } from './rescan-until-settled.ts';
 export type { ItemOf } from './transact.ts';
 export type { ItemChange } from './watch/changes.ts';
 export type { ClusterMap, Service, StoreEnvironment };
@@ -88,6 +89,12 @@ export function changeItem<T>(
   };
   const write = () => items.change('transaction', [location], decide, settings);
   return ensureIndexes(settings)?.then(write) ?? write();
+}
+
+/** Waits for recovery, and returns true if the map's store can have no in-doubt writes. */
+export function isSettled<T>(map: ClusterMap<T>): Promise<boolean> {
+  const { items, settingsOf } = handleOf(map, 'k');
+  return items.ready(settingsOf(noOptions));
 }
 
 /** Sends a request to a service. With `isEndless`, the call has no timeout. */

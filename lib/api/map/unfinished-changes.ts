@@ -9,7 +9,9 @@
  *
  * The in-doubt writes of a crashed process are handled in `in-doubt-writes.ts`.
  */
+
 import type { RecordKey } from '../../core/base/address.ts';
+import { FailureStreak } from '../../core/base/failure-streak.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { asDefinite, isRingletError } from '../../core/errors.ts';
 import type { ItemLocation, TimedSettings } from './item-requests.ts';
@@ -36,11 +38,16 @@ const FINISH_DELAY_MS = 1000;
 
 export class UnfinishedChanges extends SharedKeyMap<Unfinished> {
   private readonly options: UnfinishedChangesOptions;
+  private readonly failures: FailureStreak;
   private isFinishing = false;
 
   constructor(options: UnfinishedChangesOptions) {
     super();
     this.options = options;
+    this.failures = new FailureStreak(
+      options.time,
+      'Completing map writes with an unknown outcome',
+    );
   }
 
   /**
@@ -83,9 +90,11 @@ export class UnfinishedChanges extends SharedKeyMap<Unfinished> {
         yield* this.options.finish(location);
       } catch (error) {
         if (isRingletError(error, 'RINGLET_CLOSED')) this.clear();
+        else this.failures.add(error);
       }
     }
     this.isFinishing = false;
     if (this.size > 0) this.finishLater();
+    else this.failures.reset();
   }
 }

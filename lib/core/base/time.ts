@@ -14,6 +14,11 @@ export interface HostTime {
    * @param isIdle True if the timer should not keep the process alive. @default false
    */
   sleep(durationMs: number, isIdle?: boolean): Promise<void>;
+  /**
+   * Warns the application of a background task that keeps failing (see `failure-streak.ts`). The
+   * simulator omits it, because its failures are injected.
+   */
+  onKeepsFailing?(activity: string, durationMs: number, error: unknown): void;
 }
 
 /**
@@ -29,7 +34,7 @@ export type Clocks = Pick<HostTime, 'nowMs' | 'wallMs'>;
  * simulator's `sleep` returns a thenable instead of a promise (see {@link sleepOf}), so that the
  * callback runs within the current simulation step.
  */
-export interface StepTime extends Clocks {
+export interface StepTime extends Clocks, Pick<HostTime, 'onKeepsFailing'> {
   sleep(durationMs: number, isIdle?: boolean): { then(task: () => void): unknown };
 }
 

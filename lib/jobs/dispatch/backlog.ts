@@ -4,9 +4,10 @@
  *
  * Beside the sequencer, changes arrive synchronously from the change feed. On a DynamoDB table they
  * come from a watch, and the changes of other processes are found by polling. The prefetch queue is
- * reloaded at each poll, when the watch restarts, and when the clock is set back.
+ * reloaded at each poll, when the watch restarts, and when the clock is set back. After a crash,
+ * in-doubt jobs can appear without a change, so a background scan looks for them.
  */
-import { listenTo } from '../../api/map/internal.ts';
+import { isSettled, listenTo, rescanUntilSettled } from '../../api/map/internal.ts';
 import { isJob, type Job, sortKeyOf } from '../job.ts';
 import type { JobStore } from '../job-store.ts';
 import { retryTransient } from '../retry-transient.ts';
@@ -27,6 +28,8 @@ export interface BacklogListener {
   onEnd(error?: unknown): void;
 }
 
+const RESCAN_PAGE_SIZE = 256;
+
 export class Backlog {
   prefetch: PrefetchQueue;
   /** True once the prefetch queue knows which priorities have stored jobs. */
@@ -45,6 +48,8 @@ export class Backlog {
    * set back.
    */
   private offsetMs: number;
+  /** While a page of a rescan is read, the jobs that have changed since the read began. */
+  private changedIds: Set<string> | null = null;
 
   /** @param signal Ends the watch and the background scans. */
   constructor(
@@ -66,6 +71,15 @@ export class Backlog {
   /** Starts to apply the changes of jobs. */
   start(): void {
     const { store, signal, listener, onChange } = this;
+    if (store.environment.queues === undefined) {
+      void rescanUntilSettled({
+        time: store.environment.time,
+        activity: `Reading jobs ${store.label}`,
+        isSettled: () => isSettled(store.jobs),
+        hasEnded: () => signal.aborted,
+        scan: () => this.findInDoubtJobs(),
+      });
+    }
     if (listenTo(store.jobs, { signal }, onChange)) return;
     watchWithRetry(store.jobs, { signal }, { onStart: () => this.reset(), onChange }).then(
       () => listener.onEnd(),
@@ -77,9 +91,32 @@ export class Backlog {
     if (typeof id !== 'string') return;
     const job = isJob(value) ? value : undefined;
     if (job !== undefined && sortKeyOf(id, job) === null) this.requestBackfill();
+    this.changedIds?.add(id);
     this.prefetch.update(id, job, this.store.wallMs);
     this.listener.onChange(id, job);
   };
+
+  /**
+   * Caches the plain jobs that earlier reads have missed. An indexed job cannot be missed, because
+   * its index entry is on a majority before the job is written.
+   */
+  private async findInDoubtJobs(): Promise<void> {
+    const { store, signal } = this;
+    for (let after = ''; !signal.aborted && this.prefetch.hasReadPlainJobsAfter(after); ) {
+      const changedIds = new Set<string>();
+      this.changedIds = changedIds;
+      const page = await listLane(store, null, after, RESCAN_PAGE_SIZE).finally(() => {
+        this.changedIds = null;
+      });
+      for (const { id, job } of page)
+        if (!changedIds.has(id)) this.prefetch.addIfUnknown(id, job, store.wallMs);
+      this.listener.onMissedChanges();
+      if (page.length < RESCAN_PAGE_SIZE) break;
+      after = page.at(-1)!.sortKey;
+    }
+    // Jobs that the application wrote directly to the map take a full scan, which runs only once.
+    if (await isSettled(store.jobs)) this.requestBackfill();
+  }
 
   private reset(): void {
     this.prefetch = this.createPrefetch();
@@ -173,6 +210,7 @@ export class Backlog {
         this.backfill = 'running';
         await retryTransient(() => backfillSortKeys(store, signal), {
           time: store.environment.time,
+          failures: store.newStreak('Reading jobs'),
           shouldGiveUp: () => signal.aborted,
         });
       }

@@ -258,9 +258,11 @@ export class Dispatcher {
   private async claimLoop(): Promise<void> {
     const { time } = this.store.environment;
     const { signal } = this.shutdown;
+    const failures = this.store.newStreak('Reading jobs');
     while (!signal.aborted) {
       try {
         const dueMs = await this.backlog.pollAnd(this.claimDue, this.pool.isJobWanted);
+        failures.reset();
         await this.waiter.waitCapped(
           Math.min(
             dueMs - time.wallMs,
@@ -270,6 +272,7 @@ export class Dispatcher {
         );
       } catch (error) {
         if (isFatal(error) || isClosed(error)) throw error;
+        failures.add(error);
         if (!signal.aborted) await time.sleep(RETRY_DELAY_MS, true);
       }
     }

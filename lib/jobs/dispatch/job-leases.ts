@@ -221,6 +221,7 @@ export class WorkerRegistry {
 
   private async heartbeatLoop(isStopped: () => boolean): Promise<void> {
     const { time } = this.store.environment;
+    const failures = this.store.newStreak('Expiring leases');
     while (!isStopped()) {
       if (time.nowMs >= this.renewMs) {
         // The first worker that reports its heartbeat schedules the next one.
@@ -230,9 +231,11 @@ export class WorkerRegistry {
       }
       try {
         await this.reapDeadWorkers();
+        failures.reset();
       } catch (error) {
         if (isFatal(error)) throw error;
         if (isClosed(error)) return;
+        failures.add(error);
         this.forgiveSilence();
         await time.sleep(this.retryDelayMs, true);
         this.waiter.wake();

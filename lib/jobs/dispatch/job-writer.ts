@@ -231,6 +231,7 @@ export class JobWriter {
     const onItemError = (error: Error) =>
       session.notify(({ itemErrors }) => itemErrors.push(encodeError(error)));
     const { time } = this.store.environment;
-    return retryTransient(operation, { time, shouldGiveUp, onFailed, onItemError });
+    const failures = this.store.newStreak('Updating a job');
+    return retryTransient(operation, { time, failures, shouldGiveUp, onFailed, onItemError });
   }
 }

@@ -5,7 +5,10 @@
  *
  * Invariant: no job of a batch is claimed while an earlier job of that batch may still be stored.
  */
+
 import { createItem, environmentOf, type Maps } from '../../api/map/internal.ts';
+import { show } from '../../core/base/check.ts';
+import { FailureStreak } from '../../core/base/failure-streak.ts';
 import { indefinite } from '../../core/errors.ts';
 import { retryTransient } from '../retry-transient.ts';
 import type { AddRequest } from './protocol.ts';
@@ -54,7 +57,9 @@ export class PendingBatches {
     if (unknownIds.length === 0) end();
     else {
       // A write whose outcome is unknown is completed before its item can be read.
-      const options = { time: environmentOf(map).time, shouldGiveUp: () => false };
+      const { time } = environmentOf(map);
+      const streak = new FailureStreak(time, `Storing jobs in the queue ${show(queue)}`);
+      const options = { time, failures: streak, shouldGiveUp: () => false };
       retryTransient(() => map.getMany(unknownIds), options).then(end, end);
     }
     if (failures.length === 0) return null;

@@ -183,6 +183,11 @@ export class PrefetchQueue {
     this.truncate(this.laneOf(priority), '', 0);
   }
 
+  /** True if a plain job after this sort key can be in the part of its lane that has been read. */
+  hasReadPlainJobsAfter(sortKey: string): boolean {
+    return sortKey < (this.lanes.get(null)?.readUpTo ?? '');
+  }
+
   /**
    * Applies a change of a job. `job` is `undefined` if there is no job with this id any more.
    */
@@ -192,8 +197,8 @@ export class PrefetchQueue {
   }
 
   /**
-   * Caches a waiting job that was read during a failed claim. An existing entry for the job is
-   * kept, because it may be newer.
+   * Caches a waiting job that was read by a failed claim or a rescan. An existing entry for the job
+   * is kept, because it may be newer.
    */
   addIfUnknown(id: string, job: unknown, wallMs: number): void {
     if (!this.entries.has(id) && isJob(job) && job.state === 'waiting')

@@ -3,8 +3,9 @@
  * of deleted tables in the background.
  */
 
-import { setTimeout } from '../../../workers/system/host-time.ts';
-import { tryOnce } from '../background.ts';
+import { hostTime, setTimeout } from '../../../workers/system/host-time.ts';
+import { FailureStreak } from '../../core/base/failure-streak.ts';
+import { retryUntilDone, tryOnce } from '../background.ts';
 import { type FaultDraws, lagsOf } from '../faults.ts';
 import type { Sender } from '../sender.ts';
 import { toDynamoError } from './errors.ts';
@@ -258,6 +259,10 @@ export class DynamoService {
   /** The chain of background jobs that remove the items of deleted tables, one job at a time. */
   private clearing: Promise<unknown> = Promise.resolve();
   private isClearingDue = false;
+  private readonly clearingFailures = new FailureStreak(
+    hostTime,
+    'Removing the items of deleted tables',
+  );
 
   constructor(cluster: DynamoCluster, faults: FaultDraws, check: RequestCheck = () => {}) {
     this.check = check;
@@ -266,9 +271,11 @@ export class DynamoService {
     this.unregisterLags = this.catalog.registerLags(() => lagsOf(faults.options));
     // An earlier process may have left items of deleted tables behind.
     setTimeout(() => this.clearNow(), START_DELAY_MS).unref();
-    // An error from opening the tables is ignored here, because it recurs when a request uses the
-    // affected table.
-    void tryOnce(() => this.catalog.open());
+    void retryUntilDone(
+      'Resuming the TTL and index backfills of tables',
+      () => this.catalog.open(),
+      this.closing.signal,
+    );
   }
 
   /**
@@ -340,6 +347,6 @@ export class DynamoService {
    * rest.
    */
   private clearDropped(): Promise<unknown> {
-    return tryOnce(() => this.catalog.clearDropped(this.closing.signal));
+    return tryOnce(() => this.catalog.clearDropped(this.closing.signal), this.clearingFailures);
   }
 }

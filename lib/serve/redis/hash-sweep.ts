@@ -39,7 +39,13 @@ export class HashSweep {
    * aborts.
    */
   work(signal: AbortSignal): Promise<void> {
-    return runPeriodically(() => this.sweep(), PAUSE_MS, PAUSE_FACTOR, signal);
+    return runPeriodically(
+      'Removing the fields of deleted Redis hashes',
+      () => this.sweep(),
+      PAUSE_MS,
+      PAUSE_FACTOR,
+      signal,
+    );
   }
 
   /**

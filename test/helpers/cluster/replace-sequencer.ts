@@ -44,5 +44,10 @@ export function replaceSequencer(cluster: SimulatedCluster, limits: object = {})
   const items = openItems(shared);
   const environment = { ...shared, items };
   Reflect.set(cluster, 'mapEnvironment', environment);
-  return { items, environment, delays, counts };
+  /** Stops the sequencer without a clean shutdown. Its further writes never reach the nodes. */
+  const crash = () => {
+    Object.assign(client, { startPut: () => {} });
+    void items.close();
+  };
+  return { items, environment, delays, counts, crash };
 }

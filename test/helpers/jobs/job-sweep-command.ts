@@ -2,8 +2,10 @@
  * `npm run verify -- job-sweep`: runs the job queue in the simulator with all faults. Exits with
  * status 1 if an invariant is violated.
  */
+
 import { Command } from 'commander';
 import { describeFailure } from '../../../lib/simulator.ts';
+import { sweepJobLiveness } from './job-liveness.ts';
 import { sweepJobs } from './job-sweep.ts';
 
 const options = new Command('npm run verify -- job-sweep')
@@ -16,7 +18,9 @@ const options = new Command('npm run verify -- job-sweep')
   .opts<{ seeds: number; from: number }>();
 
 console.log(`seeds from ${options.from}`);
-const { seeds, failures, faults } = await sweepJobs(options.from, options.seeds);
-for (const failure of failures) console.log(describeFailure(failure));
-console.log(`${seeds} seeds, ${failures.length} failed; faults:`, faults);
-process.exitCode = failures.length === 0 ? 0 : 1;
+for (const [name, sweep] of Object.entries({ safety: sweepJobs, liveness: sweepJobLiveness })) {
+  const { seeds, failures, faults } = await sweep(options.from, options.seeds);
+  for (const failure of failures) console.log(describeFailure(failure));
+  console.log(`${name}: ${seeds} seeds, ${failures.length} failed; faults:`, faults);
+  if (failures.length > 0) process.exitCode = 1;
+}

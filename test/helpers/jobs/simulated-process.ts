@@ -40,6 +40,8 @@ export class SimulatedProcess extends MapAccess {
   /** The skew of the process's wall clock, which is positive if the clock is ahead. */
   aheadMs = 0;
   isKilled = false;
+  /** The background tasks that were reported as failing. */
+  readonly failing = new Set<string>();
   /**
    * Called after a change was applied, or a service has responded. If it throws, the process receives
    * that error as the response.
@@ -71,6 +73,7 @@ export class SimulatedProcess extends MapAccess {
         return wallMs();
       },
       sleep: (durationMs) => this.awake(() => cluster.sleep(durationMs)),
+      onKeepsFailing: (activity) => this.failing.add(activity),
     };
     const items: ItemAccess = {
       ...sequencer,

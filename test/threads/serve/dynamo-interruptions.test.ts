@@ -258,7 +258,7 @@ test('work in the background is tried again until the cluster is closed', async 
     const error = ends.shift();
     if (error) throw error;
   };
-  await within(runPeriodically(work, 0, 0, noSignal), () => ends);
+  await within(runPeriodically('Testing', work, 0, 0, noSignal), () => ends);
   t.deepEqual(ends, [null]);
 });
 

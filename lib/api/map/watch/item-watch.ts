@@ -18,6 +18,9 @@ import type { ChangeQueue } from './change-queue.ts';
 /** The maximum number of items that may change in a partition while it is being scanned. */
 const CHANGING_COUNT_MAX = 100_000;
 
+/** A watch of more items than this does not look for the in-doubt items that it has missed. */
+const REPORTED_COUNT_MAX = 1_000_000;
+
 export class ItemWatch {
   private readonly to: RecordKey;
   private readonly queue: ChangeQueue;
@@ -30,6 +33,8 @@ export class ItemWatch {
   private position = '' as RecordKey;
   /** The keys in the current partition that changed during the scan, and must be reread. */
   private readonly changing = new Set<RecordKey>();
+  /** The existing items that have been reported, or `null` if they are not tracked. */
+  private reported: Set<RecordKey> | null = null;
 
   /**
    * @param to The exclusive upper bound of the watched keys.
@@ -45,7 +50,7 @@ export class ItemWatch {
     if (partition > this.listedEnd) return;
     const isUnlisted = partition === this.listedEnd && recordKey > this.position;
     if (isUnlisted || this.changing.has(recordKey)) this.readAgain(recordKey);
-    else this.queue.add(change);
+    else this.report(change);
   }
 
   /** Starts the scan of a partition. All lower partitions must be done. */
@@ -63,7 +68,7 @@ export class ItemWatch {
     const { recordKey } = change;
     this.position = recordKey;
     if (isChanging) this.readAgain(recordKey);
-    else if (!this.changing.has(recordKey)) this.queue.add(change);
+    else if (!this.changing.has(recordKey)) this.report(change);
   }
 
   /**
@@ -89,11 +94,32 @@ export class ItemWatch {
    */
   show(change: StoredChange): void {
     this.changing.delete(change.recordKey);
-    if (change.item.value !== null) this.queue.add(change);
+    if (change.item.value !== null) this.report(change);
   }
 
   endList(): void {
     this.listedEnd = Number.POSITIVE_INFINITY;
+  }
+
+  /** Starts or stops tracking the reported items, which {@link mayHaveMissed} needs. */
+  setTracking(isTracking: boolean): void {
+    this.reported = isTracking ? new Set() : null;
+  }
+
+  get isTracking(): boolean {
+    return this.reported !== null;
+  }
+
+  /** True if the consumer does not know that the item exists. */
+  mayHaveMissed(key: RecordKey): boolean {
+    return this.reported?.has(key) === false;
+  }
+
+  private report(change: StoredChange): void {
+    this.queue.add(change);
+    if (this.reported === null) return;
+    if (change.item.value === null) this.reported.delete(change.recordKey);
+    else if (this.reported.add(change.recordKey).size > REPORTED_COUNT_MAX) this.reported = null;
   }
 
   private readAgain(key: RecordKey): void {

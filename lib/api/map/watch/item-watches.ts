@@ -6,7 +6,9 @@
  * Expiry times come from a keys-only scan. Watches of the same range share that scan, and it is
  * skipped for ranges that are known to have no expiring items.
  */
+
 import { type PartitionId, type RecordKey, splitRecordKey } from '../../../core/base/address.ts';
+import { FailureStreak } from '../../../core/base/failure-streak.ts';
 import type { HostTime } from '../../../core/base/time.ts';
 import { decodeVersionSet, expiryOf, NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import type { Limits } from '../../../core/config/limits.ts';
@@ -18,6 +20,7 @@ import { findItem, type Item, itemAt } from '../item.ts';
 import type { ItemAccess } from '../item-access.ts';
 import type { ItemLocation } from '../item-requests.ts';
 import { scanItems } from '../item-scan.ts';
+import { rescanUntilSettled } from '../rescan-until-settled.ts';
 import type { Sequencer } from '../sequencer.ts';
 import { run } from '../steps.ts';
 import type { ChangeListener, StoredChange } from './change-feed.ts';
@@ -80,6 +83,7 @@ export class ItemWatches {
   private readonly items: Pick<ItemAccess, 'ready' | 'read'>;
   private readonly all = new Set<OpenWatch>();
   private readonly expiries: ExpiryQueue;
+  private readonly expiryFailures: FailureStreak;
   /**
    * The key ranges in which no item expires. When a key is written with an expiry time, every range
    * that contains the key is removed from this list. The same applies to `beingRead`, the ranges
@@ -98,6 +102,7 @@ export class ItemWatches {
     this.sequencer = sequencer;
     this.items = items;
     const { time } = environment;
+    this.expiryFailures = new FailureStreak(time, 'Deleting the expired items of a watch');
     this.expiries = new ExpiryQueue({
       time,
       countMax: environment.limits.watchExpiryCountMax,
@@ -141,7 +146,7 @@ export class ItemWatches {
     this.all.add(open);
     this.sequencer.changes.add(open);
     if (this.sequencer.isClosed) queue.close(closedError('watch'));
-    if (isInitial) void this.list(open);
+    if (isInitial) void this.listUntilSettled(open);
     else open.areExpiriesLoaded = this.loadExpiries(open);
     return { take: () => queue.take(), close: () => queue.close(null) };
   }
@@ -159,6 +164,47 @@ export class ItemWatches {
 
   // ------------------------------------------------- Listing the existing items for a new watch
 
+  /** Lists the existing items, and later those that in-doubt writes turn out to have created. */
+  private async listUntilSettled(open: OpenWatch): Promise<void> {
+    if (this.sequencer.isSettled) return this.list(open);
+    const { watch, queue, settings } = open;
+    watch.setTracking(true);
+    const rescanned = rescanUntilSettled({
+      time: this.environment.time,
+      activity: 'Scanning a watched map after a crash',
+      isSettled: () => this.items.ready(settings),
+      hasEnded: () => queue.hasEnded || !watch.isTracking,
+      scan: () => listed.then(() => this.listMissed(open)),
+    });
+    const listed = this.list(open);
+    await rescanned;
+    watch.setTracking(false);
+  }
+
+  private async listMissed(open: OpenWatch): Promise<void> {
+    const { watch, queue, settings } = open;
+    const records = scanRecords(this.environment, keyScanOf(open), settings);
+    for await (const { key: recordKey, partition } of records) {
+      if (queue.hasEnded) return;
+      if (!watch.mayHaveMissed(recordKey)) continue;
+      await this.reread({ partition, recordKey }, (item) => {
+        this.trackExpiry({ partition, recordKey }, item);
+        if (watch.mayHaveMissed(recordKey))
+          watch.show({ recordKey, item, before: null, isInitial: false });
+      });
+    }
+  }
+
+  /**
+   * Reads an item under its lock. When `onItem` is called, the item's next change may already hold
+   * the lock, but cannot have been applied yet.
+   */
+  private reread(location: ItemLocation, onItem: (item: Item) => void): Promise<void> {
+    return new Promise((onDone, onFailed) =>
+      run(this.sequencer.expire(location), (item) => onDone(onItem(item)), onFailed),
+    );
+  }
+
   private async list(open: OpenWatch): Promise<void> {
     const { request, watch, queue } = open;
     const { partitionCount } = this.environment.ring;
@@ -168,15 +214,9 @@ export class ItemWatches {
         watch.enter(partition);
         await this.listPartition(open, partition);
         for (const recordKey of watch.endPartition()) {
-          await new Promise<void>((onDone, onFailed) => {
-            const show = (item: Item) => {
-              // The item has not changed since it was reread. Its next change may already hold the
-              // item's lock, but cannot have been applied yet.
-              watch.show(initialChange(recordKey, item));
-              onDone();
-            };
-            run(this.sequencer.expire({ partition, recordKey }), show, onFailed);
-          });
+          await this.reread({ partition, recordKey }, (item) =>
+            watch.show(initialChange(recordKey, item)),
+          );
         }
         if (queue.hasEnded) return;
       }
@@ -253,9 +293,9 @@ export class ItemWatches {
   }
 
   private async scanExpiries(open: OpenWatch): Promise<boolean> {
-    const { settings, sinceMs, request, queue } = open;
+    const { settings, sinceMs, queue } = open;
     const { time } = this.environment;
-    const home = request.partition === null ? {} : { home: request.partition, isHomeOnly: true };
+    const failures = new FailureStreak(time, 'Reading the expiry times of watched items');
     const environment = { ...this.environment, time: { wallMs: sinceMs } };
     const { name } = splitRecordKey(open.from);
     while (!queue.hasEnded) {
@@ -265,7 +305,7 @@ export class ItemWatches {
       try {
         await this.items.ready(settings);
         if (this.sequencer.hasWrittenAll && this.expiring?.has(name) === false) return true;
-        const scan = { ...scanOf(open, true), ...home };
+        const scan = keyScanOf(open);
         for await (const { key, partition, record } of scanRecords(environment, scan, settings)) {
           if (queue.hasEnded) return false;
           const expiresMs = expiryOf(decodeVersionSet(record));
@@ -277,7 +317,8 @@ export class ItemWatches {
           this.rangesWithoutExpiry = [...this.rangesWithoutExpiry, range].slice(-RANGE_COUNT_MAX);
         }
         return true;
-      } catch {
+      } catch (error) {
+        failures.add(error);
         // The nodes are unavailable, so the scan is retried. An expired item could not be deleted
         // now anyway.
         await time.sleep(RETRY_DELAY_MS, true);
@@ -289,9 +330,14 @@ export class ItemWatches {
   }
 
   private expire(location: ItemLocation): void {
-    const onDone = (item: Item) => this.trackExpiry(location, item);
-    const onFailed = () =>
+    const onDone = (item: Item) => {
+      this.expiryFailures.reset();
+      this.trackExpiry(location, item);
+    };
+    const onFailed = (error: unknown) => {
+      this.expiryFailures.add(error);
       this.expiries.schedule(location, this.environment.time.wallMs + RETRY_DELAY_MS);
+    };
     if (this.all.size > 0) run(this.sequencer.expire(location), onDone, onFailed);
   }
 }
@@ -303,6 +349,11 @@ function covers(range: Range, { from, to, partition }: Range): boolean {
 
 function scanOf({ from, to }: OpenWatch, keysOnly: boolean): Scan {
   return { from, to, order: 'ascending', limit: Number.POSITIVE_INFINITY, keysOnly };
+}
+
+function keyScanOf(open: OpenWatch): Scan {
+  const { partition: home } = open;
+  return { ...scanOf(open, true), ...(home !== null && { home, isHomeOnly: true }) };
 }
 
 function initialChange(recordKey: RecordKey, item: Item): StoredChange {

@@ -52,5 +52,11 @@ export async function sweepExpired(
     }
   };
   await sleepUnlessAborted(PAUSE_MS, signal);
-  await runPeriodically(sweep, PAUSE_MS, PAUSE_FACTOR, signal);
+  await runPeriodically(
+    `Deleting the expired items of the table ${table.record.name}`,
+    sweep,
+    PAUSE_MS,
+    PAUSE_FACTOR,
+    signal,
+  );
 }

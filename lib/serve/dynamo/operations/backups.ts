@@ -352,7 +352,7 @@ async function abandon(catalog: Catalog, table: Pick<TableRecord, 'id' | 'name'>
     dropped.abort();
   };
   await tryOnce(drop);
-  void runPeriodically(drop, RETRY_MS, 0, dropped.signal);
+  void runPeriodically('Deleting a partly restored table', drop, RETRY_MS, 0, dropped.signal);
 }
 
 /**

@@ -8,6 +8,7 @@
 
 import { randomUUID } from 'node:crypto';
 import { hostTime } from '../../../../workers/system/host-time.ts';
+import { FailureStreak } from '../../../core/base/failure-streak.ts';
 import { KeyQueue } from '../../../core/base/key-queue.ts';
 import { inParallel, inBatches as partsOfList } from '../../../core/base/parallel.ts';
 import { type ClusterMap, isRingletError } from '../../../index.ts';
@@ -27,6 +28,9 @@ import type { TableRecord, TableSettings } from './table-record.ts';
  * listing the tables involves few nodes.
  */
 const ALL = 'all';
+
+/** The delay before a failed watch of the table definitions is restarted. */
+const REWATCH_MS = 1000;
 
 /**
  * The number of deleted tables whose items are removed concurrently. It is small because all
@@ -131,6 +135,7 @@ export class Catalog {
    * closes.
    */
   private async watchOtherProcesses(): Promise<void> {
+    const failures = new FailureStreak(hostTime, 'Watching the table definitions');
     for (;;) {
       try {
         for await (const { key } of this.records.watch({ group: ALL })) {
@@ -140,7 +145,12 @@ export class Catalog {
         }
         return;
       } catch (error) {
-        if (!isRingletError(error, 'RINGLET_WATCH_BEHIND')) return;
+        if (isRingletError(error, 'RINGLET_CLOSED')) return;
+        if (isRingletError(error, 'RINGLET_WATCH_BEHIND')) failures.reset();
+        else {
+          failures.add(error);
+          await hostTime.sleep(REWATCH_MS, true);
+        }
         for (const name of this.cached.keys()) this.stale.add(name);
       }
     }

@@ -3,6 +3,8 @@
  * the TTL sweep, and waiting for index backfills.
  */
 
+import { hostTime } from '../../../../workers/system/host-time.ts';
+import { FailureStreak } from '../../../core/base/failure-streak.ts';
 import { sleepUnlessAborted, tryOnce } from '../../background.ts';
 import { CHANGE_TTL_MS, type Change, ChangeLog } from '../changes/change-log.ts';
 import { sweepExpired } from '../changes/expiry-sweep.ts';
@@ -82,13 +84,17 @@ export class Table {
   private async awaitBackfill(): Promise<void> {
     const { signal } = this.closing;
     const next = () => this.record.indexes.find(({ isFilling }) => isFilling);
+    const failures = new FailureStreak(
+      hostTime,
+      `Backfilling an index of the table ${this.record.name}`,
+    );
     for (let index = next(); index !== undefined && !signal.aborted; index = next()) {
       const { id } = index;
       const isOpen = await tryOnce(async () => {
         // An index query with limit 0 returns nothing, but waits until the index is built.
         for await (const _ of this.items.byIndex({ index: id, limit: 0 }));
         await this.environment.onBackfilled(this.record, { id });
-      });
+      }, failures);
       if (!isOpen) break;
       // If the index is still backfilling, nodes may be down, so the next attempt is delayed.
       if (next()?.id === id) await sleepUnlessAborted(RETRY_MS, signal);

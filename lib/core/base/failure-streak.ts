@@ -1,0 +1,37 @@
+/**
+ * Counts the consecutive failures of a background task, and reports them to the host once they
+ * persist. Every loop that retries without a limit uses it, so that none of them fails silently.
+ */
+import type { HostTime } from './time.ts';
+
+/** A streak is reported once it reaches both limits, so a failover or a restart stays quiet. */
+const FAILURE_COUNT_MIN = 3;
+const DURATION_MS_MIN = 10_000;
+
+type Host = Pick<HostTime, 'nowMs' | 'onKeepsFailing'>;
+
+export class FailureStreak {
+  private readonly host: Host;
+  private readonly activity: string;
+  private count = 0;
+  private startMs = 0;
+
+  /** @param activity The subject of the warning, such as `Deleting expired items`. */
+  constructor(host: Host, activity: string) {
+    this.host = host;
+    this.activity = activity;
+  }
+
+  add(error: unknown): void {
+    const { nowMs } = this.host;
+    if (this.count++ === 0) this.startMs = nowMs;
+    const durationMs = nowMs - this.startMs;
+    if (this.count >= FAILURE_COUNT_MIN && durationMs >= DURATION_MS_MIN)
+      this.host.onKeepsFailing?.(this.activity, durationMs, error);
+  }
+
+  /** Ends the streak after a success. */
+  reset(): void {
+    this.count = 0;
+  }
+}

@@ -1,0 +1,68 @@
+/** The warnings of background tasks that keep failing. These tests use virtual time. */
+import test from 'ava';
+import { bytes } from '../../../lib/core/base/codecs.ts';
+import { RingletError } from '../../../lib/core/errors.ts';
+import { PLAIN_PREFIX } from '../../../lib/jobs/job.ts';
+import { backgroundWarnings } from '../../../workers/system/background-warnings.ts';
+import { SimulatedJobs } from '../../helpers/jobs/simulated-process.ts';
+import { nextWarning } from '../../helpers/runner/next-warning.ts';
+
+test('a long outage is reported, but several short ones are not', async (t) => {
+  const jobs = new SimulatedJobs<string>({ leaseMs: 2000 }, { requestTimeoutMs: 500 });
+  const { process } = jobs.work(() => jobs.cluster.sleep(1000));
+  const failingAfter = async (outageMs: number) => {
+    await jobs.add('task');
+    await jobs.run(500);
+    await jobs.outage(outageMs);
+    await jobs.run(4000);
+    return [...process.failing, ...process.host.failing];
+  };
+  for (const outageMs of [4000, 4000]) t.deepEqual(await failingAfter(outageMs), []);
+  t.deepEqual(await failingAfter(15_000), [
+    'Renewing a worker\'s lease in the queue "jobs"',
+    'Updating a job in the queue "jobs"',
+  ]);
+});
+
+test('a request that fails in every new session is reported', async (t) => {
+  const jobs = new SimulatedJobs<string>();
+  const { process } = jobs.work();
+  process.onRequest = (request) => {
+    if ((request as { type: string }).type === 'next')
+      throw new RingletError('RINGLET_VALUE_TYPE', 'The request cannot be encoded');
+  };
+  await jobs.run(13_000);
+  t.deepEqual([...process.failing], ['Calling the dispatcher in the queue "jobs"']);
+});
+
+test('a dispatcher that cannot read its queue is reported', async (t) => {
+  const jobs = new SimulatedJobs<string>();
+  const raw = jobs.cluster.map('jobs', { codec: bytes });
+  await jobs.add('task');
+  await jobs.settle(raw.removeIndex('line'));
+  await jobs.settle(raw.set(`${PLAIN_PREFIX}0`, Uint8Array.of(0)));
+  const { process } = jobs.work();
+  await jobs.run(13_000);
+  t.deepEqual([...process.host.failing], ['Reading jobs in the queue "jobs"']);
+});
+
+test('a warning has its cause, and is repeated only after a minute', async (t) => {
+  let nowMs = 0;
+  const warn = backgroundWarnings(() => nowMs);
+  const cause = new Error('The disk is full.');
+  const repeated = nextWarning(/Sorting mail has been failing for [1-9]/);
+  for (nowMs of [0, 59_000, 60_000]) warn('Sorting mail', nowMs, cause);
+  const [warning] = await repeated;
+  t.like(warning, { code: 'RINGLET_BACKGROUND_FAILING', cause });
+  t.regex(warning.message, /for 60 s.* The disk is full/);
+});
+
+test('drain() returns if the remaining jobs are lost with their replicas', async (t) => {
+  const jobs = new SimulatedJobs<string>({}, { nodes: 1 });
+  await jobs.add('task');
+  const drained = jobs.queue.drain();
+  await jobs.run(500);
+  jobs.cluster.node('a').wipe();
+  jobs.cluster.heal();
+  await t.notThrowsAsync(jobs.settle(drained));
+});
