@@ -6,10 +6,12 @@
  * - Neither framework appears in the type declarations. `express-session` is loaded only if it uses
  *   the store, and Fastify never is.
  */
+
 import { EventEmitter } from 'node:events';
 import type { Store } from 'express-session';
 import { hostTime } from '../../workers/system/host-time.ts';
 import { invalidOption, noOptions, readOptions } from '../core/base/check.ts';
+import { rejectRestriction } from '../core/base/ignored-arguments.ts';
 import { requestEach } from '../core/base/lists.ts';
 import { isRingletError, messageOf, RingletError } from '../core/errors.ts';
 import type { ClusterMap, MapStore } from '../index.ts';
@@ -152,6 +154,7 @@ export class SessionStore extends EventEmitter {
 
   /** Destroys all sessions. It is not atomic, so a session that is created concurrently may remain. */
   clear(callback?: (error?: unknown) => void): void {
+    rejectRestriction('clear', 'destroys all sessions', [callback]);
     respond(callback, async () => {
       const ids: string[] = [];
       for await (const [id] of this.entries()) ids.push(id);

@@ -1,5 +1,7 @@
 /** Starts and stops the DynamoDB and Redis servers of a cluster, which share one fault injector. */
+
 import { checkOneOf, invalidOption, readOptions } from '../core/base/check.ts';
+import { rejectRestriction } from '../core/base/ignored-arguments.ts';
 import type { Cluster } from '../index.ts';
 import { createControl } from './control.ts';
 import { checkAlternatorSupport } from './dynamo/alternator.ts';
@@ -160,7 +162,9 @@ export class ServedCluster {
    * @throws {RingletError} the same errors as `cluster.transaction` if nodes are down
    * @example afterEach(() => server.clear());
    */
-  async clear(): Promise<void> {
+  clear(): Promise<void>;
+  async clear(...args: unknown[]): Promise<void> {
+    rejectRestriction('clear', 'deletes all data', args);
     await Promise.all([this.dynamo.clear(), this.redis.clear()]);
   }
 

@@ -6,6 +6,7 @@
  * Invariant: this module has no top-level `await` and no heavy imports. The package ships it as a
  * single CommonJS file, because Jest cannot load ES modules.
  */
+
 import fs from 'node:fs';
 import type { TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
@@ -17,6 +18,7 @@ import {
   threadId,
   Worker,
 } from 'node:worker_threads';
+import { rejectRestriction } from '../core/base/ignored-arguments.ts';
 import { isRingletError, RingletError } from '../core/errors.ts';
 import type { FaultOptions, FaultsMet } from '../serve/fault-options.ts';
 import { redirectClients } from '../serve/test-environment.ts';
@@ -117,7 +119,9 @@ class TestServer {
    * @throws {RingletError} if nodes are down
    * @example beforeAll(() => server.clear());
    */
-  async clear(): Promise<void> {
+  clear(): Promise<void>;
+  async clear(...args: unknown[]): Promise<void> {
+    rejectRestriction('clear', 'deletes all data', args);
     await this.call('clear');
   }
 
@@ -128,7 +132,9 @@ class TestServer {
    * @throws {RingletError} RINGLET_CLOSED if the server is closed
    * @example afterEach(() => server.reset());
    */
-  async reset(): Promise<void> {
+  reset(): Promise<void>;
+  async reset(...args: unknown[]): Promise<void> {
+    rejectRestriction('reset', 'deletes all data', args);
     await this.call('reset');
   }
 

@@ -1,7 +1,9 @@
 /** `cluster.node(id)`: a handle for stopping, restarting and monitoring one node. */
+
 import type { ActorAddress } from '../../core/base/address.ts';
 import { invalidOption } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
+import { rejectRestriction } from '../../core/base/ignored-arguments.ts';
 import type { ClusterHost } from '../../core/runtime/host.ts';
 
 /** The part of a thread's statistics that holds the statistics of its nodes. */
@@ -67,7 +69,9 @@ export class ClusterNode<NodeStats> {
    * @throws {RingletError} RINGLET_DATADIR if the files cannot be deleted, or if the node's
    * directory is missing because its disk is not mounted.
    */
-  async wipe(): Promise<void> {
+  wipe(): Promise<void>;
+  async wipe(...args: unknown[]): Promise<void> {
+    rejectRestriction('wipe', 'deletes all files of the node', args);
     await this.host.wipeNode(this.address);
   }
 

@@ -8,9 +8,11 @@
  *
  * Invariant: all changes of a plan are proposed in one message, and take effect together.
  */
+
 import type { ActorAddress } from '../../../core/base/address.ts';
 import { readOptions, show } from '../../../core/base/check.ts';
 import { inspect } from '../../../core/base/console.ts';
+import { rejectRestriction } from '../../../core/base/ignored-arguments.ts';
 import type { ClusterConfig } from '../../../core/config/cluster-config.ts';
 import {
   checkRack,
@@ -360,7 +362,9 @@ export class RingPlan {
    * `cluster.ring()`. If the changes were not accepted, a new plan can add the same nodes.
    * @example await (await plan.commit()).done;
    */
-  commit(): Promise<RingTransition> {
+  commit(): Promise<RingTransition>;
+  async commit(...args: unknown[]): Promise<RingTransition> {
+    rejectRestriction('commit', 'applies the whole plan', args);
     return this.scope.queue.run(() => this.commitNow());
   }
 

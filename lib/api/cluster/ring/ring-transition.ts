@@ -5,8 +5,10 @@
  * The change does not depend on this object. The members complete it themselves, even after a
  * restart.
  */
+
 import type { ActorAddress, PartitionId } from '../../../core/base/address.ts';
 import { inspect } from '../../../core/base/console.ts';
+import { rejectRestriction } from '../../../core/base/ignored-arguments.ts';
 import type { ClusterConfig } from '../../../core/config/cluster-config.ts';
 import { RingletError } from '../../../core/errors.ts';
 import type { ProposedChange } from '../../../core/protocol/messages.ts';
@@ -243,7 +245,9 @@ export class RingTransition {
    *
    * @throws {RingletError} RINGLET_CLOSED
    */
-  pause(): Promise<void> {
+  pause(): Promise<void>;
+  async pause(...args: unknown[]): Promise<void> {
+    rejectRestriction('pause', 'pauses all rebalancing', args);
     return this.scope.host.pauseTransfers(true);
   }
 
@@ -268,7 +272,9 @@ export class RingTransition {
    * @throws {RingletError} RINGLET_RING_CHANGE if a node was removed or has already left, or if the
    * change was already canceled or has finished. Also the same errors as `plan.commit()`.
    */
-  async cancel(): Promise<void> {
+  cancel(): Promise<void>;
+  async cancel(...args: unknown[]): Promise<void> {
+    rejectRestriction('cancel', 'rolls back the whole change', args);
     if (this.isCancelled) {
       throw refused(
         'the change has already been canceled',
