@@ -6,7 +6,7 @@
  * encoding, because V8's would include their entire underlying buffer.
  */
 import { Deserializer, Serializer } from 'node:v8';
-import type { Codec } from '../core/base/codec.ts';
+import { type Codec, readOnlyDecode } from '../core/base/codec.ts';
 import { classOf, hidesContent } from '../core/base/json.ts';
 import { messageOf, RingletError, typeName } from '../core/errors.ts';
 
@@ -99,13 +99,13 @@ export function structured<T>(): Codec<T> {
         });
       }
     },
-    decode(encoded: Uint8Array): T {
+    decode: readOnlyDecode((encoded: Uint8Array): T => {
       if (encoded[0] !== FORMAT)
         throw new TypeError('The bytes were not written by the `structured` codec');
       const deserializer = new ValueDeserializer(encoded.subarray(1));
       deserializer.readHeader();
       return deserializer.readValue() as T;
-    },
+    }),
   });
 }
 

@@ -3,7 +3,7 @@
  */
 import { copyBytes, isBytes } from '../../core/base/bytes.ts';
 import { invalidOption, show } from '../../core/base/check.ts';
-import { type Codec, isExclusive } from '../../core/base/codec.ts';
+import { type Codec, decodeShared, isExclusive } from '../../core/base/codec.ts';
 import type { ItemKey } from '../../core/base/key.ts';
 import { isRingletError, RingletError, typeName, withCaller } from '../../core/errors.ts';
 
@@ -81,7 +81,7 @@ export class ValueFormat<T> {
    */
   decode(value: Uint8Array, key: ItemKey): T {
     try {
-      return this.codec.decode(value);
+      return decodeShared(this.codec, value);
     } catch (cause) {
       const named = Array.isArray(key) ? `[${key.map(show).join(', ')}]` : show(key);
       const owner = `${this.kind} ${show(this.name)}`;

@@ -1,5 +1,5 @@
 /** `cluster.replicas`: shows what each node stores for a key. */
-import type { Codec } from '../../core/base/codec.ts';
+import { type Codec, decodeShared } from '../../core/base/codec.ts';
 import { decodeVersionSet, siblingsOf } from '../../core/clock/version-set.ts';
 import type { VersionVector } from '../../core/clock/version-vector.ts';
 import { CORRUPT, type StoredRecord } from '../../core/store/partition-store.ts';
@@ -59,7 +59,7 @@ export function viewRecord<T>(
   }
   const set = decodeVersionSet(record);
   const siblings = siblingsOf(set).map(({ actor, counter, value }) => ({
-    value: value === null ? undefined : codec.decode(value),
+    value: value === null ? undefined : decodeShared(codec, value),
     isTombstone: value === null,
     actor,
     counter,

@@ -119,7 +119,7 @@ class Generation {
     cached.isTaken = isTaken;
     const { long, start, length, sequenceNumber, expiresMs } = cached;
     const held = length < 0 ? null : (long ?? this.bytes.subarray(start, start + length));
-    // A codec may mutate the bytes that it decodes, so bytes that stay in the cache are copied.
+    // Bytes that stay in the cache are copied, because its buffer is reused.
     const value = held === null || (isTaken && held === long) ? held : copyBytes(held);
     return { value, sequenceNumber, expiresMs, isOnMajority: true };
   }

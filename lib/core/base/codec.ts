@@ -1,4 +1,5 @@
 /** The interface of codecs, which convert an application's values to bytes and back. */
+import { copyBytes } from './bytes.ts';
 
 /**
  * Serializes values of type `T` to bytes and back. The built-in codecs are `json()`, `string`,
@@ -15,8 +16,8 @@ export interface Codec<T> {
    */
   encode(value: T): Uint8Array;
   /**
-   * Deserializes a value. It must not keep a reference to `bytes`. If it throws, the read fails
-   * with RINGLET_VALUE_UNREADABLE.
+   * Deserializes a value. It may modify `bytes`, but must not keep a reference to them. If it
+   * throws, the read fails with RINGLET_VALUE_UNREADABLE.
    */
   decode(bytes: Uint8Array): T;
   /**
@@ -49,4 +50,22 @@ export function exclusiveEncode<Own extends Encode>(encode: Own): Own {
 
 export function isExclusive(encode: Encode): boolean {
   return exclusive.has(encode);
+}
+
+type Decode = (bytes: Uint8Array) => unknown;
+
+const readOnly = new WeakSet<Decode>();
+
+/** Marks a `decode` function as neither modifying nor retaining its input, which saves a copy. */
+export function readOnlyDecode<Own extends Decode>(decode: Own): Own {
+  readOnly.add(decode);
+  return decode;
+}
+
+/**
+ * Decodes bytes that caches, watches or a write in flight may also use. An application's codec gets
+ * a copy, and must be called only through this function.
+ */
+export function decodeShared<T>(codec: Codec<T>, bytes: Uint8Array): T {
+  return codec.decode(readOnly.has(codec.decode) ? bytes : copyBytes(bytes));
 }

@@ -6,7 +6,7 @@
  */
 import { RingletError, typeName } from '../errors.ts';
 import { isBytes } from './bytes.ts';
-import { type Codec, exclusiveEncode } from './codec.ts';
+import { type Codec, exclusiveEncode, readOnlyDecode } from './codec.ts';
 
 /** The codec for `Uint8Array` values, which it stores unchanged. It is the default for buckets. */
 export const bytes: Codec<Uint8Array> = Object.freeze({
@@ -35,9 +35,10 @@ export const bytes: Codec<Uint8Array> = Object.freeze({
     }
     return value;
   },
-  decode(encoded: Uint8Array): Uint8Array {
-    return encoded.slice();
-  },
+  decode: readOnlyDecode((encoded: Uint8Array): Uint8Array => {
+    // `slice()` would not copy a Buffer.
+    return new Uint8Array(encoded);
+  }),
 });
 
 function unstableBuffer(reason: string): RingletError {
@@ -77,7 +78,7 @@ export const string: Codec<string> = Object.freeze({
     }
     return encoder.encode(value);
   }),
-  decode(encoded: Uint8Array): string {
+  decode: readOnlyDecode((encoded: Uint8Array): string => {
     return decoder.decode(encoded);
-  },
+  }),
 });

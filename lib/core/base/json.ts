@@ -8,7 +8,7 @@
 import { RingletError, typeName } from '../errors.ts';
 import { binaryStringOf, bytesOfBinaryString, bytesOfText, isBytes } from './bytes.ts';
 import { checkInteger, shorten } from './check.ts';
-import { type Codec, exclusiveEncode } from './codec.ts';
+import { type Codec, exclusiveEncode, readOnlyDecode } from './codec.ts';
 
 /** The default nesting depth that {@link json} accepts. */
 const DEPTH_DEFAULT = 64;
@@ -52,10 +52,10 @@ export function json<T>(options: { readonly depthMax?: number } = {}): Codec<T> 
       // unshared one.
       return bytesMax === undefined ? encoder.encode(text) : bytesOfText(text);
     }),
-    decode(encoded: Uint8Array): T {
+    decode: readOnlyDecode((encoded: Uint8Array): T => {
       const text = decoder.decode(encoded);
       return JSON.parse(text, text.includes(MARK) ? (revive as Reviver) : undefined) as T;
-    },
+    }),
   });
 }
 

@@ -1,7 +1,7 @@
 /** Decodes stored values and extracts their indexed fields. */
 
 import { show } from '../../../core/base/check.ts';
-import { type Codec, isExclusive } from '../../../core/base/codec.ts';
+import { type Codec, decodeShared, isExclusive } from '../../../core/base/codec.ts';
 import { bytes, string } from '../../../core/base/codecs.ts';
 import { json } from '../../../core/base/json.ts';
 import { RingletError } from '../../../core/errors.ts';
@@ -45,7 +45,7 @@ export function indexerOf<T>(codec: Codec<T>, keyBytesMax: number): LocalIndexer
       return indexes.map(() => NO_ENTRIES);
     let decoded: unknown;
     try {
-      decoded = reader.decode(value);
+      decoded = decodeShared(reader, value);
     } catch (cause) {
       const problem = `Cannot index the value, because the codec ${show(reader.name)} that the map's indexes use cannot decode it`;
       throw new RingletError('RINGLET_VALUE_UNREADABLE', problem, {

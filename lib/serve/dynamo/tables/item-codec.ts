@@ -5,6 +5,7 @@
  * key and sort key in that index. A field's path encodes both key schemas, so any process that
  * writes an item can maintain the index.
  */
+import { readOnlyDecode } from '../../../core/base/codec.ts';
 import type { Codec, IndexOptions } from '../../../index.ts';
 import type { Item } from '../values/attribute-value.ts';
 import { withHash } from './key-layout.ts';
@@ -16,13 +17,15 @@ const encoder = new TextEncoder();
 export const textCodec: Codec<string> = {
   name: 'dynamodb item as text',
   encode: (text) => encoder.encode(text),
-  decode: ({ buffer, byteOffset, length }) => Buffer.from(buffer, byteOffset, length).toString(),
+  decode: readOnlyDecode(({ buffer, byteOffset, length }) =>
+    Buffer.from(buffer, byteOffset, length).toString(),
+  ),
 };
 
 export const itemCodec: Codec<Item> = {
   name: 'dynamodb item',
   encode: (item) => textCodec.encode(JSON.stringify(item)),
-  decode: (bytes) => JSON.parse(textCodec.decode(bytes)) as Item,
+  decode: readOnlyDecode((bytes) => JSON.parse(textCodec.decode(bytes)) as Item),
   fieldAt(item, path) {
     const { part, index, table } = readPath(path);
     const entryKey = entryKeyOf({ keys: index }, table, item);
