@@ -4,6 +4,9 @@ import { once } from 'node:events';
 import test from 'ava';
 import { isStartedByNpm } from '../../lib/terminal/npm-parent.ts';
 import { commandLine } from '../helpers/command/command.ts';
+import { needing } from '../helpers/runner/wanting.ts';
+
+const posixTest = needing('a POSIX system', process.platform !== 'win32', test);
 
 const END_MS_MAX = 60_000;
 
@@ -25,8 +28,8 @@ for (const [script, isStarted] of scripts) {
 
 /** The shell that is killed starts another one, as npm does; with `exec` there is only one. */
 const shells = process.platform === 'linux' ? ['sh -c', 'exec sh -c'] : ['exec sh -c'];
-for (const shell of process.platform === 'win32' ? [] : shells) {
-  test(`a command ends when its starter is killed: ${shell}`, async (t) => {
+for (const shell of shells) {
+  posixTest(`a command ends when its starter is killed: ${shell}`, async (t) => {
     const words = commandLine(['page', '--port', '0']).map((word) => `"${word}"`);
     // What follows the command keeps the shell from becoming the command itself.
     const starter = spawn('sh', ['-c', `${shell} '${words.join(' ')}; true'; true`], {

@@ -17,9 +17,12 @@ import type { CallMessage } from '../../../workers/transport/call-port.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';
 import test from '../../helpers/runner/serial.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 import { hasContainers, inContainer } from '../../helpers/shared/containers.ts';
 import { SharedProcess, sharedOptions } from '../../helpers/shared/shared-process.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
+
+const linuxTest = needing('Linux', process.platform === 'linux', test);
 
 test('a folder with a long path is shared through a socket of this user alone', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'long '.repeat(30).trim(), 'data');
@@ -38,7 +41,7 @@ test('a folder with a long path is shared through a socket of this user alone', 
   t.deepEqual(sockets, [SOCKET_FILE]);
 });
 
-test('a folder with a long path needs no folder for temporary files', async (t) => {
+linuxTest('a folder with a long path needs no folder for temporary files', async (t) => {
   const dataDir = path.join(temporaryFolder(t), 'long '.repeat(30).trim(), 'data');
   const { TMPDIR } = process.env;
   t.teardown(() => {
@@ -47,8 +50,6 @@ test('a folder with a long path needs no folder for temporary files', async (t) 
   });
   process.env.TMPDIR = path.join(dataDir, 'missing');
   await using cluster = await Cluster.open({ ...sharedOptions, dataDir });
-  // Elsewhere than on Linux others are refused.
-  if (process.platform !== 'linux') return t.pass();
   const other = await SharedProcess.start(t, { dataDir });
   await other.call((own) => own.map('m').set('k', 1));
   t.is(await cluster.map('m').get('k'), 1);

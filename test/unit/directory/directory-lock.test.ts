@@ -24,6 +24,8 @@ import { needing } from '../../helpers/runner/wanting.ts';
 import { hasContainers, inContainer } from '../../helpers/shared/containers.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
+const posixTest = needing('a POSIX system', process.platform !== 'win32', test);
+
 const require = createRequire(import.meta.url);
 const module = new URL('../../../workers/directory/directory-lock.ts', import.meta.url).href;
 const isLinux = process.platform === 'linux';
@@ -248,8 +250,7 @@ test('taking the lock again needs no space', (t) => {
   lock.close();
 });
 
-test('`ps` tells the start time of a process too', (t) => {
-  if (process.platform === 'win32') return t.pass();
+posixTest('`ps` tells the start time of a process too', (t) => {
   const start = startTimeOf(process.pid);
   t.true(start === null || Math.abs(Date.parse(`${start} UTC`) - performance.timeOrigin) < 60_000);
   t.is(startTimeOf(2 ** 22 + 1), null);

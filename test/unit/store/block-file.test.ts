@@ -10,8 +10,10 @@ import { copyStore } from '../../../workers/store/store-copy.ts';
 import { copyChangingFile } from '../../../workers/system/copy-file.ts';
 import { FsyncScheduler } from '../../../workers/wal/fsync-scheduler.ts';
 import { WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 import { churn, createRunFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
 import { p0, putAndCommit, randomBytes, textAt } from '../../helpers/store/filled-store.ts';
+import { refersTo } from '../../helpers/store/open-files.ts';
 import {
   bytesOf,
   copyStoreFiles,
@@ -25,6 +27,8 @@ import {
   watchHandles,
   writeImage,
 } from '../../helpers/store/synced-files.ts';
+
+const posixTest = needing('a POSIX system', process.platform !== 'win32', test);
 
 test('the file of blocks shrinks when the records do, and only its owner can read it', (t) => {
   const { open, blocks, blockBytes } = createRunFile(t);
@@ -235,20 +239,22 @@ test('a store fails when it meets a damaged block, and is set aside the next tim
   replaced.close();
 });
 
-test('a store with runs notices that its blocks are deleted, and closes if its folder is', (t) => {
-  if (process.platform === 'win32') return t.pass();
-  const { open, blocks } = createRunFile(t);
-  const store = open();
-  churn(store, 2);
-  fs.rmSync(blocks);
-  t.throws(() => store.close(), { message: /-blocks" was deleted while it was open/ });
+posixTest(
+  'a store with runs notices that its blocks are deleted, and closes if its folder is',
+  (t) => {
+    const { open, blocks } = createRunFile(t);
+    const store = open();
+    churn(store, 2);
+    fs.rmSync(blocks);
+    t.throws(() => store.close(), { message: /-blocks" was deleted while it was open/ });
 
-  const other = createRunFile(t);
-  const left = other.open();
-  churn(left, 3);
-  fs.rmSync(path.dirname(other.file), { recursive: true });
-  t.notThrows(() => left.close());
-});
+    const other = createRunFile(t);
+    const left = other.open();
+    churn(left, 3);
+    fs.rmSync(path.dirname(other.file), { recursive: true });
+    t.notThrows(() => left.close());
+  },
+);
 
 test('a disk without room for blocks makes the store read-only, and loses nothing', (t) => {
   for (const pageCountMax of [20, 28, 36, 44, 52, 60]) {
@@ -324,12 +330,12 @@ test.serial('pages that are kept for a follower count towards its limit', (t) =>
 });
 
 test.serial('a sync of blocks that fails for want of space is not tried again', (t) => {
-  const { open } = createRunFile(t);
+  const { open, blocks } = createRunFile(t);
   const store = open();
   const { fdatasyncSync } = fs;
   fs.fdatasyncSync = (descriptor) => {
-    const isOfBlocks = fs.readlinkSync(`/proc/self/fd/${descriptor}`).endsWith('-blocks');
-    if (isOfBlocks) throw Object.assign(new Error('no space'), { code: 'ENOSPC' });
+    if (refersTo(descriptor, blocks))
+      throw Object.assign(new Error('no space'), { code: 'ENOSPC' });
     fdatasyncSync(descriptor);
   };
   try {

@@ -19,6 +19,7 @@ import {
   textAt,
   valueAt,
 } from '../../helpers/store/filled-store.ts';
+import { openFilesIn } from '../../helpers/store/open-files.ts';
 import {
   bytesOf,
   copyStoreFiles,
@@ -178,13 +179,6 @@ test('a damaged page that is met when a damaged journal is written out: the file
   await checkSetAside(t, () => open({ limits: defaultLimits }));
   t.deepEqual(openFilesIn(path.dirname(file)), []);
 });
-
-function openFilesIn(folder: string): string[] {
-  const links = fs.readdirSync('/proc/self/fd').map((descriptor) => `/proc/self/fd/${descriptor}`);
-  // The folder that was just read is not open any more.
-  const files = links.filter((link) => fs.existsSync(link)).map((link) => fs.readlinkSync(link));
-  return files.filter((file) => file.startsWith(folder));
-}
 
 test('a damaged key does not hide others, and the scrub finds it', (t) => {
   for (const damagedKey of ['key 302', 'key 150', 'key 499']) {

@@ -6,10 +6,14 @@ import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
 import type { NodeStore } from '../../../workers/store/open-store.ts';
 import { storeError, tryWrite } from '../../../workers/store/store-errors.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 import { churn, createRunFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
 import { createFile, p0, putAndCommit, textAt } from '../../helpers/store/filled-store.ts';
+import { refersTo } from '../../helpers/store/open-files.ts';
 import { smallLimits } from '../../helpers/store/small-limits.ts';
 import { bytesOf, keyOf, untilDurable } from '../../helpers/store/store-fixture.ts';
+
+const posixTest = needing('a POSIX system', process.platform !== 'win32', test);
 
 // --- A full disk
 // -----------------------------------------------------------------------------------
@@ -24,7 +28,7 @@ test('a store that opens on a full disk has synced all that it serves', (t) => {
   const synced: string[] = [];
   const { fdatasyncSync } = fs;
   fs.fdatasyncSync = (descriptor) => {
-    synced.push(fs.readlinkSync(`/proc/self/fd/${descriptor}`));
+    synced.push(refersTo(descriptor, `${file}-log0`) ? 'the log' : 'another file');
     fdatasyncSync(descriptor);
   };
   try {
@@ -35,7 +39,7 @@ test('a store that opens on a full disk has synced all that it serves', (t) => {
   } finally {
     fs.fdatasyncSync = fdatasyncSync;
   }
-  t.deepEqual(synced, [`${file}-log0`]);
+  t.deepEqual(synced, ['the log']);
 });
 
 for (const limits of [defaultLimits, smallLimits]) {
@@ -93,17 +97,17 @@ function nextSync(store: NodeStore): Promise<unknown> {
   });
 }
 
-/** Does something while a function of `fs` fails like this, for files whose names end so. */
+/** Runs `work` while a function of `fs` fails with this error code for one file. */
 async function whileFailing(
   name: 'writeSync' | 'fdatasync' | 'ftruncateSync',
-  end: string,
+  file: string,
   code: string,
   work: () => void | Promise<void>,
 ): Promise<void> {
   const error = Object.assign(new Error(`${code}: injected`), { code });
   const real = fs[name];
   const failing = (descriptor: number, ...parameters: unknown[]) => {
-    if (!fs.readlinkSync(`/proc/self/fd/${descriptor}`).endsWith(end)) {
+    if (!refersTo(descriptor, file)) {
       return Reflect.apply(real, fs, [descriptor, ...parameters]);
     }
     const callback = parameters.at(-1);
@@ -120,9 +124,9 @@ async function whileFailing(
 
 test.serial('a mark that cannot be written for want of space fails no commit', async (t) => {
   for (const code of ['ENOSPC', 'EDQUOT']) {
-    const { open } = createFile(t, { durability: 'normal', limits: defaultLimits });
+    const { file, open } = createFile(t, { durability: 'normal', limits: defaultLimits });
     const store = open();
-    await whileFailing('writeSync', '.mark', code, () => putAndCommit(store, 'k', 'v'));
+    await whileFailing('writeSync', `${file}.mark`, code, () => putAndCommit(store, 'k', 'v'));
     putAndCommit(store, 'l', 'v');
     store.close();
     const again = open();
@@ -134,9 +138,9 @@ test.serial('a mark that cannot be written for want of space fails no commit', a
 
 test.serial('a mark that the disk fails to write after a sync fails the store alone', async (t) => {
   for (const code of ['EROFS', 'EIO']) {
-    const { open } = createFile(t, { limits: defaultLimits });
+    const { file, open } = createFile(t, { limits: defaultLimits });
     const store = open();
-    await whileFailing('writeSync', '.mark', code, async () => {
+    await whileFailing('writeSync', `${file}.mark`, code, async () => {
       const synced = nextSync(store);
       putAndCommit(store, 'k', 'v');
       t.like(await synced, { code: 'RINGLET_STORE_FAILED' });
@@ -146,17 +150,20 @@ test.serial('a mark that the disk fails to write after a sync fails the store al
 });
 
 test.serial('an I/O error in a log file is not reported as a full disk', async (t) => {
-  const store = createFile(t, { limits: defaultLimits }).open();
-  await whileFailing('writeSync', '-log0', 'EIO', () => {
+  const { file, open } = createFile(t, { limits: defaultLimits });
+  const store = open();
+  await whileFailing('writeSync', `${file}-log0`, 'EIO', () => {
     t.throws(() => putAndCommit(store, 'k', 'v'), { code: 'RINGLET_STORE_FAILED', message: /EIO/ });
   });
   store.discard();
 });
 
 test.serial('a block file that cannot be truncated does not stop the store', async (t) => {
-  const { open } = createRunFile(t);
+  const { file, open } = createRunFile(t);
   const store = open();
-  await whileFailing('ftruncateSync', '-blocks', 'EPERM', () => churn(store, 4 * ROUND_COMMITS));
+  await whileFailing('ftruncateSync', `${file}-blocks`, 'EPERM', () =>
+    churn(store, 4 * ROUND_COMMITS),
+  );
   t.is(store.commitNumber, 4 * ROUND_COMMITS);
   store.close();
   const again = open();
@@ -185,19 +192,19 @@ test.serial('a store closes although its log files cannot be deleted', (t) => {
 });
 
 test.serial('a corrupt store can be discarded although its mark cannot be written', async (t) => {
-  const { open, blocks } = createRunFile(t);
+  const { file, open, blocks } = createRunFile(t);
   const store = open();
   churn(store, ROUND_COMMITS);
   fs.truncateSync(blocks);
   t.throws(() => isChurned(store), { code: 'RINGLET_STORE_FAILED' });
   // An error here would end the thread with all its nodes, and hide the corruption.
-  await whileFailing('writeSync', '.mark', 'EIO', () => store.discard());
+  await whileFailing('writeSync', `${file}.mark`, 'EIO', () => store.discard());
 });
 
 test.serial('a sync that fails makes the store suspect, also for want of space', async (t) => {
-  const { open } = createFile(t, { limits: defaultLimits });
+  const { file, open } = createFile(t, { limits: defaultLimits });
   const store = open();
-  await whileFailing('fdatasync', '-log0', 'ENOSPC', async () => {
+  await whileFailing('fdatasync', `${file}-log0`, 'ENOSPC', async () => {
     putAndCommit(store, 'k', 'v');
     t.like(await nextSync(store), { code: 'RINGLET_STORE_FAILED' });
   });
@@ -249,24 +256,25 @@ const disappearances: Record<string, (file: string) => void> = {
   'its folder is deleted': (file) => fs.rmSync(path.dirname(file), { recursive: true }),
 };
 
-test('a store whose folder was deleted can be closed, and one whose file alone was says so', (t) => {
-  if (process.platform === 'win32') return t.pass();
-  for (const durability of ['full', 'normal'] as const) {
-    const { file, open } = createFile(t, { durability });
-    const store = open();
-    putAndCommit(store, 'k', 'v');
-    fs.rmSync(path.dirname(file), { recursive: true });
-    t.notThrows(() => store.close());
-    const other = createFile(t, { durability });
-    const left = other.open();
-    fs.rmSync(other.file);
-    t.throws(() => left.close(), { code: 'RINGLET_STORE_FAILED' });
-  }
-});
+posixTest(
+  'a store whose folder was deleted can be closed, and one whose file alone was says so',
+  (t) => {
+    for (const durability of ['full', 'normal'] as const) {
+      const { file, open } = createFile(t, { durability });
+      const store = open();
+      putAndCommit(store, 'k', 'v');
+      fs.rmSync(path.dirname(file), { recursive: true });
+      t.notThrows(() => store.close());
+      const other = createFile(t, { durability });
+      const left = other.open();
+      fs.rmSync(other.file);
+      t.throws(() => left.close(), { code: 'RINGLET_STORE_FAILED' });
+    }
+  },
+);
 
 for (const [title, disappear] of Object.entries(disappearances)) {
-  test(`writes are not durable any more soon after ${title} while it is open`, async (t) => {
-    if (process.platform === 'win32') return t.pass();
+  posixTest(`writes are not durable any more soon after ${title} while it is open`, async (t) => {
     const { file, open } = createFile(t, { limits: defaultLimits });
     const store = open();
     putAndCommit(store, 'k', 'v');
@@ -285,8 +293,7 @@ for (const [title, disappear] of Object.entries(disappearances)) {
     store.discard();
   });
 
-  test(`durability normal: writes end soon after ${title} while it is open`, (t) => {
-    if (process.platform === 'win32') return t.pass();
+  posixTest(`durability normal: writes end soon after ${title} while it is open`, (t) => {
     const { file, open } = createFile(t, { durability: 'normal', limits: defaultLimits });
     const store = open();
     putAndCommit(store, 'k', 'v');

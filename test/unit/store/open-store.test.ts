@@ -9,6 +9,7 @@ import { checkSqliteVersion } from '../../../workers/store/store-file.ts';
 import { STORE_FORMAT_VERSION } from '../../../workers/store/store-format.ts';
 import { LogFile } from '../../../workers/wal/log-file.ts';
 import { seedOf } from '../../../workers/wal/write-ahead-log.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 import {
   createFile,
   fill,
@@ -33,6 +34,8 @@ import {
   untilDurable,
 } from '../../helpers/store/store-fixture.ts';
 import { SyncedFiles, writeImage } from '../../helpers/store/synced-files.ts';
+
+const posixTest = needing('a POSIX system', process.platform !== 'win32', test);
 
 // --- Identity
 // --------------------------------------------------------------------------------------
@@ -68,8 +71,7 @@ test('a new store is on the disk after a sync of each file, also if the power fa
   survivor.close();
 });
 
-test('only their owner can read the files', (t) => {
-  if (process.platform === 'win32') return t.pass();
+posixTest('only their owner can read the files', (t) => {
   const { file, open } = createFile(t);
   const store = open();
   putAndCommit(store, 'k', 'v');
