@@ -140,7 +140,7 @@ export const errorCodes = {
       'Read `siblings` and merge them, overwrite them with `set()`, or open the bucket with `resolve` or `lastWriterWins`.',
   },
   /**
-   * The key already has `limits.siblingCountMax` siblings. The usual cause is calling `put()`
+   * The key has at least `limits.siblingCountMax` siblings. The usual cause is calling `put()`
    * without a `context`.
    */
   RINGLET_TOO_MANY_SIBLINGS: {

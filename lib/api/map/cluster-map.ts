@@ -463,7 +463,8 @@ export class ClusterMap<T> {
    * options of {@link entries}, and its items are those of {@link items}.
    *
    * An item that exists throughout appears on exactly one page, whatever is written meanwhile. In an
-   * index query, an item whose indexed values change counts as deleted and added again.
+   * index query, an item whose indexed values change counts as deleted and added again. A query of an
+   * index on an array field returns an item once for each matching element.
    *
    * @throws {RingletError} The same errors as {@link get}, and RINGLET_CURSOR_INVALID.
    * @example
@@ -539,7 +540,8 @@ export class ClusterMap<T> {
 
   /**
    * Counts the items in the map, or in a group, key range or index query. It scans the matching
-   * items, so its cost grows with their number.
+   * items, so its cost grows with their number. A query of an index on an array field counts an item
+   * once for each matching element.
    *
    * @throws {RingletError} The same errors as {@link entries}.
    * @example const waiting = await jobs.count({ group: 'open' });

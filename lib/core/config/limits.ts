@@ -16,8 +16,9 @@ export interface Limits {
   /** The maximum size of an encoded value in bytes, up to 1 GiB. @default 8388608 (8 MiB) */
   readonly valueBytesMax: number;
   /**
-   * The maximum number of siblings (concurrent values) of one key in a bucket. A write that would
-   * add another fails with RINGLET_TOO_MANY_SIBLINGS.
+   * The number of siblings (concurrent values) of a bucket's key at which a write that would add
+   * another fails with RINGLET_TOO_MANY_SIBLINGS. Each coordinator checks only its own replica, so
+   * concurrent writes can leave several times as many siblings.
    *
    * @default 100
    */
