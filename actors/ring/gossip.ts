@@ -126,7 +126,9 @@ export class Gossip {
     // Jitter keeps nodes that start together from gossiping at the same time.
     this.nextMs ??= context.nowMs + this.random.float() * gossipMs;
     if (context.nowMs >= this.nextMs) {
-      this.nextMs = context.nowMs + gossipMs;
+      // The interval counts from the due time. An idle node ticks only once a second, so counting from
+      // now would lose a round whenever the next tick comes slightly early.
+      this.nextMs = Math.max(this.nextMs + gossipMs, context.nowMs);
       this.compare(context, this.random);
     }
     this.broadcastUpdates(context);

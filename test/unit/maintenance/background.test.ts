@@ -80,3 +80,12 @@ test('background work yields by the latency and the window that are set [slow]',
   t.is(await leastShare({ latencyMsMax: 1000 }), 1);
   t.is(await leastShare({ latencyMsMax: 20, latencyWindowMs: 50 }), 1, 'it is forgotten soon');
 });
+
+for (const gossipMs of [1000, 1010, 1500]) {
+  test(`idle nodes gossip every ${gossipMs} ms on average, although they poll once a second`, async (t) => {
+    const fixture = openFixture({ gossipMs });
+    await fixture.cluster.run(60 * gossipMs);
+    const roundCount = fixture.sentOf('GossipDigest').length / fixture.nodes.length;
+    t.true(Math.abs(roundCount - 60) <= 1, `${roundCount} rounds`);
+  });
+}
