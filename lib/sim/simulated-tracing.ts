@@ -30,6 +30,9 @@ const silentTracer: ClientTracer = {
     isTraceable(message)
       ? tracedRequest({ traceId: traceIdOfRequest(message.requestId), request: message })
       : message,
+  onDirectWrite: () => {},
+  onDirectReply: () => {},
+  onCachedRead: () => {},
   onEnded: () => {},
 };
 

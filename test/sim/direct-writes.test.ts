@@ -271,7 +271,15 @@ test('a traced write shows the work of its replica nodes', async (t) => {
     requests.map(({ type, about }) => `${type} ${about}`),
     ['put map m/k'],
   );
-  t.true(spans.length > 2);
+  t.true(fixture.isDirect);
+  t.like(requests[0], { to: null, status: 'stored, 2 of 2' });
+  t.deepEqual(
+    spans
+      .slice(1)
+      .map(({ parent, type, from, to, status }) => [to, parent, type, from, status])
+      .sort(),
+    ['a', 'b', 'c'].map((node) => [node, 0, 'copy', null, 'stored']),
+  );
 });
 
 test('a clean shutdown waits until the deferred replicas have fsynced the last write', async (t) => {

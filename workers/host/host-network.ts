@@ -89,7 +89,8 @@ export class HostNetwork {
    * because such reads bypass the links.
    */
   private updateMemory(): void {
-    this.memory.setWatched(this.observers.size > 0 || !this.network.canBypass);
+    this.memory.setWatched(!this.network.isFaultFree);
+    this.memory.setObserved(this.observers.size > 0);
   }
 
   onVerdicts({ id, events }: Extract<ThreadNotice, { type: 'verdicts' }>): void {

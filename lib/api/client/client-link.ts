@@ -1,5 +1,5 @@
 /** The interfaces between a client, the host that transports its messages, and its observers. */
-import type { ActorAddress, RequestId } from '../../core/base/address.ts';
+import type { ActorAddress, RecordKey, RequestId } from '../../core/base/address.ts';
 import type { RingletError } from '../../core/errors.ts';
 import type {
   ChangeRingReply,
@@ -64,5 +64,11 @@ export interface ClientTracer {
   onAsked(requestId: RequestId, operation: ClientOperation): void;
   /** Called before a message is sent. Returns the message to send in its place. */
   onSend(target: ActorAddress, message: Message): Message;
+  /** Called when a write starts that goes to its replica nodes without a coordinator. */
+  onDirectWrite(requestId: RequestId, key: RecordKey, owners: readonly ActorAddress[]): void;
+  /** Called with the outcome of a direct write on one of its replica nodes. */
+  onDirectReply(requestId: RequestId, node: ActorAddress, status: string): void;
+  /** Called when the sequencer serves a read from its cache of latest writes. */
+  onCachedRead(key: RecordKey): void;
   readonly onEnded: EndListener;
 }

@@ -100,10 +100,6 @@ export class Client {
   private readonly requests: ClientRequests;
   private isClosed = false;
   /** The reader of the shared-memory cache, or `null` if the host has no such cache. */
-  private ownDirect: DirectReads | null;
-  /**
-   * The cache reader in use. It is `null` during tracing, which must see every read as a message.
-   */
   private direct: DirectReads | null;
   /** The number of reads from the shared-memory cache in this iteration of the event loop. */
   private directCount = 0;
@@ -112,8 +108,7 @@ export class Client {
 
   constructor(options: ClientOptions) {
     this.options = options;
-    this.ownDirect = options.direct ?? null;
-    this.direct = this.ownDirect;
+    this.direct = options.direct ?? null;
     const { address, ring, random, link, limits, onEnded = ignoreEnd } = options;
     this.nodes = new NodeSelector({ ring, random, link });
     const firstId = 1 + random.int(2 ** 20) * 2 ** 32;
@@ -141,7 +136,6 @@ export class Client {
   trace(tracer: ClientTracer | null): void {
     this.helper?.trace(tracer);
     this.requests.tracer = tracer;
-    this.direct = tracer === null ? this.ownDirect : null;
   }
 
   get address(): ActorAddress {
@@ -174,8 +168,7 @@ export class Client {
   /** Completes a failover by switching to the new host, which runs the same nodes. */
   moveTo(address: ActorAddress, direct: DirectReads | null): void {
     this.requests.address = address;
-    this.ownDirect = direct;
-    this.direct = this.requests.tracer === null ? direct : null;
+    this.direct = direct;
   }
 
   get ring(): Ring {
@@ -234,12 +227,13 @@ export class Client {
    * @param onDone Receives `false` if the caller must read from the nodes instead.
    */
   recall(
-    partition: PartitionId,
+    { partition, recordKey }: { readonly partition: PartitionId; readonly recordKey: RecordKey },
     settings: RequestSettings,
     onDone: (isRecalled: boolean) => void,
   ): void {
     if (this.mayRecall(partition, settings)) {
       this.options.onEnded?.('get', 0, false, NOT_SENT, null);
+      this.requests.tracer?.onCachedRead(recordKey);
       this.endDirectly(true, onDone);
     } else onDone(false);
   }
@@ -264,7 +258,8 @@ export class Client {
     settings: RequestSettings,
   ): GetResult | null {
     const direct = this.directFor(settings);
-    if (direct === null) return null;
+    // A trace shows each quorum read as messages, with the response of each replica.
+    if (direct === null || this.requests.tracer !== null) return null;
     const { replication, reader } = settings;
     // A single replica may still cache the predecessor of a deferred write. A message to it arrives
     // after that write.
@@ -325,11 +320,10 @@ export class Client {
   /**
    * Returns the replica nodes of a sequencer's write if it can go to them directly. That requires
    * that all of them are healthy. Direct writes bypass the links between nodes, so a coordinator is
-   * also needed while those links have faults, zone latency or observers, for tracing, and if the
-   * caller names one.
+   * also needed while those links have faults or zone latency, and if the caller names one.
    */
   private directOwnersOf(request: PutRequest, nowMs: number): readonly ActorAddress[] | null {
-    if (request.bytes > DIRECT_WRITE_BYTES_MAX || this.requests.tracer !== null) return null;
+    if (request.bytes > DIRECT_WRITE_BYTES_MAX) return null;
     if (request.settings.coordinatorId !== undefined) return null;
     const owners = this.nodes.lists.of(request.partition, request.replicationFactor);
     if (!this.nodes.areHealthy(owners, nowMs)) return null;

@@ -41,7 +41,7 @@ export class DirectReads {
 
   /**
    * Returns true if all these nodes would respond to a read immediately, and their links have
-   * neither injected faults nor observers.
+   * neither injected faults nor zone latency.
    */
   areResponsive(owners: readonly ActorAddress[], ringEpoch: number): boolean {
     const { gate } = this;
@@ -68,7 +68,7 @@ export class DirectReads {
     disks: RingDisks | null = null,
   ): DirectResult | null {
     const { gate } = this;
-    if (!gate.isOpen) return null;
+    if (!gate.isOpen || gate.isObserved) return null;
     const hash = hashCacheKey(partition, key);
     let first: ReadCache | null = null;
     let firstPosition = 0;

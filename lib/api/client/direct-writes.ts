@@ -60,6 +60,8 @@ export interface DirectWritesOptions {
   /** False for in-memory nodes, where only the other replicas survive the crash of a thread. */
   readonly mayDefer: boolean;
   readonly address: () => ActorAddress;
+  /** Called with the outcome of a write on each replica node, even after it has its quorum. */
+  readonly onReply: (request: PutRequest, node: ActorAddress, status: string) => void;
   /** Called when a write has its quorum. */
   readonly onStored: (request: PutRequest, nowMs: number) => void;
   /** Called when a write needs a coordinator. */
@@ -290,6 +292,7 @@ export class DirectWrites {
     nowMs: number,
   ): void {
     const { request } = write;
+    this.options.onReply(request, node, status);
     write.openCount--;
     if (status === 'stored') {
       write.holder ??= node;

@@ -45,11 +45,16 @@ export class HostReadCaches {
 
   /**
    * Disables reads from the shared-memory caches while network links have injected faults or
-   * observers, which such reads would bypass.
+   * zone latency, which such reads would bypass. This also disables direct writes.
    */
   setWatched(isWatched: boolean): void {
     if (isWatched) this.gate.close(HOST);
     else this.gate.forget(HOST);
+  }
+
+  /** Disables reads from the shared-memory caches while links have observers. Writes are unaffected. */
+  setObserved(isObserved: boolean): void {
+    this.gate.setObserved(isObserved);
   }
 }
 

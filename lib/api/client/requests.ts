@@ -156,6 +156,7 @@ export class ClientRequests {
       firstId,
       mayDefer: isDurable,
       address: () => this.address,
+      onReply: ({ requestId }, node, status) => this.tracer?.onDirectReply(requestId, node, status),
       onStored: (request, nowMs) => this.onDirectlyStored(request, nowMs),
       onMissed: (request, mayBeStored, nowMs) =>
         this.leaveToCoordinator(request, mayBeStored, nowMs),
@@ -294,6 +295,7 @@ export class ClientRequests {
     request.isDirect = true;
     request.lastSentMs = nowMs;
     request.deadlineMs = deadlineMs;
+    this.tracer?.onDirectWrite(request.requestId, request.key, owners);
     this.directWrites.start(request, request.made!.record, owners, nowMs);
     return true;
   }
@@ -450,7 +452,11 @@ export class ClientRequests {
   private onDirectlyStored(request: PutRequest, nowMs: number): void {
     this.answeredMs = nowMs;
     this.window.onResponse(request.bytes, nowMs - request.lastSentMs, request.settings.timeoutMs);
-    if (this.end(request, nowMs, false, DIRECTLY_STORED)) request.settle(DIRECTLY_STORED);
+    // Only a trace shows the size of the quorum, so other writes share one reply object.
+    const { writeQuorum: needed } = request;
+    const reply =
+      this.tracer === null ? DIRECTLY_STORED : { ...DIRECTLY_STORED, needed, received: needed };
+    if (this.end(request, nowMs, false, reply)) request.settle(DIRECTLY_STORED);
     if (this.queued.count > 0) this.sendQueued();
   }
 

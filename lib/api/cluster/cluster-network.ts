@@ -204,6 +204,9 @@ export class ClusterNetwork {
    * Calls `listener` for every message that matches `filter`, with what the network did to it.
    * An error in the listener is handled like one in a listener of `cluster.events`.
    *
+   * Only messages between nodes are observed. A healthy cluster sends none for most map writes, which
+   * go from the client straight to the replicas, or for map reads of recently written items.
+   *
    * @returns A function that stops observing.
    */
   async observe(

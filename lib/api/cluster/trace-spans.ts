@@ -15,9 +15,25 @@ type ClientObservation =
       readonly timeMs: number;
       readonly requestId: RequestId;
       readonly operation: TracedOperation;
-      readonly target: ActorAddress;
+      /** The coordinator, or `null` for a direct write. */
+      readonly target: ActorAddress | null;
       readonly about: string;
     }
+  | {
+      readonly type: 'direct-write';
+      readonly timeMs: number;
+      readonly requestId: RequestId;
+      readonly owners: readonly ActorAddress[];
+      readonly about: string;
+    }
+  | {
+      readonly type: 'direct-reply';
+      readonly timeMs: number;
+      readonly requestId: RequestId;
+      readonly node: ActorAddress;
+      readonly status: string;
+    }
+  | { readonly type: 'cached-read'; readonly timeMs: number; readonly about: string }
   | {
       readonly type: 'ended';
       readonly timeMs: number;
@@ -105,11 +121,14 @@ class SpanBuilder {
   readonly all: SpanDraft[] = [];
   /** The root span of each client request, by trace ID. */
   private readonly requests = new Map<number, SpanDraft>();
-  /** The spans of requests between nodes, keyed by sender, receiver and request ID. */
+  /** The spans of requests to replicas, keyed by sender, receiver and request ID. */
   private readonly asked = new Map<string, SpanDraft>();
 
   add(observation: Observation): void {
     if (observation.type === 'sent') this.addRequest(observation);
+    else if (observation.type === 'direct-write') this.addDirectWrite(observation);
+    else if (observation.type === 'direct-reply') this.addDirectReply(observation);
+    else if (observation.type === 'cached-read') this.addCachedRead(observation);
     else if (observation.type === 'ended') this.endRequest(observation);
     else if (observation.type === 'refused') this.addRefused(observation);
     else if (observation.traced !== undefined && observation.verdict.type !== 'duplicate') {
@@ -135,6 +154,53 @@ class SpanBuilder {
       isOpen: isFirst,
     });
     if (isFirst) this.requests.set(traceId, draft);
+  }
+
+  private addDirectWrite({
+    requestId,
+    owners,
+    about,
+    timeMs,
+  }: ObservationOf<'direct-write'>): void {
+    this.addRequest({ type: 'sent', timeMs, requestId, operation: 'put', target: null, about });
+    const traceId = traceIdOfRequest(requestId);
+    const parent = this.requests.get(traceId)!;
+    for (const target of owners) {
+      const draft = this.push({
+        type: 'copy',
+        traceId,
+        parent,
+        target,
+        startMs: timeMs,
+        status: NO_ANSWER,
+        hasFailed: true,
+        isOpen: true,
+      });
+      this.asked.set(`client ${target} ${requestId}`, draft);
+    }
+  }
+
+  private addDirectReply({ requestId, node, status, timeMs }: ObservationOf<'direct-reply'>): void {
+    const draft = this.asked.get(`client ${node} ${requestId}`);
+    if (draft === undefined) return;
+    draft.isOpen = false;
+    if (status === 'lost') return;
+    // A replica that already has a newer write of the item has not failed.
+    const hasFailed = status !== 'stored' && status !== 'superseded';
+    Object.assign(draft, { endMs: timeMs, status, hasFailed });
+  }
+
+  private addCachedRead({ about, timeMs }: ObservationOf<'cached-read'>): void {
+    this.push({
+      type: 'get',
+      traceId: -1,
+      about,
+      startMs: timeMs,
+      endMs: timeMs,
+      status: 'read directly',
+      hasFailed: false,
+      isOpen: false,
+    });
   }
 
   private endRequest({ requestId, timeMs, status, hasFailed }: ObservationOf<'ended'>): void {

@@ -10,9 +10,9 @@ import { inspect } from '../../core/base/console.ts';
 /**
  * The kind of request that a trace span represents.
  *
- * - `get`, `put`, `scan`: the application's request to the coordinator node.
+ * - `get`, `put`, `scan`: the application's request, which goes to a coordinator node if it needs one.
  * - `read`: the coordinator reads from a replica.
- * - `copy`: the coordinator sends a written record to a replica.
+ * - `copy`: the coordinator sends a written record to a replica. For a map, the client normally does.
  * - `hint`: the coordinator sends the record to a fallback node, which holds it for an unreachable
  *   replica node.
  * - `handoff`: the fallback node delivers the hint to that replica node.
@@ -44,7 +44,10 @@ export interface TraceSpan {
   readonly type: TraceSpanType;
   /** The id of the node that sent the request, or `null` if the application sent it. */
   readonly from: string | null;
-  /** The id of the receiving node, or `null` if the request was rejected before it was sent. */
+  /**
+   * The id of the receiving node. It is `null` if the request was rejected before it was sent, or
+   * needed no coordinator, like most map writes and cached map reads.
+   */
   readonly to: string | null;
   /**
    * The subject of the request: the bucket or map and the key for a get or put, the partition for a
@@ -63,7 +66,7 @@ export interface TraceSpan {
    * to the message, such as `dropped: partition` or `no answer`.
    *
    * `asked as well` marks a request that the client also sent to another node. `read directly`
-   * marks a read that was served from shared memory without a message.
+   * marks a map read that was served from the cache without a message.
    */
   readonly status: string;
   /** True if the request was rejected or got no response. */

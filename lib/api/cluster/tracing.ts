@@ -3,7 +3,7 @@
  * because the client adds a trace ID only to traced requests, and links report only messages with
  * one.
  */
-import type { ActorAddress, RequestId } from '../../core/base/address.ts';
+import type { ActorAddress, RecordKey, RequestId } from '../../core/base/address.ts';
 import { checkFunction, checkNumber, checkSignal, readOptions } from '../../core/base/check.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { RingletError } from '../../core/errors.ts';
@@ -215,6 +215,36 @@ export class Tracing implements ClientTracer {
     const { nowMs: timeMs } = this.options.time;
     recorder.add({ type: 'sent', timeMs, requestId, operation, target, about });
     return tracedRequest({ traceId, request: message });
+  }
+
+  onDirectWrite(requestId: RequestId, key: RecordKey, owners: readonly ActorAddress[]): void {
+    const request = this.requestOf(requestId);
+    if (request === undefined) return;
+    request.isSent = true;
+    const { nowMs: timeMs } = this.options.time;
+    request.recorder.add({
+      type: 'direct-write',
+      timeMs,
+      requestId,
+      owners,
+      about: describeKey(key),
+    });
+  }
+
+  onDirectReply(requestId: RequestId, node: ActorAddress, status: string): void {
+    const { nowMs: timeMs } = this.options.time;
+    this.requestOf(requestId)?.recorder.add({
+      type: 'direct-reply',
+      timeMs,
+      requestId,
+      node,
+      status,
+    });
+  }
+
+  onCachedRead(key: RecordKey): void {
+    const { time, scope } = this.options;
+    scope.getStore()?.add({ type: 'cached-read', timeMs: time.nowMs, about: describeKey(key) });
   }
 
   readonly onEnded: EndListener = (operation, _latencyMs, hasFailed, requestId, end) => {

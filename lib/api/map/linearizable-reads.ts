@@ -68,7 +68,7 @@ export class LinearizableReads {
       this.readFromNodes(location, settings, caller);
       return;
     }
-    client.recall(location.partition, settings, (isRecalled) => {
+    client.recall(location, settings, (isRecalled) => {
       if (isRecalled) caller.onDone(itemAt(cached, time.wallMs));
       else this.readFromNodes(location, settings, caller);
     });

@@ -20,8 +20,8 @@ const ABSENT = 0;
 const CLOSED = -1;
 
 /**
- * The pseudo-address under which the host blocks cached reads. It does so while network faults or
- * message observers are active.
+ * The pseudo-address under which the host blocks cached reads. It does so while links have faults or
+ * zone latency.
  */
 export const HOST = NODE_COUNT_MAX as ActorAddress;
 
@@ -31,8 +31,11 @@ export const HOST = NODE_COUNT_MAX as ActorAddress;
  */
 const PAUSES = 2 + NODE_COUNT_MAX;
 
+/** The offset of the flag that is 1 while the links between nodes have observers. */
+const OBSERVED = PAUSES + NODE_COUNT_MAX;
+
 export function createReadGate(): SharedArrayBuffer {
-  return shareMemory(4 * (PAUSES + NODE_COUNT_MAX));
+  return shareMemory(4 * (OBSERVED + 1));
 }
 
 export class ReadGate {
@@ -53,6 +56,15 @@ export class ReadGate {
   /** Returns true if the node allows cached reads and uses the ring with this epoch. */
   isAt(node: ActorAddress, ringEpoch: number): boolean {
     return this.words[1 + node] === 1 + ringEpoch;
+  }
+
+  /** True if quorum reads must be sent as messages, so that the links' observers see them. */
+  get isObserved(): boolean {
+    return this.words[OBSERVED] === 1;
+  }
+
+  setObserved(isObserved: boolean): void {
+    Atomics.store(this.words, OBSERVED, Number(isObserved));
   }
 
   isPaused(node: ActorAddress): boolean {

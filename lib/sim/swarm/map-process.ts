@@ -58,8 +58,8 @@ export class MapProcess {
           whileAlive(onDone),
           whileAlive(onFailed),
         ),
-      recall: (partition, settings, onDone) =>
-        client.recall(partition, { ...settings, signal }, whileAlive(onDone)),
+      recall: (location, settings, onDone) =>
+        client.recall(location, { ...settings, signal }, whileAlive(onDone)),
       startPut: (partition, key, write, settings, onDone, onFailed) =>
         client.startPut(
           partition,

@@ -214,3 +214,38 @@ test('a request that is held back is in the trace of its caller, and in no other
     ['put b/own stored', 'get b/own found'],
   );
 });
+
+for (const shared of [false, true]) {
+  test(`tracing and observing do not change the path of map requests, shared: ${shared}`, async (t) => {
+    await using cluster = await Cluster.open({
+      nodes: 3,
+      threads: 1,
+      dataDir: quickFolder(t),
+      shared,
+    });
+    const counts = cluster.map<number>('counts');
+    await cluster.network.observe({}, () => {});
+    const work = async () => {
+      await counts.set('k', 1);
+      await counts.get('k');
+    };
+    await work();
+    // Requests need a coordinator while the nodes are starting or slow, so several attempts are allowed.
+    let spans: Trace<void>['spans'] = [];
+    for (let attempt = 0; attempt < 100; attempt++) {
+      ({ spans } = await cluster.trace(work));
+      if (spans.every(({ from }) => from === null)) break;
+    }
+    t.deepEqual(spans.map(({ type, from, to }) => `${type} ${from} ${to}`).sort(), [
+      'copy null a',
+      'copy null b',
+      'copy null c',
+      'get null null',
+      'put null null',
+    ]);
+    t.like(
+      spans.find(({ type }) => type === 'get'),
+      { about: 'map counts/k', status: 'read directly', hasFailed: false },
+    );
+  });
+}
