@@ -241,8 +241,9 @@ export class Cluster extends RunningCluster<NodeStats> {
   }
 
   /**
-   * Returns latency statistics, such as p50 and p99, for the reads and writes made through this
-   * object. Clients in other threads keep their own statistics.
+   * Returns latency statistics, such as p50 and p99, for the reads and writes of this object's
+   * buckets and maps. In the process that runs the nodes, they include the map requests that it
+   * executes for other threads and processes.
    *
    * @example console.log(cluster.latencies().put.p99Ms);
    */

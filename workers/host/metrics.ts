@@ -357,7 +357,10 @@ function collectLatencies(latencies: RequestLatencies): MetricFamily[] {
       type: 'counter',
       name: 'requests_failed_total',
       help: 'Application requests that failed.',
-      samples: all.map(({ labels, failedCount }) => ({ labels, value: failedCount })),
+      samples: [
+        ...all.map(({ labels, failedCount }) => ({ labels, value: failedCount })),
+        { labels: { operation: 'scan' }, value: latencies.failedScanCount },
+      ],
     },
   ];
 }

@@ -65,6 +65,8 @@ export class InProcessHost {
    * that share the host.
    */
   readonly items: OwnItems;
+  /** The measurements of the sequencer's requests, which it makes for all threads and processes. */
+  readonly latencies: ClientEndpoint['latencies'];
   private readonly client: ClientEndpoint['client'];
   /**
    * Resolves if another process has taken over the directory's lock. The nodes then stop
@@ -158,7 +160,7 @@ export class InProcessHost {
       ({ host } = started);
       const endpoint = await started.host.openClient();
       endpoint.isInBackground = true;
-      const own = new InProcessHost(directory, opened, users, started, server, endpoint.client);
+      const own = new InProcessHost(directory, opened, users, started, server, endpoint);
       started.listeners.add((event) => server?.onEvent(event, started.host));
       server?.start(started.host);
       return own;
@@ -179,7 +181,7 @@ export class InProcessHost {
     users: Opening['users'],
     started: StartedHost,
     server: ProcessServer | null,
-    client: ClientEndpoint['client'],
+    { client, latencies }: ClientEndpoint,
   ) {
     const { config, ring, host } = started;
     this.directory = directory;
@@ -189,6 +191,7 @@ export class InProcessHost {
     this.server = server;
     this.host = host;
     this.client = client;
+    this.latencies = latencies;
     this.items = openItems({ ...environmentOf(config, ring, client), traceScope });
     host.clients.items = this.items;
   }

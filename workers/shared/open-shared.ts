@@ -502,11 +502,13 @@ class SharedDirectory implements ItemSource {
     });
     const { config, listeners, openEvents } = own.started;
     listeners.add(this.onEvent);
+    own.latencies.subscribers.add(endpoint.latencies);
     const ended = Promise.withResolvers<void>();
     let left: Promise<void> | null = null;
     const leave = (closed: ClientEndpoint | null) => {
       endWatch();
       listeners.delete(this.onEvent);
+      own.latencies.subscribers.delete(endpoint.latencies);
       left = own.leave(closed);
       return left;
     };
@@ -645,7 +647,15 @@ class SharedDirectory implements ItemSource {
     operation: string,
     { timeoutMs, signal }: Pick<RequestSettings, 'timeoutMs' | 'signal'>,
   ): Promise<ItemAccess> {
-    return (await this.next(operation, timeoutMs, signal)).items;
+    const startMs = hostTime.nowMs;
+    try {
+      return (await this.next(operation, timeoutMs, signal)).items;
+    } catch (error) {
+      if (operation !== 'watch') {
+        this.latest?.endpoint.latencies.recordMapCall(operation, hostTime.nowMs - startMs, true);
+      }
+      throw error;
+    }
   }
 
   async nextHost(operation: string): Promise<CurrentHost> {

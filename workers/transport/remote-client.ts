@@ -54,6 +54,7 @@ export function attachClient(
   const items = new RemoteItems({
     port,
     client,
+    latencies: endpoint.latencies,
     limits: config.limits,
     unfinishedKeys,
     partitionCount: open.ring.partitionCount,

@@ -23,7 +23,7 @@ import { serviceCodec } from '../../lib/api/map/services.ts';
 import { mayHaveKey } from '../../lib/api/map/shared-key-map.ts';
 import { callName } from '../../lib/core/base/check.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
-import { abortError, RingletError, withCaller } from '../../lib/core/errors.ts';
+import { abortError, isRingletError, RingletError, withCaller } from '../../lib/core/errors.ts';
 import { hostTime, setImmediate } from '../system/host-time.ts';
 import { ClientCache } from './cache/client-cache.ts';
 import { StampReader } from './cache/stamp-file.ts';
@@ -40,11 +40,13 @@ import {
 import type { MessageLink } from './message-link.ts';
 import type { AbandonReason, CallWait } from './pending-calls.ts';
 import { RequestCallbacks } from './request-callbacks.ts';
+import type { RequestLatencies } from './request-latencies.ts';
 
 interface RemoteItemsOptions {
   /** The client's side of the port to the host's thread. */
   readonly port: Pick<MessageLink, 'postMessage'>;
   readonly client: Pick<Client, 'get'>;
+  readonly latencies: RequestLatencies;
   readonly partitionCount: number;
   readonly limits: Pick<Limits, 'clientCountMax' | 'clientHeldBytesMax'>;
   /**
@@ -79,6 +81,14 @@ const PART_BYTES_MAX = 1024 * 1024;
  * response can arrive.
  */
 const GRACE_MS = 100;
+
+/** The calls that count as requests in the metrics. Other calls count only if they fail. */
+const measuredMethods: ReadonlySet<keyof ItemMethods> = new Set([
+  'read',
+  'set',
+  'setMany',
+  'change',
+]);
 
 export class RemoteItems implements ItemAccess {
   private readonly options: RemoteItemsOptions;
@@ -157,6 +167,7 @@ export class RemoteItems implements ItemAccess {
   }
 
   private deliverCached(item: Item): Promise<Item> {
+    this.options.latencies.record('get', 0, false);
     if (++this.cachedReadCount < CACHED_READ_COUNT_MAX) return Promise.resolve(item);
     if (this.cachedReadCount === CACHED_READ_COUNT_MAX) {
       this.nextRound = new Promise<void>((resolve) => setImmediate(resolve)).then(() => {
@@ -349,6 +360,7 @@ export class RemoteItems implements ItemAccess {
     if (callbacks !== null) this.callbacks.set(id, callbacks);
     this.inFlightCount += count;
     const { cache } = this;
+    const { latencies } = this.options;
     if (method !== 'read') cache?.countWrites(locations, 1);
     try {
       this.checkMayCall(operation, signal);
@@ -357,8 +369,16 @@ export class RemoteItems implements ItemAccess {
       const { result, isSettled } = response as ItemResponse<ResultOf<Method>>;
       this.isSettled ||= isSettled;
       cache?.renewLease(request.sentMs);
+      if (measuredMethods.has(method)) {
+        latencies.recordMapCall(operation, hostTime.nowMs - request.sentMs, false);
+      }
       return result;
     } catch (error) {
+      // A call that the lost host has definitely not applied is retried after the failover.
+      const isRetried = isHostLoss(error) && error.definite;
+      if (count > 0 && !isRetried) {
+        latencies.recordMapCall(operation, hostTime.nowMs - request.sentMs, true);
+      }
       throw withCaller(error);
     } finally {
       this.inFlightCount -= count;
@@ -388,6 +408,14 @@ export class RemoteItems implements ItemAccess {
       advice: 'Send fewer requests at a time, and retry with backoff.',
     });
   }
+}
+
+/**
+ * True if an error means that the host's sequencer has exited, or that its client was closed with
+ * it.
+ */
+export function isHostLoss(error: unknown): error is RingletError {
+  return isRingletError(error, 'RINGLET_INTERRUPTED') || isRingletError(error, 'RINGLET_CLOSED');
 }
 
 /** Splits writes into calls. It consumes the iterable lazily, one call at a time. */

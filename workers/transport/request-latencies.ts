@@ -118,12 +118,31 @@ export class RequestLatencies {
     put: new LatencyRecorder(),
   };
 
-  /** Records a completed request. Operations other than gets and puts are ignored. */
+  /**
+   * The number of failed requests for a page of a listing. Successful ones are not measured, because
+   * monitoring tools poll with listings, which would hide the application's request rate.
+   */
+  failedScanCount = 0;
+  /** Other recorders that also count every request of this one. */
+  readonly subscribers = new Set<RequestLatencies>();
+
+  /** Records a completed request. Repairs and ring changes are ignored. */
   readonly record = (operation: ClientOperation, latencyMs: number, hasFailed: boolean): void => {
     if (operation === 'get' || operation === 'put') {
       this.operations[operation].record(latencyMs, hasFailed);
-    }
+    } else if (operation === 'scan' && hasFailed) this.failedScanCount++;
+    if (this.subscribers.size === 0) return;
+    for (const subscriber of this.subscribers) subscriber.record(operation, latencyMs, hasFailed);
   };
+
+  /** Records a call to the sequencer of another thread or process, given the name of its operation. */
+  recordMapCall(operation: string, latencyMs: number, hasFailed: boolean): void {
+    this.record(
+      operation === 'get' || operation === 'scan' ? operation : 'put',
+      latencyMs,
+      hasFailed,
+    );
+  }
 
   report(): LatencyReport {
     return { get: this.operations.get.summary(), put: this.operations.put.summary() };

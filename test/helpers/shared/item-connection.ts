@@ -6,6 +6,7 @@ import { defaultLimits, type Limits } from '../../../lib/core/config/limits.ts';
 import { ItemServer } from '../../../workers/transport/item-server.ts';
 import { createLocalLink } from '../../../workers/transport/message-link.ts';
 import { RemoteItems } from '../../../workers/transport/remote-items.ts';
+import { RequestLatencies } from '../../../workers/transport/request-latencies.ts';
 import { settingsOf } from '../cluster/request-settings.ts';
 import { WAIT_MS_MAX } from '../runner/ask-until.ts';
 
@@ -27,6 +28,7 @@ export function connectToItems(sequencer: Partial<OwnItems>, limits: Partial<Lim
     near.postMessage(batch);
   };
   const items = new RemoteItems({
+    latencies: new RequestLatencies(),
     port: { postMessage },
     client: null!,
     partitionCount: PARTITION_COUNT,
