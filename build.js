@@ -17,6 +17,7 @@
  *   runs the same script on every `npm ci` in a checkout, which does not need `dist/`.
  */
 import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
 
@@ -29,6 +30,8 @@ if (options.includes('--if-missing') && (!isPacked || fs.existsSync('dist'))) pr
 const { exports: entries, version: packageVersion } = JSON.parse(
   fs.readFileSync('package.json', 'utf8'),
 );
+
+const buildHash = hashSources();
 
 // Scripts read the output of `npm pack`, so this message goes to stderr.
 console.error('Building ringlet, which takes some seconds …');
@@ -63,6 +66,21 @@ await buildPreload();
 await buildPage();
 buildExamples();
 removeEmptyDirectories('dist');
+
+/**
+ * Returns the hash that tells builds with the same version apart (see `workers/system/release.ts`).
+ * The same sources give the same hash on every operating system.
+ */
+function hashSources() {
+  const hash = createHash('sha256');
+  const files = fs
+    .globSync('{lib,actors,workers}/**/*.ts')
+    .map((file) => file.replaceAll('\\', '/'));
+  for (const file of files.sort()) {
+    hash.update(`${file}\0${fs.readFileSync(file, 'utf8').replaceAll('\r\n', '\n')}\0`);
+  }
+  return hash.digest('hex').slice(0, 12);
+}
 
 function runNode(...args) {
   execFileSync(process.execPath, args, { stdio: 'inherit' });
@@ -166,6 +184,7 @@ async function esbuild(options, groups = []) {
     outbase: '.',
     outdir: 'dist',
     chunkNames: 'chunks/[name]-[hash]',
+    define: { RINGLET_BUILD: JSON.stringify(buildHash) },
     write: false,
     plugins: [
       { name: 'sources', setup: ({ onLoad }) => onLoad({ filter: /\.ts$/ }, load) },

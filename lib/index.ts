@@ -7,7 +7,7 @@
 /// <reference types="node" preserve="true" />
 import type { MessagePort } from 'node:worker_threads';
 import { assertNodeVersion } from '../workers/system/assert-node-version.ts';
-import { assertUnbundled } from '../workers/thread/assert-unbundled.ts';
+import { assertUnbundled, explainChangedPackage } from '../workers/thread/assert-unbundled.ts';
 // The real timers are captured at import, because a test may have faked them before `Cluster.open`.
 import '../workers/system/host-time.ts';
 import type { BackupOptions, BackupResult } from '../workers/host/cluster-backup.ts';
@@ -144,6 +144,8 @@ export type { DiskReport, FolderReport } from './core/runtime/host.ts';
 export type { TransferStatus } from './core/runtime/transfer.ts';
 export type { StoreStats } from './core/store/partition-store.ts';
 
+type HostModule = typeof import('../workers/host/open-host.ts');
+
 /**
  * A replicated key-value store whose nodes run inside this process. Create one with
  * {@link Cluster.open}, then store data in its maps and buckets.
@@ -156,6 +158,7 @@ export type { StoreStats } from './core/store/partition-store.ts';
  * await carts.set('cart:42', { items: ['book'] });
  */
 export class Cluster extends RunningCluster<NodeStats> {
+  private readonly hostModule: HostModule;
   private readonly openClientPort: () => Promise<MessagePort>;
   private readonly backUp: (name: string, options: BackupOptions) => Promise<BackupResult>;
   private readonly readDisks: () => Promise<DiskReport>;
@@ -176,19 +179,20 @@ export class Cluster extends RunningCluster<NodeStats> {
     assertNodeVersion();
     assertUnbundled();
     if (resolveConfig(options, { coreCount: 1, randomSeed: 0 }).shared) {
-      const { openShared } = await import('../workers/shared/open-shared.ts');
-      return new Cluster(await openShared(options));
+      const { openShared } = await import('../workers/shared/open-shared.ts').catch(failImport);
+      const hostModule = await import('../workers/host/open-host.ts').catch(failImport);
+      return new Cluster(await openShared(options), hostModule);
     }
     const workers = startWorkers(options);
     // This import loads SQLite's native module, so it must follow the version checks.
-    const { openHost } = await import('../workers/host/open-host.ts').catch(async (error) => {
+    const hostModule = await import('../workers/host/open-host.ts').catch(async (error) => {
       await endWorkers(workers);
-      throw error;
+      return failImport(error);
     });
-    return new Cluster(await openHost(options, {}, workers));
+    return new Cluster(await hostModule.openHost(options, {}, workers), hostModule);
   }
 
-  private constructor(opened: OpenedHost) {
+  private constructor(opened: OpenedHost, hostModule: HostModule) {
     if (!('host' in Object(opened))) {
       throw new RingletError(
         'RINGLET_OPTION_INVALID',
@@ -199,7 +203,14 @@ export class Cluster extends RunningCluster<NodeStats> {
       );
     }
     super(opened);
-    this.openClientPort = () => opened.host.openClientPort();
+    this.hostModule = hostModule;
+    this.openClientPort = async () => {
+      const [port] = await Promise.all([
+        opened.host.openClientPort(),
+        hostModule.preloadServices(),
+      ]);
+      return port;
+    };
     this.backUp = (name, options) => opened.host.backUp(name, options);
     this.requests = opened.latencies;
     this.readStats = () => opened.host.stats();
@@ -274,7 +285,7 @@ export class Cluster extends RunningCluster<NodeStats> {
    * @example const names = (await cluster.metricFamilies()).map(({ name }) => name);
    */
   async metricFamilies(threads?: readonly ThreadStats[]): Promise<MetricFamily[]> {
-    const { collectMetrics } = await import('../workers/host/metrics.ts');
+    const { collectMetrics } = this.hostModule;
     const present = threads ?? (await this.stats());
     const nodes = this.nodeIds.map((id) => ({ id, isUp: this.node(id).isUp }));
     const disks = await this.disks();
@@ -304,7 +315,7 @@ export class Cluster extends RunningCluster<NodeStats> {
     const { keep, ...others } = readOptions('backup option', options, names);
     if (keep === undefined || typeof folder !== 'string') return this.backUp(folder, others);
     checkInteger('keep', keep, 1, Number.MAX_SAFE_INTEGER);
-    const retention = await import('../workers/host/open-host.ts');
+    const retention = this.hostModule;
     const result = await this.backUp(retention.nextBackupPath(folder), others);
     const { removed, error } = await retention.deleteOldBackups(result.path, keep);
     if (error !== null) throw error;
@@ -330,6 +341,11 @@ export async function connect(
   port: MessagePort,
 ): Promise<import('../workers/transport/remote-client.ts').RemoteClient> {
   assertNodeVersion();
-  const { RemoteClient } = await import('../workers/transport/remote-client.ts');
+  const { RemoteClient } = await import('../workers/transport/remote-client.ts').catch(failImport);
   return RemoteClient.connect(port);
+}
+
+/** Rethrows the error of a dynamic import, with an explanation if files are missing. */
+function failImport(error: unknown): never {
+  throw explainChangedPackage(error, true) ?? error;
 }

@@ -4,7 +4,7 @@
  * loaded only when the command runs.
  */
 import { type Command, CommanderError, Help, Option } from 'commander';
-import { readVersion } from '../../workers/system/version.ts';
+import { packageVersion } from '../../workers/system/version.ts';
 import { isRingletError, stacksOf } from '../core/errors.ts';
 import { DYNAMO_PORT, PAGE_PORT, REDIS_PORT } from '../serve/ports.ts';
 import {
@@ -122,7 +122,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
   const program = new RingletCommand('ringlet')
     .enablePositionalOptions()
     .description(help.programHelp.description)
-    .version(readVersion(), '-v, --version', 'print the version number')
+    .version(packageVersion, '-v, --version', 'print the version number')
     .helpOption('-h, --help', 'show this help')
     .configureHelp({
       helpWidth: HELP_COLUMNS,

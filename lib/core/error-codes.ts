@@ -246,7 +246,10 @@ export const errorCodes = {
     advice:
       'Close the other cluster, wait for it with `lockTimeoutMs`, or open the directory with `shared: true` in every process.',
   },
-  /** The host process of a shared data directory runs a different release of Ringlet. */
+  /**
+   * The host process of a shared data directory runs a different release of Ringlet, or a new thread
+   * has loaded a different release because the package was upgraded while its process was running.
+   */
   RINGLET_OTHER_RELEASE: {
     definite: true,
     advice: 'Use the same release in all processes that share the directory.',

@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
-import { readVersion } from '../../workers/system/version.ts';
+import { packageVersion } from '../../workers/system/version.ts';
 
 interface PageFile {
   readonly contentType: string;
@@ -62,6 +62,19 @@ export const pageFiles: PageFiles = new Map([
   ['/view-worker.js', scriptOf('view-worker')],
 ]);
 
+/**
+ * Reads the files of the installed package into memory, so that a running server keeps serving its own
+ * release after an upgrade. A file that cannot be read is tried again when it is requested.
+ */
+export async function preloadFiles(files: PageFiles): Promise<PageFiles> {
+  if (!isPackage) return files;
+  const entries = [...files].map(async ([path, file]): Promise<[string, PageFile]> => {
+    const body = await file.read().catch(() => null);
+    return [path, body === null ? file : { ...file, read: async () => body }];
+  });
+  return new Map(await Promise.all(entries));
+}
+
 function fileOf(type: string, name: string): PageFile {
   return {
     contentType: `${type}; charset=utf-8`,
@@ -78,7 +91,7 @@ async function buildScript(entryPoint: string): Promise<Uint8Array> {
   const { build } = await import('esbuild');
   const built = await build({
     entryPoints: [pathOf(entryPoint)],
-    define: { RINGLET_VERSION: JSON.stringify(readVersion()) },
+    define: { RINGLET_VERSION: JSON.stringify(packageVersion) },
     bundle: true,
     format: 'iife',
     write: false,

@@ -12,7 +12,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { isRingletError, messageOf } from '../core/errors.ts';
 import { authorityOf, closeServer, listenLocally } from '../serve/loopback.ts';
-import type { PageFiles } from './files.ts';
+import { type PageFiles, preloadFiles } from './files.ts';
 
 interface LocalHttpServerOptions {
   /** The TCP port. Port 0 selects a free port. */
@@ -66,10 +66,13 @@ export class LocalHttpServer {
    * @throws {Error} The Node.js error, such as EADDRINUSE, if the port cannot be opened.
    */
   static async open(options: LocalHttpServerOptions): Promise<LocalHttpServer> {
+    const files = await preloadFiles(options.files);
     const opened = Promise.withResolvers<LocalHttpServer>();
     const create = () =>
       createServer(async (request, response) => (await opened.promise).handle(request, response));
-    opened.resolve(new LocalHttpServer(options, await listenLocally(create, options)));
+    opened.resolve(
+      new LocalHttpServer({ ...options, files }, await listenLocally(create, options)),
+    );
     return opened.promise;
   }
 

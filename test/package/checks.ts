@@ -86,6 +86,13 @@ export const moduleChecks: readonly PackageCheck[] = [
     },
   },
   {
+    title: 'a running host survives an upgrade in place, and rejects the new release',
+    advice: 'Look for a dynamic import or a read of a package file after the cluster has opened.',
+    check: async (run) => {
+      expectOnly(await run('node', 'upgrade.mjs'), 'works\n');
+    },
+  },
+  {
     title: 'an application and its threads load few files and no unneeded Node.js modules',
     advice:
       'Each loaded module costs memory. Find the import of the reported module, and check `bundle` in build.js.',

@@ -21,6 +21,7 @@ import { RingletError } from '../../lib/core/errors.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import { hostTime } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
+import { releaseName } from '../system/release.ts';
 import { ClientEndpoint } from '../transport/client-endpoint.ts';
 import { ItemServer } from '../transport/item-server.ts';
 import type { MessageLink } from '../transport/message-link.ts';
@@ -112,7 +113,14 @@ export class HostClients {
       this.link(thread, client),
     );
     const { unfinishedKeys } = items;
-    const open: ClientNotice = { type: 'open', address, links, unfinishedKeys, ...state };
+    const open: ClientNotice = {
+      type: 'open',
+      release: releaseName,
+      address,
+      links,
+      unfinishedKeys,
+      ...state,
+    };
     port.postMessage(
       open,
       links.map((one) => one.port),

@@ -38,9 +38,11 @@ import { warnOfListenerError } from './listener-errors.ts';
 import { type HostExperiment, ThreadHost } from './thread-host.ts';
 import { endWorkers, startWorkers, type ThreadWorker } from './thread-worker.ts';
 
-// `Cluster` loads the retention functions through this module. A separate import would split the
-// built package into more files, all of which every application would have to load.
+// `Cluster` loads these functions with this module when it opens. A later import could fail, because an
+// upgrade may have replaced the package's files by then.
+export { preloadServices } from '../transport/load-service.ts';
 export { deleteOldBackups, nextBackupPath } from './backup-retention.ts';
+export { collectMetrics } from './metrics.ts';
 
 /**
  * The host interface that `Cluster` uses: the methods shared with the simulator, plus those that

@@ -23,7 +23,7 @@ import {
 } from '../../lib/core/errors.ts';
 import { clearTimeout, performance, setTimeout } from '../system/host-time.ts';
 import { cpuTimeMs } from '../system/processes.ts';
-import { explainMissingFile } from '../thread/assert-unbundled.ts';
+import { explainChangedPackage, explainMissingFile } from '../thread/assert-unbundled.ts';
 import type { ThreadApi } from '../thread/node-thread.ts';
 import { Control } from '../transport/control.ts';
 import { PROGRESS, type ThreadNotice, type ThreadTask } from '../transport/thread-messages.ts';
@@ -77,6 +77,8 @@ export class ThreadFleet {
   private readonly pendingExits = new Map<number, Promise<void>>();
   private readonly deathTimes = new Map<number, number[]>();
   private isStopping = false;
+  /** True once a thread has sent a notice, which proves that the package was installed correctly. */
+  private hasLoaded = false;
 
   constructor(options: ThreadFleetOptions) {
     this.options = options;
@@ -122,6 +124,7 @@ export class ThreadFleet {
     const timeoutMs = isOwn ? TIMER_MS_MAX : config.controlTimeoutMs;
     const calls = new Control<ThreadApi>(control.port1, timeoutMs, end, cpuTimeMs);
     notice.port1.on('message', (message: ThreadNotice | typeof PROGRESS) => {
+      this.hasLoaded = true;
       if (message === PROGRESS) calls.recordProgress();
       else onNotice(message);
     });
@@ -134,6 +137,7 @@ export class ThreadFleet {
     this.threads.delete(index);
     const reason = `Worker thread ${index} exited${error === null ? ' unexpectedly' : `: ${problemOf(error)}`}`;
     const cause =
+      explainChangedPackage(error, this.hasLoaded) ??
       explainMissingFile(error) ??
       new RingletError('RINGLET_NODE_STOPPED', reason, {
         cause: error,

@@ -50,7 +50,12 @@ import type { ClientEndpoint } from '../transport/client-endpoint.ts';
 import type { Control } from '../transport/control.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import type { StoreSettings, ThreadNotice, ThreadStats } from '../transport/thread-messages.ts';
-import type { BackupHost, BackupResult, SnapshotOptions } from './cluster-backup.ts';
+import {
+  type BackupHost,
+  type BackupResult,
+  backUpCluster,
+  type SnapshotOptions,
+} from './cluster-backup.ts';
 import { startNodes } from './first-start.ts';
 import { watchForForgottenClose } from './forgotten-close.ts';
 import { HostClients } from './host-clients.ts';
@@ -554,11 +559,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       );
     }
     this.disks.checkMayBackUp();
-    // The backup module is loaded on demand, because few applications need it and it imports the
-    // storage engine.
-    this.backup = import('./cluster-backup.ts').then(({ backUpCluster }) =>
-      backUpCluster(this.backupHost(), name, options),
-    );
+    this.backup = backUpCluster(this.backupHost(), name, options);
     try {
       return await this.backup;
     } catch (error) {

@@ -11,6 +11,7 @@ import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
 import { resolveConfig } from '../../lib/core/config/resolve-config.ts';
+import { releaseName } from '../system/release.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import type { ThreadTask } from '../transport/thread-messages.ts';
 
@@ -48,7 +49,7 @@ export class ThreadWorker implements ThreadRunner {
   private readonly fail: (reason: unknown) => void;
 
   /** @param entry The file that the thread loads, as a URL. */
-  constructor({ limits }: ClusterConfig, entry = defaultEntry()) {
+  constructor({ limits }: ClusterConfig, entry?: string) {
     // A pool such as piscina has no benefit for one long-lived task. Loading it would cost each
     // process and thread 0.5 MB and a few milliseconds.
     //
@@ -56,7 +57,7 @@ export class ThreadWorker implements ThreadRunner {
     // worker inherits the flags of its process, and rejects a plain file under `--input-type`,
     // which inline scripts need. A worker started with `eval` skips the modules that `--import`
     // names.
-    const start = `import ${JSON.stringify(entry)}`;
+    const start = entry === undefined ? checkedStartScript() : `import ${JSON.stringify(entry)}`;
     const worker = new Worker(new URL(`data:text/javascript,${encodeURIComponent(start)}`), {
       resourceLimits: {
         maxOldGenerationSizeMb: limits.threadHeapBytesMax / MEBIBYTE,
@@ -98,6 +99,19 @@ export function startWorkers(options: ClusterOptions, entry?: string): ThreadWor
 /** Terminates the workers that were started in advance but never used, and empties the array. */
 export async function endWorkers(workers: ThreadWorker[]): Promise<void> {
   await Promise.all(workers.splice(0).map((worker) => worker.end(new Error('not needed'))));
+}
+
+/**
+ * Returns a script that loads the thread's entry file, and fails if an upgrade has replaced it with
+ * that of another release. The check runs before the thread handles its first call, so the other
+ * release never opens a store. It is not in the entry file, because earlier releases do not have it.
+ */
+function checkedStartScript(): string {
+  const problem = `This process runs Ringlet ${releaseName}, but another release has been installed in its place`;
+  return `import * as entry from ${JSON.stringify(defaultEntry())};
+if (entry.releaseName !== ${JSON.stringify(releaseName)}) {
+  throw Object.assign(new Error(${JSON.stringify(problem)}), { code: 'RINGLET_OTHER_RELEASE' });
+}`;
 }
 
 /**

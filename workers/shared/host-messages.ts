@@ -7,20 +7,8 @@
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
 import type { BackupResult } from '../host/cluster-backup.ts';
-import { readVersion } from '../system/version.ts';
 import type { BackupProgress } from '../transport/thread-messages.ts';
 import type { ForwardedMethod } from './call-validator.ts';
-
-/**
- * The version of all messages between processes. It tells builds apart that have the same package
- * version, so raise it with every incompatible change.
- */
-const PROTOCOL = 2;
-
-/** Returns the name of this release, which must be the same in the host and in its clients. */
-export function releaseName(): string {
-  return `${readVersion()} (protocol ${PROTOCOL})`;
-}
 
 /** The fixed channel numbers of a {@link Wire}. The channels for links to threads follow them. */
 export const ITEMS_CHANNEL = 0;
@@ -70,7 +58,7 @@ export interface HostMethods {
    * @throws {RingletError} RINGLET_OTHER_RELEASE
    */
   join(request: {
-    /** The client's {@link releaseName}. */
+    /** The client's `releaseName`. */
     readonly version: string;
     /** Whether the process may become the host. */
     readonly mayHost: boolean;

@@ -56,6 +56,7 @@ import { hostClosedError } from '../host/host-state.ts';
 import { environmentOf, type OpenedHost, shapeOptionsOf } from '../host/open-host.ts';
 import { clearTimeout, hostTime, setTimeout } from '../system/host-time.ts';
 import type { ClientEndpoint } from '../transport/client-endpoint.ts';
+import { preloadServices } from '../transport/load-service.ts';
 import { attachClient } from '../transport/remote-client.ts';
 import type { RemoteItems } from '../transport/remote-items.ts';
 import { InProcessHost, traceScope } from './in-process-host.ts';
@@ -171,6 +172,7 @@ export async function openShared(options: ClusterOptions): Promise<OpenedHost> {
   if (options.create === false) findMatchingCluster(dataDir, shapeOptionsOf(options));
   const home = findHome(names) ?? dataDir;
   if (options.host === false) await awaitDirectory(home, options);
+  else await preloadHostCode(options);
   const shared = new SharedDirectory(prepareDirectory(home), options);
   const { config, endpoint, openEvents } = await shared.open();
   const { requestTimeoutMs = config.requestTimeoutMs } = options;
@@ -185,6 +187,12 @@ export async function openShared(options: ClusterOptions): Promise<OpenedHost> {
     openEvents,
     listeners: shared.listeners,
   };
+}
+
+/** Loads the code that this thread needs as the host, before an upgrade can remove its files. */
+async function preloadHostCode({ threads }: ClusterOptions): Promise<void> {
+  await preloadServices();
+  if (threads === 0) await import('../thread/node-thread.ts');
 }
 
 /**

@@ -13,6 +13,7 @@ import { checkName } from '../directory/directory-names.ts';
 import { connectIn } from '../directory/socket-path.ts';
 import type { HostHandle } from '../host/open-host.ts';
 import { randomNumber } from '../system/random.ts';
+import { releaseName } from '../system/release.ts';
 import { type CallMessage, CallPort } from '../transport/call-port.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import type { AbandonReason, CallWait } from '../transport/pending-calls.ts';
@@ -30,7 +31,6 @@ import {
   type HostView,
   ITEMS_CHANNEL,
   NOTIFICATION_CHANNEL,
-  releaseName,
 } from './host-messages.ts';
 import type { CurrentHost } from './shared-host.ts';
 import { Wire } from './wire.ts';
@@ -106,7 +106,7 @@ export class ProcessClient implements CurrentHost {
     if (socket === null) return null;
     const client = new ProcessClient(new Wire(socket), timeoutMs);
     try {
-      await client.call('join', { version: releaseName(), mayHost, ageMs }, { timeoutMs, signal });
+      await client.call('join', { version: releaseName, mayHost, ageMs }, { timeoutMs, signal });
       // The send buffer must hold a burst of writes until the host reads it. The limit is doubled,
       // because abandoned requests may still be in the buffer.
       client.wire.waitingBytesMax = 2 * client.open.config.limits.clientHeldBytesMax;

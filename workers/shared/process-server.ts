@@ -11,6 +11,7 @@ import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import { hostClosedError } from '../host/host-state.ts';
 import type { ThreadHost } from '../host/thread-host.ts';
 import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
+import { isSameRelease, releaseName } from '../system/release.ts';
 import { type CallMessage, CallPort } from '../transport/call-port.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import { nonNegative } from '../transport/schemas.ts';
@@ -23,7 +24,6 @@ import {
   type HostView,
   ITEMS_CHANNEL,
   NOTIFICATION_CHANNEL,
-  releaseName,
 } from './host-messages.ts';
 import { Relay } from './relay.ts';
 import { Successors } from './successors.ts';
@@ -249,9 +249,8 @@ export class ProcessServer {
  * RINGLET_OTHER_RELEASE
  */
 function checkVersion(version: string): void {
-  const own = releaseName();
-  if (version === own) return;
-  const problem = `The host process of the shared cluster runs Ringlet ${own}, but this process runs ${version}`;
+  if (isSameRelease(version)) return;
+  const problem = `The host process of the shared cluster runs Ringlet ${releaseName}, but this process runs ${version}`;
   const advice = 'Use the same release of Ringlet in all processes that share the data directory.';
   throw new RingletError('RINGLET_OTHER_RELEASE', problem, { advice });
 }

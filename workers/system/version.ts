@@ -1,7 +1,12 @@
-/** Reads the package's version from its package.json. */
+/**
+ * The version of the running code. It is read once, when the package is loaded, because an upgrade
+ * can replace the package.json of a running process.
+ */
 import { readFileSync } from 'node:fs';
 
-export function readVersion(): string {
+export const packageVersion: string = readVersion();
+
+function readVersion(): string {
   // The package.json is two directories above this source file, and three above the built file.
   for (const path of ['../../package.json', '../../../package.json']) {
     try {

@@ -51,6 +51,21 @@ export function explainMissingFile(error: unknown): RingletError | null {
   return isMissing && MISSING_FILE.test(messageOf(error)) ? bundledError(error) : null;
 }
 
+/**
+ * Explains a failure to load code if the package was replaced or removed under this process.
+ *
+ * @param wasComplete True if bundling has been ruled out as the cause of missing files.
+ * @returns `null` if the error has another cause
+ */
+export function explainChangedPackage(cause: unknown, wasComplete: boolean): RingletError | null {
+  const code = codeOf(cause) ?? '';
+  const advice = 'Restart this process once the installation is complete.';
+  if (code === 'RINGLET_OTHER_RELEASE') return new RingletError(code, messageOf(cause), { advice });
+  if (!wasComplete || !missingCodes.includes(code)) return null;
+  const problem = `Files that Ringlet needs are missing, possibly because the package was replaced after this process started: ${messageOf(cause)}`;
+  return new RingletError('RINGLET_FILES_MISSING', problem, { cause, advice });
+}
+
 function bundledError(cause?: unknown): RingletError {
   const problem = 'Ringlet was included in a bundle, so its worker threads cannot load their files';
   const advice =

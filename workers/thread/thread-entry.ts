@@ -5,6 +5,9 @@
 import { assertNodeVersion } from '../system/assert-node-version.ts';
 import { firstTask } from './first-task.ts';
 
+// The host compares this name with its own before the thread starts any node.
+export { releaseName } from '../system/release.ts';
+
 assertNodeVersion();
 const { NodeThread } = await import('./node-thread.ts');
 const task = await firstTask;

@@ -1,6 +1,6 @@
 /**
  * Loads the service that a remote client calls. The application in the sequencer's thread may never
- * have imported its module, and should not pay for loading it unless a client uses it.
+ * have imported its module, and should not pay for loading it unless it can have remote clients.
  */
 import type { Service } from '../../lib/api/map/services.ts';
 import { invalidOption } from '../../lib/core/base/check.ts';
@@ -24,6 +24,16 @@ export function loadService(name: string): Promise<Service> {
     if (load === undefined) throw invalidOption('service', name, 'the name of a service');
     service = load();
     loaded.set(name, service);
+    // A failure is not cached, because the files may be missing only during a deployment.
+    service.catch(() => loaded.delete(name));
   }
   return service;
+}
+
+/**
+ * Loads all services now, because an upgrade may have removed their files by the time of the first
+ * call. If a service cannot be loaded, that call tries again and reports the error.
+ */
+export async function preloadServices(): Promise<void> {
+  await Promise.allSettled([...loaders.keys()].map(loadService));
 }

@@ -26,6 +26,7 @@ import {
   setTimeout,
   timersKeepRunning,
 } from '../system/host-time.ts';
+import { isSameRelease, releaseName } from '../system/release.ts';
 import { ClientEndpoint } from './client-endpoint.ts';
 import type { MessageLink } from './message-link.ts';
 import { RemoteItems } from './remote-items.ts';
@@ -114,6 +115,11 @@ export class RemoteClient extends MapAccess {
       const onMessage = (notice: ClientNotice) => {
         port.off('message', onMessage);
         if (notice.type !== 'open') return onClose();
+        if (!isSameRelease(notice.release)) {
+          const problem = `connect(): this thread has loaded Ringlet ${releaseName}, but the cluster runs another release`;
+          const advice = 'Restart the process after you upgrade Ringlet.';
+          return fail(new RingletError('RINGLET_OTHER_RELEASE', problem, { advice }));
+        }
         const client = new RemoteClient(port, notice);
         // Resolving is deferred, because if the cluster has already closed, its close notice
         // follows right after this one.

@@ -280,6 +280,8 @@ export interface ClientStart<Port = MessageLink> {
 /** The first notice to a client in another thread or process. */
 export interface OpenNotice<Port = MessageLink> extends ClientStart<Port> {
   readonly type: 'open';
+  /** The name of the host's release. */
+  readonly release: string;
   /**
    * A shared-memory filter of the map keys with unfinished writes, or `null` for a client in
    * another process.

@@ -6,7 +6,7 @@
  * Invariant: every string is escaped, so names from the user remain text.
  */
 import { cpus } from 'node:os';
-import { readVersion } from '../../../workers/system/version.ts';
+import { packageVersion } from '../../../workers/system/version.ts';
 import type { ClusterConfig } from '../../index.ts';
 import { plural } from '../../terminal/output.ts';
 import { zonesText } from '../../terminal/zones.ts';
@@ -115,7 +115,7 @@ function conditionsOf({ plan, config, conditions, omitsCluster }: Page): Conditi
     ...conditions,
     ...(omitsCluster === true ? [] : cluster),
     ['Machine', `${plural(cores.length, 'core')}, ${cores[0]?.model.trim() ?? 'unknown'}`],
-    ['Software', `Ringlet ${readVersion()}, Node.js ${process.version}`],
+    ['Software', `Ringlet ${packageVersion}, Node.js ${process.version}`],
     ['Date', new Date().toISOString().slice(0, 10)],
   ];
 }

@@ -1,5 +1,5 @@
 /** Adapts a running cluster to the interface that the REPL commands use. */
-import type { KeyReport } from '../../../workers/internal.ts';
+import { inspectKey, type KeyReport } from '../../../workers/internal.ts';
 import { bytes, string } from '../../core/base/codecs.ts';
 import type { Cluster } from '../../index.ts';
 import type { CollectionRef, ReplTarget } from './command.ts';
@@ -48,8 +48,6 @@ async function readReplicas(
   { kind, name }: CollectionRef,
   key: string,
 ): Promise<KeyReport<string>> {
-  // The internal entry point is loaded on demand, because most sessions do not need it.
-  const { inspectKey } = await import('../../../workers/internal.ts');
   const report = await inspectKey(
     cluster,
     kind === 'map' ? { kind, name, key: itemOfName(key) } : { kind, name, key },

@@ -1,14 +1,18 @@
-/**
- * The REPL commands for job queues. The job queue's code is loaded on first use, so that it does
- * not slow down the REPL's startup.
- */
+/** The REPL commands for job queues. */
 import type { JobChange } from '../../jobs/job-text.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { type ReplCommand, type ReplCommands, type ReplTarget, usageError } from './command.ts';
+import {
+  changeJobs,
+  changeQueue,
+  showJob,
+  showQueue,
+  showQueues,
+  showState,
+} from './job-handlers.ts';
 
 /** Creates the commands `jobs` and `job`, and those that start with `job-`. */
 export function jobCommands({ queues }: ReplTarget): ReplCommands {
-  const load = () => import('./job-handlers.ts');
   const changing = (change: JobChange, about: string): ReplCommand => ({
     usage: 'QUEUE IDS|state=STATE',
     about,
@@ -20,7 +24,7 @@ export function jobCommands({ queues }: ReplTarget): ReplCommands {
         throw usageError(`job-${change}`, 'QUEUE IDS|state=STATE');
       }
       const selection = state === undefined ? words.map(unquote) : { state };
-      return (await load()).changeJobs(queues, unquote(name!), change, selection);
+      return changeJobs(queues, unquote(name!), change, selection);
     },
   });
   const pausing = (change: 'pause' | 'resume', about: string): ReplCommand => ({
@@ -29,7 +33,7 @@ export function jobCommands({ queues }: ReplTarget): ReplCommands {
     async run(...given) {
       const [name, ...others] = splitNames(given).map(unquote);
       if (name === undefined || others.length > 0) throw usageError(`job-${change}`, 'QUEUE');
-      return (await load()).changeQueue(queues, name, change);
+      return changeQueue(queues, name, change);
     },
   });
   return {
@@ -40,7 +44,6 @@ export function jobCommands({ queues }: ReplTarget): ReplCommands {
       async run(...given) {
         const [name, state, ...others] = splitNames(given).map(unquote);
         if (others.length > 0) throw usageError('jobs', '[QUEUE] [STATE]');
-        const { showQueues, showQueue, showState } = await load();
         if (name === undefined) return showQueues(queues);
         return state === undefined ? showQueue(queues, name) : showState(queues, name, state);
       },
@@ -51,7 +54,7 @@ export function jobCommands({ queues }: ReplTarget): ReplCommands {
       async run(...given) {
         const [name, ...words] = splitNames(given).map(unquote);
         if (words.length === 0) throw usageError('job', 'QUEUE ID');
-        return (await load()).showJob(queues, name!, words.join(' '));
+        return showJob(queues, name!, words.join(' '));
       },
     },
     'job-retry': changing(

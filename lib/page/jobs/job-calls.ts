@@ -1,13 +1,14 @@
 /**
- * The calls of the Jobs panel. Job queues need Node.js, so only the server implements these calls,
- * and it loads the queue code lazily.
+ * The calls of the Jobs panel. Job queues need Node.js, so only the server implements these calls.
  *
  * Invariant: `changeJobs` makes the same calls that `codeOfChange` shows.
  */
 import { checkInteger, checkOneOf, invalidOption } from '../../core/base/check.ts';
-import type { QueueSource } from '../../jobs/find-queues.ts';
+import { findQueues, isQueue, type QueueSource } from '../../jobs/find-queues.ts';
 import type { JobState } from '../../jobs/job.ts';
+import { JobQueue } from '../../jobs/job-queue.ts';
 import { changesOf } from '../../jobs/job-text.ts';
+import { summarizeQueue } from '../../jobs/queue-summary.ts';
 import {
   type ChangeRequest,
   type JobCalls,
@@ -20,12 +21,10 @@ const states = Object.keys(changesOf) as JobState[];
 export function createJobCalls(source: QueueSource): JobCalls {
   return {
     async listQueues() {
-      const { findQueues } = await import('../../jobs/find-queues.ts');
       return findQueues(source);
     },
     async readQueue(request) {
       const { queue, state, listedMax, prefix, opened } = Object(request) as QueueRequest;
-      const { summarizeQueue } = await import('../../jobs/queue-summary.ts');
       return summarizeQueue(source, checkText('queue', queue), {
         states: [checkOneOf('state', state, states)],
         listedMax: checkInteger('listedMax', listedMax, 1, LISTED_COUNT_MAX),
@@ -37,11 +36,9 @@ export function createJobCalls(source: QueueSource): JobCalls {
       const { queue: name, change, state, id } = Object(request) as ChangeRequest;
       checkOneOf('change', change, changesOf[checkOneOf('state', state, states)]);
       if (id !== null) checkText('id', id);
-      const { isQueue } = await import('../../jobs/find-queues.ts');
       if (!(await isQueue(source, checkText('queue', name)))) {
         throw invalidOption('queue', name, 'the name of an existing job queue');
       }
-      const { JobQueue } = await import('../../jobs/job-queue.ts');
       const queue = new JobQueue(source, name);
       if (id === null) return queue[change]({ state });
       if (change === 'remove') return queue.remove({ state, id });

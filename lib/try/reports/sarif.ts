@@ -1,6 +1,6 @@
 /** Writes findings in SARIF 2.1.0, the format that code scanning services import. */
 import { createHash } from 'node:crypto';
-import { readVersion } from '../../../workers/system/version.ts';
+import { packageVersion } from '../../../workers/system/version.ts';
 import { entryOf, keyOfEntry } from '../findings/baseline.ts';
 import { explanationOf } from '../findings/explanations.ts';
 import { fixOf, titleOf } from '../findings/rules.ts';
@@ -36,7 +36,7 @@ export function sarifOf(outcome: Outcome, pathOf: (file: string) => string): obj
     const fingerprint = { 'ringletFinding/v1': `${digest}:${counts.get(key)}` };
     return { ...resultOf(finding, pathOf), partialFingerprints: fingerprint };
   });
-  const tool = { driver: { name: 'Ringlet', version: readVersion(), rules } };
+  const tool = { driver: { name: 'Ringlet', version: packageVersion, rules } };
   const invocations = [{ executionSuccessful: outcome.verdict !== 'untested' }];
   return { $schema: SCHEMA, version: '2.1.0', runs: [{ tool, invocations, results }] };
 }

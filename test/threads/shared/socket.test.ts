@@ -12,7 +12,7 @@ import { connectIn, probeSocket, SOCKET_FILE } from '../../../workers/directory/
 import { HOST_CHANNEL } from '../../../workers/shared/host-messages.ts';
 import { ProcessServer } from '../../../workers/shared/process-server.ts';
 import { Wire } from '../../../workers/shared/wire.ts';
-import { readVersion } from '../../../workers/system/version.ts';
+import { packageVersion } from '../../../workers/system/version.ts';
 import type { CallMessage } from '../../../workers/transport/call-port.ts';
 import { askUntil } from '../../helpers/runner/ask-until.ts';
 import { nextWarning } from '../../helpers/runner/next-warning.ts';
@@ -161,7 +161,7 @@ test('other releases are refused by name', async (t) => {
   const wire = new Wire((await connectIn(fs.realpathSync(cluster.dataDir)))!);
   const host = wire.open(HOST_CHANNEL, 'values');
   // A build with an earlier protocol sends only the package's version.
-  for (const version of ['0.0.1', readVersion()]) {
+  for (const version of ['0.0.1', packageVersion]) {
     const answer = new Promise<CallMessage>((resolve) => host.on('message', resolve));
     host.postMessage({ type: 'call', id: 1, method: 'join', request: { version } });
     t.like(await answer, { type: 'failure', error: { code: 'RINGLET_OTHER_RELEASE' } });
