@@ -100,14 +100,15 @@ function nextSync(store: NodeStore): Promise<unknown> {
 /** Runs `work` while a function of `fs` fails with this error code for one file. */
 async function whileFailing(
   name: 'writeSync' | 'fdatasync' | 'ftruncateSync',
-  file: string,
+  file: string | ((descriptor: number) => boolean),
   code: string,
   work: () => void | Promise<void>,
 ): Promise<void> {
   const error = Object.assign(new Error(`${code}: injected`), { code });
   const real = fs[name];
   const failing = (descriptor: number, ...parameters: unknown[]) => {
-    if (!refersTo(descriptor, file)) {
+    const isAffected = typeof file === 'string' ? refersTo(descriptor, file) : file(descriptor);
+    if (!isAffected) {
       return Reflect.apply(real, fs, [descriptor, ...parameters]);
     }
     const callback = parameters.at(-1);
@@ -227,7 +228,8 @@ test.serial('a write error of SQLite is a full disk only if the system confirms 
   const write = () => {
     throw cause;
   };
-  const probe = '.probe (deleted)';
+  // The probe file is unlinked before it is written.
+  const probe = (descriptor: number) => fs.fstatSync(descriptor).nlink === 0;
   await whileFailing('writeSync', probe, 'EDQUOT', () => {
     t.false(tryWrite(write, file));
     t.is(storeError(cause, 'write to', file).code, 'RINGLET_DISK_FULL');
