@@ -13,11 +13,19 @@ import { codeOf, messageOf, RingletError } from '../../lib/core/errors.ts';
  * @throws {RingletError} RINGLET_BUNDLED, RINGLET_FILES_MISSING
  */
 export function assertUnbundled(moduleUrl: string | null = import.meta.url ?? null): void {
-  const exists = (name: string) => moduleUrl !== null && fs.existsSync(new URL(name, moduleUrl));
-  if (exists('thread-entry.js') || exists('thread-entry.ts')) return;
+  if (moduleUrl !== null && hasEntryFile(moduleUrl)) return;
   // A bundled module may keep its original URL, but then the package itself does not exist there.
-  const isPackage = PACKAGE_ADDRESS.test(moduleUrl ?? '') && exists('../../../package.json');
+  const isPackage =
+    moduleUrl !== null &&
+    PACKAGE_ADDRESS.test(moduleUrl) &&
+    fs.existsSync(new URL('../../../package.json', moduleUrl));
   throw isPackage ? filesMissingError() : bundledError();
+}
+
+function hasEntryFile(moduleUrl: string): boolean {
+  return ['thread-entry.js', 'thread-entry.ts'].some((name) =>
+    fs.existsSync(new URL(name, moduleUrl)),
+  );
 }
 
 const PACKAGE_ADDRESS = /\/node_modules\/ringlet\/dist\/workers\/thread\/[^/]*$/;
@@ -61,7 +69,8 @@ export function explainChangedPackage(cause: unknown, wasComplete: boolean): Rin
   const code = codeOf(cause) ?? '';
   const advice = 'Restart this process once the installation is complete.';
   if (code === 'RINGLET_OTHER_RELEASE') return new RingletError(code, messageOf(cause), { advice });
-  if (!wasComplete || !missingCodes.includes(code)) return null;
+  // The entry file existed when the cluster was opened, so its absence also rules out bundling.
+  if (!missingCodes.includes(code) || (!wasComplete && hasEntryFile(import.meta.url))) return null;
   const problem = `Files that Ringlet needs are missing, possibly because the package was replaced after this process started: ${messageOf(cause)}`;
   return new RingletError('RINGLET_FILES_MISSING', problem, { cause, advice });
 }

@@ -42,8 +42,8 @@ assert.match(await cluster.metrics(), /ringlet_up/);
 await cluster.backup(path.join(home, 'backups'), { keep: 1 });
 
 install();
-const { PageServer } = await import(urlOf('page/entry.js'));
-const page = await PageServer.open(cluster);
+const { openPage } = await import(urlOf('page/entry.js'));
+const page = await openPage(cluster);
 
 // The new release has the same version number, but another build hash and other assets.
 for (const name of fs.globSync('dist/**/*.js', { cwd: installed })) {
