@@ -76,7 +76,7 @@ test.serial(
     t.true(await asksNodes({ coordinator: 'a' }));
 
     const unobserve = await cluster.network.observe({}, () => {});
-    t.true(await asksNodes());
+    t.false(await asksNodes(), 'an observer is not a fault');
     await unobserve();
 
     const owners = ['a', 'b'].map((id) => cluster.node(id));
