@@ -225,8 +225,9 @@ export class Scripts {
       pcall: calling((problem) => [problem]),
       error_reply: tableOf('err'),
       status_reply: tableOf('ok'),
-      sha1hex: (args) => {
-        const text = String(args);
+      sha1hex: (...args) => {
+        if (args.length !== 1) throw errorOf('ERR wrong number of arguments');
+        const text = toText(args[0]) ?? '';
         this.operators.countScan(text);
         return [createHash('sha1').update(Buffer.from(text, 'latin1')).digest('hex')];
       },

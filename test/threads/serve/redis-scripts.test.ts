@@ -218,3 +218,31 @@ test('a transaction finds the scripts that it loads', async (t) => {
     [null, 'x'],
   ]);
 });
+
+testWithRedis('library functions tell nil from a missing argument, as in Redis', async (t) => {
+  const socket = await openRealRedis(t);
+  const { port } = await openRedis(t, { nodes: 1 });
+  const calls = [
+    ...['', ', nil', ', 4, nil', ', 2, nil', ', 0, 7', ', 1, 2, 3'].map(
+      (rest) => `table.insert, t${rest}`,
+    ),
+    ...['table.remove, t, 9', 'table.sort, {}, false', 'table.foreach, {}'],
+    ...['rawget, t', 'rawset, t, 1', 'rawequal, nil', 'setmetatable, t', 'getmetatable'],
+    ...['math.random, nil', 'math.random, 1, nil', 'xpcall, error, nil'],
+    ...[
+      'redis.sha1hex',
+      'redis.sha1hex, nil',
+      'redis.sha1hex, 1/3',
+      "string.gsub, 'aa', 'a', 'b', 1.5",
+    ],
+  ];
+  for (const call of calls) {
+    const source = `local t = {'a', 'b', 'c'}
+      local function show(ok, ...) return ok and select('#', ...) .. tostring((...)) or 'error' end
+      local shown = show(pcall(${call}))
+      for i = 0, 5 do shown = shown .. ' ' .. tostring(t[i]) end
+      return shown`;
+    const requests = [['EVAL', source, '0'], ['QUIT']];
+    t.is(await ask(port, requests), await ask(socket, requests), call);
+  }
+});

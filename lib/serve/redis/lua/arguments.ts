@@ -1,6 +1,6 @@
 /** The argument checks of Lua's library functions. */
 import type { Operators } from './operators.ts';
-import { Table, toNumber, toText, typeName, type Value } from './values.ts';
+import { type LuaFunction, Table, toNumber, toText, typeName, type Value } from './values.ts';
 
 /**
  * Reads and type-checks the arguments of a library function. Errors include the function's name.
@@ -44,6 +44,11 @@ export class Arguments {
   table(index: number): Table {
     const value = this.all[index];
     return value instanceof Table ? value : this.wrong(index, 'table');
+  }
+
+  function(index: number): LuaFunction {
+    const value = this.all[index];
+    return typeof value === 'function' ? value : this.wrong(index, 'function');
   }
 
   any(index: number): Value {

@@ -101,11 +101,17 @@ function baseFunctions(operators: Operators): Readonly<Record<string, Define>> {
         (value) => [(value instanceof Table && toText(value.get('err'))) || value],
       );
     },
-    xpcall: (_, target, handler) =>
-      protect(
+    xpcall(args, target) {
+      const handler = args.any(1);
+      return protect(
         () => operators.call(target, []),
-        (value) => operators.call(handler, [value]),
-      ),
+        (value) => [
+          typeof handler === 'function'
+            ? operators.call(handler, [value])[0]
+            : 'error in error handling',
+        ],
+      );
+    },
     select(args, which, ...values) {
       if (which === '#') return values.length;
       // Lua truncates the index to a 32-bit C integer.
@@ -129,12 +135,12 @@ function baseFunctions(operators: Operators): Readonly<Record<string, Define>> {
       };
       return [next, table, 0];
     },
-    rawget: (args, _, key) => args.table(0).get(key),
-    rawset(args, table, key, value) {
-      args.table(0).set(key, value);
+    rawget: (args) => args.table(0).get(args.any(1)),
+    rawset(args, table) {
+      args.table(0).set(args.any(1), args.any(2));
       return table;
     },
-    rawequal: (_, a, b) => a === b,
+    rawequal: (args) => args.any(0) === args.any(1),
     unpack(args) {
       const table = args.table(0);
       const [from, to] = [args.integer(1, 1), args.integer(2, table.list.length)];
@@ -145,11 +151,15 @@ function baseFunctions(operators: Operators): Readonly<Record<string, Define>> {
     },
     setmetatable(args, _, meta) {
       const table = args.table(0);
+      if (args.all.length < 2) return args.fail(1, 'nil or table expected');
       if (table.isReadonly) return operators.fail('Attempt to modify a readonly table');
       table.meta = meta === undefined ? undefined : args.table(1);
       return table;
     },
-    getmetatable: (_, value) => (value instanceof Table ? value.meta : undefined),
+    getmetatable(args) {
+      const value = args.any(0);
+      return value instanceof Table ? value.meta : undefined;
+    },
     collectgarbage: () => 0,
   };
 }
@@ -194,13 +204,14 @@ function mathFunctions(operators: Operators): Readonly<Record<string, Define>> {
       operators.randomState = (BigInt.asUintN(32, BigInt(args.integer(0))) << 16n) + 0x330en;
       return [];
     },
-    random(args, low, high) {
+    random(args) {
+      const count = args.all.length;
       operators.randomState = BigInt.asUintN(48, operators.randomState * 0x5deece66dn + 0xbn);
       const fraction = (Number(operators.randomState >> 17n) % 0x7fffffff) / 0x7fffffff;
-      if (low === undefined) return fraction;
-      const [from, to] =
-        high === undefined ? [1, args.integer(0)] : [args.integer(0), args.integer(1)];
-      if (from > to) return args.fail(high === undefined ? 0 : 1, 'interval is empty');
+      if (count === 0) return fraction;
+      if (count > 2) return operators.fail('wrong number of arguments');
+      const [from, to] = count === 1 ? [1, args.integer(0)] : [args.integer(0), args.integer(1)];
+      if (from > to) return args.fail(count - 1, 'interval is empty');
       return Math.floor(fraction * (to - from + 1)) + from;
     },
   };
@@ -216,32 +227,48 @@ function tableFunctions(operators: Operators): Readonly<Record<string, Define>> 
     return [];
   };
   return {
-    foreach: (args, _, call) => forEach(args.table(0).entries(), call),
-    foreachi(args, _, call) {
+    foreach: (args) => forEach(args.table(0).entries(), args.function(1)),
+    foreachi(args) {
       const { list } = args.table(0);
       return forEach(
         list.map((value, index) => [index + 1, value]),
-        call,
+        args.function(1),
       );
     },
     setn: () => operators.fail("'setn' is obsolete"),
-    insert(args, _, position, value) {
-      const { list } = args.table(0);
-      const isLast = value === undefined;
-      const at = isLast ? list.length + 1 : args.integer(1);
-      operators.step(Math.max(0, list.length - at) >> 6);
+    insert(args, _, ...values) {
+      const table = args.table(0);
+      const { list } = table;
+      // The number of arguments selects the form, because the value may be nil.
+      if (values.length !== 1 && values.length !== 2) {
+        return operators.fail("wrong number of arguments to 'insert'");
+      }
+      const end = list.length + 1;
+      const at = values.length === 1 ? end : args.integer(1);
       operators.allocate(1);
-      if (isLast || at > list.length || at < 1) args.table(0).set(at, isLast ? position : value);
-      else list.splice(at - 1, 0, value);
+      if (at >= 1 && at < end) {
+        operators.step((end - at) >> 6);
+        list.splice(at - 1, 0, values.at(-1));
+        // `set` joins the list with any entries that follow it.
+        table.set(end, list.pop());
+        return [];
+      }
+      for (let index = end; index > at; index--) {
+        operators.step();
+        table.set(index, table.get(index - 1));
+      }
+      table.set(at, values.at(-1));
       return [];
     },
     remove(args) {
       const table = args.table(0);
       const { length } = table.list;
       const at = args.integer(1, length);
-      if (length === 0 || at < 1 || at > length) return length === 0 ? [] : [undefined];
+      if (at < 1 || at > length) return [];
       operators.step((length - at) >> 6);
-      return table.list.splice(at - 1, 1);
+      const removed = table.list.splice(at - 1, 1);
+      table.trim();
+      return removed;
     },
     concat(args) {
       const table = args.table(0);
@@ -261,6 +288,7 @@ function tableFunctions(operators: Operators): Readonly<Record<string, Define>> 
     },
     sort(args, _, order) {
       const { list } = args.table(0);
+      if (order !== undefined) args.function(1);
       const isLess = (a: Value, b: Value) => {
         operators.step();
         return order === undefined
@@ -379,7 +407,7 @@ function stringFunctions(operators: Operators): Readonly<Record<string, Define>>
     gsub(args, _text, _pattern, by) {
       const text = args.text(0);
       const matcher = new Matcher(text, args.text(1), step);
-      const countMax = args.number(3, Number.POSITIVE_INFINITY);
+      const countMax = args.integer(3, Number.POSITIVE_INFINITY);
       const isAnchored = args.text(1).startsWith('^');
       const template = toText(by);
       if (template === undefined && !(by instanceof Table) && typeof by !== 'function') {

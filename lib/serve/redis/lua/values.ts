@@ -41,7 +41,8 @@ export class Table {
     return table;
   }
 
-  private trim(): void {
+  /** Removes trailing nils from the array part, so that its length is the table's length. */
+  trim(): void {
     while (this.list.length > 0 && this.list.at(-1) === undefined) this.list.pop();
   }
 
