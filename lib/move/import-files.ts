@@ -21,8 +21,8 @@ import { syncDirectory } from '../../workers/system/sync-files.ts';
 import type { Item } from './items.ts';
 import { creationOf, type TableDescription } from './table-definition.ts';
 
-/** The number of uncompressed characters after which a new data file is started. */
-const FILE_LENGTH = 256 * 1024 * 1024;
+/** The number of uncompressed bytes after which a new data file is started. */
+const FILE_BYTES = 256 * 1024 * 1024;
 
 /**
  * Writes the export files of a table, and returns the number of items.
@@ -75,7 +75,7 @@ async function writeData(
     const countBefore = itemCount;
     const md5 = createHash('md5');
     const readLines = async function* () {
-      for (let length = 0; length < FILE_LENGTH; ) {
+      for (let length = 0; length < FILE_BYTES; ) {
         const page = await iterator.next();
         if (page.done) {
           isDone = true;
@@ -83,7 +83,7 @@ async function writeData(
         }
         const text = page.value.map((item) => `${JSON.stringify({ Item: item })}\n`).join('');
         itemCount += page.value.length;
-        length += text.length;
+        length += Buffer.byteLength(text);
         yield text;
       }
     };

@@ -116,7 +116,7 @@ export class TableAccess {
   }
 
   /**
-   * Puts and deletes items in batches, and returns the JSON size of the writes. Each key may occur
+   * Puts and deletes items in batches, and returns their JSON size in bytes. Each key may occur
    * only once.
    *
    * @param onRejected Called for each write that the server rejects as invalid.
@@ -125,7 +125,7 @@ export class TableAccess {
     writes: readonly Write[],
     onRejected: (write: Write, reason: Error) => void,
   ): Promise<number> {
-    const sizes = new Map(writes.map((write) => [write, JSON.stringify(write).length]));
+    const sizes = new Map(writes.map((write) => [write, Buffer.byteLength(JSON.stringify(write))]));
     const batches = batchesOf(writes, WRITE_BATCH_COUNT_MAX, {
       sizeOf: (write) => sizes.get(write)!,
       sizeMax: WRITE_BATCH_BYTES_MAX,

@@ -293,7 +293,7 @@ async function writeFiles(
       // the later line wins.
       if (chunk.has(key)) await flush();
       chunk.set(key, { write, line });
-      bytes += JSON.stringify(item).length;
+      bytes += Buffer.byteLength(JSON.stringify(item));
       if (chunk.size === CHUNK_COUNT || bytes > CHUNK_BYTES_MAX) await flush();
     }
     if (expected !== null && expected !== lineCount) {

@@ -6,6 +6,7 @@ import { json } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { ApiClient } from '../../../lib/move/api-client.ts';
 import { listTables } from '../../../lib/move/move.ts';
+import { TableAccess } from '../../../lib/move/table-access.ts';
 
 async function open(t: ExecutionContext, answer: RequestListener): Promise<string> {
   const server = createServer(answer);
@@ -77,4 +78,12 @@ test('move: an abort ends what would be sent again', async (t) => {
   });
   const request = clientOf(url, controller.signal).request('Scan', {});
   await t.throwsAsync(request, { message: 'enough' });
+});
+
+test('move: the size of a write is counted in UTF-8 bytes', async (t) => {
+  const url = await open(t, (_, response) => response.end('{}'));
+  const table = new TableAccess(clientOf(url), 'notes', ['id']);
+  const sizeOf = (S: string) =>
+    table.write([{ PutRequest: { Item: { id: { S } } } }], () => t.fail());
+  t.is(await sizeOf('茶'), await sizeOf('tea'));
 });
