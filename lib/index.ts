@@ -317,9 +317,9 @@ export class Cluster extends RunningCluster<NodeStats> {
     checkInteger('keep', keep, 1, Number.MAX_SAFE_INTEGER);
     const retention = this.hostModule;
     const result = await this.backUp(retention.nextBackupPath(folder), others);
-    const { removed, error } = await retention.deleteOldBackups(result.path, keep);
+    const { removed, modified, error } = await retention.deleteOldBackups(result.path, keep);
     if (error !== null) throw error;
-    return { ...result, removed };
+    return { ...result, removed, modified };
   }
 }
 

@@ -8,9 +8,10 @@ export { inspectKey, type KeyHolder, type KeyReport } from '../lib/api/cluster/k
 export { resolveCommand } from '../lib/core/network/resolve-command.ts';
 export { spaceNames } from '../lib/core/store/keyspace-id.ts';
 export { acceptLosses } from './directory/accept-losses.ts';
-export { probeCluster } from './directory/cluster-search.ts';
+export { probeCluster, searchCluster } from './directory/cluster-search.ts';
 export { checkMounted } from './directory/directory-layout.ts';
 export {
+  CLUSTER_FILE,
   checkName,
   isWritable,
   prepareDirectory,
@@ -18,7 +19,7 @@ export {
   storePathIn,
   UNFINISHED_FILE,
 } from './directory/directory-names.ts';
-export { directoryOfNode } from './directory/node-location.ts';
+export { directoryOfNode, locateNode } from './directory/node-location.ts';
 export { isServed } from './directory/socket-path.ts';
 export { listWithoutSystemEntries } from './directory/system-entries.ts';
 export { lockBackupCopy } from './follow/backup-copy.ts';
@@ -26,6 +27,9 @@ export { FatalBackupError } from './follow/fatal-backup-error.ts';
 export { Follower, type FollowerEvent, type PassOutcome } from './follow/follower.ts';
 export {
   deleteOldBackups,
+  describeModified,
+  findMissingNodes,
+  isExpiringBackup,
   newTimedName,
   nextBackupPath,
   timedNames,

@@ -7,6 +7,8 @@ import path from 'node:path';
 import {
   checkName,
   deleteOldBackups,
+  describeModified,
+  findMissingNodes,
   nextBackupPath,
   prepareDirectory,
 } from '../../workers/internal.ts';
@@ -72,21 +74,28 @@ export async function backup(
       'Warning: The backup is inside the data directory, and would be lost together with it. Move it elsewhere.',
     );
   }
+  const missingNodes = findMissingNodes(result.path);
+  if (missingNodes.length > 0) {
+    output.remark(
+      `The backup is partial, because the files of these nodes are unavailable: ${missingNodes.join(', ')}. It has only the records that the other nodes hold. Mount their disks or run \`ringlet recover\`, then back up again.`,
+    );
+  }
   const retention =
     keep === undefined ? null : await deleteOldBackups(result.path, keep, survey.path);
-  const { removed = [], foreign = [], error = null } = retention ?? {};
+  const { removed = [], foreign = [], modified = [], error = null } = retention ?? {};
   if (removed.length > 0) output.say(`Deleted old backups: ${removed.join(', ')}`);
   if (foreign.length > 0) {
     output.remark(
       `Warning: The target also holds ${plural(foreign.length, 'backup')} of another or an unknown cluster, which --keep never deletes. The latest is ${foreign.at(-1)}. If the data directory was lost and recreated, restore that backup.`,
     );
   }
-  output.result({ ...result, removed });
+  for (const name of modified) output.remark(`Warning: ${describeModified(name)}`);
+  output.result({ ...result, removed, modified, missingNodes });
   if (error !== null) {
     output.remark(errorLine(error));
     return ExitStatus.Failed;
   }
-  return ExitStatus.Ok;
+  return missingNodes.length === 0 ? ExitStatus.Ok : ExitStatus.Failed;
 }
 
 /**

@@ -13,6 +13,7 @@ import path from 'node:path';
 import {
   type DirectoryReport,
   deleteOldBackups,
+  describeModified,
   type Follower,
   newTimedName,
   timedNames,
@@ -28,7 +29,7 @@ const RETRY_MS = 600_000;
 export type RestorePointEvent =
   | { readonly type: 'saved'; readonly path: string; readonly removed: readonly string[] }
   | { readonly type: 'unsaved'; readonly reason: string }
-  /** A restore point was saved, but an old one could not be deleted. */
+  /** A restore point was saved, but an old one could not or must not be deleted. */
   | { readonly type: 'undeleted'; readonly reason: string };
 
 interface RestorePointOptions {
@@ -54,6 +55,7 @@ export class RestorePoints {
   private readonly ending = new AbortController();
   private work: Promise<void> | null = null;
   private retryMs = 0;
+  private reportedModified: readonly string[] = [];
 
   constructor(
     follower: Follower,
@@ -98,7 +100,7 @@ export class RestorePoints {
     const backupPath = path.join(paths.path, name);
     renameFile(unfinished, backupPath);
     syncDirectory(paths.path);
-    const { removed, error } = await deleteOldBackups(backupPath, this.options.keep);
+    const { removed, modified, error } = await deleteOldBackups(backupPath, this.options.keep);
     try {
       fs.rmSync(this.lastFile, { force: true });
       createPrivateFile(this.lastFile, `${name} ${content}`);
@@ -108,6 +110,11 @@ export class RestorePoints {
     }
     this.emit({ type: 'saved', path: backupPath, removed });
     if (error !== null) this.emit({ type: 'undeleted', reason: error.message });
+    for (const kept of modified) {
+      if (!this.reportedModified.includes(kept))
+        this.emit({ type: 'undeleted', reason: describeModified(kept) });
+    }
+    this.reportedModified = modified;
   }
 
   private isDue(nowMs: number): boolean {

@@ -1,15 +1,24 @@
 /**
- * Lets a command read a data directory that is locked by another process or is read-only, by giving
- * it a temporary copy.
+ * Lets a command read a data directory that is locked by another process, is read-only or is a
+ * backup, by giving it a temporary copy.
  */
-import { copyDirectory, isWritable, lockBackupCopy } from '../../workers/internal.ts';
-import { isRingletError } from '../core/errors.ts';
+import fs from 'node:fs';
+import { join } from 'node:path';
+import {
+  CLUSTER_FILE,
+  copyDirectory,
+  isExpiringBackup,
+  isWritable,
+  lockBackupCopy,
+} from '../../workers/internal.ts';
+import { isRingletError, quote } from '../core/errors.ts';
+import { InputError } from './exit.ts';
 import type { Terminal } from './with-cluster.ts';
 
 /**
  * Runs `work` on the data directory itself if possible, and otherwise on a temporary copy.
- * @param work Opens the directory or its copy. A copy is not a consistent snapshot, because the
- * nodes are copied one at a time.
+ * @param work Opens the directory or its copy. `isCopy` is true for a copy that may not be a
+ * consistent snapshot, because the source could change while its nodes were copied one at a time.
  * @param parent The directory in which the copy is created. The default is the system's temporary
  * directory.
  */
@@ -22,7 +31,9 @@ export async function useOrCopy<T>(
   // The directory of a continuous backup is always copied first, because the backup could no longer
   // be updated once a cluster had opened that directory.
   const held = await lockBackupCopy(directory);
-  if (held === null && isWritable(directory)) {
+  // Opening a timestamped backup would exempt it from retention.
+  const isBackup = isExpiringBackup(directory);
+  if (held === null && !isBackup && isWritable(directory)) {
     try {
       return await work(directory, false);
     } catch (error) {
@@ -32,12 +43,22 @@ export async function useOrCopy<T>(
     }
   }
   const copy = await copyDirectory(directory, terminal.signal, parent).finally(() => held?.close());
-  const reason = held === null ? 'is in use or read-only' : 'belongs to a continuous backup';
+  const reason = isBackup
+    ? 'is a backup'
+    : held === null
+      ? 'is in use or read-only'
+      : 'belongs to a continuous backup';
   terminal.output.remark(
     `The data directory ${reason}, so the data is read from a temporary copy.`,
   );
   try {
-    return await work(copy.path, true);
+    // Retention removes this file first, so its presence proves that the copy is complete.
+    if (isBackup && !fs.existsSync(join(directory, CLUSTER_FILE))) {
+      throw new InputError(
+        `The backup ${quote(directory)} was deleted while it was being read. Choose another backup.`,
+      );
+    }
+    return await work(copy.path, !(isBackup && isExpiringBackup(directory)));
   } finally {
     copy.close();
   }

@@ -113,3 +113,26 @@ test('a backup inside its own data directory causes a warning', async (t) => {
   await backup(dataDir, path.join(dataDir, 'inside'), {}, { ...session, output });
   t.regex(remarks.join(), /^Warning: The backup is inside the data directory/);
 });
+
+test('a backup without one node fails, and the last backup with that node is kept', async (t) => {
+  const [parent, target] = [quickFolder(t), quickFolder(t)];
+  const nodes = [...'abc'].map((id) => ({ id, folder: path.join(parent, id) }));
+  await (await Cluster.open({ nodes, threads: 0 })).close();
+  const run = () => backup(nodes[0]!.folder, target, { keep: 1 }, session);
+  t.is(await run(), ExitStatus.Ok);
+  const [complete] = fs.readdirSync(target);
+  fs.rmSync(nodes[2]!.folder, { recursive: true });
+  t.deepEqual([await run(), await run()], [ExitStatus.Failed, ExitStatus.Failed]);
+  t.is(fs.readdirSync(target).length, 2);
+  t.true(fs.existsSync(path.join(target, complete!, 'c.db')));
+});
+
+test('restoring a backup does not exempt it from retention', async (t) => {
+  const [target, restored] = [quickFolder(t), quickFolder(t)];
+  await using cluster = await Cluster.open({ dataDir: quickFolder(t), nodes: 3, threads: 0 });
+  await cluster.map('teas').set('green', 2);
+  const first = await cluster.backup(target, { keep: 1 });
+  t.is(await backup(first.path, restored, {}, session), ExitStatus.Ok);
+  t.deepEqual(await teasIn(restored), { green: 2 });
+  t.deepEqual((await cluster.backup(target, { keep: 1 })).removed, [path.basename(first.path)]);
+});

@@ -10,18 +10,27 @@
  * Invariants:
  * 1. A directory is deleted only if it records the same cluster ID as the newest backup. A backup
  *    of another cluster may be all that is left of that cluster.
- * 2. A backup that is in use as a data directory is not deleted.
+ * 2. A backup that was ever opened as a data directory, or to which files were added, is neither
+ *    deleted nor counted. It may hold data that exists nowhere else.
  * 3. A partly deleted backup never looks complete, and a later call finishes the deletion once the
  *    backup is a day old.
  * 4. Of two overlapping backups, the earlier one never deletes the later one, so they cannot delete
  *    each other. This assumes that the clock is not set back, because a backup with a future time
  *    counts as the oldest.
+ * 5. If the newest backup is missing a node, the last backup that has that node is not deleted.
  */
 import fs from 'node:fs';
 import path from 'node:path';
 import { problemOf, quote, RingletError } from '../../lib/core/errors.ts';
-import { findOwner } from '../directory/directory-lock.ts';
-import { CLUSTER_FILE, prepareDirectory, UNFINISHED_FILE } from '../directory/directory-names.ts';
+import type { ClusterFile } from '../directory/cluster-file.ts';
+import {
+  CLUSTER_FILE,
+  MARKS_DIRECTORY,
+  prepareDirectory,
+  storePathIn,
+  UNFINISHED_FILE,
+} from '../directory/directory-names.ts';
+import { listWithoutSystemEntries } from '../directory/system-entries.ts';
 import { dateAt, hostTime } from '../system/host-time.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { syncDirectory } from '../system/sync-files.ts';
@@ -91,6 +100,51 @@ export function readClusterId(file: string): string | null {
   }
 }
 
+function readNodeIds(clusterFile: string): string[] {
+  const { members, nodes }: Partial<ClusterFile> = JSON.parse(fs.readFileSync(clusterFile, 'utf8'));
+  return (members ?? nodes ?? []).map(({ id }) => id);
+}
+
+/** Returns the nodes that a backup has no store for, because their files were unavailable. */
+export function findMissingNodes(backup: string): string[] {
+  return readNodeIds(path.join(backup, CLUSTER_FILE)).filter((id) => !hasStore(backup, id));
+}
+
+function hasStore(backup: string, nodeId: string): boolean {
+  return fs.existsSync(storePathIn(backup, nodeId));
+}
+
+/**
+ * Returns true if a complete backup has files that were not part of it. A backup is written without
+ * a lock file and without the spare `cluster.json`, and opening it leaves both behind. Unlike
+ * modification times, this evidence survives when the backups are copied to another disk.
+ */
+function isModified(backup: string, clusterFile: string = CLUSTER_FILE): boolean {
+  const stores = readNodeIds(path.join(backup, clusterFile)).map((id) => `${id}.db`);
+  // On some file systems, macOS stores the attributes of each file in a file that starts with `._`.
+  const isOwn = (name: string) =>
+    [CLUSTER_FILE, UNFINISHED_FILE, MARKS_DIRECTORY].includes(name) ||
+    [...stores, '._'].some((prefix) => name.startsWith(prefix));
+  return (
+    !listWithoutSystemEntries(backup).every(isOwn) ||
+    fs.existsSync(path.join(backup, MARKS_DIRECTORY, CLUSTER_FILE))
+  );
+}
+
+/** Returns true if retention will delete this directory, unless it is opened as a cluster first. */
+export function isExpiringBackup(directory: string): boolean {
+  return (
+    TIMED_NAME.test(path.basename(directory)) &&
+    readClusterId(path.join(directory, CLUSTER_FILE)) !== null &&
+    !isModified(directory)
+  );
+}
+
+/** Returns the warning for a backup that {@link Retention.modified} lists. */
+export function describeModified(name: string): string {
+  return `The backup ${name} has been opened as a cluster or contains other files, so --keep never deletes it. Move or delete it yourself.`;
+}
+
 export interface Retention {
   /** The names of the deleted backups. */
   readonly removed: string[];
@@ -99,6 +153,8 @@ export interface Retention {
    * cluster.
    */
   readonly foreign: string[];
+  /** The names of the backups that were ignored because they were opened or have other files. */
+  readonly modified: string[];
   /** The first error, or `null`. An error does not prevent the other deletions. */
   readonly error: RingletError | null;
 }
@@ -116,6 +172,7 @@ export async function deleteOldBackups(
 ): Promise<Retention> {
   const removed: string[] = [];
   const foreign: string[] = [];
+  const modified: string[] = [];
   let error: RingletError | null = null;
   const fail = (problem: string, cause: unknown) => {
     error ??= new RingletError(
@@ -127,29 +184,33 @@ export async function deleteOldBackups(
   const target = path.dirname(newest);
   let expired: string[] = [];
   try {
-    expired = findExpired(newest, keep, foreign);
+    expired = findExpired(newest, keep, { foreign, modified });
   } catch (cause) {
     fail('the old backups could not be listed', cause);
   }
   for (const name of expired) {
     const backup = path.join(target, name);
     try {
-      if (backup === source || findOwner(backup) !== null) continue;
-      await deleteBackup(backup);
-      removed.push(name);
+      if (backup === source) continue;
+      if (await deleteBackup(backup)) removed.push(name);
+      else modified.push(name);
     } catch (cause) {
       fail(`the old backup ${quote(name)} could not be deleted`, cause);
     }
   }
-  return { removed, foreign, error };
+  return { removed, foreign, modified, error };
 }
 
 /**
  * Returns the names of the backups to delete.
  *
- * @param foreign Receives the names of the backups that do not provably belong to the same cluster.
+ * @param ignored Receives the names of the backups that are neither deleted nor counted.
  */
-function findExpired(newest: string, keep: number, foreign: string[]): string[] {
+function findExpired(
+  newest: string,
+  keep: number,
+  ignored: Pick<Retention, 'foreign' | 'modified'>,
+): string[] {
   const target = path.dirname(newest);
   const ownId = readClusterId(path.join(newest, CLUSTER_FILE));
   const names = timedNames(target);
@@ -168,27 +229,39 @@ function findExpired(newest: string, keep: number, foreign: string[]): string[] 
     const isComplete = fs.existsSync(path.join(backup, CLUSTER_FILE));
     const id = readClusterId(path.join(backup, isComplete ? CLUSTER_FILE : UNFINISHED_FILE));
     if (id === null || id !== ownId) {
-      if (isComplete) foreign.push(name);
-    } else if (isComplete) complete.push(name);
+      if (isComplete) ignored.foreign.push(name);
+    } else if (isComplete) (isModified(backup) ? ignored.modified : complete).push(name);
     else if (timeOfName(name) < hostTime.wallMs - UNFINISHED_MS_MAX) abandoned.push(name);
   }
   const surplus = complete.slice(0, Math.max(0, complete.length + 1 - keep));
-  return [...surplus.filter((name) => !overlapping.includes(name)), ...abandoned];
+  const lastWithNode = (ownId === null ? [] : findMissingNodes(newest)).map((id) =>
+    complete.findLast((name) => hasStore(path.join(target, name), id)),
+  );
+  const spared = [...overlapping, ...lastWithNode];
+  return [...surplus.filter((name) => !spared.includes(name)), ...abandoned];
 }
 
 /**
  * Deletes a backup. It marks the backup as incomplete first, and deletes the file with its cluster
  * ID last.
+ *
+ * @returns `false` if the backup was kept, because it has been opened since it was listed
  */
-async function deleteBackup(backup: string): Promise<void> {
+async function deleteBackup(backup: string): Promise<boolean> {
   const clusterFile = path.join(backup, CLUSTER_FILE);
   if (fs.existsSync(clusterFile)) {
+    if (isModified(backup)) return false;
     renameFile(clusterFile, path.join(backup, UNFINISHED_FILE));
+    // A process creates the lock file before it uses `cluster.json`, so none can slip past this check.
+    const isKept = isModified(backup, UNFINISHED_FILE);
+    if (isKept) renameFile(path.join(backup, UNFINISHED_FILE), clusterFile);
     syncDirectory(backup);
+    if (isKept) return false;
   }
   const options = { recursive: true, force: true };
   for (const name of await fs.promises.readdir(backup)) {
     if (name !== UNFINISHED_FILE) await fs.promises.rm(path.join(backup, name), options);
   }
   await fs.promises.rm(backup, options);
+  return true;
 }

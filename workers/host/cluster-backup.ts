@@ -34,7 +34,8 @@ export interface BackupOptions {
   /**
    * The number of backups to retain. If it is set, the backup is written to a subdirectory of the
    * target that is named after the current time in UTC, and older backups of this cluster in the
-   * target are deleted afterward. Backups of other clusters and all other files are left alone.
+   * target are deleted afterward. Backups that have been opened, backups of other clusters and all
+   * other files are left alone.
    * @default the backup is written to the target itself, and nothing is deleted
    */
   readonly keep?: number | undefined;
@@ -58,6 +59,11 @@ export interface BackupResult {
   readonly bytes: number;
   /** The names of the old backups that were deleted. It is present only if `keep` was set. */
   readonly removed?: readonly string[];
+  /**
+   * The names of the backups that are never deleted, because they have been opened as a cluster or
+   * contain other files. It is present only if `keep` was set.
+   */
+  readonly modified?: readonly string[];
 }
 
 interface BackupNode {

@@ -27,7 +27,7 @@ test('backups of another or an unknown cluster are neither deleted nor counted',
   const texts = [OWN, OWN, OTHER, '', '{}', OWN];
   const backups = texts.map((text, at) => addBackup(target, 1000 * at, text));
   const names = backups.map((backup) => path.basename(backup));
-  const expected = { removed: [names[0]], foreign: names.slice(2, 5), error: null };
+  const expected = { removed: [names[0]], foreign: names.slice(2, 5), modified: [], error: null };
   t.deepEqual(await deleteOldBackups(backups[5]!, 2), expected);
   t.deepEqual(timedNames(target), names.slice(1));
   // Two unknown IDs do not prove that the clusters are the same.
@@ -105,4 +105,34 @@ test('cluster.backup() with keep deletes old backups, except one that is open', 
   t.deepEqual(third.removed, [path.basename(second.path)]);
   const { clusterId } = JSON.parse(fs.readFileSync(path.join(third.path, 'cluster.json'), 'utf8'));
   t.deepEqual([...markers], [clusterId]);
+});
+
+test('a backup that was written to or has other files is neither deleted nor counted', async (t) => {
+  const target = quickFolder(t);
+  await using cluster = await Cluster.open({ dataDir: quickFolder(t), nodes: 1, threads: 0 });
+  const backUp = async () => (await cluster.backup(target, { keep: 9 })).path;
+  const [browsed, _kept, used, extended] = [
+    await backUp(),
+    await backUp(),
+    await backUp(),
+    await backUp(),
+  ];
+  {
+    await using opened = await Cluster.open({ dataDir: used, threads: 0 });
+    await opened.map('orders').set('only-here', 1);
+  }
+  fs.rmSync(path.join(used, 'ringlet.lock'));
+  fs.writeFileSync(path.join(extended, 'notes.db'), 'mine');
+  fs.writeFileSync(path.join(browsed, '.DS_Store'), '');
+  const { removed, modified } = await cluster.backup(target, { keep: 2 });
+  t.deepEqual(removed, [path.basename(browsed)]);
+  t.deepEqual(modified, [path.basename(used), path.basename(extended)]);
+});
+
+test('a backup that is opened while an older one is being deleted is kept', async (t) => {
+  const target = quickFolder(t);
+  const backups = [0, 1000, 2000].map((timeMs) => addBackup(target, timeMs, OWN));
+  const retention = deleteOldBackups(backups[2]!, 1);
+  fs.writeFileSync(path.join(backups[1]!, 'ringlet.lock'), '');
+  t.like(await retention, { removed: [timedName(0)], modified: [timedName(1000)] });
 });
