@@ -15,7 +15,30 @@ test.serial('URLs and remote paths are told apart from local paths', (t) => {
     t.not(findRemoteProblem(name), null, name);
   const windows = ['C:\\data', 'C:/data', 'c://data', 'C:data', '\\\\nas\\share', '\\\\?\\C:\\d'];
   const unix = ['./s3://b', '/srv/s3:/b', '@scope/data', 'at-03:00/a', 'shop@2026-01-01T03:00'];
-  for (const name of [...windows, ...unix]) t.is(findRemoteProblem(name), null, name);
+  for (const name of [...unix, './a:b', 'a/b:c', '2026-01-01T03:00:00+01:00'])
+    t.is(findRemoteProblem(name), null, name);
+  for (const name of windows) {
+    t.is(findRemoteProblem(name, 'win32'), null, name);
+    t.not(findRemoteProblem(name, 'linux'), null, name);
+  }
+  const rclone = [
+    'remote:',
+    's3:b/shop',
+    'my drive:a',
+    ':s3:b',
+    's3,region=x:b',
+    'b2:2026',
+    's3:at-03:00',
+  ];
+  for (const name of [
+    ...rclone,
+    'nas::module',
+    '[::1]:a',
+    'ann@nas:2026',
+    'nas01:22',
+    '10.0.0.10:22/a',
+  ])
+    t.not(findRemoteProblem(name), null, name);
 });
 
 test.serial('the API rejects a URL, unless a cluster already exists under that name', async (t) => {
@@ -51,7 +74,7 @@ test.serial('the API rejects a URL, unless a cluster already exists under that n
 test.serial('every command rejects a URL in place of a path [slow]', async (t) => {
   const data = path.join(quickFolder(t), 'data');
   await (await Cluster.open({ dataDir: data, nodes: 1, threads: 0 })).close();
-  const remote = 'ann@nas:/srv/shop';
+  const remote = 'nas:shop';
   for (const words of [
     ['backup', data, url],
     ['backup', data, remote, '--keep', '7'],
@@ -66,6 +89,7 @@ test.serial('every command rejects a URL in place of a path [slow]', async (t) =
     ['move', '--maps', '--from', data, '--to', remote],
     ['move', '--maps', '--from', data, '--to', `${data}-new`, '--progress', url],
     ['bench', '--out', url],
+    ['bench', '--at', `1s backup ${remote}`],
     ['page', '--out', url],
     ['paper', 'fig8', '--out', url],
     ['serve', '--data', url],
@@ -75,5 +99,5 @@ test.serial('every command rejects a URL in place of a path [slow]', async (t) =
     t.is(status, 2, words.join(' '));
     t.regex(stderr, /instead of a local path/, words.join(' '));
   }
-  t.false(fs.existsSync('s3:') || fs.existsSync('ann@nas:'));
+  t.false(fs.existsSync('s3:') || fs.existsSync(remote));
 });

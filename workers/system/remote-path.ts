@@ -8,19 +8,30 @@ import path from 'node:path';
 /** A scheme has at least two characters, because a single letter is a Windows drive. */
 const URL_START = /^[a-z][a-z\d+.-]+:\/\//i;
 
+/** A time of day, as in `shop-03:00` or `2026-01-01T03:00:00+01:00`, but not `nas01:22`. */
+const TIME_OF_DAY = /(?<=^|[^a-z\d.]|\dT|[a-z]\.|-\d\d\.)\d\d?(?::[0-5]\d){1,2}(?!\d)/gi;
+
 /**
- * `host:/path` and `user@host:path`, as in scp and rsync. The first also matches a URL that has been
- * through `path.join`. A colon before a digit is more likely part of a time, as in `shop@03:00`.
+ * Applies the rule of rclone, rsync and scp: a name is remote if it has a colon before its first
+ * separator. Timestamps are exempt, because scripts often put them into the names of backups.
  */
-const REMOTE_START = /^\w[\w.+-]+:[/\\]|^[\w.-]+@(?:[\w.-]+|\[[\da-f:.]+\]):(?!\d)/i;
+function isRemote(name: string, platform: NodeJS.Platform): boolean {
+  // Only Windows resolves drive letters and UNC paths.
+  if (/^[a-z]:|^\\\\/i.test(name)) return platform !== 'win32';
+  const [first = ''] = name.split(platform === 'win32' ? /[/\\]/ : '/', 1);
+  return first.replace(TIME_OF_DAY, '').includes(':');
+}
 
 /**
  * Returns why a name is not a local path, or `null` if it is one. The name of an existing data
  * directory is always accepted, so that a cluster that was created under such a name still opens.
  */
-export function findRemoteProblem(name: string): [reason: string, advice: string] | null {
+export function findRemoteProblem(
+  name: string,
+  platform: NodeJS.Platform = process.platform,
+): [reason: string, advice: string] | null {
   const isUrl = URL_START.test(name);
-  if (!isUrl && !REMOTE_START.test(name)) return null;
+  if (!isUrl && !isRemote(name, platform)) return null;
   if (fs.existsSync(path.join(name, 'cluster.json'))) return null;
   return [
     `it is a ${isUrl ? 'URL' : 'remote path'} instead of a local path`,

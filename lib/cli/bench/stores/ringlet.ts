@@ -3,7 +3,7 @@
  * cluster. Every other setting has a cluster of its own, and all clusters stay open for the whole run.
  */
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { quote } from '../../../core/errors.ts';
 import type { Cluster, Durability } from '../../../index.ts';
 import { InputError } from '../../../terminal/exit.ts';
@@ -124,7 +124,7 @@ export function withRingletContestants<T>(
   };
   const dataDirOf = (data: string, key: string) => {
     const isShared = settings.every((one) => settingText(clusterSettingOf(one, plan)) === '');
-    return isShared ? data : join(data, key.replace(/\W/g, '-') || 'default');
+    return isShared ? data : resolve(data, key.replace(/\W/g, '-') || 'default');
   };
   return openRest();
 }

@@ -4,6 +4,7 @@ import { resolveCommand } from '../../../../workers/internal.ts';
 import type { ActorAddress } from '../../../core/base/address.ts';
 import { shorten } from '../../../core/base/check.ts';
 import { InputError } from '../../../terminal/exit.ts';
+import { checkLocalPath } from '../../../terminal/local-paths.ts';
 import type { ReplTarget } from '../../repl/command.ts';
 import { parseGroups } from '../../repl/parse.ts';
 import { createRepl } from '../../repl/repl.ts';
@@ -33,6 +34,7 @@ export async function checkEvents(
     try {
       checkNodes(event, state);
       checkOrder(event, state);
+      if (event.name === 'backup') checkLocalPath(event.words[0]!);
       checkNetworkFault(event, [...state.nodeIds]);
       // The planner sees the cluster as it is now, so it would reject removing a node that an
       // earlier event kills, or adding a node again after it has left.
