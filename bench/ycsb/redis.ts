@@ -23,5 +23,5 @@ export async function startReplicatedRedis(signal: AbortSignal): Promise<Contest
     if (count !== REPLICA_COUNT) throw new Error('A Redis replica did not come online');
   });
   connection.close();
-  return openRedis(address, 'Redis', false, signal);
+  return openRedis(address, 'Redis', null, signal);
 }

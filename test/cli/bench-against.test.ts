@@ -72,6 +72,26 @@ testWithRedis('Redis: writes wait for a replica, and only other keys remain', as
   t.regex(refused.stderr, /NOAUTH.*Give the credentials in the URL/);
 });
 
+testWithRedis('Redis: the benchmark stays below maxmemory, and evicts nothing', async (t) => {
+  const { port } = await startRedis(t, ['--maxmemory', '6mb', '--maxmemory-policy', 'allkeys-lru']);
+  const run = (...command: string[]) => ask(port, [command, ['QUIT']]);
+  await run('SET', 'mine', 'kept');
+  await run('ACL', 'SETUSER', 'limited', 'on', '>secret', '~*', '+@all', '-info', '-config');
+  const inserts = ['-p', 'insertproportion=1', '-p', 'operationcount=20000'];
+  for (const [options, user, expected, message] of [
+    [[], '', 0, /^/],
+    [['--records', '10000'], '', 2, /maxmemory leaves room for about/],
+    [inserts, '', 1, /close to its maxmemory/],
+    [[], 'limited:secret@', 2, /rejects INFO/],
+  ] as const) {
+    const against = ['--against', `redis://${user}127.0.0.1:${port}`];
+    const { status, stderr } = await runBriefly([...COUNTED, ...options, ...against]);
+    t.is(status, expected, stderr);
+    t.regex(stderr, message);
+    t.regex(await run('INFO'), /evicted_keys:0\r.*db0:keys=1,/s);
+  }
+});
+
 testWithRedis('Redis: Ctrl-C removes the keys, and a stopped server is reported', async (t) => {
   const { port, child } = await startRedis(t, ['--rename-command', 'CONFIG', '']);
   const args = [...SMALL, '--duration', '1h', '--against', `redis://127.0.0.1:${port}`];

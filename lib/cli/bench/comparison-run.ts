@@ -57,8 +57,7 @@ export async function runComparison(
       if (target.kind === 'dynamodb') {
         opened.set(target, await openDynamoDb(target.text, target.label, signal));
       } else if (target.kind === 'redis') {
-        const hasScans = plan.workload.proportions.SCAN > 0;
-        opened.set(target, await openRedis(target.address, target.label, hasScans, signal));
+        opened.set(target, await openRedis(target.address, target.label, plan, signal));
       }
     }
     status = await withRingletContestants(plan, given, terminal, async (own, { config }) => {

@@ -18,20 +18,30 @@ const fsyncTexts = new Map([
   ['no', 'no fsync before an acknowledgment (AOF, appendfsync no)'],
 ]);
 
+/** Sends a command that hosted servers and ACLs often reject, and returns `null` in that case. */
+export function askIfAllowed(connection: RedisConnection, ...words: string[]): Promise<RedisReply> {
+  return connection.send(...words).catch((error: unknown) => {
+    if (error instanceof StoreError && !connection.closed.aborted) return null;
+    throw error;
+  });
+}
+
+export async function readConfig(
+  connection: RedisConnection,
+  name: string,
+): Promise<string | null> {
+  const reply = await askIfAllowed(connection, 'CONFIG', 'GET', name);
+  return Array.isArray(reply) && reply.length === 2 ? String(reply[1]) : null;
+}
+
+export function infoField(info: RedisReply, name: string): string | null {
+  return new RegExp(`^${name}:(\\w+)`, 'm').exec(String(info))?.[1] ?? null;
+}
+
 export async function readRedisSettings(connection: RedisConnection): Promise<RedisSettings> {
-  // Hosted servers and ACLs often refuse INFO or CONFIG, which must not prevent the benchmark.
-  const ask = (...words: string[]): Promise<RedisReply> =>
-    connection.send(...words).catch((error: unknown) => {
-      if (error instanceof StoreError && !connection.closed.aborted) return null;
-      throw error;
-    });
-  const config = async (name: string) => {
-    const reply = await ask('CONFIG', 'GET', name);
-    return Array.isArray(reply) && reply.length === 2 ? String(reply[1]) : null;
-  };
-  const info = await ask('INFO');
-  const field = (name: string) =>
-    new RegExp(`^${name}:(\\w+)`, 'm').exec(String(info))?.[1] ?? null;
+  const config = (name: string) => readConfig(connection, name);
+  const info = await askIfAllowed(connection, 'INFO');
+  const field = (name: string) => infoField(info, name);
   const isCluster = field('cluster_enabled') === '1';
   // Redis always reports `aof_enabled`. A server that does not, such as `ringlet serve`, only
   // emulates Redis, and its answers say nothing about how it stores data.

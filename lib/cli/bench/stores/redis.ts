@@ -11,6 +11,7 @@ import { plural } from '../../../terminal/output.ts';
 import type { Contestant } from '../contestant.ts';
 import { type BenchStore, StoreError } from '../store.ts';
 import { REPLY_TIMEOUT_MS, type RedisAddress, RedisConnection } from './redis-connection.ts';
+import { type RedisLoad, RedisMemory } from './redis-memory.ts';
 import { readRedisSettings } from './redis-settings.ts';
 import { WriteBatcher } from './write-batcher.ts';
 
@@ -31,14 +32,16 @@ const adviceByCode = new Map([
 
 /**
  * Connects to a Redis server, and checks that it can run the workload.
+ * @param load The workload, or `null` for one without scans on a server that the caller has started.
  * @throws {InputError} if it cannot
  */
 export async function openRedis(
   address: RedisAddress,
   label: string,
-  hasScans: boolean,
+  load: RedisLoad | null,
   signal: AbortSignal,
 ): Promise<Contestant> {
+  const hasScans = load !== null && load.workload.proportions.SCAN > 0;
   const prefix = `ringlet-bench-${randomBytes(8).toString('hex')}:`;
   const connections: RedisConnection[] = [];
   const disconnect = () => {
@@ -52,18 +55,20 @@ export async function openRedis(
     const { durability, replicaCount, isCluster } = await readRedisSettings(reader);
     if (isCluster) throw new StoreError('CLUSTER', 'Redis Cluster is not supported');
     await checkCommands(writer, prefix, hasScans);
+    const memory = load && (await RedisMemory.check(writer, load));
     const hasReplicas = (replicaCount ?? 0) > 0;
     const stalled = new AbortController();
     const write = hasReplicas
       ? replicatedWriter(writer, stalled)
       : (command: Command) => writer.send(...command);
+    const store = storeOn(reader, write, prefix, hasScans);
     return {
       label,
       durability,
       replicas: describeReplicas(replicaCount),
       method: `pipelined GET and SET on two connections${hasReplicas ? '; concurrent writes share a WAIT' : ''}`,
       isInProcess: false,
-      store: storeOn(reader, write, prefix, hasScans),
+      store: memory === null ? store : limitInserts(store, memory, stalled),
       failed: AbortSignal.any([reader.closed, writer.closed, stalled.signal]),
       async close() {
         reader.close();
@@ -159,6 +164,24 @@ function storeOn(
       const keys = (await reader.send('ZRANGE', index, ...range)) as Buffer[];
       if (keys.length > 0) await reader.send('MGET', ...keys.map((key) => prefix + key));
       return keys.length;
+    },
+  };
+}
+
+/** Returns a store that ends the comparison instead of inserting a record that does not fit. */
+function limitInserts(
+  store: BenchStore,
+  memory: RedisMemory,
+  stalled: AbortController,
+): BenchStore {
+  return {
+    ...store,
+    async insert(key, value) {
+      await memory.reserve().catch((error: unknown) => {
+        stalled.abort(error);
+        throw error;
+      });
+      return store.insert(key, value);
     },
   };
 }
