@@ -7,6 +7,7 @@ import { type Command, CommanderError, Help, Option } from 'commander';
 import { packageVersion } from '../../workers/system/version.ts';
 import { isRingletError, stacksOf } from '../core/errors.ts';
 import { DYNAMO_PORT, PAGE_PORT, REDIS_PORT } from '../serve/ports.ts';
+import { durationMs, durationSeconds } from '../terminal/duration.ts';
 import {
   continueWithoutStdout,
   ExitStatus,
@@ -25,7 +26,6 @@ import {
   integer,
   JSON_DESCRIPTION,
   number,
-  parseInterval,
   parsePercent,
   parseReplication,
   splitList,
@@ -82,6 +82,9 @@ const SEED_MAX = Number.MAX_SAFE_INTEGER;
 // The parsers for option values that several commands share.
 const seed = integer(0, SEED_MAX);
 const port = integer(0, 65_535);
+const interval = durationMs('1s', '9999d');
+const timeoutMs = durationMs('0ms', '1h', 'ms');
+const delayMs = durationMs('0ms', '1m', 'ms');
 const fraction = number(0, 1);
 
 const PAGE_DESCRIPTION = 'also serve the web UI on localhost (default port: any free port)';
@@ -142,7 +145,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
   program.commandsGroup('Run and benchmark a cluster:');
 
   const tour = addCommand(program, 'tour', help.tourHelp)
-    .option('--seconds <seconds>', 'duration of the tour', integer(1, 3600), 18)
+    .option('--seconds <seconds>', 'duration of the tour', durationSeconds('1s', '1h'), 18)
     .option('--clients <count>', 'number of concurrent clients', integer(1, 1024), 32)
     .action(run(async () => (await import('./tour.ts')).tour));
   addClusterOptions(tour, '2');
@@ -205,12 +208,12 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .option(
       '--request-timeout-ms <ms>',
       'fail a request if the nodes do not respond within this time (default: 20000)',
-      number(0, 3_600_000),
+      timeoutMs,
     )
     .option(
       '--control-timeout-ms <ms>',
       'fail at startup if the nodes make no progress for this long (default: 20000)',
-      number(0, 3_600_000),
+      timeoutMs,
     )
     .option('--page [port]', PAGE_DESCRIPTION, port);
   addServeClusterOptions(serve)
@@ -224,7 +227,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .option(
       '--burst-seconds <seconds>',
       'enforce table throughput, with this many seconds of burst capacity (default: throughput is not enforced)',
-      number(0, 300),
+      durationSeconds('0s', '5m'),
     )
     .option(
       '--lost-answers <fraction>',
@@ -244,17 +247,17 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       fraction,
     )
     .option('--retries-succeed', 'let a request succeed when it is retried after an injected fault')
-    .option('--latency-ms <ms>', 'delay of each message between nodes', number(0, 60_000))
+    .option('--latency-ms <ms>', 'delay of each message between nodes', delayMs)
     .option(
       '--index-lag-ms <ms>',
       'delay before a write appears in global secondary indexes',
-      number(0, 60_000),
+      delayMs,
     )
-    .option('--table-lag-ms <ms>', 'delay before a new table can be used', number(0, 60_000))
+    .option('--table-lag-ms <ms>', 'delay before a new table can be used', delayMs)
     .option(
       '--expiry-lag-ms <ms>',
       'delay before an item is deleted after its TTL expires (default: about 1000)',
-      number(0, 604_800_000),
+      durationMs('0ms', '7d', 'ms'),
     )
     .option('--killed <nodes>', 'comma-separated nodes to kill, such as b,c', splitList)
     .option('--cut-off <nodes>', 'comma-separated nodes to partition from the others', splitList)
@@ -273,12 +276,12 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .option(
       '--timeout <seconds>',
       'time limit for each run (default: 10 times the duration of the run without faults, at least 60)',
-      number(1, 86_400),
+      durationSeconds('1s', '1d'),
     )
     .option(
       '--budget <time>',
       'time limit for all runs together, such as 90s or 10m; reports what was found until then',
-      parseInterval,
+      interval,
     )
     .option('--test <name>', 'test only the test with this full name, as a bug report shows it')
     .option('--test-file <file>', 'run only this test file')
@@ -329,7 +332,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .option(
       '--every <interval>',
       'time between restore points, such as 90s, 15m, 1h or 7d; requires --follow and --keep (default: 1h)',
-      parseInterval,
+      interval,
     )
     .option('--json', `${JSON_DESCRIPTION}; with --follow, print one object per event`)
     .action(run(async () => (await import('./backup.ts')).backup));
@@ -396,7 +399,7 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     .option(
       '--quiet <seconds>',
       'start the final comparison when the source has had no writes for this long',
-      number(0, 86_400),
+      durationSeconds('0s', '1d'),
       5,
     )
     .option('--replace', 'allow a target that is not empty, and overwrite or delete its items')

@@ -166,20 +166,6 @@ export function integer(min: number, max: number): (text: string) => number {
   };
 }
 
-const unitsMs: Readonly<Record<string, number>> = {
-  s: 1000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-};
-
-/** Parses a duration such as `90s`, `15m`, `1h` or `7d` into milliseconds. */
-export function parseInterval(text: string): number {
-  const [, count, unit] = /^([1-9]\d{0,3})([smhd])$/.exec(text) ?? [];
-  if (unit !== undefined) return Number(count) * unitsMs[unit]!;
-  throw new InvalidArgumentError('Expected an interval such as 90s, 15m, 1h or 7d.');
-}
-
 /** Returns a parser for numbers from `min` to `max`. */
 export function number(min: number, max: number): (text: string) => number {
   return (text) => {

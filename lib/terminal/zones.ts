@@ -4,6 +4,7 @@ import { NODE_COUNT_MAX } from '../core/base/address.ts';
 import { isInteger } from '../core/base/check.ts';
 import { ZONE_LATENCY_MS_MAX, zonesOf } from '../core/config/zones.ts';
 import type { ClusterConfig, ClusterOptions } from '../index.ts';
+import { durationMs } from './duration.ts';
 import { InputError } from './exit.ts';
 import { type Output, plural } from './output.ts';
 
@@ -26,23 +27,13 @@ export function addZoneOptions(command: Command): Command {
     .option(
       '--zone-latency <time>',
       'one-way delay of messages between nodes in different zones, such as 40ms; clients are not delayed (default: 0ms)',
-      parseZoneLatency,
+      durationMs('0ms', `${ZONE_LATENCY_MS_MAX}ms`),
     );
 }
 
 function parseZoneCount(text: string): number {
   if (isInteger(Number(text), 1, NODE_COUNT_MAX)) return Number(text);
   throw new InvalidArgumentError(`Expected an integer from 1 to ${NODE_COUNT_MAX}.`);
-}
-
-/** Parses a time such as `40ms` or `0.1s` into milliseconds. The unit is required. */
-function parseZoneLatency(text: string): number {
-  const [, count, unit] = /^(\d+(?:\.\d+)?)(ms|s)$/.exec(text === '0' ? '0ms' : text) ?? [];
-  const latencyMs = Number(unit === 's' ? `${count}e3` : count);
-  if (latencyMs <= ZONE_LATENCY_MS_MAX) return latencyMs;
-  throw new InvalidArgumentError(
-    `Expected a time from 0ms to ${ZONE_LATENCY_MS_MAX}ms with its unit, such as 40ms.`,
-  );
 }
 
 /**

@@ -2,7 +2,8 @@
  * The options of `ringlet bench`. Every command loads this file, so it must not import the
  * benchmark's implementation.
  */
-import { type Command, InvalidArgumentError, Option } from 'commander';
+import { type Command, Option } from 'commander';
+import { durationSeconds } from '../../terminal/duration.ts';
 import { addValue, integer } from '../../terminal/options.ts';
 import { parseComparison } from './compared-settings.ts';
 import { parseSlo } from './slo/objective.ts';
@@ -10,22 +11,8 @@ import { parseSlo } from './slo/objective.ts';
 /** The size of a benchmark for which the user sets no counts. */
 export const benchDefaults = { durationSeconds: 10, warmupSeconds: 5, records: 10_000 } as const;
 
-const secondsPerUnit: Readonly<Record<string, number>> = { ms: 0.001, s: 1, m: 60, h: 3600 };
-const SECONDS_MAX = 1000 * 3600;
-
-/** Parses a duration such as `500ms`, `30s`, `5m` or `1h` into seconds. The default unit is `s`. */
-export function parseSeconds(text: string): number {
-  const [, count, unit = 's'] = /^(\d+(?:\.\d+)?|\.\d+) ?(ms|s|m|h)?$/.exec(text.trim()) ?? [];
-  const seconds = Math.round(Number(count) * secondsPerUnit[unit]! * 1000) / 1000;
-  if (seconds <= SECONDS_MAX) return seconds;
-  throw new InvalidArgumentError('Expected a duration such as 500ms, 30s or 5m, of at most 1000h.');
-}
-
-function parsePositiveSeconds(text: string): number {
-  const seconds = parseSeconds(text);
-  if (seconds > 0) return seconds;
-  throw new InvalidArgumentError('Expected a duration of at least 1ms, such as 30s.');
-}
+/** Parses a warm-up period or the time of an event into seconds. */
+export const parseSeconds: (text: string) => number = durationSeconds('0s', '1000h');
 
 const NOT_WITH_TIMELINE = ['loadOnly', 'compare', 'against', 'slo'];
 
@@ -44,7 +31,7 @@ export function addBenchOptions(command: Command): Command {
         '--duration <time>',
         `how long to measure, such as 30s or 5m (default: ${benchDefaults.durationSeconds}s, unless a property sets the length)`,
       )
-        .argParser(parsePositiveSeconds)
+        .argParser(durationSeconds('1ms', '1000h'))
         .conflicts('loadOnly'),
     )
     .addOption(

@@ -1,9 +1,10 @@
 /** Parses the settings of REPL commands, such as `latencyMs=40 loss=0.01`. */
+import { parseDurationMs } from '../../terminal/duration.ts';
 import { InputError } from '../../terminal/exit.ts';
 
 /**
  * Parses `name=value` pairs. Their names and ranges are validated by the cluster method that
- * receives them.
+ * receives them. A setting whose name ends in `Ms` also accepts a duration such as `1.5s`.
  */
 export function parseSettings(
   text: string,
@@ -17,7 +18,8 @@ export function parseSettings(
         `Invalid setting "${pair}". Write it as NAME=VALUE, such as latencyMs=40 or weight=2.`,
       );
     }
-    return [name, parse(value, name)];
+    const ms = name.endsWith('Ms') ? parseDurationMs(value) : Number.NaN;
+    return [name, Number.isNaN(ms) ? parse(value, name) : ms];
   });
   return Object.fromEntries(settings);
 }

@@ -3,6 +3,7 @@
  * percentiles. Every command loads this file, so it must not import the benchmark's implementation.
  */
 import { InvalidArgumentError } from 'commander';
+import { parseDurationMs } from '../../../terminal/duration.ts';
 
 /** A limit on one latency percentile, such as `p99.9<300ms`. */
 export interface Objective {
@@ -13,8 +14,7 @@ export interface Objective {
   readonly isInclusive: boolean;
 }
 
-const OBJECTIVE = /^p(\d+(?:\.\d+)?)\s*(<=?)\s*(\d+(?:\.\d+)?|\.\d+)\s*(us|µs|μs|ms|s)?$/;
-const msPerUnit: Readonly<Record<string, number>> = { ms: 1, s: 1000 };
+const OBJECTIVE = /^p(\d+(?:\.\d+)?)\s*(<=?)(.+)$/;
 const MICROSECOND_MS = 0.001;
 const LIMIT_MS_MAX = 3_600_000;
 const PERCENTILE_MIN = 1;
@@ -38,8 +38,8 @@ export function parseSlo(text: string, earlier: readonly Objective[] = []): read
 }
 
 function parseObjective(text: string): Objective {
-  const [, digits, operator, count, unit] = OBJECTIVE.exec(text) ?? [];
-  if (digits === undefined) {
+  const [, digits, operator, limit = ''] = OBJECTIVE.exec(text) ?? [];
+  if (digits === undefined || Number.isNaN(parseDurationMs(limit, 'ms'))) {
     throw new InvalidArgumentError(
       'Expected a percentile and its latency limit, such as "p99.9<300ms" or "p50<2ms, p99<20ms". Use quotes, because a shell treats < as a redirection.',
     );
@@ -50,10 +50,10 @@ function parseObjective(text: string): Objective {
       `Expected a percentile from p${PERCENTILE_MIN} to p${PERCENTILE_MAX}, such as p99 or p99.9.`,
     );
   }
-  if (unit === undefined) {
+  const limitMs = parseDurationMs(limit);
+  if (Number.isNaN(limitMs)) {
     throw new InvalidArgumentError('The latency limit needs a unit. Add us, ms or s.');
   }
-  const limitMs = Number((Number(count) * (msPerUnit[unit] ?? MICROSECOND_MS)).toPrecision(12));
   if (limitMs < MICROSECOND_MS || limitMs > LIMIT_MS_MAX) {
     throw new InvalidArgumentError('Expected a latency limit from 1us to 3600s.');
   }

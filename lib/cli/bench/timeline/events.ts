@@ -81,8 +81,9 @@ async function readFile(file: string): Promise<TimelineEvent[]> {
 
 function parseEvent(text: string, origin: string): TimelineEvent {
   try {
+    // The time may contain spaces, as in `1m 30 s`, and no command starts with a digit.
     const [, time = '', command = ''] =
-      /^(\S+(?: (?:ms|s|m|h)(?=\s))?)\s+(.+)$/s.exec(text.trim()) ?? [];
+      /^(\S+(?:\s+(?:\d\S*|[a-zµμ]s?)(?=\s))*)\s+(.+)$/s.exec(text.trim()) ?? [];
     const atSeconds = parseTime(time);
     checkName(command.split(/\s/, 1)[0]!);
     const parsed = parseCommand(command);
