@@ -22,6 +22,7 @@ import {
   Chaos,
   type ChaosCounts,
   checkChaos,
+  checkNoOtherData,
   REPAIR_MS_MAX,
 } from './chaos/chaos.ts';
 import { FaultInjector } from './chaos/fault-injector.ts';
@@ -39,6 +40,8 @@ export interface ReplayArguments extends ClusterArguments {
   readonly strict?: boolean;
   readonly lines?: number;
 }
+
+const BUCKET = 'carts';
 
 /**
  * The timeout is short, so that a request that a network partition blocks is soon retried on
@@ -87,14 +90,17 @@ export async function replayCarts(
   const survey = await surveyInvoices(file, given.lines ?? Number.POSITIVE_INFINITY, signal);
   const { lineCount } = survey;
   const work = async (cluster: Cluster) => {
-    if (given.chaos) checkChaos(cluster.config);
+    if (given.chaos) {
+      checkChaos(cluster.config);
+      await checkNoOtherData(cluster, BUCKET, signal);
+    }
     output.say(`file      ${file}, ${plural(lineCount, 'line')}`);
     output.say(`cluster   ${clusterLine(cluster.config)}`);
     output.say(`clients   ${given.clients}`);
     if (given.chaos) output.say(`chaos     anti-entropy every ${CHAOS_ANTI_ENTROPY_MS} ms`);
     output.say();
 
-    const carts = cluster.bucket('carts', { codec: cartCodec, resolve: mergeCarts });
+    const carts = cluster.bucket(BUCKET, { codec: cartCodec, resolve: mergeCarts });
     const replay = new CartReplay(carts, given.clients, signal);
     const events: FaultEvent[] = [];
     const replayed = await addLines(file, survey, given, replay, cluster, events, terminal);

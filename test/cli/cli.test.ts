@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { experiments } from '../../lib/cli/paper/experiments.ts';
+import { Cluster } from '../../lib/index.ts';
 import { runBriefly, runCommand } from '../helpers/command/command.ts';
 
 /**
@@ -106,7 +107,7 @@ const badInput: [args: string[], message: RegExp][] = [
   [['replay', 'carts', '/nowhere/x.csv'], /Cannot read the file/],
   [['replay', 'carts', 'x.csv', '--kill-at', 'noon'], /percentage/],
   [['replay', 'carts', 'x.csv', '--chaos', '--kill-at', '10%'], /--chaos.*--kill-at/],
-  [['tour', '--seconds', 'ten'], /an integer/],
+  [['tour', '--seconds', 'ten'], /a duration/],
 ];
 
 for (const [args, message] of badInput) {
@@ -263,6 +264,26 @@ test.serial(
         text,
       );
     }
+  },
+);
+
+test.serial(
+  'replay: --chaos finds the directory of each node, and spares other data [slow]',
+  async (t) => {
+    const file = await fileOf('disks.csv', [HEADER, ...invoices(10, 10)]);
+    const nodes = [...'abcde'].map((id) => ({ id, folder: `${file}-${id}` }));
+    await (await Cluster.open({ nodes, seed: 7, threads: 0 })).close();
+    const words = ['replay', 'carts', file, '--chaos', '--data', nodes[0]!.folder];
+    const { status, stdout, stderr } = await runBriefly(words);
+    t.is(status, 0, stderr);
+    t.regex(stdout, /wiped \([1-9]/);
+    {
+      await using cluster = await Cluster.open({ nodes, threads: 0 });
+      await cluster.map('orders').set('first', 1);
+    }
+    const rejected = await runBriefly(words);
+    t.is(rejected.status, 2);
+    t.regex(rejected.stderr, /data that the replay did not write/);
   },
 );
 

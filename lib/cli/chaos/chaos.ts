@@ -6,6 +6,7 @@
  * step is due before the previous one has finished, the input waits, so that a short file does not
  * end before its faults.
  */
+import { locateNode, searchCluster } from '../../../workers/internal.ts';
 import { hostTime } from '../../../workers/system/host-time.ts';
 import { Prng } from '../../core/base/prng.ts';
 import type { Cluster, ClusterConfig } from '../../index.ts';
@@ -78,6 +79,25 @@ export function checkChaos({ nodes, replication, durability }: ClusterConfig): v
   if (problem !== null) throw new InputError(`--chaos needs ${problem}`);
 }
 
+/**
+ * Checks that the files which the run destroys hold only the replay's own bucket, with the cluster's
+ * replication factor.
+ * @throws {InputError} if the cluster has any other data
+ */
+export async function checkNoOtherData(
+  cluster: Cluster,
+  ownBucket: string,
+  signal: AbortSignal,
+): Promise<void> {
+  for await (const line of cluster.export({ signal })) {
+    const { bucket, n } = JSON.parse(line) as { readonly bucket?: string; readonly n?: number };
+    if (bucket === ownBucket && n === undefined) continue;
+    throw new InputError(
+      '--chaos deletes and corrupts files, but the data directory holds data that the replay did not write. Pass a new directory to --data, or omit the option.',
+    );
+  }
+}
+
 /** Injects the planned faults of one run as the replay progresses through its lines. */
 export class Chaos {
   readonly counts: ChaosCounts = { kills: 0, cuts: 0, wipes: 0, damages: 0, setAside: 0 };
@@ -138,7 +158,7 @@ export class Chaos {
   }
 
   private start(action: ChaosAction): Promise<void> {
-    const { faults, cluster } = this.options;
+    const { faults } = this.options;
     switch (action.type) {
       case 'cut':
         this.counts.cuts += 1;
@@ -149,17 +169,21 @@ export class Chaos {
         return this.kill(action.node);
       case 'wipe':
         return this.killAndDestroyFiles(action.node, 'wipes', () =>
-          wipeFiles(cluster.dataDir, action.node),
+          wipeFiles(this.directoryOf(action.node), action.node),
         );
       case 'damage':
         return this.killAndDestroyFiles(action.node, 'damages', () =>
-          corruptFile(cluster.dataDir, action.node, this.random),
+          corruptFile(this.directoryOf(action.node), action.node, this.random),
         );
       case 'restart':
         return faults.restart();
       case 'repair':
         return this.repair();
     }
+  }
+
+  private directoryOf(node: string): string {
+    return locateNode(searchCluster([this.options.cluster.dataDir])!, node).path;
   }
 
   /**
