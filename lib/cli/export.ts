@@ -77,8 +77,7 @@ export async function exportDirectory(
       const r = given.replication?.r ?? (isCopy ? replicaCount : undefined);
       return writeLines(path, r, { given, terminal, write, isShown });
     });
-  await (file === undefined ? run(toStdout) : withFile(file, run));
-  return ExitStatus.Ok;
+  return file === undefined ? run(toStdout) : withFile(file, run);
 }
 
 /**
@@ -89,12 +88,12 @@ async function writeLines(
   directory: string,
   r: number | undefined,
   { given, terminal, write, isShown }: Export,
-): Promise<void> {
+): Promise<ExitStatus> {
   const { bucket, map = [], replication } = given;
   const { output, signal } = terminal;
   const own = replication !== undefined && { replication };
   const options = { dataDir: directory, shared: true, ...own };
-  await withCluster(options, terminal, async (cluster) => {
+  return withCluster(options, terminal, async (cluster) => {
     // An export that reads all replicas waits for hinted handoff itself, and fails if hints remain.
     // The command therefore waits for hinted handoff only if the read quorum is smaller.
     const readsAll = r === undefined || r >= cluster.config.replication.n;
@@ -126,6 +125,7 @@ async function writeLines(
     output.remark(
       `Exported ${plural(count, 'key')}.${isDoubtful ? ` Check the name of the ${named}.` : ''}`,
     );
+    return hintCount === 0 ? ExitStatus.Ok : ExitStatus.Failed;
   });
 }
 
@@ -179,7 +179,7 @@ function toStdout(text: string): Promise<void> {
  * Creates a new file, lets `work` write to it, and fsyncs it. If any step fails, the file is
  * deleted.
  */
-async function withFile(file: string, work: (write: WriteText) => Promise<void>): Promise<void> {
+async function withFile<T>(file: string, work: (write: WriteText) => Promise<T>): Promise<T> {
   const fail = (error: unknown) => {
     const advice =
       codeOf(error) === 'EEXIST'
@@ -189,9 +189,10 @@ async function withFile(file: string, work: (write: WriteText) => Promise<void>)
   };
   const handle = await open(file, 'wx').catch(fail);
   try {
-    await work((text) => handle.appendFile(text).catch(fail));
+    const result = await work((text) => handle.appendFile(text).catch(fail));
     await handle.sync().catch(fail);
     await handle.close().catch(fail);
+    return result;
   } catch (error) {
     // A failed cleanup must not hide the reason for which the export failed.
     await handle.close().catch(() => {});

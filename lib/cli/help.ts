@@ -26,6 +26,9 @@ Examples:
   ringlet try -- npm test     Run your tests with DynamoDB and Redis faults
   ringlet backup --help       Show the options of one command
 
+Every option that takes a duration accepts forms such as 500ms, 90s, 1.5m and
+1h30m. The units are us, ms, s, m, h and d.
+
 ${exitStatuses({ 0: 'success', 1: 'the command failed, or a check found a problem' })}`,
 } as const;
 
@@ -248,8 +251,8 @@ application opened it with shared: true. Otherwise, items may be copied at
 different times. To get a consistent snapshot in that case, use --follow, or
 call cluster.backup() in the application.
 
-The target is a local path, not a URL. To keep a backup in S3 or on another
-machine, upload the finished backup with another tool.
+The target is a local path, not a URL or remote:path. To keep a backup in S3 or
+on another machine, upload the finished backup with another tool.
 
 Continuous backup (--follow):
   <target>/latest is a consistent snapshot of the whole cluster, normally a few
@@ -304,7 +307,7 @@ To create the table "users" in AWS from a table of "ringlet serve":
     --s3-bucket-source S3Bucket=BUCKET,S3KeyPrefix=AWSDynamoDB/users/data/ \\
     --table-creation-parameters file://out/AWSDynamoDB/users/table.json
 
-${exitStatuses({ 0: 'the export is complete', 1: 'the export failed' })}`,
+${exitStatuses({ 0: 'the export is complete', 1: 'the export failed, or may be missing writes' })}`,
 };
 
 export const importHelp: CommandHelp = {
@@ -433,7 +436,8 @@ The final check passes if these four counts, which --json also prints, are 0:
 
 --chaos requires at least three nodes, W of at least 2, and a durability of full
 or normal. The seed determines which faults it injects and when. It also makes
-replicas repair each other every second instead of every 10 seconds.
+replicas repair each other every second instead of every 10 seconds. It rejects
+a data directory that holds anything but the bucket "carts".
 
 Examples:
   ringlet replay carts online-retail.csv.gz

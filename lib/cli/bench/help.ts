@@ -68,6 +68,6 @@ Examples:
 
 ${exitStatuses({
   0: 'the benchmark finished',
-  1: 'every operation of a phase or of a compared side failed, a target of\n--against stopped or could not be cleaned up, no rate meets the SLO,\nor a timeline had a lost write, a failed event or replicas that did\nnot converge',
+  1: 'a record failed to load, every operation of a run or of a compared\nside failed, a target of --against stopped, filled up or could not be\ncleaned up, no rate meets the SLO, or a timeline had a lost write, a\nfailed event or replicas that did not converge',
 })}`,
 };

@@ -67,6 +67,6 @@ export async function runOnce(
     writeReportFile(given.out, page);
     output.say(`report  ${resolve(given.out)}`);
   }
-  const hasFailed = [load, run].some((phase) => phase !== null && hasFailedEntirely(phase));
+  const hasFailed = (load?.errors ?? 0) > 0 || (run !== null && hasFailedEntirely(run));
   return hasFailed ? ExitStatus.Failed : ExitStatus.Ok;
 }

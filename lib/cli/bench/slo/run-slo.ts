@@ -22,7 +22,7 @@ import { reproducingCommand } from '../report-command.ts';
 import { writeReportFile } from '../report-file.ts';
 import type { Condition } from '../report-page.ts';
 import { storeOf } from '../store.ts';
-import { announce, hasFailedEntirely, printPhases } from '../summary.ts';
+import { announce, printPhases } from '../summary.ts';
 import { describeSlo, type Objective } from './objective.ts';
 import { headlineOf, notesOf, type Outcome, stepHead, stepRow } from './outcome.ts';
 import { drawSloReport } from './report.ts';
@@ -129,7 +129,7 @@ async function runOnCluster(
     );
     output.say(`report  ${resolve(given.out)}`);
   }
-  const hasFailed = rate === null || (load !== null && hasFailedEntirely(load));
+  const hasFailed = rate === null || (load?.errors ?? 0) > 0;
   return hasFailed ? ExitStatus.Failed : ExitStatus.Ok;
 }
 

@@ -122,7 +122,7 @@ export function runTimeline(
       writeReportFile(given.out, drawTimelineReport({ plan, config, run, results, problems }));
       output.say(`\nreport  ${resolve(given.out)}`);
     }
-    const hasFailed = [load, run].some((phase) => phase !== null && hasFailedEntirely(phase));
+    const hasFailed = (load?.errors ?? 0) > 0 || (run !== null && hasFailedEntirely(run));
     return hasPassed(results) && !hasFailed ? ExitStatus.Ok : ExitStatus.Failed;
   });
 }
