@@ -280,7 +280,7 @@ Examples:
   Restore from the continuous backup into a new data directory:
     ringlet backup /disk2/shop/latest ./data
 
-${exitStatuses({ 0: 'the backup is complete', 1: 'the backup failed' })}`,
+${exitStatuses({ 0: 'the backup is complete', 1: 'the backup failed, or is missing a node' })}`,
 };
 
 export const exportHelp: CommandHelp = {

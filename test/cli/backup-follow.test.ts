@@ -61,7 +61,7 @@ test('the command reports why it cannot start the backup', async (t) => {
   fs.mkdirSync(path.join(dataDir, 'photos'), { recursive: true });
   await expect(2, /data" is not a Ringlet data directory/);
   await expect(2, /--every needs/, '--every', '1h');
-  await expect(2, /such as 90s/, '--keep', '2', '--every', '1');
+  await expect(2, /with its unit/, '--keep', '2', '--every', '1');
   t.false(fs.existsSync(target));
   await followed.write({ green: 1 });
   const follower = await followed.follow();
