@@ -270,7 +270,7 @@ export class CauseSearch<Run extends SearchedRun> {
     const isConfirming = one.cause !== null && probe[0] === one.cause.suspect;
     for (const test of failed) this.blame(test, injected);
     if (failed.length === 0) {
-      one.groups = rest;
+      one.groups = [hiddenByLag(probe, injected), ...rest];
       one.passedWith.push(probe);
       if (isConfirming) this.discardCause(one);
     } else if (isConfirming) {
@@ -369,6 +369,16 @@ function spread<Run>(
     counts.set(key, (counts.get(key) ?? 0) + 1);
     return [one, counts.get(key)! > 2 ? (one.groups[1] ?? group) : group];
   });
+}
+
+/** Returns the small pages that were not injected because a stale read left too few items. */
+function hiddenByLag(probe: Group, injected: Group): Group {
+  return probe.filter(
+    (one) =>
+      one.fault === 'smallPages' &&
+      !injected.some(isSame(one)) &&
+      staleFaults.some((fault) => injected.some(isSame({ ...one, fault }))),
+  );
 }
 
 function size({ groups }: Case<unknown>): number {

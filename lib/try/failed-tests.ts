@@ -74,6 +74,18 @@ export function reportsPasses(output: string): boolean {
   return PASSED.test(stripVTControlCharacters(output));
 }
 
+const PASSED_COUNT = /\b(\d+) (?:tests? )?(?:passed|passing)\b|^(?:#|ℹ) pass (\d+)/gm;
+const PASSED_LINE = /^ *(?:[✔✓]|--- PASS:|ok)\s|\.\.\. ok$/gm;
+
+/** Returns the number of passed tests in the runner's summary, or else of those that it lists. */
+export function passedCountOf(output: string): number {
+  const text = stripVTControlCharacters(output);
+  const counts = [...text.matchAll(PASSED_COUNT)].map(([, one, other]) => Number(one ?? other));
+  // Some runners also count the files that have passed, which is the smaller number.
+  if (counts.length > 0) return counts.reduce((a, b) => Math.max(a, b));
+  return text.match(PASSED_LINE)?.length ?? 0;
+}
+
 /** The maximum number of lines after a failed test's name that are searched for its error. */
 const REASON_LINE_COUNT_MAX = 40;
 const REASON = /^\s*(?:E\s+|→ )?((?:Uncaught )?[\w.]*(?:Error|Exception)\b.*|expect\(.*)$/;

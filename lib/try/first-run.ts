@@ -4,7 +4,7 @@ import { InputError } from '../terminal/exit.ts';
 import { reportsPasses } from './failed-tests.ts';
 import { NAMED_COUNT_MAX } from './reports/console.ts';
 import { oneLine } from './reports/text.ts';
-import type { Run } from './run.ts';
+import { failureOf, type Run } from './run.ts';
 
 const NO_REQUEST =
   "The tests sent no requests to Ringlet's server. Make the application read its endpoint from AWS_ENDPOINT_URL_DYNAMODB or REDIS_URL, or pass the port that it uses with --port or --redis-port.";
@@ -39,7 +39,13 @@ export function checkFirstRun(run: Run, isFree: boolean): void {
     const what = outcome === 'timeout' ? 'timed out' : ended;
     const named = oneLine([...failed, ...lastLines].slice(0, NAMED_COUNT_MAX).join('; '));
     const reason = named === '' ? ' and printed nothing' : `: ${named} (full output in ${logFile})`;
-    throw new InputError(`The tests ${what} before any fault was injected${reason}. ${advice}`);
+    const error =
+      failed.length === 0
+        ? ''
+        : ` The first error was: ${oneLine(failureOf(run, failed[0]!).error)}`;
+    throw new InputError(
+      `The tests ${what} before any fault was injected${reason}. ${advice}${error}`,
+    );
   }
   if (!hasRequests) throw new InputError(noRequest);
 }

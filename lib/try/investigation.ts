@@ -1,4 +1,5 @@
 /** Runs all plans and checks on a test suite, and decides whether anything meaningful was tested. */
+import { isMostlyBroken } from './broken-tests.ts';
 import { type Finding, mergeFindings } from './findings/finding.ts';
 import { splitPlace } from './findings/source-code.ts';
 import { checkFirstRun } from './first-run.ts';
@@ -16,7 +17,9 @@ export interface Investigation {
   readonly untestedFiles: ReadonlySet<string>;
   /** False if the time budget or the limit on runs has cut the tests short. */
   readonly isComplete: boolean;
-  /** True if a fault was injected, or a check was applied to a request of the application. */
+  /** True if most tests fail without faults. */
+  readonly isBroken: boolean;
+  /** True if the suite is not broken, and a fault or a check applied to one of its requests. */
   readonly isMeaningful: boolean;
 }
 
@@ -38,7 +41,7 @@ export async function investigate(
   options.listener.release();
   if (faultFree === null) {
     const nothing = { results: [], findings: [], untestedFiles: new Set<string>() };
-    return { ...nothing, faultFree, isComplete: false, isMeaningful: false };
+    return { ...nothing, faultFree, isComplete: false, isBroken: false, isMeaningful: false };
   }
   const plans = wanted.flatMap((plan) => narrow(plan, (fault) => runner.isInjectable(fault)) ?? []);
   const results: PlanResult[] = [];
@@ -64,9 +67,11 @@ export async function investigate(
       .flatMap((one) => (testable.has(one) ? [] : one.chain))
       .map((place) => splitPlace(place).file),
   );
+  const isBroken = isMostlyBroken(faultFree);
   return {
-    ...{ faultFree, results, findings, untestedFiles },
+    ...{ faultFree, results, findings, untestedFiles, isBroken },
     isComplete: results.length === plans.length && results.every(({ isComplete }) => isComplete),
-    isMeaningful: hasFaults || (isChecked && (plans.length === 0 || results.length > 0)),
+    isMeaningful:
+      !isBroken && (hasFaults || (isChecked && (plans.length === 0 || results.length > 0))),
   };
 }

@@ -4,6 +4,7 @@
  * `cause-search.ts` needs.
  */
 import type { FaultName, FaultsMet } from '../serve/fault-options.ts';
+import { brokenTestsOf } from './broken-tests.ts';
 import { CauseSearch, type Round, RUN_COUNT } from './cause-search.ts';
 import type { Finding } from './findings/finding.ts';
 import { FindingBuilder, suspectOf } from './findings/finding-builder.ts';
@@ -68,10 +69,8 @@ export class PlanRunner {
 
   /** The application's requests in the run without faults, except those of tests that failed. */
   get testable(): readonly RecordedRequest[] {
-    const { asked, failed } = this.faultFree!;
-    const names = [...new Set(asked.map(({ test }) => test))];
-    const broken = new Set(failed.flatMap((test) => recordedNamesOf(test, names)));
-    return asked.filter(({ test, isByTest }) => !isByTest && !broken.has(test));
+    const broken = brokenTestsOf(this.faultFree!);
+    return this.faultFree!.asked.filter(({ test, isByTest }) => !isByTest && !broken.has(test));
   }
 
   /** Tests a plan. It returns `null` if the time budget ends before its first run does. */
@@ -103,13 +102,14 @@ export class PlanRunner {
         const suspect = suspectOf(observation);
         if (suspect === null || !faults.includes(suspect.fault)) continue;
         observed.push(observation);
-        if (builder.ofObservation(observation, plan) !== null) proven.add(keyOf(suspect));
+        // A lesser finding stays in the search, because a confirmed failure makes it an error.
+        if (builder.ofObservation(observation, plan)?.severity === 'error')
+          proven.add(keyOf(suspect));
       }
       const isConclusive = (test: string, suspect: Suspect) => {
         const once = { runs: 1, failed: 1 };
         const cause = { suspect, run, tests: [test], withFault: once, without: once };
-        const { severity, rule } = builder.ofCause({ ...cause, isConfirmed: false }, plan);
-        return severity !== 'error' || rule === 'ignored-page';
+        return builder.ofCause({ ...cause, isConfirmed: false }, plan).severity !== 'error';
       };
       search.record({ run, failed: this.newFailuresIn(run), proven, isConclusive });
       if (search.needsOtherTests && suite.canSelect) {

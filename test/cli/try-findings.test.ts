@@ -7,6 +7,7 @@ import { runBriefly, runCommand } from '../helpers/command/command.ts';
 import test from '../helpers/runner/serial.ts';
 
 const store = 'test/helpers/serve/careless-store.ts';
+const similar = 'test/helpers/serve/severity-store.ts';
 
 function openFolder(t: ExecutionContext): string {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'ringlet-try-test-'));
@@ -70,6 +71,64 @@ test('a baseline accepts findings by their function, and keeps the entries that 
   const updated = JSON.parse(fs.readFileSync(file, 'utf8')).accepted;
   t.is(updated.length, 2);
   t.like(updated, [untested, { ...entry, reason: 'One writer.' }]);
+});
+
+async function trySeverities(t: ExecutionContext, options: string[]) {
+  const given = ['try', '--port', '0', '--logs', openFolder(t), '--test-code', `!${similar}`];
+  const tests = [process.execPath, '--test', 'test/helpers/serve/severity-tests.ts'];
+  return runCommand([...given, ...options, '--', ...tests]);
+}
+
+function summarize(stdout: string): string[] {
+  const { findings } = JSON.parse(stdout) as { findings: Record<string, string>[] };
+  return findings.map((one) => `${one.severity} ${one.rule} ${one.function}`.trim());
+}
+
+test('a failed test makes a finding an error, and correct code gets a note at most [slow]', async (t) => {
+  const only = 'small-pages,partial-batches,table-definitions';
+  const { status, stdout, stderr } = await trySeverities(t, ['--json', '--only', only]);
+  t.is(status, 1, stderr);
+  t.deepEqual(summarize(stdout), [
+    'error ignored-page brokenLoop',
+    'error unretried-batch brokenRetry',
+    'warning ignored-page firstPage',
+    'warning invalid-table',
+    'note returned-page wholePage',
+    'note unretried-batch wholeBatch',
+  ]);
+});
+
+test('a stale read does not hide a small page of the same request [slow]', async (t) => {
+  const options = ['--json', '--only', 'small-pages,stale-reads', '--test', 'firstPage'];
+  const { stdout } = await trySeverities(t, options);
+  t.deepEqual(summarize(stdout), ['warning ignored-page firstPage']);
+});
+
+test('each unprotected write is one lost update, which a baseline may accept by its caller [slow]', async (t) => {
+  const file = path.join(openFolder(t), 'baseline.json');
+  const entry = { fault: 'lost-updates', operation: 'UpdateItem', file: similar };
+  const accepted = ['ship', 'cancel'].map((name) => ({ ...entry, function: name }));
+  fs.writeFileSync(file, JSON.stringify({ version: 1, accepted }));
+  const options = ['--json', '--only', 'lost-updates', '--baseline', file];
+  const { stdout } = await trySeverities(t, options);
+  t.deepEqual(summarize(stdout), [
+    'error lost-update buy',
+    'warning lost-update buyAfterOrder',
+    'warning lost-update evict',
+    'warning lost-update mark',
+  ]);
+  t.true(JSON.parse(stdout).findings[3].isAccepted);
+});
+
+test('a suite in which most tests fail without faults does not pass [slow]', async (t) => {
+  process.env.BREAKS_TESTS = 'yes';
+  t.teardown(() => {
+    delete process.env.BREAKS_TESTS;
+  });
+  const { status, stdout } = await trySeverities(t, ['--only', 'lost-updates']);
+  t.is(status, 3);
+  t.regex(stdout, /The first error was: Error: no fixture/);
+  t.regex(stdout, /Too few tests/);
 });
 
 test('--test runs only the named test [slow]', async (t) => {

@@ -13,6 +13,8 @@ export interface AppliedWrite extends Changed {
   readonly decide: DecideItem;
   /** The paths that the write changes. The list is empty if it replaces the whole item. */
   readonly paths: readonly Path[];
+  /** For a delete, the attributes that its condition refers to. */
+  readonly checked?: readonly string[] | undefined;
 }
 
 export interface Exchange {

@@ -7,6 +7,7 @@
  * faults.
  */
 import { isDeepStrictEqual } from 'node:util';
+import type { FaultName } from '../fault-options.ts';
 import { type DrawnRequest, type FaultDraws, undisturbed } from '../faults.ts';
 import { STALE_MS } from '../link-faults.ts';
 import type { Sender } from '../sender.ts';
@@ -176,10 +177,14 @@ async function execute(
   const missed = lags.flatMap((lag) => [...lag.missed]);
   if (missed.length === 0) return response;
   const next = () => decisions.shift() ?? false;
+  const applicable = new Set<FaultName>();
   const repeated = {
     ...given,
     draw: next,
-    inject: next,
+    inject: (fault: FaultName) => {
+      applicable.add(fault);
+      return next();
+    },
     mayInject: next,
     openLag: faultFree.openLag,
   };
@@ -190,7 +195,10 @@ async function execute(
   const isLate = target.index != null && Boolean(options.indexLagMs);
   const isMet = request.inject(isLate ? 'indexLagMs' : 'staleReads');
   if (request.isTried) for (const lag of lags) lag.catchUp();
-  return isMet ? response : current;
+  if (isMet) return response;
+  // This run only records which faults apply. Some apply only to items that the lag has hidden.
+  for (const fault of applicable) request.inject(fault);
+  return current;
 }
 
 /**

@@ -136,7 +136,7 @@ const operations: Readonly<Record<string, Operation>> = {
   CreateTable: async (catalog, given, { faults, sender }) => {
     const repaired = faults.selector ? repairDefinition(given) : null;
     const request = readRequest(tableRequests.createTable, repaired?.request ?? given);
-    const response = await tables.createTable(catalog, request);
+    const response = await tables.createTable(catalog, request, repaired?.projections);
     if (repaired?.problems.length) {
       faults.selector?.onInvalidTable(request.TableName, repaired.problems, sender);
     }

@@ -4,7 +4,7 @@
  */
 import { quote } from '../../core/errors.ts';
 import { InputError } from '../../terminal/exit.ts';
-import { onlyNames } from '../plans.ts';
+import { checkNames, onlyNames } from '../plans.ts';
 import { operationOf } from '../trial/suspects.ts';
 import { type Finding, isAtLeast, type Severity } from './finding.ts';
 import { splitPlace } from './source-code.ts';
@@ -102,19 +102,25 @@ export function matchBaseline(
   const accepted = new Map<Finding, BaselineEntry>();
   const keyOfFile = (entry: BaselineEntry) => keyOfEntry({ ...entry, function: '' });
   const unused = Map.groupBy(entries, keyOfFile);
+  const accept = (finding: Finding, own: BaselineEntry, needsSameCode: boolean) => {
+    if (accepted.has(finding)) return;
+    const candidates = unused.get(keyOfFile(own)) ?? [];
+    const index = candidates.findIndex(
+      (entry) =>
+        // The function is unknown if the source cannot be read.
+        (entry.function === own.function || finding.source === null) &&
+        isAtLeast(entry.severity ?? 'error', finding.severity) &&
+        (!needsSameCode || entry.code === own.code),
+    );
+    if (index !== -1) accepted.set(finding, candidates.splice(index, 1)[0]!);
+  };
   for (const needsSameCode of [true, false]) {
-    for (const finding of findings) {
-      if (accepted.has(finding)) continue;
-      const own = entryOf(finding);
-      const candidates = unused.get(keyOfFile(own)) ?? [];
-      const index = candidates.findIndex(
-        (entry) =>
-          // The function is unknown if the source cannot be read.
-          (entry.function === own.function || finding.source === null) &&
-          isAtLeast(entry.severity ?? 'error', finding.severity) &&
-          (!needsSameCode || entry.code === own.code),
-      );
-      if (index !== -1) accepted.set(finding, candidates.splice(index, 1)[0]!);
+    for (const finding of findings) accept(finding, entryOf(finding), needsSameCode);
+  }
+  // The baselines of earlier releases name a caller of the write for a lost update.
+  for (const finding of findings.filter(({ fault }) => fault === checkNames.lostUpdates)) {
+    for (const { place, functionName } of finding.chain) {
+      accept(finding, { ...entryOf({ ...finding, place }), function: functionName }, false);
     }
   }
   return { accepted, unused: [...unused.values()].flat() };

@@ -42,8 +42,7 @@ export function diagnoseFailure(
   if (rule !== undefined) return { ...diagnosis, rule };
   const [first, ...later] = events;
   const retry = later.find((one) => one.request === first?.request && one.about === first.about);
-  // An application that reports an error has not returned a wrong result, and its caller can retry.
-  const isThrown = CLIENT_ERROR.test(error) || REJECTED.test(error) || isOwnError(error);
+  const isThrown = isReportedError(error);
   const passedOn = { ...diagnosis, severity: 'warning' } as const;
   if (fault === 'conflicts') {
     if (retry === undefined && isThrown) return { ...passedOn, rule: 'unretried-conflict' };
@@ -54,6 +53,11 @@ export function diagnoseFailure(
   }
   if (retry.outcome === 'ok') return { ...diagnosis, rule: 'retry-differs' };
   return { ...(isThrown ? passedOn : diagnosis), rule: 'retry-fails' };
+}
+
+/** True if the application has reported an error rather than a wrong result, so its caller can retry. */
+export function isReportedError(error: string): boolean {
+  return CLIENT_ERROR.test(error) || REJECTED.test(error) || isOwnError(error);
 }
 
 /** True for an exception that the application has thrown, such as `EmailTakenError: ann`. */

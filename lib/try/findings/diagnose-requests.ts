@@ -1,41 +1,49 @@
 /**
  * Turns an observation into a diagnosis. The requests show what the application did not do. Its
  * source shows which line is responsible, and whether that line leaves the job to its caller.
+ *
+ * Invariant: if the fault has made a test fail with a wrong result, the finding is an error, whatever
+ * the source looks like.
  */
 import type { Mistake, Observation, Overwrite } from '../trial/observations.ts';
 import { operationOf } from '../trial/suspects.ts';
-import type { Diagnosis, Severity } from './finding.ts';
-import type { SourceCode } from './source-code.ts';
+import { isReportedError } from './diagnose-failures.ts';
+import type { Diagnosis } from './finding.ts';
+import type { SourceCode, SourceLine } from './source-code.ts';
 
 /** Matches the names under which applications and libraries pass on a `LastEvaluatedKey`. */
 const CURSOR = /last_?(?:evaluated|key)|ExclusiveStartKey|cursor|next_?(?:token|page|key)|paginat/i;
 /** Matches code that takes the items out of a response. */
 const USES_PAGE = /\b(?:Items|Count)\b/;
 const USES_FIRST_ITEM = /items\W{0,8}(?:\[0\]|at\(0\))|\[\s*[\w$]+\s*\]\s*=[^\n]*\bItems\b/i;
+/** Matches a check for an empty page, such as `!page.Count` or `Items.length > 0`. */
+const CHECKS_EMPTY =
+  /(?:!|\b(?:Boolean|bool|if) ?\()[\w$.?['"]*\b(?:Items|Count)\b[?!]?(?:\.length)?(?!\??\.| [<>=!])|\b(?:Items|Count)\b(?:[^\w\n,;]|length|0){0,24}?(?:(?:>|[!=]=) ?0|(?:>=|<) ?1)\b/g;
+const DESTRUCTURING = /\{[^{}:]*\} =/g;
 const BUILDS_BATCH = /\b(?:RequestItems|PutRequest|DeleteRequest)\b/;
 /** Matches the names of counters that only have to increase, so that a gap is harmless. */
 const SEQUENCE = /^_*(?:v|ver|rev)$|version|revision|seq|etag|(?:last|next|current)_?id/i;
 
 /** A line of the application that led to a request, with the code of its function. */
-interface Frame {
+interface Frame extends SourceLine {
   readonly place: string;
-  readonly body: string;
 }
 
 /**
  * Returns the diagnosis, or `null` if the observed behavior is probably correct.
- * @param hasFailed True if the fault that exposed the mistake also made a test fail.
+ * @param error The error of a test that the fault has made fail, or `null` if none has failed.
  */
 export function diagnoseObservation(
   observation: Observation,
   source: SourceCode,
-  hasFailed: boolean,
+  error: string | null,
 ): Diagnosis | null {
+  const hasFailed = error !== null;
   const { mistake, origin } = observation;
   const { place } = origin;
   const frames = origin.chain.flatMap((one) => {
     const line = source.at(one);
-    return line === null ? [] : [{ place: one, body: line.body }];
+    return line === null ? [] : [{ ...line, place: one }];
   });
   // Wrappers are left out, because they may mention every operation.
   const callers = frames.filter(
@@ -58,19 +66,12 @@ export function diagnoseObservation(
         place: loop?.place ?? place,
       };
     }
-    case 'dropped-unprocessed': {
-      if (callers.some(({ body }) => /unprocessed/i.test(body))) {
-        return { ...diagnosis, rule: 'unretried-batch', severity: 'warning' };
-      }
-      const builder = callers.find(({ body }) => BUILDS_BATCH.test(body));
-      const severity = builder !== undefined || callers.length === 0 ? 'error' : 'warning';
-      const isOwn = builder !== undefined && callers[0] !== undefined && !returnsCall(callers[0]);
-      const blamed = isOwn ? place : (builder?.place ?? place);
-      return { ...diagnosis, rule: 'dropped-unprocessed', severity, place: blamed };
-    }
+    case 'dropped-unprocessed':
+      return diagnoseBatch(place, callers, error);
     case 'applied-twice': {
       const { attributes } = mistake;
-      const isHarmless = attributes.length > 0 && attributes.every((name) => SEQUENCE.test(name));
+      const isHarmless =
+        !hasFailed && attributes.length > 0 && attributes.every((name) => SEQUENCE.test(name));
       return { ...diagnosis, rule: 'applied-twice', severity: isHarmless ? 'warning' : 'error' };
     }
     case 'lost-update':
@@ -82,9 +83,37 @@ export function diagnoseObservation(
   }
 }
 
-/** True if a function only forwards its arguments, and returns the response as it is. */
-function returnsCall({ body }: Frame): boolean {
-  return !BUILDS_BATCH.test(body) && /\breturn\b|=>\s*[\w$.]+\(/.test(body);
+/** True if a function returns the whole response of the call at this line. */
+function returnsResponse({ statement, body }: Frame): boolean {
+  if (/(?:\breturn|^[^.]*=>) (?:await )?[\w$.# ]+[(<]/.test(statement)) {
+    return !/\b(?:Items|Count|Responses)\b/.test(body);
+  }
+  const [, name] = /^(?:(?:const|let|var) )?(\w+)(?::[^=]+)? = /.exec(statement) ?? [];
+  return name !== undefined && new RegExp(`(?:return |\\.\\.\\.)${name}\\b(?![.[?!])`).test(body);
+}
+
+/** True if the whole response leaves the application, so that only a test could continue it. */
+function isLeftToCaller(frames: readonly Frame[]): boolean {
+  return frames.length > 0 && frames.every(returnsResponse);
+}
+
+function diagnoseBatch(place: string, frames: readonly Frame[], error: string | null): Diagnosis {
+  const unretried = { rule: 'unretried-batch', place, details: [] } as const;
+  if (error === null && isLeftToCaller(frames)) return { ...unretried, severity: 'note' };
+  if (frames.some(({ body }) => /unprocessed/i.test(body))) {
+    return {
+      ...unretried,
+      severity: error === null || isReportedError(error) ? 'warning' : 'error',
+    };
+  }
+  const builder = frames.find(({ body }) => BUILDS_BATCH.test(body));
+  const isProven = error !== null || builder !== undefined || frames.length === 0;
+  return {
+    rule: 'dropped-unprocessed',
+    severity: isProven ? 'error' : 'warning',
+    place: builder !== undefined && returnsResponse(frames[0]!) ? builder.place : place,
+    details: [],
+  };
 }
 
 function diagnosePage(
@@ -93,26 +122,26 @@ function diagnosePage(
   frames: readonly Frame[],
   hasFailed: boolean,
 ): Diagnosis | null {
-  const at = (severity: Severity, place = origin.place): Diagnosis => ({
-    ...{ rule: severity === 'note' ? 'returned-page' : 'ignored-page', severity, place },
-    details: [],
-  });
-  if (frames.some(({ body }) => CURSOR.test(body))) return hasFailed ? at('note') : null;
-  const user = frames.find(({ body }) => USES_PAGE.test(body) && !returnsResponse(body));
+  const user = frames.find((frame) => USES_PAGE.test(frame.body) && !returnsResponse(frame));
+  const ignored = { rule: 'ignored-page', place: (user ?? origin).place, details: [] } as const;
+  if (hasFailed) return { ...ignored, severity: 'error' };
+  if (frames.some(({ body }) => CURSOR.test(body))) return null;
+  // The first page of a Query without a filter has the first matching item, which may be enough.
+  const maySuffice = !hasFilter && operationOf(request) === 'Query';
   if (user !== undefined) {
-    // The first page always has the first item, unless a filter has removed it.
-    const isLookup = !hasFilter && !hasFailed && USES_FIRST_ITEM.test(user.body);
-    return isLookup ? null : at('error', user.place);
+    if (!hasFilter && needsOneItem(user)) return null;
+    return { ...ignored, severity: maySuffice ? 'warning' : 'error' };
   }
-  // The response goes to a library or to the caller, or there is no source that would show its use.
-  if (hasFailed) return at(frames.length === 0 ? 'error' : 'warning');
-  return hasFilter || operationOf(request) === 'Scan' ? at('warning') : null;
+  if (maySuffice) return null;
+  if (isLeftToCaller(frames)) return { ...ignored, rule: 'returned-page', severity: 'note' };
+  // The response goes to a library, or there is no source that would show its use.
+  return { ...ignored, severity: 'warning' };
 }
 
-/** True if a function that uses a response's items also returns the response itself. */
-function returnsResponse(body: string): boolean {
-  const [, name] = /(\w+)(?:[?!]?\.Items\b|\[["']Items["']\]|\.get\(["']Items)/.exec(body) ?? [];
-  return name !== undefined && new RegExp(`(?:return |\\.\\.\\.)${name}\\b(?![.[?!])`).test(body);
+/** True if a function takes the first item of a page, or only checks whether there is one. */
+function needsOneItem({ body }: Frame): boolean {
+  const otherUses = body.replace(CHECKS_EMPTY, '').replace(DESTRUCTURING, '');
+  return USES_FIRST_ITEM.test(body) || !USES_PAGE.test(otherUses);
 }
 
 /** These ways to overwrite a value show that the new value was computed from the read. */
@@ -120,25 +149,29 @@ const derived: readonly Overwrite[] = ['collection', 'step', 'cleared', 'unchang
 
 function diagnoseLostUpdate(
   { origin }: Observation,
-  { overwrite, attribute, isOneCall, readChain }: Extract<Mistake, { kind: 'lost-update' }>,
+  {
+    overwrite,
+    attribute,
+    isOneCall,
+    mayBeGuarded,
+    readChain,
+  }: Extract<Mistake, { kind: 'lost-update' }>,
   source: SourceCode,
 ): Diagnosis | null {
-  const details = readChain.slice(0, 1).map((place) => ['Read', place] as const);
-  if (!isOneCall) {
-    // A test may pass the same values to two calls, or reset a value that it has just checked.
-    if (overwrite !== 'collection' && overwrite !== 'step') return null;
-    return { rule: 'lost-update', severity: 'warning', place: origin.place, details };
-  }
-  // The function that makes both the read and the write is responsible.
-  const readers = new Set(readChain.map((place) => source.at(place)?.functionId ?? place));
-  const shared = origin.chain.find((place) => readers.has(source.at(place)?.functionId ?? ''));
-  // If both requests come from the same line of that function, a function further in decides.
-  const place = shared === undefined || readChain.includes(shared) ? origin.place : shared;
-  if (overwrite === 'created')
-    return { rule: 'racing-create', severity: 'warning', place, details };
-  const isComputed = overwrite === 'number' && hasArithmetic(source.at(place)?.body, attribute);
-  const severity = derived.includes(overwrite) || isComputed ? 'error' : 'warning';
-  return { rule: 'lost-update', severity, place, details };
+  // The write is blamed rather than its callers, because the condition belongs there.
+  const { place } = origin;
+  const functionOf = (line: string) => source.at(line)?.functionId ?? line;
+  const reader = readChain.find((line) => origin.chain.map(functionOf).includes(functionOf(line)));
+  const details = [['Read', reader ?? readChain[0] ?? 'unknown call site'] as const];
+  const warning = { rule: 'lost-update', severity: 'warning', place, details } as const;
+  // A test may pass the same values to two calls, or reset a value that it has just checked.
+  if (!isOneCall) return overwrite === 'collection' || overwrite === 'step' ? warning : null;
+  if (overwrite === 'created') return { ...warning, rule: 'racing-create' };
+  const isComputed =
+    derived.includes(overwrite) ||
+    (overwrite === 'number' &&
+      [place, reader ?? place].some((line) => hasArithmetic(source.at(line)?.body, attribute)));
+  return isComputed && !mayBeGuarded ? { ...warning, severity: 'error' } : warning;
 }
 
 /** True if code adds to or subtracts from something that is named like the attribute. */

@@ -62,7 +62,7 @@ const explanations: Readonly<Record<string, Explanation>> = {
     page: `${GUIDE}/WorkingWithItems.html#WorkingWithItems.ConditionalUpdate`,
   },
   'table-definitions': {
-    what: 'Local emulators accept some table definitions that DynamoDB rejects with a `ValidationException`. Ringlet created the table without the invalid parts, so that the tests could run.',
+    what: 'Local emulators accept some table definitions that DynamoDB rejects with a `ValidationException`. Ringlet created the table anyway, so that the tests could run.',
     page: CREATE_TABLE,
   },
 };

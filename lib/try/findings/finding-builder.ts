@@ -32,13 +32,14 @@ export class FindingBuilder {
    * @param cause The test failures that the same fault at the same call site has caused.
    */
   ofObservation(observation: Observation, plan: Plan | null, cause?: Cause<Run>): Finding | null {
-    const diagnosis = diagnoseObservation(observation, this.source, cause !== undefined);
+    const failures = this.failuresOf(cause);
+    const diagnosis = diagnoseObservation(observation, this.source, cause ? failures.error : null);
     if (diagnosis === null) return null;
     const { mistake, fault, request, origin, events } = observation;
     const check = mistake.kind === 'invalid-table' ? checkNames.tables : checkNames.lostUpdates;
     return {
       ...this.located(diagnosis, origin.places),
-      ...this.failuresOf(cause),
+      ...failures,
       ...{ plan, request, events, test: origin.test, file: origin.file },
       fault: fault === null ? check : nameOfFault(fault),
     };

@@ -65,7 +65,13 @@ export function mergeFindings(findings: readonly Finding[]): Finding[] {
     const operation = operationOf(first.request);
     const tables = new Set(same.map(({ request }) => request.slice(operation.length + 1)));
     const request = `${operation} ${[...tables].slice(0, TABLE_COUNT_MAX).join(', ')}`.trim();
-    return { ...first, request, tests: [...new Set(same.flatMap(({ tests }) => tests))] };
+    const details = new Map(same.flatMap((one) => one.details).map((one) => [one.join(), one]));
+    return {
+      ...first,
+      request,
+      details: [...details.values()],
+      tests: [...new Set(same.flatMap(({ tests }) => tests))],
+    };
   });
   const positions = new Intl.Collator('en', { numeric: true });
   return merged.toSorted((a, b) => bySeverity(a, b) || positions.compare(a.place, b.place));

@@ -15,7 +15,7 @@ const unprocessedOf = (operation: string) =>
   operation.includes('Get') ? 'UnprocessedKeys' : 'UnprocessedItems';
 
 const fixPages = (operation: string) =>
-  `Repeat the \`${operation}\` with \`ExclusiveStartKey\` set to the last response's \`LastEvaluatedKey\`, and collect the items of all pages, until a response has no \`LastEvaluatedKey\`. A page can be empty although more follow. The SDKs have paginators for this, such as \`paginate${operation}\` in JavaScript and \`get_paginator("${operation.toLowerCase()}")\` in boto3.`;
+  `Repeat the \`${operation}\` with \`ExclusiveStartKey\` set to the last response's \`LastEvaluatedKey\`, and collect the items of all pages, until a response has no \`LastEvaluatedKey\`. A page can be empty although more follow. The SDKs have paginators for this, such as \`paginate${operation}\` in JavaScript and \`get_paginator("${operation.toLowerCase()}")\` in boto3. If the function returns the cursor instead, every caller must follow it, including the tests.`;
 
 const fixBatch = (operation: string) =>
   `Send the response's \`${unprocessedOf(operation)}\` as the \`RequestItems\` of another \`${operation}\`, with exponential backoff, until none remain.${operation.includes('Get') ? ' Merge the `Responses` of all attempts.' : ''}`;
@@ -50,6 +50,8 @@ function fixDifferentRetry(operation: string): string {
 }
 
 function fixLostUpdate(operation: string): string {
+  if (operation === 'DeleteItem')
+    return 'If the decision to delete depends on the read, add a `ConditionExpression` that the attributes which you checked still have the values that you read.';
   const version =
     'keep a version number in the item, increment it with each write, add a `ConditionExpression` that it still has the value that you read, and start over if the condition fails.';
   return operation === 'UpdateItem'
@@ -69,7 +71,7 @@ export const rules = {
   },
   'returned-page': {
     title: (operation) => `${operation} reads one page, and leaves the others to its caller`,
-    fix: () => 'No change is needed if every caller follows the cursor. The failed test does not.',
+    fix: () => 'No change is needed if every caller follows the cursor.',
   },
   'mishandled-pages': {
     title: (operation) => `${operation} gives a wrong result if its items span several pages`,

@@ -15,6 +15,8 @@ const LINES_AFTER = 4;
 export interface SourceLine {
   /** The line's text without indentation. */
   readonly text: string;
+  /** The statement that contains the line, from its start to the end of the line. */
+  readonly statement: string;
   /** The surrounding lines, each with its number. */
   readonly excerpt: readonly (readonly [number: number, text: string])[];
   /** The name of the innermost named function, or an empty string if there is none. */
@@ -66,6 +68,7 @@ export class SourceCode {
     const shown = lines.slice(from, Math.min(end, line + LINES_AFTER));
     return {
       text: text.trim(),
+      statement: lastStatement(withoutComments(lines.slice(start, line), file)),
       excerpt: shown.map((one, index) => [from + index + 1, one.slice(0, LINE_LENGTH_MAX)]),
       functionName: name,
       functionId: `${file}:${start}`,
@@ -125,6 +128,14 @@ function enclosing(lines: readonly string[], index: number) {
   while (end < lines.length && indentOf(lines[end]!) > indent) end++;
   if (name === undefined && start === index) return { name: '', start: 0, end: lines.length };
   return { name: name ?? '', start, end: end + (isClosing(lines[end] ?? '') ? 1 : 0) };
+}
+
+function lastStatement(code: string): string {
+  const lines = code.split('\n').map((line) => line.trim());
+  const start = lines.findLastIndex(
+    (line, at) => !/^[.)\]}]/.test(line) && !/(?:[(,[=]|=>|[(:] ?\{)$/.test(lines[at - 1] ?? ''),
+  );
+  return lines.slice(start).join(' ');
 }
 
 function withoutComments(lines: readonly string[], file: string): string {

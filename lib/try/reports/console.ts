@@ -5,6 +5,7 @@ import { formatCount, plural } from '../../terminal/output.ts';
 import { severities } from '../findings/finding.ts';
 import { titleOf } from '../findings/rules.ts';
 import type { PlanResult } from '../plan-runner.ts';
+import { failureOf } from '../run.ts';
 import { WHOLE_RUN } from '../test-names.ts';
 import { injectedCountOf, resultOf } from './json-report.ts';
 import type { Outcome, ReportedFinding } from './outcome.ts';
@@ -40,7 +41,7 @@ export function linesOfOutcome(outcome: Outcome, missesEarlierCalls: boolean): s
   );
   const paragraphs = [
     fresh.flatMap(linesOfFinding),
-    listOf(`${plural(broken.length, 'test')} failed without faults and could not be used:`, broken),
+    linesOfBroken(outcome),
     faultFree?.outcome === 'failed' && broken.length === 0
       ? [`The test command failed without faults, but named no test. See ${faultFree.logFile}`]
       : [],
@@ -52,6 +53,21 @@ export function linesOfOutcome(outcome: Outcome, missesEarlierCalls: boolean): s
     [...linesOfInjected(outcome, missesEarlierCalls), ...linesOfSummary(outcome)],
   ];
   return paragraphs.filter(({ length }) => length > 0).flatMap((lines) => ['', ...lines]);
+}
+
+function linesOfBroken({ faultFree: run, isBroken }: Outcome): string[] {
+  if (run === null || run.failed.length === 0) return [];
+  const { failed, logFile } = run;
+  return [
+    ...listOf(
+      `${plural(failed.length, 'test')} failed without faults and could not be used:`,
+      failed,
+    ),
+    `The first error was: ${oneLine(failureOf(run, failed[0]!).error)}`,
+    ...(isBroken
+      ? [`Too few tests passed for a meaningful result. Fix the failures in ${logFile} first.`]
+      : []),
+  ];
 }
 
 function listOf(heading: string, names: readonly string[]): string[] {

@@ -25,5 +25,7 @@ export interface Outcome {
   readonly outdated: readonly BaselineEntry[];
   /** False if the time budget or the limit on runs has cut the tests short. */
   readonly isComplete: boolean;
+  /** True if most tests fail without faults. */
+  readonly isBroken: boolean;
   readonly verdict: 'passed' | 'failed' | 'untested';
 }

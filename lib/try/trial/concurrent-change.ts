@@ -60,7 +60,9 @@ export function findLostChange(
   keyNames: readonly string[],
 ): LostChange | null {
   const { before, after } = write;
-  if (after === undefined || (read === undefined) !== (before === undefined)) return null;
+  if ((read === undefined) !== (before === undefined)) return null;
+  if (after === undefined) return findDeletedChange(read ?? {}, write, keyNames);
+  if (isExclusive(write)) return null;
   const written: readonly Path[] =
     write.paths.length > 0 ? write.paths : Object.keys(after).map((name) => [name]);
   const paths = written
@@ -92,7 +94,21 @@ export function findLostChange(
   return null;
 }
 
-function isTimestamp(name: string): boolean {
+/** A delete destroys any concurrent change, unless its condition checks more than the key. */
+function findDeletedChange(
+  read: Item,
+  { checked = [] }: AppliedWrite,
+  keyNames: readonly string[],
+): LostChange | null {
+  const isData = (name: string) => !keyNames.includes(name);
+  const attribute = Object.keys(read).find(isData);
+  if (attribute === undefined || checked.some(isData)) return null;
+  const old = read[attribute]!;
+  const change = `${attribute}: ${describeValue(old)} → ${describeValue(otherValue(old) ?? { S: OTHER })}`;
+  return { overwrite: 'deleted', attribute, change, result: 'item deleted' };
+}
+
+export function isTimestamp(name: string): boolean {
   return TIMESTAMP.test(name.replace(/([a-z])([A-Z])/g, '$1_$2').toLowerCase());
 }
 

@@ -8,6 +8,7 @@ import { tableNameOf } from '../../serve/dynamo/tables/arns.ts';
 import type { Item } from '../../serve/dynamo/values/attribute-value.ts';
 import { itemSize } from '../../serve/dynamo/values/item-size.ts';
 import { findLostChange, isExclusive } from './concurrent-change.ts';
+import { type Guard, guardOf, protectionOf } from './guards.ts';
 import type { EndedRequest, Observations } from './observations.ts';
 import { type RequestEvent, responseOf } from './request-events.ts';
 
@@ -18,10 +19,16 @@ const READ_OVERHEAD_BYTES = 1024;
 /** Only the first items of a response are remembered. */
 const ITEM_COUNT_MAX = 100;
 const LOCKING_CALL_COUNT_MAX = 10_000;
+/** Only the first guards of a call are remembered. */
+const LOCK_COUNT_MAX = 20;
 
 interface Read extends EndedRequest {
   /** The item as the application received it, or `undefined` if it did not exist. */
   readonly item: Item | undefined;
+  /** The guards that the call had written before the read. */
+  readonly locks: readonly Guard[];
+  /** True for a Query or Scan without a filter. */
+  readonly isListing: boolean;
   readonly bytes: number;
 }
 
@@ -34,7 +41,7 @@ export class LostUpdates {
    * The calls that have made a write which only one caller can make, such as acquiring a lock.
    * Their later reads and writes may be protected by it.
    */
-  private readonly lockingCalls = new Set<string | null>();
+  private readonly lockingCalls = new Map<string | null, readonly Guard[]>();
 
   constructor(observations: Observations) {
     this.observations = observations;
@@ -47,23 +54,27 @@ export class LostUpdates {
       const key = exchange.keyNames.get(table)?.map((name) => item[name]);
       return key === undefined || key.includes(undefined) ? null : canonicalText([table, key]);
     };
-    // A transaction fails as a whole, so one exclusive write protects all of its items.
-    const isLocking = exchange.writes.some(isExclusive);
+    const keyNamesOf = ({ table }: AppliedWrite) => exchange.keyNames.get(table) ?? [];
+    const exclusive = exchange.writes.filter(isExclusive);
+    const guards = exclusive.map((write) => guardOf(write, keyNamesOf(write)));
     for (const write of exchange.writes) {
       const name = nameOf(write.table, write.after ?? write.before ?? {});
       const read = name === null ? undefined : this.take(name);
-      if (read === undefined || origin.isByTest || isLocking) continue;
-      this.check(read, ended, write, exchange.keyNames.get(write.table)!);
+      if (read === undefined || origin.isByTest) continue;
+      const siblings = guards.filter((_, at) => exclusive[at] !== write);
+      this.check(read, ended, write, keyNamesOf(write), siblings);
     }
     if (origin.isByTest) return;
-    if (isLocking && origin.call !== null) {
+    const locks = this.lockingCalls.get(origin.call) ?? [];
+    if (guards.length > 0 && origin.call !== null) {
       if (this.lockingCalls.size >= LOCKING_CALL_COUNT_MAX) this.lockingCalls.clear();
-      this.lockingCalls.add(origin.call);
+      this.lockingCalls.set(origin.call, [...locks, ...guards].slice(0, LOCK_COUNT_MAX));
     }
-    if (this.lockingCalls.has(origin.call)) return;
+    const { FilterExpression: filter } = exchange.request as { FilterExpression?: unknown };
+    const isListing = /^(?:Query|Scan) /.test(ended.request) && filter === undefined;
     for (const { table, key, item } of itemsRead(ended.request, exchange)) {
       const name = nameOf(tableNameOf(table), key);
-      if (name !== null) this.remember(name, ended, item);
+      if (name !== null) this.remember(name, { ...ended, item, locks, isListing });
     }
   }
 
@@ -72,10 +83,15 @@ export class LostUpdates {
     { request, origin, event }: EndedRequest,
     write: AppliedWrite,
     keyNames: readonly string[],
+    siblings: readonly Guard[],
   ): void {
     const isOneCall = origin.call !== null && origin.call === read.origin.call;
     const isOneTest = origin.test !== '' && origin.test === read.origin.test;
     if (!isOneCall && !isOneTest) return;
+    // A call that lists items and deletes them usually clears them, whatever they contain.
+    if (read.isListing && write.after === undefined) return;
+    const protection = protectionOf(write, read.locks, siblings);
+    if (protection === 'protected') return;
     const lost = findLostChange(read.item, write, keyNames);
     if (lost === null) return;
     const { overwrite, attribute, change, result } = lost;
@@ -83,6 +99,7 @@ export class LostUpdates {
     this.observations.add({
       mistake: {
         ...({ kind: 'lost-update', overwrite, attribute, isOneCall } as const),
+        mayBeGuarded: protection === 'unknown',
         readChain: read.origin.chain,
       },
       fault: null,
@@ -92,10 +109,11 @@ export class LostUpdates {
     });
   }
 
-  private remember(name: string, ended: EndedRequest, item: Item | undefined): void {
+  private remember(name: string, read: Omit<Read, 'bytes'>): void {
+    const { item } = read;
     this.take(name);
     const bytes = READ_OVERHEAD_BYTES + (item === undefined ? 0 : itemSize(item));
-    this.reads.set(name, { ...ended, item, bytes });
+    this.reads.set(name, { ...read, bytes });
     this.readBytes += bytes;
     for (const oldest of this.reads.keys()) {
       if (this.readBytes <= READ_BYTES_MAX) break;

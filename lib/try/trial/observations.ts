@@ -16,6 +16,7 @@ import type { RequestEvent } from './request-events.ts';
  * - `unchanged`: It writes the value back unchanged, together with other changes.
  * - `replaced`: It sets another value.
  * - `created`: The read found no item.
+ * - `deleted`: It deletes the item.
  */
 export type Overwrite =
   | 'collection'
@@ -24,7 +25,8 @@ export type Overwrite =
   | 'number'
   | 'unchanged'
   | 'replaced'
-  | 'created';
+  | 'created'
+  | 'deleted';
 
 export type Mistake =
   | {
@@ -40,6 +42,8 @@ export type Mistake =
       readonly attribute: string;
       /** True if the read and the write belong to the same call into the application. */
       readonly isOneCall: boolean;
+      /** True if a condition on another item might protect the write. See `guards.ts`. */
+      readonly mayBeGuarded: boolean;
       /** The application's lines that led to the read, innermost first. */
       readonly readChain: readonly string[];
     }

@@ -103,3 +103,11 @@ function projectValue(value: AttributeValue, steps: Steps | null): AttributeValu
   });
   return parts.length > 0 ? { L: parts } : undefined;
 }
+
+/** Returns the top-level attributes that a parsed expression refers to. */
+export function attributesIn(part: unknown): string[] {
+  if (typeof part !== 'object' || part === null) return [];
+  if ('kind' in part && part.kind === 'value') return [];
+  if ('kind' in part && part.kind === 'path') return [(part as unknown as { path: Path }).path[0]];
+  return Object.values(part).flatMap(attributesIn);
+}

@@ -4,15 +4,17 @@
 
 import { randomUUID } from 'node:crypto';
 import { invalidParameter, validationError } from '../errors.ts';
-import type { CreateTable, IndexRequest } from '../requests/table-requests.ts';
+import {
+  type CreateTable,
+  INCLUDED_COUNT_MAX,
+  type IndexRequest,
+} from '../requests/table-requests.ts';
 import { type KeyAttribute, type KeySchema, keyAttributes } from '../tables/key-schema.ts';
 import type { SecondaryIndex } from '../tables/secondary-index.ts';
 import { unitsOf } from '../tables/throughput-settings.ts';
 
 const LOCAL_COUNT_MAX = 5;
 export const GLOBAL_COUNT_MAX = 20;
-/** The maximum number of `NonKeyAttributes`, summed over all indexes of a table. */
-const INCLUDED_COUNT_MAX = 100;
 /**
  * The maximum number of attributes in the partition key, and in the sort key, of a global index.
  */

@@ -67,7 +67,7 @@ function prepareWrite(
   planned: PlannedWrite,
   needsOld: boolean,
 ): PreparedRequest {
-  const { table, key, decide, paths } = planned;
+  const { table, key, decide, paths, checked } = planned;
   return async ({ sender, reportRetryEffect, reportWrite }) => {
     const { items, record } = table;
     catalog.transactionLocks.checkUnlocked(items, key);
@@ -76,7 +76,7 @@ function prepareWrite(
       return {};
     }
     const changed = await items.change(key, decide, sender);
-    reportWrite?.({ table: record.name, decide, paths, ...changed });
+    reportWrite?.({ table: record.name, decide, paths, checked, ...changed });
     reportRetryEffect?.(isRetryObservable(request, planned, changed));
     const attributes = returnedAttributes(request, changed, paths);
     return {

@@ -10,7 +10,7 @@ import { applyUpdate } from '../expressions/apply-update.ts';
 import { readCondition } from '../expressions/condition.ts';
 import type { Condition } from '../expressions/condition-nodes.ts';
 import { matchesCondition } from '../expressions/evaluate.ts';
-import type { Path } from '../expressions/paths.ts';
+import { attributesIn, type Path } from '../expressions/paths.ts';
 import { Placeholders } from '../expressions/placeholders.ts';
 import { type Action, readUpdate } from '../expressions/update.ts';
 import type { DeleteItem, PutItem, UpdateItem } from '../requests/item-requests.ts';
@@ -40,6 +40,8 @@ export interface PlannedWrite {
   /** The paths that the write changes, for `ReturnValues`. Empty if it replaces the whole item. */
   readonly paths: readonly Path[];
   readonly hasCondition: boolean;
+  /** For a delete or a `ConditionCheck`, the attributes that its condition refers to. */
+  readonly checked?: readonly string[];
 }
 
 export const NO_ITEM: Item = Object.freeze(emptyItem());
@@ -59,7 +61,7 @@ export async function planPut(
 ): Promise<PlannedWrite> {
   const item = readItem(request.Item);
   checkItemSize(item);
-  const check = readOwnCondition(request);
+  const { check } = readOwnCondition(request);
   const table = await catalog.table(request.TableName);
   const key = keyOfItem(table.record.keys, item);
   checkIndexKeys(table.record.indexes, item);
@@ -84,13 +86,14 @@ export async function planDelete(catalog: Catalog, request: KeyRequest): Promise
 /** Plans a `ConditionCheck`, which evaluates a condition and leaves the item unchanged. */
 export async function planCheck(catalog: Catalog, request: KeyRequest): Promise<PlannedWrite> {
   const given = readItem(request.Key);
-  const check = readOwnCondition(request);
+  const { check, condition } = readOwnCondition(request);
   const { table, key } = await findKey(catalog, request.TableName, given);
   const decide = (old: Item | undefined) => {
     check(old);
     return old;
   };
-  return { table, key, decide, paths: [], hasCondition: request.ConditionExpression !== undefined };
+  const checked = attributesIn(condition);
+  return { table, key, decide, paths: [], hasCondition: condition !== null, checked };
 }
 
 export async function planUpdate(
@@ -101,7 +104,7 @@ export async function planUpdate(
   const given = readItem(request.Key);
   const placeholders = new Placeholders(request, { UpdateExpression, ConditionExpression });
   const actions = UpdateExpression === undefined ? [] : readUpdate(UpdateExpression, placeholders);
-  const check = readOwnCondition(request, placeholders);
+  const { check } = readOwnCondition(request, placeholders);
   const { table, key } = await findKey(catalog, request.TableName, given);
   const { keys, indexes } = table.record;
   checkKeyStays(keys, actions);
@@ -133,26 +136,27 @@ async function findKey(
 /**
  * Parses the `ConditionExpression`. It must be parsed last, because this also rejects unused
  * placeholders.
- * @returns a function that throws ConditionalCheckFailedException if the condition does not hold
+ * @returns the condition, and a function that throws ConditionalCheckFailedException if it is false
  */
 function readOwnCondition(
   request: Conditional,
   shared?: Placeholders,
-): (old: Item | undefined) => void {
+): { readonly condition: Condition | null; readonly check: (old: Item | undefined) => void } {
   const { ConditionExpression: text, ReturnValuesOnConditionCheckFailure: returned } = request;
   const { ExpressionAttributeNames: names, ExpressionAttributeValues: values } = request;
   const isWithout = text === undefined && names === undefined && values === undefined;
-  if (isWithout && shared === undefined) return () => {};
+  if (isWithout && shared === undefined) return { condition: null, check: () => {} };
   const placeholders = shared ?? new Placeholders(request, { ConditionExpression: text });
   const condition: Condition | null =
     text === undefined ? null : readCondition('ConditionExpression', text, placeholders);
   placeholders.checkUnused();
-  return (old) => {
+  const check = (old: Item | undefined) => {
     if (condition === null || matchesCondition(condition, old ?? NO_ITEM)) return;
     const members = returned === 'ALL_OLD' && old !== undefined ? { Item: old } : {};
     const type = 'ConditionalCheckFailedException';
     throw new DynamoError(type, 'The conditional request failed', members);
   };
+  return { condition, check };
 }
 
 /**

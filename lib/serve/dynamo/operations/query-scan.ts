@@ -7,7 +7,7 @@ import type { Condition } from '../expressions/condition-nodes.ts';
 import { matchesCondition } from '../expressions/evaluate.ts';
 import { readProjection } from '../expressions/expression-reader.ts';
 import { type KeyCondition, readKeyParts, toKeyCondition } from '../expressions/key-condition.ts';
-import { type Path, project } from '../expressions/paths.ts';
+import { attributesIn, type Path, project } from '../expressions/paths.ts';
 import { Placeholders } from '../expressions/placeholders.ts';
 import { chooseConsistency, type PreparedRequest, type RequestFaults } from '../request-faults.ts';
 import type { Query, Scan } from '../requests/item-requests.ts';
@@ -245,13 +245,6 @@ function checkFilter(filter: Condition | null, keys: KeySchema): void {
   if (name === undefined) return;
   const rule = 'Filter Expression can only contain non-primary key attributes';
   throw validationError(`${rule}: Primary key attribute: ${name}`);
-}
-
-function attributesIn(part: unknown): string[] {
-  if (typeof part !== 'object' || part === null) return [];
-  if ('kind' in part && part.kind === 'value') return [];
-  if ('kind' in part && part.kind === 'path') return [(part as unknown as { path: Path }).path[0]];
-  return Object.values(part).flatMap(attributesIn);
 }
 
 async function readPage(

@@ -20,8 +20,18 @@ import { checkUpdate } from './update-table-checks.ts';
 
 const LIST_COUNT_MAX = 100;
 
-export async function createTable(catalog: Catalog, request: CreateTable): Promise<object> {
-  const record = await catalog.create(request.TableName, readSettings(request));
+/** @param projections Replaces the `NonKeyAttributes` of the named indexes after validation. */
+export async function createTable(
+  catalog: Catalog,
+  request: CreateTable,
+  projections?: ReadonlyMap<string, readonly string[]>,
+): Promise<object> {
+  const settings = readSettings(request);
+  const indexes = settings.indexes.map((index) => ({
+    ...index,
+    included: projections?.get(index.name) ?? index.included,
+  }));
+  const record = await catalog.create(request.TableName, { ...settings, indexes });
   // The response says CREATING, so applications must wait for the table as they do with DynamoDB.
   return { TableDescription: describeRecord(record, 'CREATING') };
 }

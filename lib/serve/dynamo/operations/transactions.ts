@@ -153,8 +153,8 @@ export function prepareTransaction(
     });
     // The list is empty if the client token identified the request as a retry.
     for (const [index, versions] of changed.entries()) {
-      const { table, decide, paths } = planned[index]!;
-      faults.reportWrite?.({ table: table.record.name, decide, paths, ...versions });
+      const { table, decide, paths, checked } = planned[index]!;
+      faults.reportWrite?.({ table: table.record.name, decide, paths, checked, ...versions });
     }
     // A retry is idempotent only if the request has a client token.
     faults.reportRetryEffect?.(token === undefined);

@@ -4,6 +4,7 @@
  *
  * Invariant: a repair never changes the keys, the indexes or the items that a table returns.
  */
+import { INCLUDED_COUNT_MAX, NON_KEY_COUNT_MAX } from './table-requests.ts';
 
 type Fields = Record<string, unknown>;
 
@@ -11,6 +12,8 @@ type Fields = Record<string, unknown>;
 export interface RepairedDefinition {
   readonly request: unknown;
   readonly problems: readonly string[];
+  /** The complete `NonKeyAttributes` by index name, where the request has only a part of them. */
+  readonly projections?: ReadonlyMap<string, readonly string[]>;
 }
 
 const INDEX_LISTS = ['GlobalSecondaryIndexes', 'LocalSecondaryIndexes'] as const;
@@ -26,7 +29,41 @@ export function repairDefinition(given: unknown): RepairedDefinition {
   // table to be deleted.
   delete table.DeletionProtectionEnabled;
   const repairs = [repairIndexes, repairThroughput, repairAttributes, repairStream];
-  return { request: table, problems: [...new Set(repairs.flatMap((one) => [...one(table)]))] };
+  const projections = new Map<string, readonly string[]>();
+  const problems = new Set([
+    ...repairs.flatMap((one) => [...one(table)]),
+    ...repairProjections(table, projections),
+  ]);
+  return { request: table, problems: [...problems], projections };
+}
+
+/** Moves the lists of `NonKeyAttributes` to `projections`, where no limit applies to them. */
+function* repairProjections(
+  table: Fields,
+  projections: Map<string, readonly string[]>,
+): Iterable<string> {
+  for (const index of INDEX_LISTS.flatMap((name) => listOf(table[name]))) {
+    const { Projection: projection, IndexName: name } = index;
+    if (!isFields(projection) || projection.ProjectionType !== 'INCLUDE') continue;
+    const given = projection.NonKeyAttributes ?? [];
+    if (typeof name !== 'string' || !Array.isArray(given)) continue;
+    if (!given.every((one) => typeof one === 'string' && one !== '')) continue;
+    const names = [...new Set<string>(given)];
+    projections.set(name, names);
+    projection.NonKeyAttributes = names.slice(0, 1);
+    if (names.length === 0) {
+      index.Projection = { ProjectionType: 'KEYS_ONLY' };
+      yield `the index ${name} has no NonKeyAttributes although its ProjectionType is INCLUDE`;
+    }
+    if (names.length < given.length) yield `the index ${name} has duplicate NonKeyAttributes`;
+    if (names.length > NON_KEY_COUNT_MAX) {
+      yield `the index ${name} has ${names.length} NonKeyAttributes, but the limit is ${NON_KEY_COUNT_MAX}`;
+    }
+  }
+  const count = [...projections.values()].flat().length;
+  if (count > INCLUDED_COUNT_MAX) {
+    yield `the indexes have ${count} NonKeyAttributes in total, but the limit is ${INCLUDED_COUNT_MAX}`;
+  }
 }
 
 function* repairIndexes(table: Fields): Iterable<string> {

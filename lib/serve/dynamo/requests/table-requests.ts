@@ -90,13 +90,17 @@ const keySchema = required(list(keyElement, { min: 1, max: 2 }));
 const longKeySchema = required(list(keyElement, { min: 1, max: 8 }));
 /** The shape of index names, which backup names share. */
 export const indexName = text({ min: 3, max: 255, pattern: NAME_PATTERN });
+/** The maximum number of `NonKeyAttributes` of one index. */
+export const NON_KEY_COUNT_MAX = 20;
+/** The maximum number of `NonKeyAttributes`, summed over all indexes of a table. */
+export const INCLUDED_COUNT_MAX = 100;
 const index = {
   IndexName: required(indexName),
   KeySchema: keySchema,
   Projection: required(
     structure({
       ProjectionType: oneOf('ALL', 'INCLUDE', 'KEYS_ONLY'),
-      NonKeyAttributes: list(text({ min: 1, max: 255 }), { min: 1, max: 20 }),
+      NonKeyAttributes: list(text({ min: 1, max: 255 }), { min: 1, max: NON_KEY_COUNT_MAX }),
     }),
   ),
 };
