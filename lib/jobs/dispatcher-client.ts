@@ -199,6 +199,7 @@ export class DispatcherClient<Task> {
     if (!this.isCurrent(request.session)) return null;
     if (request.type === 'next' && request.wantsJob && --this.wantingCount === 0)
       this.stopWaiter.wake();
+    if (request.type === 'next' && response !== null) this.sessionFailures.reset();
     if (response !== null) return response as Responses[Request['type']];
     this.state = 'lost';
     this.waiter.wake();

@@ -35,6 +35,17 @@ test('a request that fails in every new session is reported', async (t) => {
   t.deepEqual([...process.failing], ['Calling the dispatcher in the queue "jobs"']);
 });
 
+test('a worker that completes jobs between lost connections is not reported', async (t) => {
+  const jobs = new SimulatedJobs<string>();
+  const { process } = jobs.work();
+  for (let round = 0; round < 5; round++) {
+    await jobs.add('task');
+    await jobs.run(3000);
+    process.reconnect();
+  }
+  t.deepEqual([...process.failing], []);
+});
+
 test('a dispatcher that cannot read its queue is reported', async (t) => {
   const jobs = new SimulatedJobs<string>();
   const raw = jobs.cluster.map('jobs', { codec: bytes });

@@ -280,7 +280,11 @@ test('items are looked through for their ends again after a failure', async (t) 
     return [];
   };
   const stopping = new AbortController();
-  void sweepExpired({ items: { all } } as never, () => 0, stopping.signal);
+  void sweepExpired(
+    { record: { name: 'users' }, items: { all } } as never,
+    () => 0,
+    stopping.signal,
+  );
   await t.notThrowsAsync(within(second.promise, () => sweepCount));
   stopping.abort();
 });
