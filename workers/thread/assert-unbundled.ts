@@ -71,7 +71,9 @@ export function explainChangedPackage(cause: unknown, wasComplete: boolean): Rin
   if (code === 'RINGLET_OTHER_RELEASE') return new RingletError(code, messageOf(cause), { advice });
   // The entry file existed when the cluster was opened, so its absence also rules out bundling.
   if (!missingCodes.includes(code) || (!wasComplete && hasEntryFile(import.meta.url))) return null;
-  const problem = `Files that Ringlet needs are missing, possibly because the package was replaced after this process started: ${messageOf(cause)}`;
+  // The importer is omitted, because it can be the long data URL of a thread's start script.
+  const [missing] = messageOf(cause).split(' imported from ');
+  const problem = `Files that Ringlet needs are missing, possibly because the package was replaced after this process started: ${missing}`;
   return new RingletError('RINGLET_FILES_MISSING', problem, { cause, advice });
 }
 
