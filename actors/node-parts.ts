@@ -212,7 +212,8 @@ export class NodeParts {
     this.scrub = new Scrub({ ...shared, store, scrubDelayMs: options.scrubDelayMs });
     this.collector = new Collector({ ...shared, search });
     this.handover = new PartitionHandover(shared);
-    this.fill = new PartitionFill({ ...shared, transfers: this.transfers });
+    const { corruptOnPeers } = this.antiEntropy;
+    this.fill = new PartitionFill({ ...shared, corruptOnPeers, transfers: this.transfers });
     this.rejoinCheck = new RejoinCheck(shared);
     this.tasks = new BackgroundTasks({
       handoff: this.handoff,

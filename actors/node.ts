@@ -339,6 +339,8 @@ export class Node extends NodeParts implements Actor {
       isReading,
       awaited: hasPlan ? this.gossip.awaited : [],
       lacking: hasPlan ? this.fill.partitions : null,
+      blocked: this.fill.blocked,
+      corrupt: this.trees.corruptData(),
       transfers: this.transfers.list(),
       strays: this.handover.strays,
       movedCount: transferRecordCount + syncReceivedCount + this.handover.counters.releaseSentCount,

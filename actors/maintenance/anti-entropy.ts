@@ -160,6 +160,8 @@ export class AntiEntropy {
    * They are skipped until these nodes are up.
    */
   private readonly blocked = new Set<PartitionId>();
+  /** The partitions in which a peer had corrupt application data when they were last synchronized. */
+  readonly corruptOnPeers = new Set<PartitionId>();
   private readonly counts = {
     syncCount: 0,
     syncFailedCount: 0,
@@ -222,7 +224,8 @@ export class AntiEntropy {
     const isBuilding = context.probe.buggify('anti-entropy: answer that no tree is complete');
     const states = message.ranges.map((range) => {
       const state = isBuilding ? 'building' : this.stateOf(context, range);
-      return { state, epoch: this.options.replica.epochOf(range.partition) };
+      const hasCorruptData = this.options.trees.hasCorruptData(range);
+      return { state, hasCorruptData, epoch: this.options.replica.epochOf(range.partition) };
     });
     context.send(source, syncRootsReply({ requestId: message.requestId, states }));
   }
@@ -474,6 +477,8 @@ export class AntiEntropy {
         context.probe.sometimes('anti-entropy: an owed partition is in sync', true);
         this.options.metadata.finishSync(partition, syncRequestCount);
         this.counts.syncSettledCount++;
+        if (sweep.corruptOnPeers.has(partition)) this.corruptOnPeers.add(partition);
+        else this.corruptOnPeers.delete(partition);
       }
     }
   }

@@ -105,7 +105,7 @@ interface PendingRequest {
 }
 
 /** The state that is assumed for a range that the peer's reply omits. */
-const UNKNOWN: RangeState = Object.freeze({ state: 'building', epoch: 0 });
+const UNKNOWN: RangeState = Object.freeze({ state: 'building', hasCorruptData: false, epoch: 0 });
 /** The maximum number of ranges in one message. */
 export const RANGE_COUNT_MAX = 64;
 /**
@@ -152,6 +152,8 @@ export class RangeComparison {
    * those in {@link damagedKeys}.
    */
   readonly unsynced: RangeName[] = [];
+  /** The ranges in which the peer reported corrupt application data. */
+  readonly corruptOnPeer: RangeName[] = [];
   /** The number of ranges whose Merkle tree roots differed when they were first compared. */
   differentCount = 0;
   /** The number of keys that were sent to the peer for comparison. */
@@ -315,7 +317,8 @@ export class RangeComparison {
     if (request === null) return;
     const { replica } = this.parts;
     for (const [index, range] of request.step.ranges.entries()) {
-      const { state, epoch } = states[index] ?? UNKNOWN;
+      const { state, hasCorruptData, epoch } = states[index] ?? UNKNOWN;
+      if (hasCorruptData) this.corruptOnPeer.push(range);
       context.probe.sometimes('anti-entropy: a peer has no complete tree', state === 'building');
       const isLater = epoch > replica.epochOf(range.partition);
       const isEpochSaved = replica.observeEpoch(context, range.partition, epoch);

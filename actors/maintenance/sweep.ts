@@ -62,6 +62,8 @@ export class Sweep {
   readonly waiting = new Set<PartitionId>();
   /** Partitions that were not found to be in sync with one of the peers. */
   readonly unsynced = new Set<PartitionId>();
+  /** The partitions in which a peer reported corrupt application data. */
+  readonly corruptOnPeers = new Set<PartitionId>();
   keyCount = 0;
   sentCount = 0;
   receivedCount = 0;
@@ -183,6 +185,7 @@ export class Sweep {
     this.receivedCount += receivedCount;
     this.hasNewRecords ||= receivedCount > 0 && this.peerIndex > 0;
     for (const { partition } of comparison.unsynced) this.unsynced.add(partition);
+    for (const { partition } of comparison.corruptOnPeer) this.corruptOnPeers.add(partition);
     for (const key of comparison.damagedKeys) this.addCorruptKey(key);
     if (comparison.hasReadAll) this.unread = null;
     if (comparison.hasFailed) this.skipPeer();

@@ -5,6 +5,7 @@
  * Invariant: the trees, `count` and `bytes` cover exactly the intact records that were added.
  */
 import type { RecordKey } from '../../lib/core/base/address.ts';
+import { publicNames } from '../../lib/core/base/key.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import { HashTree } from '../../lib/core/store/hash-tree.ts';
 import { CORRUPT, type StoredRecord } from '../../lib/core/store/partition-store.ts';
@@ -100,6 +101,18 @@ export class PartitionTrees {
    */
   isKnownCorrupt(key: RecordKey): boolean {
     return this.corruptCount >= CORRUPT_COUNT_MAX || (this.corruptKeys?.has(key) ?? false);
+  }
+
+  /**
+   * The key of a corrupt bucket value, map item or index entry, or `null` if none is known. Other
+   * records do not count, because recovery treats them as absent when they are corrupt.
+   */
+  get corruptDataKey(): RecordKey | null {
+    for (const key of this.corruptKeys ?? []) {
+      const { kind } = publicNames(key);
+      if (kind !== 'transaction' && kind !== 'tickets') return key;
+    }
+    return null;
   }
 
   addCorruptKey(key: RecordKey): void {

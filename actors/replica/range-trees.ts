@@ -98,6 +98,20 @@ export class RangeTrees {
     return this.partitions.get(partition)?.corruptCount ?? 0;
   }
 
+  /** True if the range may contain application data that is known to be corrupt. */
+  hasCorruptData({ partition, replicationFactor }: RangeName): boolean {
+    if (replicationFactor > Math.max(this.factorMax, this.options.replicationFactor)) return false;
+    return (this.partitions.get(partition)?.corruptDataKey ?? null) !== null;
+  }
+
+  /** Returns one key for each partition with application data that is known to be corrupt. */
+  corruptData(): { partition: PartitionId; key: RecordKey }[] {
+    return [...this.mixed].flatMap((partition) => {
+      const key = this.partitions.get(partition)?.corruptDataKey ?? null;
+      return key === null ? [] : [{ partition, key }];
+    });
+  }
+
   /**
    * Returns the lowest replication factor at which this node is a replica node of the partition, or
    * more than {@link REPLICATION_FACTOR_MAX} if there is none.

@@ -3,6 +3,9 @@
  * it is ready (Dynamo §4.9). Transfers copy the records. Afterward, anti-entropy compares each new
  * partition with all its other replica nodes, including the old ones.
  *
+ * A corrupt record cannot be copied, and its key would read as absent from this node. A partition
+ * therefore blocks the ring change until its corrupt records are repaired, overwritten or deleted.
+ *
  * Invariant: when {@link PartitionFill.hasAll} returns true, this node has every write that was
  * acknowledged before all members began writing to both rings. Later writes were also sent to this
  * node.
@@ -17,8 +20,10 @@ interface PartitionFillOptions {
   readonly self: ActorAddress;
   readonly partitionCount: number;
   readonly ring: Pick<RingView, 'current' | 'isNewOwner'>;
-  readonly metadata: Pick<PartitionMetadata, 'requireSyncOfNew' | 'syncReason'>;
+  readonly metadata: Pick<PartitionMetadata, 'requireSync' | 'requireSyncOfNew' | 'syncReason'>;
   readonly transfers: Pick<Transfers, 'fill'>;
+  /** The partitions in which anti-entropy last found corrupt data on another replica node. */
+  readonly corruptOnPeers: ReadonlySet<PartitionId>;
 }
 
 export class PartitionFill {
@@ -44,13 +49,27 @@ export class PartitionFill {
     return this.view === this.options.ring.current ? this.lacking : null;
   }
 
+  /** The new partitions that are complete except for records that are corrupt on other nodes. */
+  get blocked(): PartitionId[] {
+    const { metadata, corruptOnPeers } = this.options;
+    return (this.partitions ?? []).filter(
+      (partition) => corruptOnPeers.has(partition) && metadata.syncReason(partition) !== 'behind',
+    );
+  }
+
+  /** Stops waiting for the corrupt records of the {@link blocked} partitions. */
+  acceptLoss(): void {
+    const { blocked } = this;
+    this.lacking = this.lacking.filter((partition) => !blocked.includes(partition));
+  }
+
   /**
    * True if the node has all records that the next ring assigns to it. The first call starts the
    * transfers. Call this only once all members write to the replica nodes of both rings.
    */
   hasAll(): boolean {
     if (this.isPaused) return false;
-    const { ring, metadata, transfers, partitionCount, self } = this.options;
+    const { ring, metadata, transfers, corruptOnPeers, partitionCount, self } = this.options;
     if (this.view !== ring.current) {
       this.view = ring.current;
       this.lacking = Array.from(
@@ -60,7 +79,13 @@ export class PartitionFill {
       metadata.requireSyncOfNew(this.lacking);
       transfers.fill(this.lacking);
     }
-    this.lacking = this.lacking.filter((partition) => metadata.syncReason(partition) === 'behind');
+    this.lacking = this.lacking.filter(
+      (partition) => metadata.syncReason(partition) === 'behind' || corruptOnPeers.has(partition),
+    );
+    // Only another comparison can show that the corruption is gone.
+    for (const partition of this.lacking) {
+      if (metadata.syncReason(partition) === null) metadata.requireSync(partition);
+    }
     return this.lacking.length === 0;
   }
 }

@@ -248,7 +248,8 @@ export class PartitionHandover {
 
   /**
    * Removes a corrupt record whose content is unknown, and asks the partition's first replica node
-   * to run anti-entropy.
+   * to run anti-entropy. The new replica nodes were filled before the corruption was found, because
+   * it would otherwise have blocked the ring change (see `actors/ring/partition-fill.ts`).
    */
   private discardCorrupt(context: Context, partition: PartitionId, key: RecordKey): void {
     const { removal, ring, self } = this.options;

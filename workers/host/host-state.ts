@@ -77,6 +77,8 @@ export interface HostedNode {
   isExcluded: boolean;
   /** Why the last attempt to start the node failed, or `null` if it succeeded. */
   startProblem: string | null;
+  /** The data loss that made the last attempt to start the node fail, or `null`. */
+  storeLoss: RingletError | null;
   /** The epoch of the ring that the node last reported. */
   ringEpoch: number;
   /**
@@ -159,6 +161,7 @@ export class HostedNodes {
       lastState: null,
       isExcluded: false,
       startProblem: null,
+      storeLoss: null,
       ringEpoch: 0,
       isAtRest: false,
       isRetiring: false,

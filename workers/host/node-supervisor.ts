@@ -15,6 +15,7 @@ import { decodeError } from '../../lib/core/error-serialization.ts';
 import { adviceOf, problemOf, quote, RingletError } from '../../lib/core/errors.ts';
 import { diskOf } from '../../lib/core/ring/disks.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
+import type { LostStore } from '../../lib/core/runtime/host.ts';
 import { setTimeout } from '../system/host-time.ts';
 import type { NodeTask, Peers, StoreSettings, ThreadNotice } from '../transport/thread-messages.ts';
 import { DiskRetries } from './disk-retries.ts';
@@ -58,6 +59,20 @@ export class NodeSupervisor {
     return [...new Set(known)].filter((node) => !this.isUp(node));
   }
 
+  /** The nodes that stay down because their stores have lost data. */
+  get lostStores(): LostStore[] {
+    return this.options.nodes.entries.flatMap(([, { id, state, storeLoss }]) =>
+      state === 'down' && storeLoss !== null
+        ? [{ id, code: storeLoss.code, problem: problemOf(storeLoss) }]
+        : [],
+    );
+  }
+
+  /** True if the ring has another member. A node that is still joining does not count. */
+  private hasPeers(address: ActorAddress): boolean {
+    return this.options.ring().latest.ring.members.some((member) => member.address !== address);
+  }
+
   /**
    * Returns the thread of a node. @throws {RingletError} RINGLET_NODE_STOPPED if that thread is not
    * running
@@ -84,7 +99,7 @@ export class NodeSupervisor {
    */
   async start(
     address: ActorAddress,
-    peers: Peers = this.options.nodes.count > 1 ? 'some' : 'none',
+    peers: Peers = this.hasPeers(address) ? 'some' : 'none',
   ): Promise<StartedNode> {
     const { nodes, directory } = this.options;
     const node = nodes.get(address);
@@ -139,6 +154,7 @@ export class NodeSupervisor {
     node.state = 'up';
     node.isExcluded = false;
     node.startProblem = null;
+    node.storeLoss = null;
     // A store whose last session had a disk error must start a new incarnation. On a full disk it
     // could not write one yet, so the flag stays set for the next start.
     node.isSuspect &&= state.isReadOnly;
@@ -361,6 +377,7 @@ export class NodeSupervisor {
     // Repeated failures with the same reason are reported only once.
     this.options.onStatus(address, 'down', node.startProblem === reason ? null : reason);
     node.startProblem = reason;
+    node.storeLoss = isStoreLoss(error) ? error : null;
     if (willRetry) this.retryAfterDiskError(address);
   }
 

@@ -38,6 +38,7 @@ import type {
   DiskReport,
   HostEvent,
   HostNode,
+  LostStore,
   NodeRingReport,
 } from '../../lib/core/runtime/host.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
@@ -477,6 +478,10 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
 
   async ringReports(): Promise<NodeRingReport[]> {
     return (await this.callAll('ringReports')).flat();
+  }
+
+  async lostStores(): Promise<LostStore[]> {
+    return this.supervisor.lostStores;
   }
 
   async pauseTransfers(isPaused: boolean): Promise<void> {

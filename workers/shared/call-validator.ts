@@ -64,6 +64,7 @@ const parameterSchemas = {
   listRecords: tuple(node, oneOf('records', 'hints'), partition, either(oneOf(null), text)),
   readHint: tuple(node, partition, text),
   ringReports: tuple(),
+  lostStores: tuple(),
   pauseTransfers: tuple(flag),
   controlTransfer: tuple(node, partition, oneOf('pause', 'resume', 'switch', 'cancel')),
 } satisfies Partial<Record<keyof HostHandle, Schema>>;

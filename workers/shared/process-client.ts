@@ -214,6 +214,7 @@ export class ProcessClient implements CurrentHost {
   readonly listRecords = this.forward('listRecords');
   readonly readHint = this.forward('readHint');
   readonly ringReports = this.forward('ringReports');
+  readonly lostStores = this.forward('lostStores');
   readonly pauseTransfers = this.forward('pauseTransfers');
   readonly controlTransfer = this.forward('controlTransfer');
 

@@ -44,6 +44,7 @@ const readOnlyMethods: ReadonlySet<AsyncMethod> = new Set([
   'readRecord',
   'readHint',
   'ringReports',
+  'lostStores',
 ] as const);
 
 export class SharedHost implements HostHandle {
@@ -119,6 +120,7 @@ export class SharedHost implements HostHandle {
   readonly addNode = this.withFailover('addNode');
   readonly discardNode = this.withFailover('discardNode');
   readonly ringReports = this.withFailover('ringReports');
+  readonly lostStores = this.withFailover('lostStores');
   readonly pauseTransfers = this.withFailover('pauseTransfers');
   readonly controlTransfer = this.withFailover('controlTransfer');
   readonly openClientPort = this.withFailover('openClientPort');

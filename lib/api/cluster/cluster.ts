@@ -369,8 +369,8 @@ export class RunningCluster<NodeStats> extends MapAccess {
    */
   plan(): RingPlan {
     const { host, config, environment, commits: queue } = this;
-    const { client } = environment;
-    return new RingPlan({ queue, host, config, client, stats: () => host.stats() });
+    const { client, time } = environment;
+    return new RingPlan({ queue, host, config, client, time, stats: () => host.stats() });
   }
 
   /**
@@ -381,8 +381,8 @@ export class RunningCluster<NodeStats> extends MapAccess {
    */
   transition(): RingTransition | null {
     const { host, config, environment, lastTransition } = this;
-    const { client } = environment;
-    this.lastTransition = RingTransition.underWay({ host, client, config }, lastTransition);
+    const { client, time } = environment;
+    this.lastTransition = RingTransition.underWay({ host, client, config, time }, lastTransition);
     return this.lastTransition;
   }
 

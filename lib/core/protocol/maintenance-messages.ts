@@ -64,10 +64,12 @@ const rangeComparison = oneOf('equal', 'different', 'building', 'damaged');
 export type RangeState = TypeOf<typeof rangeState>;
 const rangeState = structOf((from) => ({
   state: from.read(rangeComparison),
+  /** True if the range may contain corrupt application data, whatever the comparison's result. */
+  hasCorruptData: from.read(flag),
   /** The later of the two nodes' tombstone GC epochs. */
   epoch: from.read(collectionEpoch),
 }));
-const rangeStates = listOf(rangeState, 2, 2);
+const rangeStates = listOf(rangeState, 3, 3);
 
 export type SyncRootsReply = MessageOf<typeof syncRootsReply>;
 export const syncRootsReply = message('replica', 'replica', 'data', (from) => ({

@@ -2,8 +2,10 @@
  * The interface of the host, which runs a cluster's nodes on threads or in the simulator. It is the
  * boundary between the public API and the runtime.
  */
+
 import type { ActorAddress, PartitionId, RecordKey } from '../base/address.ts';
 import type { NodeConfig } from '../config/node-options.ts';
+import type { ErrorCode } from '../error-codes.ts';
 import type { LinkCounters } from '../network/link.ts';
 import type { VerdictEvent, VerdictFilter } from '../network/observers.ts';
 import type { NetworkCommand } from '../network/rules.ts';
@@ -153,6 +155,10 @@ export interface NodeRingReport {
    * before the node starts to fetch them, and again once it has all of them.
    */
   readonly lacking: readonly PartitionId[] | null;
+  /** The partitions in {@link lacking} that wait for records that are corrupt on other nodes. */
+  readonly blocked: readonly PartitionId[];
+  /** One corrupt key for each partition in which this node has corrupt application data. */
+  readonly corrupt: readonly { readonly partition: PartitionId; readonly key: RecordKey }[];
   /** The node's incoming partition transfers. */
   readonly transfers: readonly TransferStatus[];
   /** The partitions that the node no longer replicates but still has records of. */
@@ -162,6 +168,13 @@ export interface NodeRingReport {
    * reason.
    */
   readonly movedCount: number;
+}
+
+/** A node that cannot start, because its store has lost data that the other nodes may not have. */
+export interface LostStore {
+  readonly id: string;
+  readonly code: ErrorCode;
+  readonly problem: string;
 }
 
 /** The part of the host's interface that ring changes use. */
@@ -203,6 +216,8 @@ export interface RingHost {
   learnRing(state: MembershipState): void;
   /** Returns the ring change progress of every node that is up. */
   ringReports(): Promise<NodeRingReport[]>;
+  /** Returns the nodes that stay down because their stores have lost data. */
+  lostStores(): Promise<LostStore[]>;
   /**
    * Pauses or resumes partition transfers. While they are paused, no node starts moving records to
    * new replica nodes.

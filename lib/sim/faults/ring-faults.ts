@@ -160,7 +160,10 @@ export class RingFaults {
     const { world, log } = this.scope;
     this.sendPending();
     for (const node of world.nodes) {
-      if (!world.isUp(node) || !world.node(node).gossip.hasDeparted) continue;
+      if (!world.isUp(node)) continue;
+      // A real administrator would overwrite lost keys, but that would hide them from the checkers.
+      world.node(node).fill.acceptLoss();
+      if (!world.node(node).gossip.hasDeparted) continue;
       log(`nemesis: ${describeAddress(node)} has left the ring`);
       world.retireNode(node);
     }

@@ -88,7 +88,11 @@ export class PlannedRing {
     queue: new CommitQueue(),
     host: this.createHost(),
     config: { zoneLatencyMs: 0, replication, requestTimeoutMs: 1000 },
-    client: { changeRing: (changes) => this.answer(changes) },
+    time: { nowMs: 0, sleep: () => new Promise<void>(() => {}) },
+    client: {
+      repair: () => Promise.reject(new Error('The mock ring has no records')),
+      changeRing: (changes) => this.answer(changes),
+    },
     stats: async () => [
       {
         nodes: this.nodes.map(({ address }) => ({
@@ -132,6 +136,7 @@ export class PlannedRing {
         ring.membership = state;
       },
       ringReports: async () => [],
+      lostStores: async () => [],
       areTransfersPaused: false,
       pauseTransfers: async (isPaused) => {
         ring.log.push(isPaused ? 'pause' : 'resume');

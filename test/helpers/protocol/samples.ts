@@ -160,7 +160,10 @@ export const samples = {
   CoordinatorTimeout: messages.coordinatorTimeout(),
   BackgroundTimeout: messages.backgroundTimeout({ task: 'scrub' }),
   SyncRoots: messages.syncRoots({ requestId, ranges: [{ ...range, high: 1, low: 2, epoch: 3 }] }),
-  SyncRootsReply: messages.syncRootsReply({ requestId, states: [{ state: 'equal', epoch: 3 }] }),
+  SyncRootsReply: messages.syncRootsReply({
+    requestId,
+    states: [{ state: 'equal', hasCorruptData: false, epoch: 3 }],
+  }),
   SyncLeaves: messages.syncLeaves({ requestId, ...range, leaves: value }),
   SyncLeavesReply: messages.syncLeavesReply({ requestId, differing: Uint8Array.of(5, 128) }),
   SyncKeys: messages.syncKeys({

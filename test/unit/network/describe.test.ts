@@ -122,7 +122,10 @@ const lines: [Message, string][] = [
   [
     {
       ...samples.SyncRootsReply,
-      states: [...samples.SyncRootsReply.states, { state: 'building', epoch: 4 }],
+      states: [
+        ...samples.SyncRootsReply.states,
+        { state: 'building', hasCorruptData: false, epoch: 4 },
+      ],
     },
     'SyncRootsReply #17 equal building',
   ],

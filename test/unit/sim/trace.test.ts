@@ -104,8 +104,8 @@ test('every kind of event has its line', (t) => {
 });
 
 test('what tells nothing is left out, unless its word is asked for', (t) => {
-  const equal = { state: 'equal', epoch: 0 } as const;
-  const different = { state: 'different', epoch: 0 } as const;
+  const equal = { state: 'equal', hasCorruptData: false, epoch: 0 } as const;
+  const different = { state: 'different', hasCorruptData: false, epoch: 0 } as const;
   const use = ({ observer }: MessageTrace) => {
     observer.onMessage?.(envelope(ping({ requestId: 7 as RequestId, progress: null })));
     const link = { timeMs: 1, source: a, target: b, kind: MessageKind.Ping };

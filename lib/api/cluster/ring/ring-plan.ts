@@ -13,6 +13,7 @@ import type { ActorAddress } from '../../../core/base/address.ts';
 import { readOptions, show } from '../../../core/base/check.ts';
 import { inspect } from '../../../core/base/console.ts';
 import { rejectRestriction } from '../../../core/base/ignored-arguments.ts';
+import type { StepTiming } from '../../../core/base/time.ts';
 import type { ClusterConfig } from '../../../core/config/cluster-config.ts';
 import {
   checkRack,
@@ -52,7 +53,8 @@ export interface RingPlanScope {
   readonly queue: CommitQueue;
   readonly host: PlanHost;
   readonly config: Pick<ClusterConfig, 'replication' | 'requestTimeoutMs' | 'zoneLatencyMs'>;
-  readonly client: Pick<Client, 'changeRing'>;
+  readonly client: Pick<Client, 'changeRing' | 'repair'>;
+  readonly time: StepTiming;
   /** Returns the statistics of all threads. */
   readonly stats: () => Promise<readonly { readonly nodes: readonly unknown[] }[]>;
 }
@@ -378,9 +380,9 @@ export class RingPlan {
       const advice = 'Change the plan, and check it with preview() before you commit it.';
       throw refused(`the plan is invalid: ${problems.join('; ')}`, advice);
     }
-    const { host, client, config } = this.scope;
+    const { host, client, config, time } = this.scope;
     const undo = await prepareNodes(host, resolved.requests, this.joining);
-    const transition = new RingTransition({ host, client, config, moves, ...resolved });
+    const transition = new RingTransition({ host, client, config, time, moves, ...resolved });
     this.isCommitted = true;
     try {
       await proposeChanges(host, transition, resolved.requests);

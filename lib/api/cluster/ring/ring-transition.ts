@@ -9,6 +9,7 @@
 import type { ActorAddress, PartitionId } from '../../../core/base/address.ts';
 import { inspect } from '../../../core/base/console.ts';
 import { rejectRestriction } from '../../../core/base/ignored-arguments.ts';
+import type { StepTiming } from '../../../core/base/time.ts';
 import type { ClusterConfig } from '../../../core/config/cluster-config.ts';
 import { RingletError } from '../../../core/errors.ts';
 import type { ProposedChange } from '../../../core/protocol/messages.ts';
@@ -23,6 +24,7 @@ import {
 import type { RingHost } from '../../../core/runtime/host.ts';
 import type { TransferAction } from '../../../core/runtime/transfer.ts';
 import type { Client } from '../../client/client.ts';
+import { RingObstacles } from './ring-obstacles.ts';
 import { movesBetween, type RingMove } from './ring-preview.ts';
 import {
   awaitedMembers,
@@ -38,12 +40,16 @@ import { nodeNames } from './ring-status.ts';
 /** The cluster components that a {@link RingTransition} needs. For internal use. */
 interface RingTransitionScope {
   readonly host: RingHost;
-  readonly client: Pick<Client, 'changeRing'>;
-  readonly config: Pick<ClusterConfig, 'requestTimeoutMs'>;
+  readonly client: Pick<Client, 'changeRing' | 'repair'>;
+  readonly time: StepTiming;
+  readonly config: Pick<ClusterConfig, 'requestTimeoutMs' | 'replication'>;
   readonly moves: readonly RingMove[];
   /** The ring before the change. */
   readonly before: Ring;
 }
+
+/** The interval between checks for corruption that blocks the change. */
+const OBSTACLE_POLL_MS = 500;
 
 /**
  * A membership change in progress, which you can monitor, pause or cancel. `plan.commit()` and
@@ -62,12 +68,17 @@ export class RingTransition {
    * It rejects with RINGLET_INTERRUPTED if the cluster is closed first; the change resumes when the
    * cluster is reopened. It rejects with RINGLET_RING_CHANGE if {@link cancel} came too late to
    * keep a node from leaving.
+   *
+   * It rejects with RINGLET_RECORD_CORRUPT if a key that must move has no intact replica, and with
+   * RINGLET_STORE_CORRUPT or RINGLET_STORE_ROLLED_BACK if a member cannot start because it has lost
+   * data. The change continues once you fix the cause, and `cluster.transition()` follows it.
    */
   readonly done: Promise<void>;
   private readonly scope: RingTransitionScope;
   private changes: readonly ProposedChange[] = [];
   private isCancelled = false;
   private isOver = false;
+  private hasFailed = false;
   private movedBefore = 0;
   private readonly outcome = Promise.withResolvers<void>();
   private stopFollowing: () => void = () => {};
@@ -87,16 +98,14 @@ export class RingTransition {
    * @param last The previous result. It is returned again if the set of changes is the same.
    */
   static underWay(
-    scope: Pick<RingTransitionScope, 'host' | 'client'> & {
-      readonly config: Pick<ClusterConfig, 'requestTimeoutMs' | 'replication'>;
-    },
+    scope: Pick<RingTransitionScope, 'host' | 'client' | 'config' | 'time'>,
     last: RingTransition | null,
   ): RingTransition | null {
     const { host, config } = scope;
     const { ring: before, changes: pending } = host.membership;
     const changes = changesInProgress(host.membership);
     if (changes.length === 0) return null;
-    if (last?.isOf(changes) === true) return last;
+    if (last?.isOf(changes) === true && !last.hasFailed) return last;
     const after = ringAfter(before, pending);
     const moves = movesBetween(before, after, config.replication, nodeNames(host));
     const transition = new RingTransition({ ...scope, moves, before });
@@ -128,6 +137,22 @@ export class RingTransition {
   private follow(): void {
     this.stopFollowing = this.scope.host.onRingNews(() => this.settleIfOver());
     this.settleIfOver();
+    this.watchObstacles().catch((error: unknown) => {
+      this.hasFailed = true;
+      this.outcome.reject(error);
+    });
+  }
+
+  /** Resolves when the change is over, and rejects if corruption blocks it. */
+  private async watchObstacles(): Promise<void> {
+    const { host, time } = this.scope;
+    const obstacles = new RingObstacles(this.scope);
+    for (;;) {
+      await time.sleep(OBSTACLE_POLL_MS, true);
+      if (this.isOver || host.isClosed) return;
+      const error = await obstacles.check();
+      if (error !== null) throw error;
+    }
   }
 
   private settleIfOver(): void {

@@ -1,0 +1,99 @@
+/**
+ * Detects the corruption that blocks a ring change until the application acts: a record that cannot
+ * be repaired, or a member whose store is lost. The nodes do the blocking themselves
+ * (`actors/ring/partition-fill.ts`), so this file only turns an endless wait into an error.
+ */
+import type { PartitionId } from '../../../core/base/address.ts';
+import { isTransient } from '../../../core/base/transient.ts';
+import type { ClusterConfig } from '../../../core/config/cluster-config.ts';
+import { RingletError } from '../../../core/errors.ts';
+import { describeKey } from '../../../core/protocol/describe.ts';
+import type { RingHost } from '../../../core/runtime/host.ts';
+import type { Client } from '../../client/client.ts';
+import { nodeNames } from './ring-status.ts';
+
+export interface ObstacleScope {
+  readonly host: RingHost;
+  readonly client: Pick<Client, 'repair'>;
+  readonly config: Pick<ClusterConfig, 'requestTimeoutMs' | 'replication'>;
+}
+
+/**
+ * An obstacle that may be temporary is reported once this many checks have found it.
+ */
+const CHECK_COUNT = 3;
+const RESUME = 'The change then continues, and `cluster.transition()` follows it.';
+
+export class RingObstacles {
+  private readonly scope: ObstacleScope;
+  private lastMessage: string | null = null;
+  private repeatCount = 0;
+
+  constructor(scope: ObstacleScope) {
+    this.scope = scope;
+  }
+
+  /** Returns the error that describes a lasting obstacle, or `null`. Call this periodically. */
+  async check(): Promise<RingletError | null> {
+    try {
+      const error = (await this.findLostStore()) ?? (await this.findLostRecord());
+      if (error === null) return null;
+      this.repeatCount = error.message === this.lastMessage ? this.repeatCount + 1 : 1;
+      this.lastMessage = error.message;
+      return this.repeatCount >= CHECK_COUNT ? error : null;
+    } catch (error) {
+      if (isTransient(error) || this.scope.host.isClosed) return null;
+      throw error;
+    }
+  }
+
+  private async findLostStore(): Promise<RingletError | null> {
+    const [lost] = await this.scope.host.lostStores();
+    if (lost === undefined) return null;
+    const { id, code, problem } = lost;
+    return new RingletError(
+      code,
+      `The membership change is blocked, because node ${id} cannot start: ${problem}`,
+      {
+        advice: `Restore the node's files, or give up its replicas with \`cluster.plan().remove()\`. ${RESUME}`,
+      },
+    );
+  }
+
+  private async findLostRecord(): Promise<RingletError | null> {
+    const { host } = this.scope;
+    const reports = await host.ringReports();
+    // A node that is down may have an intact replica.
+    if (reports.length < host.nodes.length) return null;
+    const blocked = new Set(reports.flatMap((report) => report.blocked));
+    const found = reports
+      .flatMap(({ address, corrupt }) => corrupt.map((record) => ({ address, ...record })))
+      .find(({ partition }) => blocked.has(partition));
+    if (found === undefined || !(await this.repair(found.partition, found.key))) return null;
+    const id = nodeNames(host)(found.address);
+    return new RingletError(
+      'RINGLET_RECORD_CORRUPT',
+      `The membership change is blocked, because ${describeKey(found.key)} is corrupt on node ${id} and could not be repaired`,
+      {
+        advice: `Overwrite or delete that key, and any others that \`cluster.repair()\` lists. ${RESUME}`,
+      },
+    );
+  }
+
+  /**
+   * Repairs a key now, so that the next check finds it again only if that is impossible.
+   * @returns `false` if some replicas could not be compared
+   */
+  private async repair(partition: PartitionId, prefix: string): Promise<boolean> {
+    const { client, config } = this.scope;
+    const { status } = await client.repair({
+      partition,
+      prefix,
+      replicationFactor: config.replication.n,
+      isThorough: true,
+      timeoutMs: config.requestTimeoutMs,
+      signal: null,
+    });
+    return status === 'done' || status === 'damaged';
+  }
+}

@@ -1,0 +1,172 @@
+/**
+ * One flipped bit in a node's files gives the complete result or an error, and never a shorter
+ * result. The bytes are located by their text, so these tests do not depend on the row format.
+ */
+import fs from 'node:fs';
+import path from 'node:path';
+import type { ExecutionContext } from 'ava';
+import { isRingletError } from '../../../lib/core/errors.ts';
+import type { Cluster, RingPlan } from '../../../lib/index.ts';
+import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
+import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
+import test from '../../helpers/runner/serial.ts';
+
+const keys = Array.from({ length: 60 }, (_, index) => `row${1000 + index}`);
+const KEY = 'row1030';
+const textOf = (key: string): string => key.replace('row', 'value').padEnd(600, '.');
+const items = keys.map((key): [string, string] => [key, textOf(key)]);
+
+/** A bit to flip, relative to each occurrence of a text. */
+interface Flip {
+  readonly text: string;
+  readonly offsetOf: (position: number) => number;
+}
+
+const pageOf = (position: number): number => position - (position % PAGE_SIZE);
+const inValue: Flip = { text: 'value1030', offsetOf: (at) => at + 20 };
+const inPageType: Flip = { text: KEY, offsetOf: pageOf };
+const flips: Readonly<Record<string, Flip>> = {
+  'a value': inValue,
+  'a key': { text: KEY, offsetOf: (at) => at + 5 },
+  'the prefix of a key': { text: KEY, offsetOf: (at) => at - 1 },
+  'a row header': { text: KEY, offsetOf: (at) => at - 5 },
+  'a page type': inPageType,
+  'the row count of a page': { text: KEY, offsetOf: (at) => pageOf(at) + 4 },
+};
+
+/** Creates a closed cluster with `n` replicas, and flips a bit in the files of the given nodes. */
+async function corrupted(t: ExecutionContext, n: number, flip: Flip, victims = ['a'], nodes = n) {
+  const fixture = new FollowedCluster(t, {
+    nodes,
+    replication: { n },
+    partitions: 8,
+    seed: 1,
+    durability: 'normal',
+  });
+  {
+    await using cluster = await fixture.open();
+    await cluster.map('m').setMany(items);
+    await cluster.repair();
+  }
+  const holders = new Set<string>();
+  for (const name of fs.readdirSync(fixture.dataDir)) {
+    const node = victims.find((id) => name.startsWith(`${id}.db`));
+    if (node === undefined || name.includes('log')) continue;
+    const file = path.join(fixture.dataDir, name);
+    const bytes = fs.readFileSync(file);
+    const matches = bytes.toString('latin1').matchAll(new RegExp(flip.text, 'g'));
+    const offsets = new Set(matches.map(({ index }) => flip.offsetOf(index)));
+    for (const offset of offsets) bytes[offset]! ^= 4;
+    if (offsets.size > 0) holders.add(node);
+    fs.writeFileSync(file, bytes);
+  }
+  t.true(holders.size > 0, 'the files contain the text');
+  return { fixture, holder: [...holders][0]! };
+}
+
+/** Runs an operation that may fail with a `RingletError`, and returns true if it succeeded. */
+async function attempt(operation: () => Promise<unknown>): Promise<boolean> {
+  try {
+    await operation();
+    return true;
+  } catch (error) {
+    if (!isRingletError(error)) throw error;
+    return false;
+  }
+}
+
+/** Asserts that every kind of read is complete unless it fails, and returns true if none fails. */
+async function checkReads(t: ExecutionContext, cluster: Cluster): Promise<boolean> {
+  const map = cluster.map<string>('m');
+  const reads = [
+    async () => t.deepEqual((await Array.fromAsync(map.entries())).sort(), items),
+    async () => t.is(await map.count(), keys.length),
+    async () => {
+      const lines = await Array.fromAsync(cluster.export());
+      t.deepEqual(lines.flatMap((line) => line.match(/row\d+/) ?? []).sort(), keys);
+    },
+    ...keys.map((key) => async () => t.is(await map.get(key), textOf(key))),
+  ];
+  return (await Promise.all(reads.map(attempt))).every(Boolean);
+}
+
+async function checkDirectory(t: ExecutionContext, fixture: FollowedCluster, directory: string) {
+  await using cluster = await fixture.open(directory);
+  await checkReads(t, cluster);
+}
+
+type Operation = (t: ExecutionContext, fixture: FollowedCluster) => Promise<void>;
+const operations: Readonly<Record<string, Operation>> = {
+  reads: (t, fixture) => checkDirectory(t, fixture, fixture.dataDir),
+  'a replacement': async (t, fixture) => {
+    await using cluster = await fixture.open();
+    const { done } = await cluster.plan().replace('a', 'z').commit();
+    await attempt(() => done);
+    await checkReads(t, cluster);
+  },
+  'a backup': async (t, fixture) => {
+    await using cluster = await fixture.open();
+    await cluster.backup(fixture.target);
+    await checkDirectory(t, fixture, fixture.target);
+  },
+  'a continuous backup': async (t, fixture) => {
+    (await fixture.follow()).close();
+    const restored = path.join(fixture.parent, 'restored');
+    fs.cpSync(fs.realpathSync(fixture.latest), restored, { recursive: true });
+    await checkDirectory(t, fixture, restored);
+  },
+};
+
+for (const n of [1, 3]) {
+  for (const [place, flip] of Object.entries(flips)) {
+    test(`with n=${n}, a flipped bit in ${place} hides no item`, async (t) => {
+      for (const [name, operation] of Object.entries(operations)) {
+        const { fixture } = await corrupted(t, n, flip);
+        const isDone = await attempt(() => operation(t, fixture));
+        if (!isDone) t.log(`${name} failed`);
+        if (n === 3 && flip === inValue) t.true(isDone, name);
+      }
+    });
+  }
+}
+
+type Change = (plan: RingPlan, holder: string) => RingPlan;
+const changes: readonly [name: string, nodes: number, n: number, change: Change][] = [
+  ['replacement', 1, 1, (plan) => plan.replace('a', 'z')],
+  ['leave', 2, 1, (plan, holder) => plan.leave(holder)],
+  ['join', 2, 3, (plan) => plan.join('z')],
+  ['replacement', 3, 3, (plan) => plan.replace('a', 'z')],
+];
+
+for (const [name, nodes, n, change] of changes) {
+  test(`with n=${n}, a ${name} reports a lost key and resumes once it is written`, async (t) => {
+    const { fixture, holder } = await corrupted(t, n, inValue, ['a', 'b', 'c'], nodes);
+    await using cluster = await fixture.open();
+    const map = cluster.map<string>('m');
+    const { done } = await change(cluster.plan(), holder).commit();
+    const code = 'RINGLET_RECORD_CORRUPT';
+    await t.throwsAsync(done, { code, message: /row1030.*Overwrite or delete/s });
+    await t.throwsAsync(map.get(KEY), { code });
+    if (name === 'replacement') await map.set(KEY, textOf(KEY));
+    else await map.delete(KEY);
+    await cluster.transition()?.done;
+    await map.set(KEY, textOf(KEY));
+    t.true(await checkReads(t, cluster));
+  });
+}
+
+test('a replacement succeeds if one replica of a key is intact', async (t) => {
+  const { fixture } = await corrupted(t, 3, inValue, ['a', 'b']);
+  await using cluster = await fixture.open();
+  await (await cluster.plan().replace('c', 'z').commit()).done;
+  t.true(await checkReads(t, cluster));
+});
+
+test('a replacement fails and keeps the files if its only source is unreadable', async (t) => {
+  const { fixture } = await corrupted(t, 1, inPageType);
+  await using cluster = await fixture.open();
+  const { done } = await cluster.plan().replace('a', 'z').commit();
+  await t.throwsAsync(done, { code: 'RINGLET_STORE_CORRUPT', message: /node a/ });
+  await t.throwsAsync(cluster.node('a').restart(), { code: 'RINGLET_STORE_CORRUPT' });
+  t.true(fs.readFileSync(path.join(fixture.dataDir, 'a.db')).includes(KEY));
+});
