@@ -61,8 +61,8 @@ export class NodeSupervisor {
 
   /** The nodes that stay down because their stores have lost data. */
   get lostStores(): LostStore[] {
-    return this.options.nodes.entries.flatMap(([, { id, state, storeLoss }]) =>
-      state === 'down' && storeLoss !== null
+    return this.options.nodes.entries.flatMap(([, { id, state, storeLoss, startingLife }]) =>
+      state === 'down' && startingLife < 0 && storeLoss !== null
         ? [{ id, code: storeLoss.code, problem: problemOf(storeLoss) }]
         : [],
     );
@@ -110,7 +110,10 @@ export class NodeSupervisor {
     node.startingLife = life;
     try {
       return await this.startLife(address, life, peers);
-    } finally {
+    } catch (error) {
+node.storeLoss = isStoreLoss(error) ? error : null;
+throw error;
+} finally {
       if (node.startingLife === life) node.startingLife = -1;
     }
   }
@@ -377,7 +380,6 @@ export class NodeSupervisor {
     // Repeated failures with the same reason are reported only once.
     this.options.onStatus(address, 'down', node.startProblem === reason ? null : reason);
     node.startProblem = reason;
-    node.storeLoss = isStoreLoss(error) ? error : null;
     if (willRetry) this.retryAfterDiskError(address);
   }
 
