@@ -124,7 +124,7 @@ export class NodeParts {
 
   // Ring changes, and rejoining after a restart.
   readonly transfers: Transfers;
-  protected readonly fill: PartitionFill;
+  readonly fill: PartitionFill;
   readonly handover: PartitionHandover;
   protected readonly rejoinCheck: RejoinCheck;
   readonly gossip: Gossip;

@@ -111,9 +111,9 @@ export class NodeSupervisor {
     try {
       return await this.startLife(address, life, peers);
     } catch (error) {
-node.storeLoss = isStoreLoss(error) ? error : null;
-throw error;
-} finally {
+      node.storeLoss = isStoreLoss(error) ? error : null;
+      throw error;
+    } finally {
       if (node.startingLife === life) node.startingLife = -1;
     }
   }

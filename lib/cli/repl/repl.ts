@@ -2,7 +2,7 @@
  * The command interpreter of the REPL. It looks up the command of an input line, validates the
  * arguments and runs it. Reading from the terminal is left to `lib/cli/start.ts`.
  */
-import { messageOf } from '../../core/errors.ts';
+import { isRingletError, messageOf } from '../../core/errors.ts';
 import type { RingTransition } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import type {
@@ -93,6 +93,10 @@ export function createRepl(target: ReplTarget, screen: Screen | null = null): Re
     'Fault injection': { ...faultCommands(target), ...freezeCommands(target) },
     'Add and remove nodes (ring changes)': planCommands(target, (change) => {
       committed = change;
+      // A blocked change continues once its cause is fixed, and then needs a new handle.
+      change.done.catch((error: unknown) => {
+        if (committed === change && !isRingletError(error, 'RINGLET_RING_CHANGE')) committed = null;
+      });
     }),
     'Monitor and control ring changes': changeCommands(target, screen, lastChange),
     'Diagnostics and maintenance': {

@@ -137,14 +137,18 @@ export function changeCommands(
       async run() {
         const change = lastChange();
         if (change === null) return done(NOTHING_CHANGED, NOTHING_CHANGED_RESULT);
-let hasFailed = false;
-change.done.catch(() => {
-hasFailed = true;
-});
+        let hasFailed = false;
+        change.done.catch(() => {
+          hasFailed = true;
+        });
         // An interactive user sees what the change is waiting for, and can stop waiting.
         const seen = await follow(screen, async () => {
           const output = await describeTransfers(change);
-          return { ...output, isDone: output.isDone || hasFailed, text: [output.text[0]!, 'press Enter to stop waiting'] };
+          return {
+            ...output,
+            isDone: output.isDone || hasFailed,
+            text: [output.text[0]!, 'press Enter to stop waiting'],
+          };
         });
         if (screen !== null && !seen.isDone) return { ...seen, text: seen.text.slice(0, 1) };
         if (!seen.isDone) await checkMoves(change);

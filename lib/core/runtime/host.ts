@@ -5,7 +5,7 @@
 
 import type { ActorAddress, PartitionId, RecordKey } from '../base/address.ts';
 import type { NodeConfig } from '../config/node-options.ts';
-import type { ErrorCode } from '../error-codes.ts';
+import type { ErrorCode } from '../errors.ts';
 import type { LinkCounters } from '../network/link.ts';
 import type { VerdictEvent, VerdictFilter } from '../network/observers.ts';
 import type { NetworkCommand } from '../network/rules.ts';

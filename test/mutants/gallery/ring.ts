@@ -152,4 +152,21 @@ export const ringMutants: readonly Mutant[] = [
     scenario: 'files/scan-of-stale-replica',
     seedCountMax: 0,
   },
+  {
+    id: 'ring-change-drops-corrupt-key',
+    bug: 'a ring change completes although a key that must move has no intact replica',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/ring/partition-fill.ts',
+        replace: ' || corruptOnPeers.has(partition)',
+        by: '',
+      },
+    ],
+    test: {
+      file: 'test/threads/files/flipped-bits.test.ts',
+      title: 'with n=1, a leave reports a lost key',
+    },
+    seedCountMax: 0,
+  },
 ];

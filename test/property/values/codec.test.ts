@@ -287,6 +287,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       requestId,
       states: fc.array(
         fc.record({
+          hasCorruptData: fc.boolean(),
           state: fc.constantFrom('equal', 'different', 'building', 'damaged'),
           epoch: fewer,
         }),

@@ -63,7 +63,7 @@ function flipBit(t: ExecutionContext, fixture: FollowedCluster, flip: Flip, vict
     const file = path.join(fixture.dataDir, name);
     const bytes = fs.readFileSync(file);
     const matches = bytes.toString('latin1').matchAll(new RegExp(flip.text, 'g'));
-    const offsets = new Set(matches.map(({ index }) => flip.offsetOf(index)));
+    const offsets = new Set([...matches].map(({ index }) => flip.offsetOf(index)));
     for (const offset of offsets) bytes[offset]! ^= 4;
     if (offsets.size > 0) holders.add(node);
     fs.writeFileSync(file, bytes);
@@ -83,14 +83,20 @@ async function attempt(operation: () => Promise<unknown>): Promise<boolean> {
   }
 }
 
+async function collect<T>(source: AsyncIterable<T>): Promise<T[]> {
+  const all: T[] = [];
+  for await (const one of source) all.push(one);
+  return all;
+}
+
 /** Asserts that every kind of read is complete unless it fails, and returns true if none fails. */
 async function checkReads(t: ExecutionContext, cluster: Cluster): Promise<boolean> {
   const map = cluster.map<string>('m');
   const reads = [
-    async () => t.deepEqual((await Array.fromAsync(map.entries())).sort(), items),
+    async () => t.deepEqual((await collect(map.entries())).sort(), items),
     async () => t.is(await map.count(), keys.length),
     async () => {
-      const lines = await Array.fromAsync(cluster.export());
+      const lines = await collect(cluster.export());
       t.deepEqual(lines.flatMap((line) => line.match(/row\d+/) ?? []).sort(), keys);
     },
     ...keys.map((key) => async () => t.is(await map.get(key), textOf(key))),
@@ -128,7 +134,7 @@ const operations: Readonly<Record<string, Operation>> = {
 for (const n of [1, 3]) {
   for (const [place, flip] of Object.entries(flips)) {
     // These fail the store just like a flip in a key, and three nodes are slow to test.
-if (n === 3 && /prefix|header|type/.test(place)) continue;
+    if (n === 3 && /prefix|header|type/.test(place)) continue;
     test(`with n=${n}, a flipped bit in ${place} hides no item`, async (t) => {
       for (const [name, operation] of Object.entries(operations)) {
         const { fixture } = await corrupted(t, n, flip);
