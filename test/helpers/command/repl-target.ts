@@ -120,7 +120,12 @@ export function plansOn(log: string[], nodeCount = 4) {
   const note = (what: string) => async () => {
     log.push(what);
   };
-  const change = { pause: note('pause'), resume: note('resume'), cancel: note('cancel') };
+  const change = {
+    done: Promise.resolve(),
+    pause: note('pause'),
+    resume: note('resume'),
+    cancel: note('cancel'),
+  };
   const commit = async () => {
     log.push('commit');
     return change as unknown as RingTransition;

@@ -16,7 +16,7 @@ const KEY = 'row1030';
 const textOf = (key: string): string => key.replace('row', 'value').padEnd(600, '.');
 const items = keys.map((key): [string, string] => [key, textOf(key)]);
 /** A tiny store is read completely at startup, so its cluster would fail before any operation. */
-const filler = Array.from({ length: 2000 }, (_, index): [string, number] => [`${index}`, index]);
+const filler = Array.from({ length: 4000 }, (_, index): [string, number] => [`${index}`, index]);
 
 /** A bit to flip, relative to each occurrence of a text. */
 interface Flip {
@@ -49,7 +49,7 @@ async function corrupted(t: ExecutionContext, n: number, flip: Flip, victims = [
     await using cluster = await fixture.open();
     await cluster.map('m').setMany(items);
     if (nodes > 1) await cluster.repair();
-    else await cluster.map('filler').setMany(filler);
+    else await cluster.map('a').setMany(filler);
   }
   return { fixture, holder: flipBit(t, fixture, flip, victims) };
 }

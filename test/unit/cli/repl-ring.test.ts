@@ -129,6 +129,7 @@ test('prompt: copies are listed, and held up or cancelled one by one', async (t)
     cancel: note('cancel'),
   };
   const change = {
+    done: Promise.resolve(),
     progress: async () => ({
       stage: 'copying',
       isPaused: true,
