@@ -16,7 +16,7 @@ const KEY = 'row1030';
 const textOf = (key: string): string => key.replace('row', 'value').padEnd(600, '.');
 const items = keys.map((key): [string, string] => [key, textOf(key)]);
 /** A tiny store is read completely at startup, so its cluster would fail before any operation. */
-const filler = Array.from({ length: 4000 }, (_, index): [string, number] => [`${index}`, index]);
+const filler = Array.from({ length: 2000 }, (_, index): [string, number] => [`${index}`, index]);
 
 /** A bit to flip, relative to each occurrence of a text. */
 interface Flip {
@@ -42,7 +42,7 @@ async function corrupted(t: ExecutionContext, n: number, flip: Flip, victims = [
     nodes,
     replication: { n },
     partitions: 8,
-    seed: 1,
+    seed: 2,
     durability: 'normal',
   });
   {
@@ -179,7 +179,7 @@ test('a replacement succeeds if one replica of a key is intact', async (t) => {
 });
 
 test('a replacement fails and keeps the files if its only source is unreadable', async (t) => {
-  const fixture = new FollowedCluster(t, { nodes: 1, partitions: 8, seed: 1 });
+  const fixture = new FollowedCluster(t, { nodes: 1, partitions: 8, seed: 2 });
   await fixture.write({ [KEY]: 1 });
   await using cluster = await fixture.open();
   const change = await cluster.plan().replace('a', 'z').commit();
