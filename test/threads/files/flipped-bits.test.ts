@@ -12,11 +12,9 @@ import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
 import test from '../../helpers/runner/serial.ts';
 
 const keys = Array.from({ length: 60 }, (_, index) => `row${1000 + index}`);
-const KEY = 'row1030';
+const KEY = 'row1033';
 const textOf = (key: string): string => key.replace('row', 'value').padEnd(600, '.');
 const items = keys.map((key): [string, string] => [key, textOf(key)]);
-/** A tiny store is read completely at startup, so its cluster would fail before any operation. */
-const filler = Array.from({ length: 2000 }, (_, index): [string, number] => [`${index}`, index]);
 
 /** A bit to flip, relative to each occurrence of a text. */
 interface Flip {
@@ -25,7 +23,7 @@ interface Flip {
 }
 
 const pageOf = (position: number): number => position - (position % PAGE_SIZE);
-const inValue: Flip = { text: 'value1030', offsetOf: (at) => at + 20 };
+const inValue: Flip = { text: 'value1033', offsetOf: (at) => at + 20 };
 const inPageType: Flip = { text: KEY, offsetOf: pageOf };
 const flips: Readonly<Record<string, Flip>> = {
   'a value': inValue,
@@ -49,7 +47,6 @@ async function corrupted(t: ExecutionContext, n: number, flip: Flip, victims = [
     await using cluster = await fixture.open();
     await cluster.map('m').setMany(items);
     if (nodes > 1) await cluster.repair();
-    else await cluster.map('a').setMany(filler);
   }
   return { fixture, holder: flipBit(t, fixture, flip, victims) };
 }
@@ -161,7 +158,7 @@ for (const [name, nodes, n, change] of changes) {
     const map = cluster.map<string>('m');
     const { done } = await change(cluster.plan(), holder).commit();
     const code = 'RINGLET_RECORD_CORRUPT';
-    await t.throwsAsync(done, { code, message: /row1030.*Overwrite or delete/s });
+    await t.throwsAsync(done, { code, message: /row1033.*Overwrite or delete/s });
     await t.throwsAsync(map.get(KEY), { code });
     if (name === 'replacement') await map.set(KEY, textOf(KEY));
     else await map.delete(KEY);
