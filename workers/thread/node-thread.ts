@@ -401,7 +401,9 @@ export class NodeThread {
     partition: PartitionId,
     after: RecordKey | null,
   ): ReplicaPage {
-    return this.readStore(address, (store) => listReplicas(store, space, partition, after));
+    return this.readStore(address, (store) =>
+      listReplicas(store, space, partition, after, hostTime.wallMs),
+    );
   }
 
   /** Reads one record directly from a node's store. */

@@ -31,7 +31,11 @@ export interface VerifyReport {
    * corrupt or different.
    */
   readonly divergedCount: number;
-  /** The number of replicas that are missing from a node that should store them. */
+  /**
+   * The number of replicas that are missing from a node that should store them. A deleted or expired
+   * key whose remaining replicas are identical counts neither as missing nor as diverged, because
+   * garbage collection removes it from one node after another.
+   */
   readonly missingCount: number;
   /** The number of replicas and hints that fail their checksum. */
   readonly damagedCount: number;
@@ -95,8 +99,8 @@ export async function verifyReplicas(
 /**
  * Compares the replicas of the keys with a prefix in one partition.
  *
- * @returns a description of the replicas of each key that {@link verifyReplicas} would count as a
- * difference, or `null` if a node is down
+ * @returns a description of the replicas of each key that is not identical on its replica nodes, or
+ * that another node stores. It is `null` if a node is down
  */
 export function findDifferences(
   scope: VerifyScope,
@@ -272,10 +276,12 @@ class Verification {
       .of(partition, n)
       .filter((node) => this.reached.has(node));
     const owned = owners.map((node) => copies.get(node));
-    counts.missingCount += owned.filter((content) => content === undefined).length;
     counts.strayCount += [...copies.keys()].filter((node) => !owners.includes(node)).length;
     const isEqual = areEqual(owned);
-    if (!isEqual) counts.divergedCount++;
+    if (!isEqual && !isPartlyCollected(owned)) {
+      counts.divergedCount++;
+      counts.missingCount += owned.filter((content) => content === undefined).length;
+    }
     return isEqual && copies.size === owners.length;
   }
 }
@@ -283,6 +289,23 @@ class Verification {
 /** Returns a string that changes whenever one of the replicas does. */
 function describe(copies: ReplicasByNode): string {
   return JSON.stringify([...copies].sort(([one], [other]) => one - other));
+}
+
+/**
+ * Returns true if the replicas differ only as they do during garbage collection, which removes a
+ * tombstone or prunes a version vector on one node after another.
+ */
+function isPartlyCollected(copies: readonly (ReplicaSummary | null | undefined)[]): boolean {
+  const uncollected = copies.find((copy) => copy?.collectedDigest !== undefined);
+  if (uncollected?.collectedDigest === undefined) return false;
+  const { digest, collectedDigest } = uncollected;
+  return copies.every((copy) => {
+    if (copy === null) return false;
+    if (copy === undefined) return collectedDigest === null;
+    return (
+      isEqualDigest(copy.digest, digest) || isEqualDigest(copy.digest, collectedDigest ?? digest)
+    );
+  });
 }
 
 /** Returns true if all replicas exist, are intact and are identical, or if the list is empty. */

@@ -100,6 +100,11 @@ export type ListedSpace = 'records' | 'hints';
 export interface ReplicaSummary {
   /** The digest of the record's stored bytes. */
   readonly digest: Digest;
+  /**
+   * What garbage collection would leave of the record: `null` if it is deleted or expired, or the
+   * digest after its version vector is pruned. It is absent if the record would not change.
+   */
+  readonly collectedDigest?: Digest | null;
   /** The number of nodes that should store the record. */
   readonly replicationFactor: number;
 }
