@@ -167,7 +167,7 @@ export class NodeParts {
     this.replica = replica;
 
     // Build the components that coordinate client requests.
-    const pages = new PageReader({ replica, hints, deletedRanges, search });
+    const pages = new PageReader({ replica, hints, deletedRanges });
     this.readRepair = new ReadRepair(replica);
     this.coordinator = new Coordinator({
       self,
@@ -353,7 +353,8 @@ export function createReplicaParts(
     deletedRanges,
   });
   const collected = new CollectedRecords();
-  const removal = new RecordRemoval({ store, records, hints, metadata, floor, collected });
+  const gate = memory?.gate ?? null;
+  const removal = new RecordRemoval({ store, records, hints, metadata, floor, collected, gate });
   const replica = new Replica({
     store,
     records,

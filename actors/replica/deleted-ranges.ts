@@ -1,5 +1,5 @@
 /**
- * An in-memory index of key ranges in which this node has no live values, so that scans can skip
+ * An in-memory index of key ranges in which this node has no values, so that scans can skip
  * long sequences of tombstones. For example, a queue is scanned from its start for each job, and
  * every key before the first job has been deleted.
  *
@@ -8,7 +8,8 @@
  *
  * Invariants:
  * 1. No key in a range has a value in this node's store. Writing a value splits the range at that
- *    key. Deletes and garbage collection do not invalidate a range.
+ *    key. Deletes and garbage collection do not invalidate a range. An expired value counts as a
+ *    value, because the reader's clock may differ from the node's, and either may be set back.
  * 2. The ranges of a partition are sorted and do not overlap.
  * 3. Another node may have a value for a key in one of these ranges, so a page that skips a range
  *    reports that.
@@ -97,7 +98,6 @@ export class DeletedRanges {
   readPastDeleted(
     wanted: Pick<PageRequest, 'partition' | 'from' | 'to' | 'order'>,
     keptCount: number,
-    expiredMs: number,
   ): { position: RecordKey; count: number } {
     const { partition, from, to, order } = wanted;
     const isAscending = order === 'ascending';
@@ -105,8 +105,7 @@ export class DeletedRanges {
     const keys: RecordKey[] = [];
     const isSkipped = (key: RecordKey, record: StoredRecord) => {
       const isBeyond = isAscending ? key >= to : key < from;
-      if (isBeyond || !(record instanceof Uint8Array) || !hasNoValue(key, record, expiredMs))
-        return false;
+      if (isBeyond || !(record instanceof Uint8Array) || !hasNoValue(key, record, 0)) return false;
       keys.push(key);
       return true;
     };
@@ -167,7 +166,7 @@ export class DeletedRanges {
     const { from, to } = range;
     range.deletedCount = 0;
     const rest = { partition, from: to, to: LAST_KEY, order: 'ascending' } as const;
-    const { position, count } = this.readPastDeleted(rest, KEPT_COUNT, 0);
+    const { position, count } = this.readPastDeleted(rest, KEPT_COUNT);
     this.add(partition, from, position, count);
   }
 

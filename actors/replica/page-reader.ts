@@ -12,6 +12,7 @@
  *    from that key without omissions (see {@link PageReader.firstOmitted}).
  * 4. Both the bytes that are read for a page and the bytes that are sent are limited. A keys-only
  *    page sends much less than it reads.
+ * 5. A page does not depend on the node's clock. As in a get, the client decides what has expired.
  */
 import {
   isBefore,
@@ -34,7 +35,6 @@ import { type DeletedRanges, KEPT_COUNT, positionAfter } from './deleted-ranges.
 import type { HintTable } from './hint-table.ts';
 import { type RecordSource, RecordWalk } from './record-walk.ts';
 import type { Replica } from './replica.ts';
-import type { TombstoneSearch } from './tombstone-search.ts';
 
 /**
  * The maximum number of bytes to read for one page. The record that reaches the limit is still
@@ -59,7 +59,6 @@ interface PageReaderOptions {
   readonly replica: Pick<Replica, 'read' | 'entries'>;
   readonly hints: HintTable;
   readonly deletedRanges: DeletedRanges;
-  readonly search: Pick<TombstoneSearch, 'expiredByAllMs'>;
 }
 
 /** A source of records for pages: either the node's own records or its hints. */
@@ -110,26 +109,21 @@ export class PageReader {
    * it.
    */
   private readSkippingDeleted(context: Context, wanted: PageRequest): OwnerPage {
-    const { deletedRanges, search } = this.options;
+    const { deletedRanges } = this.options;
     const { partition, order } = wanted;
-    const expiredMs = search.expiredByAllMs(context);
     const keptCount = context.probe.buggify('scan: leave out all deleted keys') ? 0 : KEPT_COUNT;
     const start = startOf(wanted);
     let begin = deletedRanges.skip(partition, start, order);
     let page = readPage(this.own, beginningAt(wanted, begin), keptCount);
-    let deletedCount = countLeadingDeleted(page, expiredMs);
+    let deletedCount = countLeadingDeleted(page);
     let skippedCount = 0;
     if (deletedCount === page.keys.length && page.through !== null) {
       // The page contains only tombstones, so it is read again from where they end.
-      const skipped = deletedRanges.readPastDeleted(
-        beginningAt(wanted, begin),
-        keptCount,
-        expiredMs,
-      );
+      const skipped = deletedRanges.readPastDeleted(beginningAt(wanted, begin), keptCount);
       begin = skipped.position;
       skippedCount = skipped.count;
       page = readPage(this.own, beginningAt(wanted, begin), keptCount);
-      deletedCount = countLeadingDeleted(page, expiredMs);
+      deletedCount = countLeadingDeleted(page);
     } else if (deletedCount > keptCount) {
       skippedCount = deletedCount - keptCount;
       begin = positionAfter(page.keys[skippedCount - 1]!, order);
@@ -161,13 +155,12 @@ export class PageReader {
    * a value for it. The value may be older or newer than the delete. Returns the first such key, or
    * `null` if there is none.
    */
-  firstOmitted(context: Context, pages: readonly OwnerPage[], order: KeyOrder): RecordKey | null {
-    const expiredMs = this.options.search.expiredByAllMs(context);
+  firstOmitted(pages: readonly OwnerPage[], order: KeyOrder): RecordKey | null {
     const begins = pages.map(({ begin }) => begin).filter((begin) => begin !== null);
     if (begins.length === 0) return null;
     let first: RecordKey | null = null;
     for (const { page } of pages) {
-      const key = page.keys[countLeadingDeleted(page, expiredMs)];
+      const key = page.keys[countLeadingDeleted(page)];
       if (key === undefined || !begins.some((begin) => isOmitted(key, begin, order))) continue;
       if (first === null || isBefore(key, first, order)) first = key;
     }
@@ -242,9 +235,9 @@ function withoutFirst({ through, keys, records }: RecordPage, count: number): Re
 }
 
 /** Returns the number of records without a value at the start of a page. */
-function countLeadingDeleted({ keys, records }: RecordPage, expiredMs: number): number {
+function countLeadingDeleted({ keys, records }: RecordPage): number {
   const count = records.findIndex(
-    (record, index) => record === null || !hasNoValue(keys[index]!, record, expiredMs),
+    (record, index) => record === null || !hasNoValue(keys[index]!, record, 0),
   );
   return count < 0 ? records.length : count;
 }

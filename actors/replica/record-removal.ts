@@ -8,6 +8,7 @@
  * 2. If the disk is full, the record and all its metadata stay.
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import { expiryOfRecord } from '../../lib/core/clock/sibling-cursor.ts';
 import {
   contextOf,
   decodeVersionSet,
@@ -15,6 +16,7 @@ import {
   withoutUnusedEntries,
 } from '../../lib/core/clock/version-set.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
+import type { ReadGate } from '../../lib/core/runtime/read-gate.ts';
 import type { PartitionStore, StoredRecord } from '../../lib/core/store/partition-store.ts';
 import type { CollectedRecords } from './collected-records.ts';
 import type { DotFloor } from './dot-floor.ts';
@@ -29,6 +31,7 @@ interface RecordRemovalOptions {
   readonly metadata: Pick<PartitionMetadata, 'isWrittenSince' | 'clearSuspect'>;
   readonly floor: DotFloor;
   readonly collected: CollectedRecords;
+  readonly gate: Pick<ReadGate, 'onCollecting'> | null;
 }
 
 /** The number of records that are read at a time. */
@@ -52,6 +55,7 @@ export class RecordRemoval {
     // again if it were removed.
     if (!(stored instanceof Uint8Array)) return true;
     if (!floor.raiseTo(partition, contextOf(decodeVersionSet(stored)))) return false;
+    this.options.gate?.onCollecting(expiryOfRecord(stored));
     if (!records.change(partition, key, stored, null)) return false;
     collected.add(partition, key, stored, nowMs);
     return true;

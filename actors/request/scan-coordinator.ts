@@ -21,7 +21,7 @@
  * 1. Every scan gets exactly one response, by its deadline.
  * 2. A page merges the records of R replica nodes, up to the last key that all of them cover. If R
  *    + W > N, it therefore has the latest version of each key that W replica nodes acknowledged
- *    before the request.
+ *    before the request. If that may not hold because nodes have lost records, the reply says so.
  * 3. A page that is not the last one has advanced beyond its start.
  */
 import { type ActorAddress, keyAfter, type RequestId } from '../../lib/core/base/address.ts';
@@ -263,7 +263,7 @@ export class ScanCoordinator {
    */
   private restartForValue(context: Context, scan: ScanRequest): boolean {
     const { wanted } = scan;
-    const key = this.shared.pages.firstOmitted(context, scan.pages, wanted.order);
+    const key = this.shared.pages.firstOmitted(scan.pages, wanted.order);
     context.probe.sometimes(
       'coordinator: a scan finds a value that an owner left out',
       key !== null,
@@ -387,6 +387,7 @@ export class ScanCoordinator {
         status,
         needed: message.readQuorum,
         received: tally.succeeded,
+        isWhole: isRead && isReliableQuorum(tally, scan.behind.length),
         page,
         load: ownLoad.report(context.nowMs),
       }),

@@ -70,6 +70,10 @@ export class RecordedClient {
     return this.client.outageCount;
   }
 
+  get collectedExpiryMs(): number {
+    return this.client.collectedExpiryMs;
+  }
+
   private get client(): Client {
     return this.recorded.world.clients[this.index]!;
   }

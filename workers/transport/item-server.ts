@@ -85,6 +85,7 @@ export class ItemServer {
     port.on('message', (batch: unknown) => {
       try {
         checkValid(isBytes(batch), 'batch');
+        this.cache?.clearIfCollectedEarly(hostTime.wallMs);
         this.link.receive(batch as Uint8Array, this.receive);
       } catch {
         port.close();

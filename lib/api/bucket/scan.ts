@@ -25,6 +25,7 @@ import { checkBoolean, checkInteger, checkSignal, readOptions } from '../../core
 import { binaryKey, type Key } from '../../core/base/key.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import type { HostTime } from '../../core/base/time.ts';
+import { hasNoValue } from '../../core/clock/item-tag.ts';
 import { expiryOfRecord } from '../../core/clock/sibling-cursor.ts';
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
@@ -34,6 +35,7 @@ import { type Replication, resolveReplication } from '../../core/config/replicat
 import { checkAborted, isRingletError } from '../../core/errors.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
+import { quorumsAfterLoss } from '../client/reread.ts';
 
 /**
  * The options of a bucket scan, such as `bucket.entries()`. Keys are compared by their bytes, and
@@ -87,6 +89,8 @@ export interface Scan {
    * @default false
    */
   readonly isHomeOnly?: boolean;
+  /** True to also yield the expired values that the nodes still store. @default false */
+  readonly includesExpired?: boolean;
 }
 
 /** A live key that a scan has found, with its record. */
@@ -99,7 +103,7 @@ export interface ScannedRecord {
 }
 
 export interface ScanEnvironment {
-  readonly client: Pick<Client, 'get' | 'scan'>;
+  readonly client: Pick<Client, 'get' | 'scan' | 'ring'>;
   readonly ring: Ring;
   readonly time: Pick<HostTime, 'wallMs'>;
 }
@@ -254,12 +258,13 @@ export async function* scanRecordBatches(
   if (scan.from >= scan.to || scan.limit === 0) return;
   const reader = new ScanReader(environment, scan, settings);
   const progress = { leftCount: scan.limit };
+  const time = scan.includesExpired ? { wallMs: 0 } : environment.time;
   while (!reader.isComplete) {
     for (const batch of splitAtOmitted(await reader.read())) {
       const first = batch[0]!;
       checkAborted('Scan', settings.signal);
       if (first.record === null) batch[0] = { ...first, record: await reader.readAlone(first) };
-      yield liveRecords(batch, progress, environment.time, settings.signal);
+      yield liveRecords(batch, progress, time, settings.signal);
       if (progress.leftCount === 0) return;
     }
   }
@@ -272,6 +277,23 @@ export function scanRecords(
   settings: RequestSettings,
 ): AsyncGenerator<ScannedRecord, void, void> {
   return flatten(scanRecordBatches(environment, scan, settings));
+}
+
+/** Reads a listed key with the same guarantees as a page. Returns `null` if the key is deleted. */
+export async function readListedRecord(
+  client: ScanEnvironment['client'],
+  { partition, key }: Pick<ScannedRecord, 'partition' | 'key'>,
+  settings: RequestSettings,
+): Promise<Uint8Array | null> {
+  const first = await client.get(partition, key, 'quorum', settings);
+  const replication = first.isWhole
+    ? null
+    : quorumsAfterLoss(key, settings.replication, client.ring);
+  const { record } =
+    replication === null
+      ? first
+      : await client.get(partition, key, 'quorum', { ...settings, replication });
+  return record === null || hasNoValue(key, record, 0) ? null : record;
 }
 
 /**
@@ -415,11 +437,8 @@ class ScanReader {
    * Reads a record with a separate get. A scan's page omits a record that is large, or whose
    * scanned replica is corrupt.
    */
-  async readAlone({ partition, key }: FoundRecord): Promise<Uint8Array | null> {
-    const { record } = await this.ask(() =>
-      this.client.get(partition, key, 'quorum', this.settings),
-    );
-    return record;
+  readAlone(found: FoundRecord): Promise<Uint8Array | null> {
+    return this.ask(() => readListedRecord(this.client, found, this.settings));
   }
 
   /**

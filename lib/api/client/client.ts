@@ -47,6 +47,7 @@ import {
   type SequencedWrite,
 } from './request.ts';
 import { type ClientLimits, ClientRequests } from './requests.ts';
+import { quorumsAfterLoss } from './reread.ts';
 
 export type { ClientLink, ClientTracer, EndListener } from './client-link.ts';
 export type {
@@ -173,6 +174,14 @@ export class Client {
 
   get ring(): Ring {
     return this.nodes.lists.ring;
+  }
+
+  /**
+   * An upper bound on the expiry times of the values that nodes have garbage-collected, or 0 if the
+   * client shares no memory with the nodes.
+   */
+  get collectedExpiryMs(): number {
+    return this.direct?.collectedExpiryMs ?? 0;
   }
 
   /** The number of times that any node has gone down. */
@@ -355,7 +364,21 @@ export class Client {
     onDone: (result: ScanResult) => void,
     onFailed: (error: RingletError) => void,
   ): void {
-    this.requests.open(new ScanRequest(wanted, settings, onDone, onFailed));
+    const { link } = this.options;
+    const onPage = (result: ScanResult): void => {
+      const replication = result.isWhole
+        ? null
+        : quorumsAfterLoss(wanted.from, settings.replication, this.ring);
+      if (replication === null) onDone(result);
+      else {
+        const timeoutMs = Math.max(1, request.deadlineMs - link.nowMs());
+        this.requests.open(
+          new ScanRequest(wanted, { ...settings, replication, timeoutMs }, onDone, onFailed),
+        );
+      }
+    };
+    const request = new ScanRequest(wanted, settings, onPage, onFailed);
+    this.requests.open(request);
   }
 
   /**

@@ -35,6 +35,10 @@ export class DirectReads {
     for (const [node, buffer] of copies) this.addNode(node, buffer);
   }
 
+  get collectedExpiryMs(): number {
+    return this.gate.collectedExpiryMs;
+  }
+
   addNode(node: ActorAddress, copies: SharedArrayBuffer): void {
     this.copiesOf[node] = new ReadCache(copies);
   }

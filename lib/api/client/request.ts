@@ -354,6 +354,8 @@ export class GetRequest extends ReadRequest implements ClientGet {
 
 export interface ScanResult {
   readonly page: RecordPage;
+  /** False if so many of the responding nodes have lost data that the page may be incomplete. */
+  readonly isWhole: boolean;
   readonly coordinator: ActorAddress;
 }
 
@@ -380,7 +382,7 @@ export class ScanRequest extends ReadRequest implements ClientScan {
   settle(reply: Reply): void {
     assert(reply.kind === MessageKind.ClientScanReply, 'a scan is answered by its reply');
     if (reply.status === 'read') {
-      this.onDone({ page: reply.page, coordinator: this.coordinator });
+      this.onDone({ page: reply.page, isWhole: reply.isWhole, coordinator: this.coordinator });
     } else {
       this.reject(readError(this, reply.status, reply));
     }

@@ -18,7 +18,7 @@ import {
   type Scan,
   scanRecords,
 } from '../bucket/scan.ts';
-import type { Client, RequestSettings } from '../client/client.ts';
+import type { RequestSettings } from '../client/client.ts';
 import { findItem, itemAt } from '../map/item.ts';
 import type { OwnItems } from '../map/item-access.ts';
 import { scanItems } from '../map/item-scan.ts';
@@ -68,7 +68,6 @@ export interface HintStats {
 }
 
 interface ExportEnvironment extends AllBucketsEnvironment {
-  readonly client: AllBucketsEnvironment['client'] & Pick<Client, 'ring'>;
   readonly items: Pick<OwnItems, 'ready' | 'read'>;
   readonly time: AllBucketsEnvironment['time'] & Timing;
   /** Returns the number of undelivered hints on each node that is up, by node ID. */

@@ -18,6 +18,8 @@ export interface CacheSupport {
    * cache must not hide faults.
    */
   mayCache(location: ItemLocation): boolean;
+  /** Returns an upper bound on the expiry times of the values that nodes have garbage-collected. */
+  collectedExpiryMs(): number;
   /** Returns an item's latest write if the sequencer has it in memory, or otherwise `null`. */
   peek(key: RecordKey): Item | null;
 }

@@ -11,6 +11,7 @@ import { type Batches, flatten, regroup } from '../../core/base/batches.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { decodeVersionSet, expiryOf } from '../../core/clock/version-set.ts';
 import {
+  readListedRecord,
   type Scan,
   type ScanEnvironment,
   type ScannedRecord,
@@ -20,7 +21,6 @@ import type { Client, RequestSettings } from '../client/client.ts';
 import type { ItemAccess } from './item-access.ts';
 
 interface ItemScanEnvironment extends ScanEnvironment {
-  readonly client: Pick<Client, 'get' | 'scan' | 'ring'>;
   readonly items: Pick<ItemAccess, 'ready' | 'read'>;
 }
 
@@ -44,11 +44,12 @@ export async function* scanItemBatches(
   const { limit } = scan;
   if (limit === 0) return;
   const client = {
+    ring: environment.client.ring,
     get: environment.client.get.bind(environment.client),
     scan: scanAllReplicas(environment.client),
   };
   const all = { ...scan, limit: Number.POSITIVE_INFINITY, keysOnly: true };
-  const readOne = (found: ScannedRecord) => readItem(environment, found, settings);
+  const readOne = (found: ScannedRecord) => readItem(environment, found, scan, settings);
   const keys = scanRecordBatches({ ...environment, client }, all, settings);
   let leftCount = limit;
   for await (const part of regroup(keys, PARALLEL_COUNT)) {
@@ -75,14 +76,16 @@ export function scanItems(
 async function readItem(
   { client, items, time }: ItemScanEnvironment,
   found: ScannedRecord,
+  { includesExpired = false }: Scan,
   settings: RequestSettings,
 ): Promise<ScannedRecord | null> {
   const { key, partition } = found;
   const { value } = await items.read({ partition, recordKey: key }, settings);
-  if (value === null) return null;
-  const { record } = await client.get(partition, key, 'quorum', settings);
+  if (value === null && !includesExpired) return null;
+  const record = await readListedRecord(client, found, settings);
   // The item may have been deleted between the two reads.
-  if (record === null || expiryOf(decodeVersionSet(record)) <= time.wallMs) return null;
+  if (record === null) return null;
+  if (!includesExpired && expiryOf(decodeVersionSet(record)) <= time.wallMs) return null;
   return { ...found, record };
 }
 

@@ -10,6 +10,7 @@
  */
 import type { RecordKey } from '../../core/base/address.ts';
 import { copyBytes, withOwnBuffer } from '../../core/base/bytes.ts';
+import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import type { FoundItem, ItemWrite } from './item.ts';
 
 /** The maximum number of writes in each of the two generations. */
@@ -132,7 +133,7 @@ class Generation {
 }
 
 export class LatestWrites {
-  private readonly outages: { readonly outageCount: number };
+  private readonly nodes: { readonly outageCount: number; readonly collectedExpiryMs?: number };
   private outageCount = 0;
   /**
    * The generation that receives new writes. When it is full, the old generation is cleared and the
@@ -141,8 +142,8 @@ export class LatestWrites {
   private young = new Generation();
   private old = new Generation();
 
-  constructor(outages: LatestWrites['outages']) {
-    this.outages = outages;
+  constructor(nodes: LatestWrites['nodes']) {
+    this.nodes = nodes;
   }
 
   /**
@@ -150,7 +151,7 @@ export class LatestWrites {
    * not modify the value's bytes afterwards.
    */
   put(key: RecordKey, write: ItemWrite): void {
-    if (this.outages.outageCount !== this.outageCount) this.invalidate();
+    if (this.nodes.outageCount !== this.outageCount) this.invalidate();
     if (this.young.add(key, write)) return;
     [this.young, this.old] = [this.old, this.young];
     this.young.clear();
@@ -159,8 +160,8 @@ export class LatestWrites {
 
   /** Removes and returns the latest write of an item, or `null` if it is not cached. */
   take(key: RecordKey): FoundItem | null {
-    if (this.outages.outageCount !== this.outageCount) this.invalidate();
-    return this.young.copy(key, true) ?? this.old.copy(key, true);
+    if (this.nodes.outageCount !== this.outageCount) this.invalidate();
+    return this.unlessCollected(this.young.copy(key, true) ?? this.old.copy(key, true));
   }
 
   /**
@@ -168,8 +169,8 @@ export class LatestWrites {
    * cached, which includes a write that {@link take} has removed.
    */
   peek(key: RecordKey): FoundItem | null {
-    if (this.outages.outageCount !== this.outageCount) this.invalidate();
-    return this.young.copy(key, false) ?? this.old.copy(key, false);
+    if (this.nodes.outageCount !== this.outageCount) this.invalidate();
+    return this.unlessCollected(this.young.copy(key, false) ?? this.old.copy(key, false));
   }
 
   /** Removes an item's latest write from the cache. */
@@ -177,8 +178,17 @@ export class LatestWrites {
     if (this.young.take(key) === null) this.old.take(key);
   }
 
+  /**
+   * Returns `null` for a value that the nodes may have garbage-collected. If their clocks were ahead,
+   * it can still look live here, although no listing returns it.
+   */
+  private unlessCollected(found: FoundItem | null): FoundItem | null {
+    if (found === null || found.value === null || found.expiresMs === NO_EXPIRY) return found;
+    return found.expiresMs > (this.nodes.collectedExpiryMs ?? 0) ? found : null;
+  }
+
   private invalidate(): void {
-    this.outageCount = this.outages.outageCount;
+    this.outageCount = this.nodes.outageCount;
     this.young.clear();
     this.old.clear();
   }

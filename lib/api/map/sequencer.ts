@@ -81,7 +81,7 @@ export interface SequencerEnvironment {
     Client,
     'startGet' | 'startPut' | 'startScan' | 'startRepair' | 'ring' | 'outageCount'
   > &
-    Partial<Pick<Client, 'recall' | 'mayRecall' | 'drainWrites'>>;
+    Partial<Pick<Client, 'recall' | 'mayRecall' | 'drainWrites' | 'collectedExpiryMs'>>;
   readonly time: StepTime;
   readonly ring: Ring;
   readonly replication: Replication;
@@ -454,6 +454,7 @@ export class Sequencer {
       mayCache: ({ partition, recordKey }) =>
         !this.isChanging(recordKey) &&
         this.environment.client.mayRecall?.(partition, settings) === true,
+      collectedExpiryMs: () => this.environment.client.collectedExpiryMs ?? 0,
       peek: (key) => {
         const latest = this.latest.peek(key);
         return latest && writeAsItem(latest);

@@ -37,8 +37,9 @@ export class SingleReplicaReads {
   }
 
   /** Returns versions of the {@link Client}'s `get` and `scan` that read a single replica. */
-  choose(choice: CopyChoice): Pick<Client, 'get' | 'scan'> {
+  choose(choice: CopyChoice): Pick<Client, 'get' | 'scan' | 'ring'> {
     return {
+      ring: this.client.ring,
       get: (partition, key, _, settings) => this.get(choice, partition, key, settings),
       scan: (wanted, settings) => this.scan(choice, wanted, settings),
     };

@@ -416,6 +416,8 @@ export const clientScanReply = message('coordinator', 'client', 'data', (from) =
   status: from.read(scanStatus),
   needed: from.read(uint8),
   received: from.read(uint8),
+  /** False if so many of the responding nodes have lost data that the page may be incomplete. */
+  isWhole: from.read(flag),
   /** The page of records, which is empty unless the status is `read`. */
   page: from.read(recordPage),
   load: from.read(nodeLoad),

@@ -151,6 +151,7 @@ export function rejectionOfRequest(
         status,
         needed: message.readQuorum,
         received: 0,
+        isWhole: false,
         page: emptyPage,
         load,
       });

@@ -34,8 +34,12 @@ const PAUSES = 2 + NODE_COUNT_MAX;
 /** The offset of the flag that is 1 while the links between nodes have observers. */
 const OBSERVED = PAUSES + NODE_COUNT_MAX;
 
+/** The offset of {@link ReadGate.collectedExpiryMs}, which is stored in minutes to fit in one word. */
+const COLLECTED = OBSERVED + 1;
+const MINUTE_MS = 60_000;
+
 export function createReadGate(): SharedArrayBuffer {
-  return shareMemory(4 * (OBSERVED + 1));
+  return shareMemory(4 * (COLLECTED + 1));
 }
 
 export class ReadGate {
@@ -89,6 +93,21 @@ export class ReadGate {
    */
   open(node: ActorAddress, ringEpoch: number): void {
     this.set(node, 1 + ringEpoch);
+  }
+
+  /**
+   * An upper bound on the expiry times of the values that nodes have garbage-collected. It lies in
+   * the future only if their clocks were ahead.
+   */
+  get collectedExpiryMs(): number {
+    return Atomics.load(this.words, COLLECTED) * MINUTE_MS;
+  }
+
+  /** Records that a node is about to garbage-collect a value with this expiry time. */
+  onCollecting(expiresMs: number): void {
+    const minutes = Math.min(2 ** 31 - 1, Math.ceil(expiresMs / MINUTE_MS));
+    let known = Atomics.load(this.words, COLLECTED);
+    while (known < minutes) known = Atomics.compareExchange(this.words, COLLECTED, known, minutes);
   }
 
   forget(node: ActorAddress): void {

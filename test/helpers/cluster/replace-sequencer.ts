@@ -13,8 +13,13 @@ type Delay = (key: RecordKey) => number;
  * Replaces the sequencer, as a process restart does. Maps that are opened afterwards use the new
  * one.
  * @param limits Overrides for the cluster's limits.
+ * @param clock The offset of the process's wall clock, which the test may change at any time.
  */
-export function replaceSequencer(cluster: SimulatedCluster, limits: object = {}) {
+export function replaceSequencer(
+  cluster: SimulatedCluster,
+  limits: object = {},
+  clock = { skewMs: 0 },
+) {
   const before = Reflect.get(cluster, 'mapEnvironment') as MapEnvironment;
   const own = Reflect.get(cluster, 'createClient').call(cluster, 0, false, null) as Client;
   const none: Delay = () => 0;
@@ -40,7 +45,9 @@ export function replaceSequencer(cluster: SimulatedCluster, limits: object = {})
     return page;
   };
   const client = Object.assign(Object.create(own) as Client, { startPut, scan });
-  const shared = { ...before, client, limits: { ...before.limits, ...limits } };
+  const wallMs = { get: () => before.time.wallMs + clock.skewMs };
+  const time: MapEnvironment['time'] = Object.create(before.time, { wallMs });
+  const shared = { ...before, client, time, limits: { ...before.limits, ...limits } };
   const items = openItems(shared);
   const environment = { ...shared, items };
   Reflect.set(cluster, 'mapEnvironment', environment);

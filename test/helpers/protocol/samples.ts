@@ -247,7 +247,7 @@ export const samples = {
     timeoutMs: 100,
     ringEpoch: 0,
   }),
-  ClientScanReply: messages.clientScanReply({ ...answered, status: 'read', page }),
+  ClientScanReply: messages.clientScanReply({ ...answered, isWhole: true, status: 'read', page }),
   ReplicaScan: messages.replicaScan({
     requestId,
     wanted,

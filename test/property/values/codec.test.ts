@@ -383,6 +383,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       ),
       needed: count,
       received: count,
+      isWhole: fc.boolean(),
       page: pageOf(optionalBlob),
       load: depth,
     })

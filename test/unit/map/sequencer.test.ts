@@ -98,7 +98,11 @@ class Fixture {
       });
     const startScan: Fake['startScan'] = (...[, settings, onDone]) =>
       this.answer(settings, () =>
-        onDone({ page: { keys: [], records: [], through: null }, coordinator: node }),
+        onDone({
+          page: { keys: [], records: [], through: null },
+          isWhole: true,
+          coordinator: node,
+        }),
       );
     const startPut: Fake['startPut'] = (...[, key, , settings, onDone, onFailed]) => {
       if (key === itemKey) this.writeCount++;

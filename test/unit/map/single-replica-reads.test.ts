@@ -24,7 +24,11 @@ test('single-replica reads go to the replica nodes of the current ring', async (
     },
     scan: async (_wanted: unknown, settings: RequestSettings) => {
       note(settings);
-      return { page: { keys: [], records: [], through: null }, coordinator: members[0]!.address };
+      return {
+        page: { keys: [], records: [], through: null },
+        isWhole: true,
+        coordinator: members[0]!.address,
+      };
     },
   };
   const replication = defaultReplication(members.length);

@@ -75,7 +75,7 @@ test('a full mailbox refuses each request with its reply, under its number', (t)
       fastest: node,
     },
     ClientPut: { ...samples.ClientPutReply, ...nothing, context: [], dot: null },
-    ClientScan: { ...samples.ClientScanReply, ...nothing, page: emptyPage },
+    ClientScan: { ...samples.ClientScanReply, ...nothing, isWhole: false, page: emptyPage },
     ReplicaGet: { ...samples.ReplicaGetReply, status, answers: [] },
     ReplicaPut: { ...samples.ReplicaPutReply, status },
     ReplicaScan: { ...samples.ReplicaScanReply, status, page: emptyPage, epoch: 0 },

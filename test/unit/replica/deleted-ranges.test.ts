@@ -45,7 +45,6 @@ class Machine {
       },
       hints: { hasAny: () => false } as unknown as HintTable,
       deletedRanges,
-      search: { expiredByAllMs: () => 0 },
     });
   }
 

@@ -21,7 +21,7 @@ function itemOf(ticket: number, size = 1): Item {
 }
 
 function open() {
-  const state = { latest: itemOf(1), isLocked: false, isFileBroken: false };
+  const state = { latest: itemOf(1), collectedMs: 0, isLocked: false, isFileBroken: false };
   const stamps = new Uint32Array(SLOT_COUNT);
   /** The items in the client's cache, whether they are valid or not. */
   const cached = new Map<string, CachedItem>();
@@ -33,7 +33,12 @@ function open() {
     },
   };
   const tracker = new CacheTracker(
-    { observeLocks: () => () => {}, mayCache: () => !state.isLocked, peek: () => state.latest },
+    {
+      observeLocks: () => () => {},
+      mayCache: () => !state.isLocked,
+      collectedExpiryMs: () => state.collectedMs,
+      peek: () => state.latest,
+    },
     file as StampWriter,
     (update) => (update.type === 'clear' ? cached.clear() : cached.set(update.key, update)),
   );
@@ -165,4 +170,16 @@ test('caching also ends if the stamp file fails while a full cache is cleared', 
   state.isFileBroken = true;
   await readTwice();
   t.is(cached.size, 0);
+});
+
+test('an item that the nodes may have garbage-collected before its expiry is not cached', async (t) => {
+  const { state, tracker, readTwice, validTicket } = open();
+  state.latest = { ...itemOf(1), expiresMs: 5000 };
+  await readTwice();
+  tracker.clearIfCollectedEarly(1000);
+  t.is(validTicket(), 1);
+  state.collectedMs = 5000;
+  tracker.clearIfCollectedEarly(1000);
+  await readTwice();
+  t.is(validTicket(), null);
 });

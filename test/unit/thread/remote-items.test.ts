@@ -34,6 +34,7 @@ function connect(t: ExecutionContext, limits: Partial<Limits> = {}) {
     {
       cacheSupport: () => ({
         observeLocks: () => () => {},
+        collectedExpiryMs: () => 0,
         mayCache: () => false,
         peek: () => null,
       }),

@@ -55,6 +55,8 @@ export class CacheTracker implements LockObserver {
   private readonly stopObserving: () => void;
   private readonly items = new Map<string, TrackedItem>();
   private bytes = 0;
+  /** The earliest expiry time of the values that were pushed since the cache was last cleared. */
+  private firstExpiryMs = Number.POSITIVE_INFINITY;
   /** True once the tracker is closed or the file has failed. Nothing is cached from then on. */
   private isStopped = false;
 
@@ -135,6 +137,10 @@ export class CacheTracker implements LockObserver {
     const valueBytes = item.value?.length ?? 0;
     if (tracked.isCached || valueBytes > VALUE_BYTES_MAX || !this.sequencer.mayCache(location))
       return;
+    if (item.value !== null) {
+      if (item.expiresMs <= this.sequencer.collectedExpiryMs()) return;
+      this.firstExpiryMs = Math.min(this.firstExpiryMs, item.expiresMs);
+    }
     this.bytes += valueBytes - tracked.valueBytes;
     if (this.bytes > CACHE_BYTES_MAX) {
       this.clear();
@@ -151,6 +157,15 @@ export class CacheTracker implements LockObserver {
     });
   }
 
+  /**
+   * Invalidates all cached items if one of them may look live although the nodes have garbage-collected
+   * it, because their clocks were ahead. Call it before any response renews the client's lease.
+   */
+  clearIfCollectedEarly(wallMs: number): void {
+    const collectedMs = this.sequencer.collectedExpiryMs();
+    if (collectedMs > wallMs && collectedMs >= this.firstExpiryMs) this.clear();
+  }
+
   /** Invalidates all cached items. */
   clear(): void {
     const slotCount = this.items.size;
@@ -162,6 +177,7 @@ export class CacheTracker implements LockObserver {
   private forgetAll(): void {
     this.items.clear();
     this.bytes = 0;
+    this.firstExpiryMs = Number.POSITIVE_INFINITY;
     this.push({ type: 'clear' });
   }
 

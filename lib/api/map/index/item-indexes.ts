@@ -210,7 +210,7 @@ export class ItemIndexes {
     settings: TimedSettings,
   ): Steps<void> {
     const map = this.of(location.recordKey);
-    if (map === null || found.expiresMs <= this.options.time.wallMs) return;
+    if (map === null || found.value === null) return;
     const allEntries = yield* this.readOld(map, found, indexer);
     const locations = [...this.entryLocationsOf(map, location, allEntries).values()];
     for (const index of allEntries === null ? map.indexes : []) {
@@ -242,11 +242,16 @@ export class ItemIndexes {
   ): Steps<void> {
     const map = this.of(location.recordKey);
     if (map === null) return;
-    const { time, nextSequenceNumber } = this.options;
-    const isThere = found.expiresMs > time.wallMs;
-    const entries = isThere ? yield* this.readOld(map, found, indexer) : null;
-    if (this.entryLocationsOf(map, location, entries).has(entry.recordKey)) return;
-    yield* this.remove(entry, nextSequenceNumber(found.sequenceNumber, settings), settings);
+    const { time, requests, nextSequenceNumber } = this.options;
+    const entries = yield* this.readOld(map, found, indexer);
+    const isMatch = this.entryLocationsOf(map, location, entries).has(entry.recordKey);
+    const { expiresMs } = found;
+    if (isMatch && expiresMs > time.wallMs) return;
+    const sequenceNumber = nextSequenceNumber(found.sequenceNumber, settings);
+    // The entry of an expired item gets the same expiry, so both reappear if the clock is set back.
+    if (isMatch)
+      yield* requests.store(entry, { sequenceNumber, value: NO_BYTES, expiresMs }, settings);
+    else yield* this.remove(entry, sequenceNumber, settings);
   }
 
   // ---------------------------------------------------- Loading and storing index definitions

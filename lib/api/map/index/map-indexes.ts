@@ -406,7 +406,8 @@ async function eachRecord(
 ): Promise<void> {
   const range = { from: prefix as RecordKey, to: keyAfterPrefix(prefix) as RecordKey };
   const limit = Number.POSITIVE_INFINITY;
-  const keys = reader.keys({ ...range, order: 'ascending', limit });
+  // An expired item becomes visible again if the clock is set back, and then needs its index entries.
+  const keys = reader.keys({ ...range, order: 'ascending', limit, includesExpired: true });
   for await (const part of regroup(keys, PARALLEL_COUNT)) {
     await inParallel(part, PARALLEL_COUNT, ({ key, partition }) =>
       work({ partition, recordKey: key }),
