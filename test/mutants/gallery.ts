@@ -11,6 +11,7 @@ import { directWriteMutants } from './gallery/direct-writes.ts';
 import { diskMutants } from './gallery/disks.ts';
 import { hintMutants } from './gallery/hints.ts';
 import { jobMutants } from './gallery/jobs.ts';
+import { listingMutants } from './gallery/listings.ts';
 import { mapMutants } from './gallery/maps.ts';
 import { quorumMutants } from './gallery/quorums.ts';
 import { requestMutants } from './gallery/requests.ts';
@@ -29,6 +30,7 @@ export const gallery: readonly Mutant[] = [
   ...antiEntropyMutants,
   ...ringMutants,
   ...mapMutants,
+  ...listingMutants,
   ...directWriteMutants,
   ...diskMutants,
   ...jobMutants,

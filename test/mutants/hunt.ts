@@ -55,7 +55,12 @@ export interface Outcome extends HuntResult {
 /**
  * The default plan overrides. Many short runs find more bugs than a few long ones in the same time.
  */
-const short: Partial<Plan> = { rounds: 1, durationMs: 2_000, operationsPerSecond: 300 };
+const short: Partial<Plan> = {
+  rounds: 1,
+  durationMs: 2_000,
+  operationsPerSecond: 300,
+  scanShare: 0,
+};
 
 /** Returns the number of the violated invariant, such as `I4` for `I4 convergence`. */
 function invariantOf({ checker }: Found): string {

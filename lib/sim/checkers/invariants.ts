@@ -14,7 +14,7 @@
  * | I5 | Siblings are concurrent. | always | `lib/sim/checkers/oracle.ts` |
  * | I6 | A dot is never reused for another write. | always | same as above |
  * | I7 | Sessions provide read-your-writes and monotonic reads. | always | same as above |
- * | I8 | With strict quorums and R + W > N, a read sees every write acknowledged before it began. | always | same as above |
+ * | I8 | With strict quorums and R + W > N, a get or scan sees every write acknowledged before it began. | always | same as above |
  * | I9 | Counters apply every increment exactly once. | in a test | `test/sim/counters.test.ts` |
  * | I10 | Replication is idempotent: a redelivered write changes nothing. | after recovery | `lib/sim/checkers/redundant-write-checker.ts` |
  * | I11 | Every Merkle tree matches the stored records. | after recovery | `lib/sim/checkers/hash-trees.ts` |
@@ -25,7 +25,7 @@
  * | I16 | The same seed gives the same run. | in a sample of seeds | `lib/sim/swarm/determinism.ts` |
  * | I17 | Surviving nodes serve every key for which they can form a quorum. | after most nodes have failed | `lib/sim/swarm/liveness.ts` |
  * | I18 | A write that failed with a definite error was not applied on any node. | always | `lib/sim/checkers/oracle.ts` |
- * | I19 | Map operations are linearizable, and transactions are atomic. | after each round | `lib/sim/checkers/item-history.ts` |
+ * | I19 | Map operations are linearizable, transactions are atomic, and scans miss no completed write. | after each round | `lib/sim/checkers/item-history.ts` |
  * | I20 | The value that a map returns changes only through a write, even across a process crash. | after each round | same as above |
  * | I21 | Requests complete promptly if one node is isolated and the others form a quorum. | after recovery | `lib/sim/swarm/isolated-node.ts` |
  * | I22 | A watch delivers every change exactly once and in order. | always | `lib/sim/checkers/watch-checker.ts` |

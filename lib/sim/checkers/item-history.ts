@@ -48,7 +48,7 @@ export class ItemOperation {
   /** The sequence number of the operation's writes, or 0 while it is unknown. */
   sequenceNumber = 0;
   endedMs = Number.POSITIVE_INFINITY;
-  outcome: 'open' | 'done' | 'failed' = 'open';
+  outcome: 'open' | 'done' | 'failed' | 'scanned' = 'open';
   /**
    * True if the operation is known to have been applied, which also confirms the values that it
    * read.
@@ -126,7 +126,8 @@ export class ItemOperation {
   /**
    * Records the result of the operation.
    * @param outcome `open` means that the operation is in doubt: it may or may not have been
-   * applied.
+   * applied. `scanned` marks a scan, which must not be stale. It may see a write that is still in
+   * flight, so later operations are not compared with it.
    */
   end(outcome: ItemOperation['outcome'], nowMs: number, sequenceNumber = 0): void {
     this.outcome = outcome;
@@ -226,7 +227,8 @@ export class ItemHistory {
     for (const operation of operations.toSorted((a, b) => a.beganMs - b.beganMs)) {
       end(operation.beganMs);
       if (newest !== null && operation.isBefore(newest, key, operations)) {
-        return `o${operation.id} started after ${nameOf(newest)} had completed, but is ordered before it`;
+        const kind = operation.outcome === 'scanned' ? 'the scan ' : '';
+        return `${kind}o${operation.id} started after ${nameOf(newest)} had completed, but is ordered before it`;
       }
     }
     end(Number.POSITIVE_INFINITY);

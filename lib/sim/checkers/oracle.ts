@@ -236,6 +236,19 @@ export class Oracle {
     return read.seen;
   }
 
+  /**
+   * Records and checks a scan that did not list the key. Scans omit tombstones, so any stored delete
+   * may account for the writes that it replaced.
+   */
+  endUnlisted(read: Read, timeMs: number): void {
+    this.closeRead(read, 'ok', timeMs);
+    this.reads++;
+    const { history, isRegular } = read;
+    if (!isRegular || !this.isHistoryWithinModel(history)) return;
+    const deletes = history.committedWrites().filter(({ isDelete }) => isDelete);
+    this.checkRegularity(read, history.uncovered(deletes, history.missedBy(read)));
+  }
+
   /** Records that a read failed with an error. */
   failRead(read: Read, timeMs: number = this.nowMs): void {
     this.closeRead(read, 'fail', timeMs);

@@ -4,6 +4,8 @@
  */
 import type { ActorAddress } from '../../core/base/address.ts';
 import { describeAddress } from '../../core/protocol/describe.ts';
+import type { Plan } from '../plan/plan.ts';
+import { damageOf } from './fault-model.ts';
 import type { FaultScope } from './fault-scope.ts';
 
 /** The maximum uptime of a node between two crashes in a crash loop. */
@@ -15,6 +17,32 @@ const BOUNCE_MS_MAX = 200;
 const ABSENCE_PERIOD_COUNT_MAX = 8;
 /** The maximum clock skew in either direction, which is one hour. */
 const SKEW_MS_MAX = 3_600_000;
+/** The TTL of map items in a run with {@link hasExpirySteps}. No ordinary skew reaches it. */
+export const ITEM_TTL_MS = 4 * SKEW_MS_MAX;
+
+/**
+ * True if map items have a TTL, and the first node's clock steps forward or backward by more than
+ * that TTL. Each write must also reach another node, whose clock prevents an early garbage
+ * collection, so the ring must not shrink and no store may lose data.
+ */
+export function hasExpirySteps({
+  scanShare = 0,
+  faults,
+  n,
+  nodes,
+  disks = 0,
+  durability,
+}: Plan): boolean {
+  const keepsReplicas = faults.every(
+    (kind) => kind !== 'leave' && damageOf(kind, durability) === 'none',
+  );
+  const isReplicated = Math.min(n, nodes) > 1 && disks === 0 && keepsReplicas;
+  return (
+    scanShare > 0 &&
+    faults.some((kind) => kind === 'clock-jump' || kind === 'clock-skew') &&
+    isReplicated
+  );
+}
 
 export class ProcessFaults {
   private readonly scope: FaultScope;
@@ -99,7 +127,10 @@ export class ProcessFaults {
     const { world, random } = scope;
     const node = random.pick(world.nodes);
     const reachMs = random.pick([10, 1_000, SKEW_MS_MAX]);
-    const skewMs = random.int(2 * reachMs + 1) - reachMs;
+    const passesExpiry = node === world.nodes[0] && hasExpirySteps(scope.plan);
+    const skewMs = passesExpiry
+      ? random.pick([2, -2]) * ITEM_TTL_MS
+      : random.int(2 * reachMs + 1) - reachMs;
     const isFrozen = kind === 'clock-freeze';
     scope.recordFault(kind, `${describeAddress(node)}, ${isFrozen ? 'frozen' : `${skewMs} ms`}`);
     world.setClock(node, isFrozen ? { isFrozen } : { skewMs });

@@ -57,6 +57,7 @@ const checks: { readonly [Name in keyof Plan]?: Check } = {
   sessionShare: fraction,
   mapSessions: (name, value) => value === undefined || checkInteger(name, value, 0, 1_000),
   directWriteShare: (name, value) => value === undefined || fraction(name, value),
+  scanShare: (name, value) => value === undefined || fraction(name, value),
   timeoutMs: number(1, 3_600_000),
   lastWriterWins: checkBoolean,
   hedgeAfterMs: checkHedge,

@@ -74,6 +74,7 @@ function draw(seed: number): Plan {
     sessionShare: of('sessionShare').pick([0, 0, 0.2, 0.5, 1]),
     mapSessions: of('mapSessions').pick([0, 0, 1, 3, 8]),
     directWriteShare: of('directWriteShare').pick([0, 0.5, 1, 1]),
+    scanShare: of('scanShare').pick([0, 0.1, 0.3]),
     timeoutMs: drawLogUniform(of('timeoutMs'), 100, 4_000),
     lastWriterWins: of('lastWriterWins').chance(0.08),
     siblingCountMax: of('siblingCountMax').pick([2, 4, 8, 100, 100, 100]),

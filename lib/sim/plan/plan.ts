@@ -186,6 +186,13 @@ export interface Plan
    */
   readonly directWriteShare?: number;
   /**
+   * The fraction of operations that scan a bucket or map. A scan must either fail or agree with what
+   * a get may return.
+   *
+   * @default 0
+   */
+  readonly scanShare?: number;
+  /**
    * The fraction of simulated users that use a `Session`, which guarantees monotonic reads and
    * read-your-writes.
    */

@@ -23,6 +23,7 @@ const CLOCK_LAG_MS = 120_000;
  */
 export class MapProcess {
   readonly sequencer: Sequencer;
+  readonly client: SequencerEnvironment['client'];
   /**
    * One callback for each operation in flight, which abandons the operation if the process crashes.
    */
@@ -42,7 +43,7 @@ export class MapProcess {
       };
     const lagMs = Math.floor(plan.seed / 4) % LAGGING_RUNS === 0 ? CLOCK_LAG_MS : 0;
     const { signal } = this.aborter;
-    const gated: SequencerEnvironment['client'] = {
+    this.client = {
       get ring() {
         return client.ring;
       },
@@ -75,7 +76,7 @@ export class MapProcess {
         client.startRepair({ ...repair, signal }, whileAlive(onDone), whileAlive(onFailed)),
     };
     this.sequencer = new Sequencer({
-      client: gated,
+      client: this.client,
       time: {
         get nowMs() {
           return world.nowMs;

@@ -9,7 +9,7 @@
  */
 
 import type { RequestSettings } from '../../api/client/client.ts';
-import type { Item } from '../../api/map/item.ts';
+import { findItem, type Item, writeAsItem } from '../../api/map/item.ts';
 import { type NewValue, REMOVAL } from '../../api/map/item-change.ts';
 import type { ItemLocation } from '../../api/map/item-requests.ts';
 import { majorityOf } from '../../api/map/quorum.ts';
@@ -30,7 +30,9 @@ import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';
 import { defineIndexes, missingEntry, sessionIndexer } from '../checkers/index-entries.ts';
 import { type FoundValue, ItemHistory, type ItemOperation } from '../checkers/item-history.ts';
+import { hasExpirySteps, ITEM_TTL_MS } from '../faults/process-faults.ts';
 import type { Plan } from '../plan/plan.ts';
+import { listedRecord } from './listed-record.ts';
 import { MapProcess } from './map-process.ts';
 
 interface MapSessionsOptions extends SharedRun {
@@ -86,7 +88,6 @@ const DRAIN_MS_MAX = 120_000;
  * may be missing.
  */
 const RECOVERING_DRAIN_MS_MAX = 2_000;
-const TTL_MS = Number.POSITIVE_INFINITY;
 
 /**
  * Returns the number of map sessions in a plan, or 0 if its limits do not allow a concurrent
@@ -122,6 +123,7 @@ export class MapSessions {
   private readonly options: MapSessionsOptions;
   private readonly locations: readonly ItemLocation[];
   private readonly history = new ItemHistory();
+  private readonly ttlMs: number;
   private process: MapProcess;
   /** All processes of the run so far, including the current one, oldest first. */
   private readonly processes: MapProcess[] = [];
@@ -136,6 +138,7 @@ export class MapSessions {
   constructor(options: MapSessionsOptions) {
     const { world } = options;
     this.options = options;
+    this.ttlMs = hasExpirySteps(options.plan) ? ITEM_TTL_MS : NO_EXPIRY;
     this.locations = itemKeysOf(world.ring).map(({ key, partition }) => ({
       partition,
       recordKey: key,
@@ -323,6 +326,11 @@ export class MapSessions {
       this.readEntry(random.pick(this.locations), () => this.scheduleNext());
       return;
     }
+    const { scanShare = 0 } = plan;
+    if (scanShare > 0 && plan.isWithinModel && random.chance(scanShare)) {
+      this.scan(random.pick(this.locations));
+      return;
+    }
     const count = random.pick([1, 1, 1, 2, 3]);
     const locations = random.shuffle(this.locations).slice(0, count);
     const operation = this.begin(locations.map(({ recordKey }) => recordKey));
@@ -354,9 +362,29 @@ export class MapSessions {
     });
   }
 
+  /** Looks for an item in a scan, which must not miss the result of any completed operation (I19). */
+  private scan(location: ItemLocation): void {
+    const { world, random, sometimes } = this.options;
+    const {
+      process: { sequencer, client },
+      settings,
+    } = this;
+    const operation = this.begin([location.recordKey]);
+    function* steps(): ReturnType<typeof listedRecord> {
+      yield* sequencer.ready(settings);
+      return yield* listedRecord(client, location, settings, random);
+    }
+    this.follow(operation, steps(), (record) => {
+      sometimes('maps: a scan is checked', record !== 'omitted');
+      if (record !== 'omitted')
+        operation.found = [foundValueOf(writeAsItem(findItem(record, false)))];
+      operation.end('scanned', world.nowMs);
+    });
+  }
+
   private set(location: ItemLocation, operation: ItemOperation): void {
     operation.writes = operation.keys;
-    const next = newValue(operation.id);
+    const next = newValue(operation.id, this.ttlMs);
     this.follow(
       operation,
       this.process.sequencer.set('set', location, next, this.settings),
@@ -385,7 +413,7 @@ export class MapSessions {
         if (isKept(index)) return null;
         return operation.deletes.includes(key)
           ? { ...REMOVAL, indexer: sessionIndexer }
-          : newValue(operation.id);
+          : newValue(operation.id, this.ttlMs);
       });
     };
     if (kind === 'read' && locations.length === 1) {
@@ -461,9 +489,9 @@ export class MapSessions {
 const ABORTED_UPDATE = new Error('refused');
 
 /** Returns a value that encodes the ID of the operation that writes it. */
-function newValue(operation: number): NewValue {
+function newValue(operation: number, ttlMs: number): NewValue {
   const value = new Uint8Array([operation, operation >>> 8, operation >>> 16]);
-  return { value, ttlMs: TTL_MS, expiresMs: NO_EXPIRY, indexer: sessionIndexer };
+  return { value, ttlMs, expiresMs: NO_EXPIRY, indexer: sessionIndexer };
 }
 
 function foundValueOf({ value, ticket: sequenceNumber }: Item): FoundValue {

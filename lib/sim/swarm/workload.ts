@@ -25,6 +25,7 @@ import type {
   RequestSettings,
 } from '../../api/client/client.ts';
 import { SessionKey, sessionContext } from '../../api/client/session.ts';
+import { run } from '../../api/map/steps.ts';
 import type { ActorAddress, RequestId } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import type { Prng } from '../../core/base/prng.ts';
@@ -38,6 +39,7 @@ import type { SharedRun } from '../checkers/checked-run.ts';
 import type { DotBinder } from '../checkers/dot-binder.ts';
 import type { Read, Write } from '../checkers/oracle.ts';
 import { isQuorumRead, type LocatedKey } from '../plan/buckets.ts';
+import { listedRecord } from './listed-record.ts';
 
 interface WorkloadOptions extends SharedRun {
   readonly dots: DotBinder;
@@ -227,6 +229,8 @@ class SwarmSession {
     const { random, workload } = this;
     const { plan, keys } = workload.options;
     const located = random.pick(keys);
+    const { scanShare = 0 } = plan;
+    if (scanShare > 0 && random.chance(scanShare)) return this.scan(located);
     if (random.chance(plan.readShare)) return this.read(located, false);
     if (random.chance(plan.blindShare)) return this.write(located, null);
     if (!random.chance(plan.staleShare)) return this.read(located, true);
@@ -275,6 +279,33 @@ class SwarmSession {
     );
   }
 
+  /** Looks for a key in a scan, whose result the oracle checks like that of a get. */
+  private scan(located: LocatedKey): void {
+    const { oracle, world, model, sometimes } = this.workload.options;
+    const { key, partition, bucket } = located;
+    const settings = this.drawSettings(located, EMPTY_VECTOR);
+    const isRegular = isQuorumRead(bucket, settings.replication.r) && model.isIntact(partition);
+    const read = oracle.beginRead(key, isRegular, world.nowMs);
+    const end = (record: Uint8Array | null | 'omitted' | 'failed') => {
+      this.workload.inFlightCount--;
+      const isRead = typeof record !== 'string';
+      sometimes('sessions: a scan is checked', isRead);
+      if (isRead) {
+        const checked = this.downgradeIfDegraded(located, read);
+        if (record === null) oracle.endUnlisted(checked, world.nowMs);
+        else oracle.endRead(checked, decodeVersionSet(record), world.nowMs);
+      } else oracle.failRead(read, world.nowMs);
+      this.log(() => `scanned for ${describeKey(key)}${isRead ? '' : `: ${record}`}`);
+      this.scheduleNext(isRead ? 0 : FAILURE_BACKOFF_MS);
+    };
+    this.begin();
+    const steps = listedRecord(this.client, { partition, recordKey: key }, settings, this.random);
+    run(steps, end, (error) => {
+      if (!isRingletError(error)) throw error;
+      end('failed');
+    });
+  }
+
   private onRead(
     located: LocatedKey,
     read: Read,
@@ -317,7 +348,7 @@ class SwarmSession {
   private downgradeIfDegraded(located: LocatedKey, read: Read): Read {
     const { oracle, model } = this.workload.options;
     if (!read.isRegular || model.isIntact(located.partition)) return read;
-    return oracle.beginRead(located.key, false, read.beganMs, this.index, read.isToken);
+    return oracle.beginRead(located.key, false, read.beganMs, read.session, read.isToken);
   }
 
   private onReadFailed(read: Read, error: RingletError): void {

@@ -1,0 +1,50 @@
+/**
+ * Reads a key through a scan instead of a get. The workloads pass the result to the checkers of
+ * gets, so a scan must either fail or return what a get may return (I3, I8, I19).
+ */
+import { keyAfterPrefix } from '../../api/bucket/scan.ts';
+import type { Client, RequestSettings, ScanResult } from '../../api/client/client.ts';
+import type { ItemLocation } from '../../api/map/item-requests.ts';
+import { type Steps, wait } from '../../api/map/steps.ts';
+import { keyAfter, keyOrders, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
+import type { Prng } from '../../core/base/prng.ts';
+import type { PageRequest } from '../../core/protocol/messages.ts';
+
+const PAGE_BYTES_MAX = 64 * 1024;
+
+/**
+ * Scans the key's bucket or map in the key's partition, with a random order and page size.
+ *
+ * @returns the key's record, `null` if the scan does not list the key, or `'omitted'` if it lists
+ * the key without its record, which a listing then reads with a get
+ */
+export function* listedRecord(
+  client: Pick<Client, 'startScan'>,
+  { partition, recordKey }: ItemLocation,
+  settings: RequestSettings,
+  random: Prng,
+): Steps<Uint8Array | null | 'omitted'> {
+  const prefix = recordKey.slice(0, 1 + splitRecordKey(recordKey).name.length);
+  let wanted: PageRequest = {
+    partition,
+    from: prefix as RecordKey,
+    to: keyAfterPrefix(prefix) as RecordKey,
+    order: random.pick(keyOrders),
+    countMax: random.pick([1, 2, 64]),
+    bytesMax: PAGE_BYTES_MAX,
+    keysOnly: false,
+  };
+  while (wanted.from <= recordKey && recordKey < wanted.to) {
+    const { page } = yield* wait<ScanResult>((onDone, onFailed) =>
+      client.startScan(wanted, settings, onDone, onFailed),
+    );
+    const index = page.keys.indexOf(recordKey);
+    if (index >= 0) return page.records[index] ?? 'omitted';
+    if (page.through === null) break;
+    wanted =
+      wanted.order === 'ascending'
+        ? { ...wanted, from: keyAfter(page.through) }
+        : { ...wanted, to: page.through };
+  }
+  return null;
+}

@@ -1,0 +1,80 @@
+/** Mutants of scans, which make a listing disagree with gets of the same keys. */
+import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import { type Mutant, threeCopies } from '../mutant.ts';
+
+/** A plan with many scans of a map, and with replicas that stay stale for a long time. */
+const scans: Partial<Plan> = {
+  ...threeCopies,
+  nodes: 3,
+  dw: 2,
+  strict: true,
+  buckets: 1,
+  ownQuorumShare: 0,
+  sessions: 1,
+  partitions: 8,
+  mapSessions: 8,
+  scanShare: 0.6,
+  operationsPerSecond: 200,
+  isWithinModel: true,
+  timeoutMs: 400,
+  antiEntropyMs: 5_000,
+  faultsPerSecond: 16,
+};
+
+export const listingMutants: readonly Mutant[] = [
+  {
+    id: 'scan-trusts-a-wiped-node',
+    bug: 'a scan of a map succeeds with a wiped and a stale replica while the current one is unreachable',
+    checkers: ['I19'],
+    changes: [
+      {
+        file: 'actors/request/scan-coordinator.ts',
+        replace: 'isWhole: isRead && isReliableQuorum(tally, scan.behind.length),',
+        by: 'isWhole: isRead,',
+      },
+    ],
+    plan: { ...scans, faults: ['wipe', 'crash', 'partition'] },
+    seedCountMax: 400,
+  },
+  {
+    id: 'scan-expires-by-node-clock',
+    bug: 'a node whose clock is ahead takes values for deleted, and its scans skip them from then on',
+    checkers: ['I19'],
+    changes: [
+      {
+        file: 'actors/replica/page-reader.ts',
+        replace: 'let deletedCount = countLeadingDeleted(page);',
+        by: `let deletedCount = [...page.records, null].findIndex(
+          (record, index) => record === null || !hasNoValue(page.keys[index], record, context.wallMs - 60_000));`,
+      },
+      // This change is harmless on its own. It lets scans skip keys although the map has only a few.
+      {
+        file: 'actors/replica/deleted-ranges.ts',
+        replace: 'KEPT_COUNT = 16;',
+        by: 'KEPT_COUNT = 0;',
+      },
+    ],
+    plan: {
+      ...scans,
+      buggify: false,
+      faults: ['clock-skew', 'clock-jump', 'loss'],
+      loss: 0.2,
+      directWriteShare: 0,
+    },
+    seedCountMax: 400,
+  },
+  {
+    id: 'deleted-range-hides-a-write',
+    bug: 'a write does not split a deleted range, so scans of a bucket skip its key',
+    checkers: ['I8'],
+    changes: [
+      {
+        file: 'actors/replica/own-records.ts',
+        replace: '    deletedRanges.onChange(partition, key, after);\n',
+        by: '',
+      },
+    ],
+    plan: { ...scans, mapSessions: 0, faults: [] },
+    seedCountMax: 20,
+  },
+];
