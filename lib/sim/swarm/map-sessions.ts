@@ -365,10 +365,8 @@ export class MapSessions {
   /** Looks for an item in a scan, which must not miss the result of any completed operation (I19). */
   private scan(location: ItemLocation): void {
     const { world, random, sometimes } = this.options;
-    const {
-      process: { sequencer, client },
-      settings,
-    } = this;
+    const { sequencer, client } = this.process;
+    const { settings } = this;
     const operation = this.begin([location.recordKey]);
     function* steps(): ReturnType<typeof listedRecord> {
       yield* sequencer.ready(settings);
