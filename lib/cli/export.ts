@@ -125,7 +125,15 @@ async function writeLines(
     output.remark(
       `Exported ${plural(count, 'key')}.${isDoubtful ? ` Check the name of the ${named}.` : ''}`,
     );
-    return hintCount === 0 ? ExitStatus.Ok : ExitStatus.Failed;
+    // A bucket with a lower replication factor than the cluster's may have keys only on these nodes.
+    const hasBuckets = bucket.length > 0 || map.length === 0;
+    const down = hasBuckets ? cluster.nodeIds.filter((id) => !cluster.node(id).isUp) : [];
+    if (down.length > 0) {
+      output.remark(
+        `Warning: Keys of buckets may be missing from the export, because these nodes are down: ${down.join(', ')}. Export again when all nodes are up.`,
+      );
+    }
+    return hintCount === 0 && down.length === 0 ? ExitStatus.Ok : ExitStatus.Failed;
   });
 }
 

@@ -3,6 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import { backup } from '../../lib/cli/backup.ts';
+import { exportDirectory } from '../../lib/cli/export.ts';
 import { Cluster } from '../../lib/index.ts';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { createOutput } from '../../lib/terminal/output.ts';
@@ -125,6 +126,18 @@ test('a backup without one node fails, and the last backup with that node is kep
   t.deepEqual([await run(), await run()], [ExitStatus.Failed, ExitStatus.Failed]);
   t.is(fs.readdirSync(target).length, 2);
   t.true(fs.existsSync(path.join(target, complete!, 'c.db')));
+});
+
+test('an export that may miss the keys of a node that is down exits with 1', async (t) => {
+  const parent = quickFolder(t);
+  const nodes = [...'abc'].map((id) => ({ id, folder: path.join(parent, id) }));
+  await (await Cluster.open({ nodes, threads: 0 })).close();
+  const given = { bucket: [], replication: { n: 3, r: 2, w: 2 } };
+  const run = (name: string) =>
+    exportDirectory(nodes[0]!.folder, path.join(parent, name), given, session);
+  t.is(await run('complete.jsonl'), ExitStatus.Ok);
+  fs.rmSync(nodes[2]!.folder, { recursive: true });
+  t.is(await run('partial.jsonl'), ExitStatus.Failed);
 });
 
 test('restoring a backup does not exempt it from retention', async (t) => {
