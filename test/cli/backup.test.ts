@@ -6,6 +6,7 @@ import { backup } from '../../lib/cli/backup.ts';
 import { exportDirectory } from '../../lib/cli/export.ts';
 import { Cluster } from '../../lib/index.ts';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
+import { parseReplication } from '../../lib/terminal/options.ts';
 import { createOutput } from '../../lib/terminal/output.ts';
 import { quickFolder } from '../helpers/store/quick-folder.ts';
 
@@ -132,7 +133,7 @@ test('an export that may miss the keys of a node that is down exits with 1', asy
   const parent = quickFolder(t);
   const nodes = [...'abc'].map((id) => ({ id, folder: path.join(parent, id) }));
   await (await Cluster.open({ nodes, threads: 0 })).close();
-  const given = { bucket: [], replication: { n: 3, r: 2, w: 2 } };
+  const given = { bucket: [], replication: parseReplication('3,2,2') };
   const run = (name: string) =>
     exportDirectory(nodes[0]!.folder, path.join(parent, name), given, session);
   t.is(await run('complete.jsonl'), ExitStatus.Ok);
