@@ -44,6 +44,8 @@ interface InDoubtWritesOptions {
   readonly nextSequenceNumber: (above: number, settings: TimedSettings) => number;
   /** Returns the settings for a background request. */
   readonly settings: () => TimedSettings;
+  /** Called after partitions have been cleared, which may have made new items visible. */
+  readonly onResolved: () => void;
 }
 
 /** A replica node that has not responded within this time is treated as unreachable. */
@@ -147,10 +149,12 @@ export class InDoubtWrites {
       'Resolving in-doubt map writes after a crash',
     );
     for (let retryCount = 0; ; retryCount++) {
+      const { size } = this.partitions;
       for (const partition of [...this.partitions]) {
         if (this.isClosed) return;
         if (yield* this.compare(partition)) this.partitions.delete(partition);
       }
+      if (this.partitions.size < size) this.options.onResolved();
       if (this.partitions.size === 0) return;
       const problem = `The replicas of ${this.partitions.size} partitions cannot be compared`;
       const advice = 'Restart or replace the nodes that are down. Map reads are slower until then.';

@@ -176,8 +176,10 @@ export class Sequencer {
       replication,
       nextSequenceNumber,
       settings,
+      onResolved: () => this.indexes.onInDoubtResolved(),
     });
     this.indexes = new ItemIndexes({
+      isSettled: () => this.isSettled,
       requests,
       ring,
       time,

@@ -8,6 +8,9 @@
  *
  * Invariant: if an item is written without entries, because the writer lacks the codec to decode
  * its value, the map's indexes are first marked incomplete. They are then backfilled again.
+ *
+ * After a crash, a backfill can miss an in-doubt item on a node that is down. Its result is then
+ * provisional: it is kept only in memory, and is discarded when in-doubt writes are resolved.
  */
 
 import {
@@ -59,8 +62,8 @@ interface IndexedMap extends DeclaredIndexes {
 export interface IndexBackfill {
   readonly ids: readonly number[];
   /**
-   * The map's count of writes without index entries when the backfill started. If it has grown by
-   * the end, the backfill must be repeated.
+   * How often items may have appeared without index entries before the backfill started. If the
+   * count has grown by the end, the backfill must be repeated.
    */
   readonly unknownCount: number;
 }
@@ -72,6 +75,8 @@ interface ItemIndexesOptions {
   /** The partition that stores the index definitions. */
   readonly partition: PartitionId;
   readonly nextSequenceNumber: (above: number, settings: TimedSettings) => number;
+  /** Returns true if no in-doubt writes can exist. */
+  readonly isSettled: () => boolean;
   /** Acquires the lock of a key. The caller must {@link unlock} it. */
   readonly lock: (key: RecordKey, settings: TimedSettings) => Steps<void>;
   readonly unlock: (key: RecordKey) => void;
@@ -83,6 +88,10 @@ const decoder = new TextDecoder();
 export class ItemIndexes {
   private readonly options: ItemIndexesOptions;
   private readonly maps = new Map<string, IndexedMap>();
+  /** The IDs of the indexes that are provisionally complete, by map. */
+  private readonly provisional = new Map<string, readonly number[]>();
+  /** The number of calls of {@link onInDoubtResolved}. */
+  private resolutionCount = 0;
 
   constructor(options: ItemIndexesOptions) {
     this.options = options;
@@ -101,7 +110,16 @@ export class ItemIndexes {
 
   /** Returns the indexes of a map, given its name as it is encoded in record keys. */
   indexesOf(map: string): readonly MapIndex[] {
-    return this.maps.get(map)?.indexes ?? [];
+    const present = this.maps.get(map);
+    if (present === undefined) return [];
+    const ids = this.provisional.get(map);
+    return (ids === undefined ? present : withCompleteIndexes(present, ids)).indexes;
+  }
+
+  /** Invalidates the backfills that are provisional or in progress, because items may have appeared. */
+  onInDoubtResolved(): void {
+    this.resolutionCount++;
+    this.provisional.clear();
   }
 
   // ------------------------------------------------------- Writing and removing index entries
@@ -340,10 +358,10 @@ export class ItemIndexes {
   /** Starts a backfill, or returns `null` if all indexes of the map are complete. */
   beginFill(map: string): IndexBackfill | null {
     const present = this.maps.get(map);
-    const ids = present?.indexes.flatMap(({ id, isWhole }) => (isWhole ? [] : [id])) ?? [];
+    const ids = this.indexesOf(map).flatMap(({ id, isWhole }) => (isWhole ? [] : [id]));
     return present === undefined || ids.length === 0
       ? null
-      : { ids, unknownCount: present.unknownCount };
+      : { ids, unknownCount: present.unknownCount + this.resolutionCount };
   }
 
   /**
@@ -360,8 +378,10 @@ export class ItemIndexes {
     settings: TimedSettings,
   ): Steps<void> {
     const present = this.maps.get(map);
-    if (present === undefined || present.unknownCount !== unknownCount) return;
-    yield* this.save(withCompleteIndexes(present, ids), settings);
+    if (present === undefined || present.unknownCount + this.resolutionCount !== unknownCount)
+      return;
+    if (this.options.isSettled()) yield* this.save(withCompleteIndexes(present, ids), settings);
+    else this.provisional.set(map, [...(this.provisional.get(map) ?? []), ...ids]);
   }
 
   private markIncomplete(map: string, settings: TimedSettings): Steps<void> {
@@ -371,6 +391,7 @@ export class ItemIndexes {
   private *markIncompleteLocked(map: string, settings: TimedSettings): Steps<void> {
     const present = this.maps.get(map);
     if (present === undefined) return;
+    this.provisional.delete(map);
     const unknownCount = present.unknownCount + 1;
     const indexes = present.indexes.map((index) => ({ ...index, isWhole: false }));
     const isKnown = present.indexes.every(({ isWhole }) => !isWhole);
