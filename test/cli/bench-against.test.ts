@@ -92,6 +92,17 @@ testWithRedis('Redis: the benchmark stays below maxmemory, and evicts nothing', 
   }
 });
 
+testWithRedis('Redis: without INFO and CONFIG, every database must be empty', async (t) => {
+  const hidden = ['INFO', 'CONFIG'].flatMap((name) => ['--rename-command', name, '']);
+  const { port } = await startRedis(t, hidden);
+  const run = () => runBriefly([...COUNTED, '--against', `redis://127.0.0.1:${port}`]);
+  t.like(await run(), { status: 0 });
+  await ask(port, [['SELECT', '15'], ['SET', 'mine', 'kept'], ['QUIT']]);
+  const { status, stderr } = await run();
+  t.is(status, 2);
+  t.regex(stderr, /rejects INFO/);
+});
+
 testWithRedis('Redis: Ctrl-C removes the keys, and a stopped server is reported', async (t) => {
   const { port, child } = await startRedis(t, ['--rename-command', 'CONFIG', '']);
   const args = [...SMALL, '--duration', '1h', '--against', `redis://127.0.0.1:${port}`];

@@ -4,6 +4,7 @@
  *
  * Invariant: a record is inserted only if a recent `INFO` has shown room for it.
  */
+import { messageOf } from '../../../core/errors.ts';
 import { formatCount } from '../../../terminal/output.ts';
 import type { BenchPlan } from '../plan.ts';
 import { StoreError } from '../store.ts';
@@ -20,6 +21,8 @@ const ALLOCATION_FACTOR = 1.25;
 const HEADROOM_FRACTION = 0.1;
 /** The fraction of the free memory that may be filled before the server is asked again. */
 const CREDIT_FRACTION = 0.25;
+/** A server with more databases than this is not searched for keys, and is assumed to have some. */
+const DATABASE_COUNT_MAX = 1024;
 
 export type RedisLoad = Pick<BenchPlan, 'workload' | 'clients'>;
 
@@ -34,11 +37,16 @@ export class RedisMemory {
 
   /**
    * Checks that the workload's initial records fit. Returns `null` if there is no limit to watch.
+   * @param database The database that the connection has selected.
    * @throws {StoreError}
    */
-  static async check(connection: RedisConnection, load: RedisLoad): Promise<RedisMemory | null> {
+  static async check(
+    connection: RedisConnection,
+    database: number,
+    load: RedisLoad,
+  ): Promise<RedisMemory | null> {
     const info = await askIfAllowed(connection, 'INFO', 'memory');
-    if (info === null) await checkWithoutInfo(connection);
+    if (info === null) await checkWithoutInfo(connection, database);
     if (Number(infoField(info, 'maxmemory')) === 0) return null;
     const memory = new RedisMemory(connection, load);
     const room = await memory.readRoom();
@@ -92,12 +100,31 @@ export class RedisMemory {
 }
 
 /** Accepts a server that hides its memory usage only if it does not evict, or has nothing to evict. */
-async function checkWithoutInfo(connection: RedisConnection): Promise<void> {
+async function checkWithoutInfo(connection: RedisConnection, database: number): Promise<void> {
   const limit = await readConfig(connection, 'maxmemory');
   if (limit === '0' || (await readConfig(connection, 'maxmemory-policy')) === 'noeviction') return;
-  if (limit === null && (await askIfAllowed(connection, 'DBSIZE')) === 0) return;
+  if (limit === null && (await isServerEmpty(connection, database))) return;
   throw new StoreError(
     'MAXMEMORY',
     'it rejects INFO, so the benchmark cannot check that its records fit without evicting other keys. Allow INFO for this user',
   );
+}
+
+/**
+ * Returns true if no database has a key, because Redis evicts from all of them. Only in that case
+ * is `selected` the connection's database again.
+ */
+async function isServerEmpty(connection: RedisConnection, selected: number): Promise<boolean> {
+  for (let database = 0; database <= DATABASE_COUNT_MAX; database++) {
+    try {
+      await connection.send('SELECT', String(database));
+    } catch (error) {
+      if (connection.closed.aborted) throw error;
+      if (!/out of range/.test(messageOf(error))) return false;
+      await connection.send('SELECT', String(selected));
+      return true;
+    }
+    if ((await askIfAllowed(connection, 'DBSIZE')) !== 0) return false;
+  }
+  return false;
 }

@@ -55,7 +55,7 @@ export async function openRedis(
     const { durability, replicaCount, isCluster } = await readRedisSettings(reader);
     if (isCluster) throw new StoreError('CLUSTER', 'Redis Cluster is not supported');
     await checkCommands(writer, prefix, hasScans);
-    const memory = load && (await RedisMemory.check(writer, load));
+    const memory = load && (await RedisMemory.check(writer, address.database, load));
     const hasReplicas = (replicaCount ?? 0) > 0;
     const stalled = new AbortController();
     const write = hasReplicas
