@@ -35,6 +35,24 @@ test('restore points are saved after changes, a signal triggers a final pass, an
   t.deepEqual(await followed.read(), { black: 2 });
 });
 
+test('retention keeps a restore point that was written to, and deletes the others [slow]', async (t) => {
+  const followed = new FollowedCluster(t);
+  const { dataDir, target } = followed;
+  await followed.write({ green: 1 });
+  const follower = new FollowerProcess(dataDir, target, '--keep', '1', '--every', '1s');
+  t.teardown(() => follower.end('SIGKILL'));
+  const used = await follower.next('saved');
+  await followed.write({ white: 2 }, used.path);
+
+  await followed.write({ green: 3 });
+  const unused = await follower.next('saved');
+  await followed.write({ green: 4 });
+  const last = await follower.next('saved');
+  t.deepEqual([unused.removed, last.removed], [[], [path.basename(unused.path!)]]);
+  t.is(follower.events.all.filter(({ type }) => type === 'undeleted').length, 1);
+  t.deepEqual(await followed.read(used.path), { green: 1, white: 2 });
+});
+
 test('the command waits if it starts before the application has created the cluster [slow]', async (t) => {
   const followed = new FollowedCluster(t);
   const follower = new FollowerProcess(followed.dataDir, followed.target);
