@@ -48,7 +48,7 @@ export async function watchWithRetry<T>(
       if (isClosed(error) || options.signal.aborted) return;
       if (isRingletError(error, 'RINGLET_WATCH_BEHIND')) failures.reset();
       else {
-        failures.add(error);
+        failures.addInterruption(error);
         await time.sleep(RETRY_DELAY_MS);
       }
     }

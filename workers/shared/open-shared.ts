@@ -32,6 +32,7 @@ import { closedError } from '../../lib/api/client/request-errors.ts';
 import type { ItemAccess } from '../../lib/api/map/item-access.ts';
 import { type Backoff, backoffMs } from '../../lib/core/base/backoff.ts';
 import { callName } from '../../lib/core/base/check.ts';
+import { FailureStreak } from '../../lib/core/base/failure-streak.ts';
 import { EMPTY_VECTOR } from '../../lib/core/clock/version-vector.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
@@ -344,6 +345,7 @@ class SharedDirectory implements ItemSource {
    * cluster was closed first.
    */
   private async findAgain(): Promise<Backend | null> {
+    const failures = new FailureStreak(hostTime, `Finding a new host for ${quote(this.directory)}`);
     for (let retryCount = 0; !this.isClosed; retryCount++) {
       try {
         const backend = await this.find(hostTime.nowMs + LISTEN_MS_MAX);
@@ -352,8 +354,9 @@ class SharedDirectory implements ItemSource {
       } catch (error) {
         const advice = adviceOf(error) ?? AWAIT_FAILOVER;
         this.outage = { problem: problemOf(error), advice, cause: error };
-        if (!this.isClosed)
-          await this.wait(backoffMs(FAILOVER_BACKOFF, retryCount), { isIdle: true });
+        if (this.isClosed) break;
+        failures.add(error);
+        await this.wait(backoffMs(FAILOVER_BACKOFF, retryCount), { isIdle: true });
       }
     }
     return null;

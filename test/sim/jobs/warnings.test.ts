@@ -1,6 +1,7 @@
 /** The warnings of background tasks that keep failing. These tests use virtual time. */
 import test from 'ava';
 import { bytes } from '../../../lib/core/base/codecs.ts';
+import { FailureStreak } from '../../../lib/core/base/failure-streak.ts';
 import { RingletError } from '../../../lib/core/errors.ts';
 import { PLAIN_PREFIX } from '../../../lib/jobs/job.ts';
 import { backgroundWarnings } from '../../../workers/system/background-warnings.ts';
@@ -66,6 +67,17 @@ test('a warning has its cause, and is repeated only after a minute', async (t) =
   const [warning] = await repeated;
   t.like(warning, { code: 'RINGLET_BACKGROUND_FAILING', cause });
   t.regex(warning.message, /for 60 s.* The disk is full/);
+});
+
+test('a watch that is interrupted only rarely is not reported', (t) => {
+  const durations: number[] = [];
+  const host = { nowMs: 0, onKeepsFailing: (_: string, ms: number) => durations.push(ms) };
+  const failures = new FailureStreak(host, 'Watching');
+  for (const lifetimeMs of [3_600_000, 3_600_000, 3_600_000, 20_000, 20_000]) {
+    host.nowMs += lifetimeMs;
+    failures.addInterruption(new Error('The host has exited.'));
+  }
+  t.deepEqual(durations, [40_000]);
 });
 
 test('drain() returns if the remaining jobs are lost with their replicas', async (t) => {

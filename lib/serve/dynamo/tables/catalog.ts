@@ -148,7 +148,7 @@ export class Catalog {
         if (isRingletError(error, 'RINGLET_CLOSED')) return;
         if (isRingletError(error, 'RINGLET_WATCH_BEHIND')) failures.reset();
         else {
-          failures.add(error);
+          failures.addInterruption(error);
           await hostTime.sleep(REWATCH_MS, true);
         }
         for (const name of this.cached.keys()) this.stale.add(name);
