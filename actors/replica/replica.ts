@@ -342,7 +342,7 @@ export class Replica {
     const count = siblingCount(updated);
     const isFull = count > this.options.siblingCountMax;
     context.probe.sometimes('replica: a key has too many siblings', isFull);
-    if (isFull) return { status: 'too-many-siblings' };
+    if (isFull && !put.isImport) return { status: 'too-many-siblings' };
 
     // 3. The writer gets the context of the whole record only if no other value remains. Otherwise,
     //    its next write would replace values that it has not seen.

@@ -412,6 +412,8 @@ export interface ClientWrite {
    * @default false
    */
   readonly isReplacing?: boolean;
+  /** True if the write may exceed the limit on siblings. @default false */
+  readonly isImport?: boolean;
 }
 
 /**
@@ -460,6 +462,7 @@ export class PutRequest extends Request implements ClientPut {
   declare readonly isStrict: boolean;
   declare readonly lastWriterWins: boolean;
   declare readonly isReplacing: boolean;
+  declare readonly isImport: boolean;
   declare readonly expiresMs: number;
   declare made: VersionedWrite | null;
   /** True for a {@link SequencedWrite}, whose record is in {@link made} from the start. */
@@ -479,7 +482,7 @@ export class PutRequest extends Request implements ClientPut {
     const isSequenced = 'record' in given;
     super('put', settings, (isSequenced ? given.record : given.value)?.length ?? 0, onFailed);
     const write = isSequenced ? NO_VALUE : given;
-    const { expiresMs = NO_EXPIRY, isReplacing = false } = write;
+    const { expiresMs = NO_EXPIRY, isReplacing = false, isImport = false } = write;
     const { replication } = settings;
     this.kind = MessageKind.ClientPut;
     this.made = isSequenced ? versionedWriteOf(given) : null;
@@ -496,6 +499,7 @@ export class PutRequest extends Request implements ClientPut {
     this.isStrict = replication.strict;
     this.lastWriterWins = write.lastWriterWins;
     this.isReplacing = isReplacing;
+    this.isImport = isImport;
     this.expiresMs = expiresMs;
     this.preferred = write.preferred;
     this.mayHedge = isSequenced;

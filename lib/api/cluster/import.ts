@@ -99,6 +99,12 @@ const SHARED_LENGTH_MAX = 64 * 1024;
 /** The maximum number of retries for one key. The deadline usually comes first. */
 const RETRY_COUNT = 100;
 
+/**
+ * A line may have this multiple of `siblingCountMax` siblings. An exported key can exceed that limit,
+ * because each coordinator enforces it only on its own replica.
+ */
+const SIBLING_FACTOR = 10;
+
 export async function importLines(
   environment: ImportEnvironment,
   lines: AsyncIterable<string | Uint8Array> | Iterable<string | Uint8Array>,
@@ -236,7 +242,7 @@ class Importer {
     // All siblings are written with the context of the same read, so none replaces another.
     const context = vectorOf(record);
     for (const { bytes: value, expiresMs } of values) {
-      const write = { value, expiresMs, context, preferred, lastWriterWins };
+      const write = { value, expiresMs, context, preferred, lastWriterWins, isImport: true };
       await client.put(partition, recordKey, write, settings);
     }
     return true;
@@ -291,7 +297,7 @@ function checkRecord(record: LineRecord, taker: LineLimits): Omit<ImportedWrite,
   const { limits, replication, ring } = taker;
   const location = locationOf(record, taker);
   checkBoolean('lastWriterWins', lastWriterWins);
-  const countMax = lastWriterWins ? 1 : limits.siblingCountMax;
+  const countMax = lastWriterWins ? 1 : SIBLING_FACTOR * limits.siblingCountMax;
   if (values.length > countMax) {
     throw new Error(`The key has ${values.length} siblings, but the limit is ${countMax}`);
   }

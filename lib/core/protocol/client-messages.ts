@@ -206,7 +206,9 @@ const versionedWrite = structOf((from) => ({
 const optionalVersionedWrite = optional(versionedWrite);
 
 /** The flag bits in the first byte of an encoded {@link ClientPut}. */
-const [IS_STRICT, LAST_WRITER_WINS, REPLACES, EXPIRES, IS_VERSIONED] = [1, 2, 4, 8, 16];
+const [IS_STRICT, LAST_WRITER_WINS, REPLACES, EXPIRES, IS_VERSIONED, IS_IMPORT] = [
+  1, 2, 4, 8, 16, 32,
+];
 
 /**
  * A client's request to a replica node to coordinate a write (Dynamo §4.5). The reply is
@@ -242,6 +244,8 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
        * read them all.
        */
       isReplacing: (bits & REPLACES) !== 0,
+      /** True for a write of an import, which may exceed the limit on siblings. */
+      isImport: (bits & IS_IMPORT) !== 0,
       timeoutMs: from.varint(),
       /** The epoch of the ring that the client knows, or 0 to skip the epoch check. */
       ringEpoch: from.varint(),
@@ -271,6 +275,7 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
       (put.isStrict ? IS_STRICT : 0) |
         (put.lastWriterWins ? LAST_WRITER_WINS : 0) |
         (put.isReplacing ? REPLACES : 0) |
+        (put.isImport ? IS_IMPORT : 0) |
         (isExpiring ? EXPIRES : 0) |
         (put.made === null ? 0 : IS_VERSIONED),
     );
@@ -304,6 +309,7 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
     isStrict: put.isStrict,
     lastWriterWins: put.lastWriterWins,
     isReplacing: put.isReplacing,
+    isImport: put.isImport,
     timeoutMs: put.timeoutMs,
     ringEpoch: put.ringEpoch,
     key: put.key,

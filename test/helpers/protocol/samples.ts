@@ -82,6 +82,7 @@ const clientPut = messages.clientPut({
   ...write,
   lastWriterWins: false,
   isReplacing: false,
+  isImport: false,
   timeoutMs: 100,
   ringEpoch: 0,
   context: [],

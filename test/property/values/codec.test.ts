@@ -181,6 +181,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       ringEpoch: fewer,
       expiresMs: fc.oneof(fc.constant(NO_EXPIRY), fc.integer({ min: 1, max: 2 ** 42 })),
       isReplacing: fc.boolean(),
+      isImport: fc.boolean(),
       made: versioned,
     })
     .map(messages.clientPut),

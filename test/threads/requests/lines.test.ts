@@ -199,3 +199,20 @@ test('an export includes keys that exist only as hints when it starts [slow]', a
     '{"bucket":"notes","key":"n","text":"hinted"}',
   ]);
 });
+
+test('an import restores a key to which concurrent writes gave more siblings than the limit', async (t) => {
+  await using cluster = await Cluster.open({
+    ...options,
+    nodes: 3,
+    limits: { siblingCountMax: 2 },
+  });
+  const lineOf = (count: number) =>
+    JSON.stringify({
+      bucket: 'b',
+      key: 'k',
+      siblings: keysOf('v', count).map((text) => ({ text })),
+    });
+  t.like(await cluster.import([lineOf(7)]), { writtenCount: 1 });
+  t.deepEqual(sorted(await linesOf(cluster)), sorted([lineOf(7)]));
+  await t.throwsAsync(cluster.import([lineOf(21)]), { code: 'RINGLET_LINE_INVALID' });
+});
