@@ -209,7 +209,7 @@ export class NodeParts {
     this.handoff = new HintedHandoff(shared);
     this.transfers = new Transfers(shared);
     this.antiEntropy = new AntiEntropy({ ...shared, transfers: this.transfers });
-    this.scrub = new Scrub({ ...shared, store, scrubDelayMs: options.scrubDelayMs });
+    this.scrub = new Scrub({ ...shared, scrubDelayMs: options.scrubDelayMs });
     this.collector = new Collector({ ...shared, search });
     this.handover = new PartitionHandover(shared);
     const { corruptOnPeers } = this.antiEntropy;

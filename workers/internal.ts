@@ -53,4 +53,3 @@ export {
 export { hasOtherProcesses } from './shared/open-shared.ts';
 export { LatencyRecorder } from './transport/request-latencies.ts';
 export type { StoreSettings } from './transport/thread-messages.ts';
-export { blocksSuffix } from './wal/file-names.ts';

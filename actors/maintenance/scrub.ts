@@ -16,7 +16,7 @@ import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { Background } from '../../lib/core/config/background.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-store.ts';
+import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { HintTable } from '../replica/hint-table.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
@@ -26,7 +26,6 @@ import { type RecordSource, RecordWalk } from '../replica/record-walk.ts';
 interface ScrubOptions {
   readonly partitionCount: number;
   readonly replica: RecordSource;
-  readonly store: Pick<PartitionStore, 'checkRows'>;
   readonly hints: Pick<HintTable, 'nextPartition' | 'entries' | 'drop'>;
   readonly metadata: Pick<PartitionMetadata, 'requireSync'>;
   readonly trees: RangeTrees;
@@ -105,11 +104,6 @@ export class Scrub {
   private pass: Pass = { type: 'waiting', untilMs: 0 };
   private hasStarted = false;
   /**
-   * True if the scrub's current pass has not yet checked all rows of the store's file for
-   * corruption.
-   */
-  private hasRowsLeft = false;
-  /**
    * The number of misplaced records found in the scrub's current pass. A record is misplaced if
    * this node is not one of its replica nodes.
    */
@@ -161,15 +155,11 @@ export class Scrub {
     if (this.pass.type === 'waiting' && context.nowMs >= this.pass.untilMs) {
       this.pass = { type: 'records', startedMs: context.nowMs, partition: 0 };
       this.strayCount = 0;
-      this.hasRowsLeft = true;
     }
     if (this.isIdle) return this.idleDelayMs(context);
     const isTiny = context.probe.buggify('scrub: slices of one record');
     const countMax = isTiny ? 1 : READS_PER_WRITE * limits.maintainCountMax;
     if (!admission.admit('scrub', countMax, context.nowMs)) return RETRY_MS;
-    // The store's rows are checked just before their records are read, so their pages are still
-    // cached.
-    if (this.hasRowsLeft) this.hasRowsLeft = this.options.store.checkRows(countMax);
     for (let count = 0; count < countMax && !this.isIdle; ) {
       count += this.read(context, countMax - count);
     }
@@ -242,7 +232,6 @@ export class Scrub {
     const { hints, background } = this.options;
     if (pass.type !== 'hints') return 1;
     if (pass.partition === null) {
-      if (this.hasRowsLeft) return countMax;
       this.counters.scrubPassCount++;
       this.counters.scrubStrayCount = this.strayCount;
       this.pass = { type: 'waiting', untilMs: pass.startedMs + background.scrubPeriodMs };

@@ -9,10 +9,7 @@ import type { Durability } from '../../lib/core/config/durability.ts';
 import { defaultLimits } from '../../lib/core/config/limits.ts';
 import type { SpaceName } from '../../lib/core/store/keyspace-id.ts';
 import { openNodeStore } from '../../workers/store/open-store.ts';
-import { PackedRows } from '../../workers/store/packed-rows.ts';
-import { tableNames } from '../../workers/store/row-order.ts';
-import { seedOfBlock } from '../../workers/store/run.ts';
-import { RunTables } from '../../workers/store/run-tables.ts';
+import { tableNames } from '../../workers/store/tables/key-table.ts';
 import { smallLimits } from '../helpers/store/small-limits.ts';
 import { storeOptions, temporaryFolder } from '../helpers/store/store-fixture.ts';
 import { type DiskFaults, storeContract } from './store-contract.ts';
@@ -23,14 +20,13 @@ const settings = [
   ['normal', { ...smallLimits, bufferCountMax: 1 }, 'buffered'],
   ['normal', defaultLimits, 'buffered'],
   ['full', smallLimits, 'direct'],
-  ['full', smallLimits, 'runs'],
   ['memory', smallLimits, 'buffered'],
-] as const satisfies [Durability, unknown, 'buffered' | 'direct' | 'runs'][];
+] as const satisfies [Durability, unknown, 'buffered' | 'direct'][];
 
-const names = { buffered: 'buffer', direct: 'direct writes, buffer', runs: 'runs, buffer' };
+const names = { buffered: 'buffer', direct: 'direct writes, buffer' };
 
 for (const [durability, limits, writes] of settings) {
-  const [writesDirectly, writesRuns] = [writes === 'direct', writes === 'runs'];
+  const writesDirectly = writes === 'direct';
   storeContract(test, {
     name: `SQLite, ${durability}, ${names[writes]} of ${limits.bufferCountMax}`,
     isDurable: durability !== 'memory',
@@ -40,13 +36,13 @@ for (const [durability, limits, writes] of settings) {
       let isFull = false;
       const diskPagesMax = () => (isFull ? 1 : 100_000);
       const open = () => {
-        const change = { durability, limits, diskPagesMax, writesDirectly, writesRuns };
+        const change = { durability, limits, diskPagesMax, writesDirectly };
         const store = openNodeStore(storeOptions(file, change));
         t.true(['created', 'opened', 'recovered'].includes(store.openReport.status));
         return store;
       };
       const faults: DiskFaults = {
-        rotRecord: (space) => (writesRuns ? rotRuns(file) : rotRecord(file, space)),
+        rotRecord: (space) => rotRecord(file, space),
         setFull: (value) => {
           isFull = value;
           if (isFull) new Database(file).exec('VACUUM').close(); // Or its free pages would do.
@@ -62,25 +58,5 @@ function rotRecord(file: string, space: SpaceName): void {
   const database = new Database(file);
   const sql = `UPDATE ${tableNames[space]} SET sealed = substr(sealed, 1, length(sealed) - 1)`;
   database.prepare(sql).run();
-  database.close();
-}
-
-/** Damages the last byte of every record in a run. */
-function rotRuns(file: string): void {
-  const database = new Database(file);
-  const tables = new RunTables(database);
-  for (const run of tables.runs) {
-    for (let block = 0; block < run.blockCount; block++) {
-      const pages = [...run.list!.pagesOf(block)];
-      const bytes = tables.blocks.readAll(pages);
-      const rows = PackedRows.read(bytes, seedOfBlock(run.list!.salt, block))!;
-      for (let index = 0; index < rows.count; index++) {
-        const sealed = rows.sealedAt(index);
-        sealed[sealed.length - 1]! ^= 1;
-      }
-      tables.blocks.write(pages, bytes);
-    }
-  }
-  tables.close();
   database.close();
 }

@@ -45,7 +45,7 @@ async function cutPower(
   for (const [index, { seed }] of runs.entries()) {
     const ends: (() => void)[] = [];
     const t = { teardown: (work: () => void) => ends.push(work) };
-    const problem = await losePowerOften(t, seed, durability, false).catch(String);
+    const problem = await losePowerOften(t, seed, durability).catch(String);
     for (const end of ends.toReversed()) end();
     if (problem === null) continue;
     const found = { seed: null, checker: 'power-cut', message: problem, step: 0 };

@@ -1,7 +1,6 @@
 /**
- * The background writer of a store. It flushes the frozen write buffer in slices, either to a
- * sorted run or, while they are small, to the ordered tables. It also runs compactions, defragments
- * the block file and checkpoints SQLite's own WAL.
+ * The background writer of a store. It flushes the frozen write buffer in slices to the tables,
+ * checkpoints SQLite's own WAL, and returns free pages to the file system.
  *
  * Most of this work happens between turns, in {@link BackgroundWriter.work}. If that is too slow,
  * commits do the rest in {@link BackgroundWriter.keepUp}. This backpressure keeps the buffers
@@ -11,29 +10,20 @@
  * 1. The frozen buffer's WAL rows are fsynced before its first record is flushed, unless one
  *    transaction flushes them all. Otherwise a power loss could leave part of a commit in the
  *    tables and lose the rest.
- * 2. `checkpointedNumber` is never ahead of what is durable in the runs and tables.
+ * 2. `checkpointedNumber` is never ahead of what is durable in the tables.
  */
-import { isRemoval } from '../../lib/core/store/layers.ts';
 import { FrozenBuffer, SLICE_BYTES_MAX } from '../wal/frozen-buffer.ts';
-import type { LogRecord } from '../wal/log-file.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import type { WriteBuffer } from '../wal/write-buffer.ts';
-import type { Compaction } from './compaction.ts';
-import { CompactionScheduler } from './compaction-scheduler.ts';
-import { Defragmenter } from './defragmenter.ts';
 import type { NodeStoreOptions } from './node-store.ts';
-import type { OrderedTables } from './ordered-tables.ts';
-import { RUN_SLICE_COUNT, RunWriter } from './run-writer.ts';
-import { isLarge, sealPointer, sealRecord, sealRemoval } from './sealed-record.ts';
 import type { StoreDatabase } from './store-database.ts';
 import { tryWrite } from './store-errors.ts';
 import { PAGE_SIZE } from './store-file.ts';
 import type { StoreSession } from './store-session.ts';
+import type { RecordTables } from './tables/record-tables.ts';
 
 /**
- * A background checkpoint runs when SQLite's WAL reaches this fraction of a full write buffer. The
- * block file is fsynced after the same number of pages. A fraction of 1/16 stalled the thread for
- * longer, and made the slowest requests 50% slower.
+ * A background checkpoint runs when SQLite's WAL reaches this fraction of a full write buffer.
  */
 const WAL_PART_MAX = 1 / 64;
 
@@ -55,10 +45,13 @@ const BIG_SLICE_COUNT = 4096;
  * The maximum number of steps spent on reclaiming space when a store closes. The next session does
  * the rest.
  */
-const LAST_STEP_COUNT = 64;
+const LAST_STEP_COUNT = 256;
 
-/** Writing a row to a run is this many times cheaper than writing it to an ordered table. */
-const RUN_DISCOUNT = 4;
+/**
+ * The number of records that a busy store flushes in one transaction. Smaller transactions write the
+ * pages that they share more often, and larger ones make requests wait longer.
+ */
+const SLICE_COUNT = 512;
 
 /**
  * The flush of the frozen buffer must be complete when the active buffer is filled to this
@@ -67,18 +60,11 @@ const RUN_DISCOUNT = 4;
 const WRITTEN_AT = 1 / 2;
 
 /**
- * The number of records by which a flush to a sorted run may be ahead of schedule. The schedule
- * follows how fast the active write buffer fills. While ahead of it, the flush takes at most one
- * step per commit.
- */
-const AHEAD_COUNT = 4 * RUN_SLICE_COUNT;
-
-/**
  * The factor by which background work slows down while the store is busy. Slowing down is safe,
  * because commits do the remaining flushing ({@link BackgroundWriter.keepUp}) and reads do not
  * depend on it. At full speed, background work made requests queue up for several seconds.
  */
-const BUSY_FACTOR = 16;
+const BUSY_FACTOR = 4;
 
 /**
  * The increment of the store's activity score (`busyCount`). Each call of
@@ -94,38 +80,26 @@ const BUSY_MAX = 40;
 interface WriterParts {
   readonly log: WriteAheadLog;
   readonly database: StoreDatabase;
-  readonly tables: OrderedTables;
+  readonly tables: RecordTables;
   readonly session: StoreSession;
 }
 
-type WriterOptions = Pick<NodeStoreOptions, 'limits' | 'writesDirectly' | 'writesRuns'>;
+type WriterOptions = Pick<NodeStoreOptions, 'limits'>;
 
 export class BackgroundWriter {
   /** The frozen write buffer that is being flushed, or `null` if there is none. */
   frozen: FrozenBuffer | null = null;
-  /**
-   * False if {@link work} has nothing to do, except for moving large records that reads have found.
-   */
+  /** False if {@link work} has nothing to do. */
   hasWork = true;
   /**
-   * The last commit that is durable in the runs and tables. A WAL file without later commits can be
+   * The last commit that is durable in the tables. A WAL file without later commits can be
    * reused.
    */
   checkpointedNumber = 0;
   /** True if the last write was rolled back because the disk is full. */
   hitDiskFull = false;
-  /**
-   * True if the last checkpoint was incomplete, because the disk was full or a backup or follower
-   * still reads an earlier state.
-   */
-  private isCheckpointBlocked = false;
-  /**
-   * The writer of the run that receives the frozen buffer, or `null` if the buffer goes to the
-   * ordered tables.
-   */
-  private run: RunWriter | null = null;
-  private readonly compactions: CompactionScheduler;
-  private readonly defragmenter: Defragmenter;
+  /** True if the file has enough free pages to be shrunk. */
+  private isShrinkDue = false;
   /**
    * The number of records that background work has been allowed to write, but has not written yet.
    */
@@ -144,31 +118,23 @@ export class BackgroundWriter {
   private usedAtStart: number | null = null;
   private readonly log: WriteAheadLog;
   private readonly database: StoreDatabase;
-  private readonly tables: OrderedTables;
+  private readonly tables: RecordTables;
   private readonly session: StoreSession;
   private readonly walPagesMax: number;
-  private readonly options: WriterOptions;
 
   constructor({ log, database, tables, session }: WriterParts, options: WriterOptions) {
-    this.options = options;
     this.log = log;
     this.database = database;
     this.tables = tables;
     this.session = session;
-    this.compactions = new CompactionScheduler(tables);
     const pageCount = Math.floor((options.limits.bufferBytesMax * WAL_PART_MAX) / PAGE_SIZE);
     this.walPagesMax = Math.max(WAL_PAGES_MIN, pageCount);
-    this.defragmenter = new Defragmenter(tables.runs, this.walPagesMax);
   }
 
   /** Prepares background work. Call this when the store becomes writable. */
   begin(): void {
     this.checkpointedNumber = this.session.meta.writtenNumber;
-    this.tables.begin();
-    this.compactions.plan(true);
-    // This checkpoint frees the pages that replaced runs from the last session still occupy in the
-    // block file. Without it, a short session would grow the file instead of reusing those pages.
-    if (this.tables.runs.allocator.isReleasable) this.checkpoint(0);
+    this.isShrinkDue = this.database.hasManyFreePages;
     this.hasWork = true;
   }
 
@@ -179,23 +145,8 @@ export class BackgroundWriter {
    */
   startFlush(buffer: WriteBuffer, lastNumber: number): void {
     this.frozen = new FrozenBuffer(buffer, lastNumber);
-    this.run = this.flushesToTables(buffer)
-      ? null
-      : new RunWriter(this.tables.runs, lastNumber, buffer.count, []);
     this.usedAtStart = null;
     this.hasWork = true;
-  }
-
-  /**
-   * Returns true if a buffer should be flushed to the ordered tables. That is impossible once a run
-   * exists, because the run would shadow the newer records.
-   */
-  private flushesToTables(buffer: WriteBuffer): boolean {
-    const { runs } = this.tables;
-    const { writesDirectly = false, writesRuns = false } = this.options;
-    if (buffer.count === 0) return true;
-    if (runs.runs.length > 0 || writesRuns) return false;
-    return writesDirectly || runs.areTablesSmall(buffer);
   }
 
   /** False while the frozen buffer's WAL rows are still waiting for their fsync. */
@@ -221,34 +172,8 @@ export class BackgroundWriter {
     const rest = WRITTEN_AT - this.usedAtStart;
     const fraction = used >= WRITTEN_AT ? 1 : (used - this.usedAtStart) / rest;
     const pacedCount = Math.ceil(fraction * this.frozen.buffer.count);
-    if (this.run === null || fraction === 1) this.flushUpTo(pacedCount - this.frozen.writtenCount);
-    else this.stepTowards(pacedCount);
-  }
-
-  /**
-   * Takes one step of a flush to a run, and further steps while fewer than `pacedCount` records are
-   * flushed.
-   */
-  private stepTowards(pacedCount: number): void {
-    let wantedCount = pacedCount + AHEAD_COUNT;
-    while (this.frozen !== null && !this.hitDiskFull) {
-      const { buffer, writtenCount } = this.frozen;
-      const leastCount = Math.min(RUN_SLICE_COUNT, buffer.count - writtenCount);
-      if (wantedCount - writtenCount < leastCount) return;
-      this.step(this.frozen);
-      wantedCount = pacedCount;
-    }
-  }
-
-  /**
-   * Takes the next step that a flush needs: a checkpoint, a compaction step that is due, sorting
-   * keys or writing a batch of records.
-   */
-  private step(frozen: FrozenBuffer): void {
-    const { due } = this.compactions;
-    if (this.database.walPages >= this.walPagesMax) this.checkpoint(this.walPagesMax);
-    else if (due !== undefined) this.stepCompaction(due);
-    else if (!frozen.sortNext()) this.flushSlice(frozen, RUN_SLICE_COUNT);
+    const dueCount = pacedCount - this.frozen.writtenCount;
+    if (fraction === 1 || dueCount >= SLICE_COUNT) this.flushUpTo(dueCount);
   }
 
   /**
@@ -277,78 +202,46 @@ export class BackgroundWriter {
   }
 
   private findWork(): boolean {
-    const { frozen, isCheckpointed, compactions, tables } = this;
-    const isCompactionDue =
-      (compactions.due ?? compactions.overdue ?? compactions.reclaiming) !== undefined;
-    const isCleanupDue = tables.hasMisplaced || this.isShrinkDue;
-    return frozen !== null || !isCheckpointed || isCompactionDue || isCleanupDue;
-  }
-
-  /** True if a checkpoint would free pages of the block file. */
-  private get isReleaseDue(): boolean {
-    return !this.isCheckpointBlocked && this.tables.runs.allocator.isReleasable;
-  }
-
-  private get hasUnusedBlocks(): boolean {
-    return this.tables.runs.legacyBlocks?.mayHaveUnused === true;
-  }
-
-  private get isShrinkDue(): boolean {
-    return this.isReleaseDue || this.hasUnusedBlocks || this.defragmenter.isDue;
-  }
-
-  /** Takes one step to reclaim disk space. Call this only if {@link isShrinkDue} is true. */
-  private shrink(): void {
-    const { runs } = this.tables;
-    if (this.isReleaseDue) this.checkpoint(0);
-    else if (this.hasUnusedBlocks) this.write(() => runs.legacyBlocks!.removeUnused(runs.runs));
-    else if (this.defragmenter.isDue) this.defragmenter.step((work) => this.write(work));
+    return this.frozen !== null || !this.isCheckpointed || this.isShrinkDue;
   }
 
   private doPart(recordCountMax: number): void {
-    const { due, overdue, reclaiming } = this.compactions;
-    // Only an idle store reclaims space. In a busy one, flushes drive the compactions and new runs
-    // fill the free pages.
-    const isIdle = this.busyCount === 0;
     if (this.database.walPages >= this.walPagesMax) this.checkpoint(this.walPagesMax);
-    else if (due !== undefined) {
-      if (this.mayWriteRun(recordCountMax)) this.stepCompaction(due);
-    } else if (this.frozen !== null) {
+    else if (this.frozen !== null) {
       if (this.frozen.sortNext()) return;
-      if (this.run === null) this.flushSlice(this.frozen, recordCountMax);
-      else if (this.mayWriteRun(recordCountMax)) this.flushSlice(this.frozen, RUN_SLICE_COUNT);
-    } else if (!this.isCheckpointed || this.isReleaseDue) this.checkpoint(0);
-    else if (overdue !== undefined) {
-      if (this.mayWriteRun(recordCountMax)) this.stepCompaction(overdue);
-    } else if (this.tables.hasMisplaced) {
-      this.write(() => this.tables.moveMisplaced(recordCountMax));
-    } else if (isIdle && reclaiming !== undefined) {
-      if (this.mayWriteRun(recordCountMax)) this.stepCompaction(reclaiming);
-    } else if (this.hasUnusedBlocks || isIdle) this.shrink();
+      if (!this.isBusy) this.flushSlice(this.frozen, recordCountMax);
+      else if (this.takeCredit(recordCountMax)) this.flushSlice(this.frozen, SLICE_COUNT);
+    } else if (!this.isCheckpointed) this.checkpoint(0);
+    else if (!this.isBusy || this.takeCredit(recordCountMax)) this.shrink();
   }
 
-  /**
-   * Returns true if background work may write the next batch of rows to a sorted run. One step's
-   * record budget can be smaller than a batch (`RUN_SLICE_COUNT`), so the budgets of successive
-   * steps are added up.
-   */
-  private mayWriteRun(recordCountMax: number): boolean {
-    this.creditCount += (recordCountMax * RUN_DISCOUNT) / (this.isBusy ? BUSY_FACTOR : 1);
-    if (this.creditCount < RUN_SLICE_COUNT) return false;
+  /** Adds up the budgets of a busy store's steps, and returns true once they allow a whole slice. */
+  private takeCredit(recordCountMax: number): boolean {
+    this.creditCount += recordCountMax / BUSY_FACTOR;
+    if (this.creditCount < SLICE_COUNT) return false;
     this.creditCount = 0;
     return true;
   }
 
-  /** Flushes `recordCount` records of the frozen buffer, or slightly fewer if they go to a run. */
+  /** Takes one step to return free pages to the file system. */
+  private shrink(): void {
+    if (!this.write(() => this.database.dropFreePages())) return;
+    this.isShrinkDue = this.database.hasManyFreePages;
+    if (!this.isShrinkDue) this.checkpoint(0);
+  }
+
+  /** Shrinks the file before the store closes, unless that would take long. */
+  shrinkOnClose(): void {
+    for (let left = LAST_STEP_COUNT; left > 0 && !this.hitDiskFull && this.isShrinkDue; left--) {
+      this.shrink();
+    }
+  }
+
+  /** Flushes `recordCount` records of the frozen buffer. */
   flushUpTo(recordCount: number): void {
     if (recordCount <= 0 || this.frozen === null) return;
     if (!this.mayWrite && !this.fitsOneTransaction) this.log.sync();
     for (let left = recordCount; left > 0 && this.frozen !== null && !this.hitDiskFull; ) {
-      const { buffer, writtenCount } = this.frozen;
-      const leastCount = Math.min(RUN_SLICE_COUNT, buffer.count - writtenCount);
-      if (this.run !== null && left < leastCount) return;
-      this.runDueCompactions();
-      if (this.hitDiskFull) return;
       left -= this.flushSlice(this.frozen, Math.min(left, BIG_SLICE_COUNT));
     }
   }
@@ -359,72 +252,23 @@ export class BackgroundWriter {
   }
 
   /**
-   * Runs compaction steps until no compaction has enough budget left for another step. Flushes add
-   * to that budget.
-   */
-  private runDueCompactions(): void {
-    while (!this.hitDiskFull) {
-      const { due } = this.compactions;
-      if (due === undefined) return;
-      this.stepCompaction(due);
-    }
-  }
-
-  /**
-   * Finishes the remaining compaction and defragmentation before the store closes, unless that
-   * would take long.
-   */
-  compactOnClose(): void {
-    this.runDueCompactions();
-    for (const compaction of this.compactions.dueOnClose) {
-      while (this.compactions.has(compaction) && !this.hitDiskFull) this.stepCompaction(compaction);
-    }
-    for (let left = LAST_STEP_COUNT; left > 0 && !this.hitDiskFull && this.isShrinkDue; left--) {
-      this.shrink();
-    }
-    if (!this.hitDiskFull) this.defragmenter.finish((work) => this.write(work));
-  }
-
-  /**
    * Flushes one batch of the frozen write buffer's records in a transaction, and returns the number
    * of records written.
    */
   private flushSlice(frozen: FrozenBuffer, recordCountMax: number): number {
-    const { run, tables } = this;
     const slice = frozen.slice(recordCountMax);
-    const isEnd = frozen.writtenCount + slice.length === frozen.buffer.count;
-    const packed = run?.pack(slice, sealForRun, isEnd) ?? null;
-    const records = packed === null ? slice : slice.slice(0, packed.rowCount);
-    const isLast = isEnd && records.length === slice.length;
+    const isLast = frozen.writtenCount + slice.length === frozen.buffer.count;
     const isDone = this.write(() => {
-      if (run === null) for (const record of records) tables.write(record);
-      else {
-        run.write(packed!, isLast);
-        for (const record of records) tables.large.change(record);
-      }
+      this.tables.write(slice);
       if (isLast) this.session.writeMeta({ writtenNumber: frozen.lastNumber });
     });
     if (!isDone) return 0;
-    frozen.advance(records);
-    run?.advance(packed!, isLast);
-    if (run !== null) this.compactions.addBudget(records.length);
-    if (isLast) this.frozen = null;
-    if (isLast && run !== null) {
-      this.run = null;
-      // The first run creates the block file, which must be watched for deletion from now on.
-      this.log.trackFiles();
-      this.compactions.plan();
+    frozen.advance(slice);
+    if (isLast) {
+      this.frozen = null;
+      this.isShrinkDue = this.database.hasManyFreePages;
     }
-    return records.length;
-  }
-
-  private stepCompaction(compaction: Compaction): void {
-    const isDone = compaction.step((work) => this.write(work));
-    // An unfinished compaction continues later. If the disk is full, it is aborted and starts over
-    // another time.
-    if (!isDone && !this.hitDiskFull) return;
-    this.compactions.end(compaction, isDone);
-    if (isDone) this.compactions.plan();
+    return slice.length;
   }
 
   /**
@@ -443,10 +287,9 @@ export class BackgroundWriter {
       // would count an unflushed commit as flushed, and the next probe of the full disk would save
       // that number.
       this.session.meta = meta;
+      this.tables.onRollback();
       return false;
     }
-    const { blocks } = this.tables.runs;
-    if (blocks.unsyncedCount >= this.walPagesMax) blocks.sync();
     this.checkpoint(WAL_HARD_FACTOR * this.walPagesMax);
     return true;
   }
@@ -458,31 +301,16 @@ export class BackgroundWriter {
 
   /**
    * Returns true if SQLite's WAL must be retained because a continuous backup is copying the
-   * database file. The retained space is limited. It includes the pages of replaced runs in the
-   * block file, which cannot be freed during the copy either.
+   * database file. The retained space is limited.
    */
   private readonly isFileCopied = (walPages: number): boolean =>
-    this.log.isFileCopied(walPages * PAGE_SIZE + this.tables.runs.allocator.retiredBytes);
+    this.log.isFileCopied(walPages * PAGE_SIZE);
 
-  /**
-   * Checkpoints SQLite's WAL if it has at least `pageCountMin` pages, and then frees the block
-   * file's pages that belonged to replaced runs.
-   */
+  /** Checkpoints SQLite's WAL if it has at least `pageCountMin` pages. */
   private checkpoint(pageCountMin: number): void {
     this.hitDiskFull = !tryWrite(() => {
       if (!this.database.checkpoint(pageCountMin, this.isFileCopied)) return;
       this.checkpointedNumber = this.session.meta.writtenNumber;
-      if (this.database.isFullyCheckpointed) this.tables.runs.allocator.release();
-      this.isCheckpointBlocked = !this.database.isFullyCheckpointed;
     }, this.database.connection.name);
-    this.isCheckpointBlocked ||= this.hitDiskFull;
   }
-}
-
-/** Encodes a record as a row of a run. The returned bytes are valid until the next call. */
-function sealForRun({ keyspaceId, key, record }: LogRecord, keyBytes: Uint8Array): Uint8Array {
-  if (isRemoval(record)) return sealRemoval(keyspaceId, keyBytes);
-  return isLarge(key, record)
-    ? sealPointer(keyspaceId, keyBytes)
-    : sealRecord(keyspaceId, keyBytes, record);
 }

@@ -93,13 +93,6 @@ export interface NodeStoreOptions {
    * @default false
    */
   readonly writesDirectly?: boolean;
-  /**
-   * True if every buffer is flushed to a sorted run, as in a large store. Tests use this to get
-   * runs from few records.
-   *
-   * @default false
-   */
-  readonly writesRuns?: boolean;
 }
 
 /**

@@ -1,7 +1,6 @@
 /**
  * Opens a node's store and performs crash recovery. A store consists of a SQLite file with the
- * ordered tables, a block file with the sorted runs, and two write-ahead log (WAL) files with the
- * commits that have not been flushed yet.
+ * record tables, and two write-ahead log (WAL) files with the commits that have not been flushed yet.
  *
  * Recovery replays the WAL into a write buffer, and compares the result with the high-water mark to
  * detect lost commits. A missing or corrupt store is replaced by an empty one, provided that other
@@ -21,10 +20,8 @@ import { readWal, replay } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { WriteBuffer } from '../wal/write-buffer.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
-import { LogStructuredStore } from './log-structured-store.ts';
 import type { NodeStore, NodeStoreOptions } from './node-store.ts';
-import { OrderedTables } from './ordered-tables.ts';
-import type { RunTables } from './run-tables.ts';
+import { SqliteStore } from './sqlite-store.ts';
 import type { WalCheckpoint } from './sqlite-wal.ts';
 import { StoreDatabase } from './store-database.ts';
 import { CorruptFileError, isCorruption, openingError } from './store-errors.ts';
@@ -39,11 +36,9 @@ import {
   sqliteVersion,
 } from './store-file.ts';
 import { StoreSession } from './store-session.ts';
+import { RecordTables } from './tables/record-tables.ts';
 
 export type { NodeStore, NodeStoreOptions };
-
-/** The number of rows whose order is checked between two chances to report progress. */
-const CHECK_COUNT = 4096;
 
 /** The minimum interval between progress reports while a store is being opened. */
 const PROGRESS_MS = 100;
@@ -78,7 +73,7 @@ export function openNodeStore(options: NodeStoreOptions): NodeStore {
     try {
       return recoverStore(options, found, mark);
     } catch (error) {
-      // Some corruption appears only when the runs are read or the WAL is replayed or flushed.
+      // Some corruption appears only when the WAL is replayed or flushed.
       const cause = isRingletError(error) ? error.cause : error;
       if (found.report !== null || !isCorruption(cause)) throw error;
       return recoverStore(options, replaceCorrupt(options, mark.stored, messageOf(cause)), mark);
@@ -115,23 +110,16 @@ function recoverStore(
     options.fsyncScheduler,
   );
   const reportProgress = throttleProgress(options.onProgress);
-  let runs: RunTables | undefined;
   try {
     const database = new StoreDatabase(connection, mark);
     const session = new StoreSession(options, database, log, meta, mark);
-    const tables = new OrderedTables(connection);
-    runs = tables.runs;
+    const tables = new RecordTables(connection);
     const buffer = new WriteBuffer();
     const rows = readWal(connection, log, meta, session.mark, options.bootId);
     const { lastNumber, damagedCount } = replay(rows, meta.writtenNumber, buffer, () => {
       buffer.endRow();
       reportProgress();
     });
-    // The high-water mark file would record any corruption that an earlier session found. If that
-    // file is missing, all rows are checked instead.
-    if (report === null && mark.stored === null) {
-      while (tables.order.checkNext(CHECK_COUNT)) reportProgress();
-    }
     const openReport = report ?? session.checkLastSession({ lastNumber, damagedCount });
     session.begin(openReport, report !== null, lastNumber);
     log.commitNumber = log.syncedNumber = lastNumber;
@@ -145,10 +133,9 @@ function recoverStore(
       openReport,
       reportProgress,
     };
-    return new LogStructuredStore(parts, options);
+    return new SqliteStore(parts, options);
   } catch (error) {
     log.close();
-    runs?.close();
     connection.close();
     throw error;
   }

@@ -1,8 +1,7 @@
 /**
- * The online backup of one store. It first copies the blocks of the runs and the SQLite file, a few
- * pages at a time between turns, and then the blocks that were written in the meantime. Finally it
- * copies the WAL files up to a given commit. The backups of all stores can therefore form a
- * consistent snapshot, even though copying takes a long time.
+ * The online backup of one store. It first copies the SQLite file, a few pages at a time between
+ * turns, and then the WAL files up to a given commit. The backups of all stores can therefore form
+ * a consistent snapshot, even though copying takes a long time.
  *
  * Invariants:
  * 1. The backup has every commit up to the given one, and no later commit. The WAL does not rotate
@@ -10,21 +9,16 @@
  * 2. A node that opens the backup starts a new incarnation. The backup looks like a store that lost
  *    power after its last fsync: it lacks nothing, but other nodes may know later writes whose dots
  *    it would reuse (`lib/core/store/opening.ts`).
- * 3. The store releases no pages of its block file while they are being copied, so the pages of a
- *    run do not change.
  */
 import fs from 'node:fs';
 import Database from 'better-sqlite3';
 import { messageOf, quote, RingletError } from '../../lib/core/errors.ts';
 import { inheritOwner } from '../system/file-owner.ts';
-import { setImmediate } from '../system/host-time.ts';
 import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts';
 import { blocksSuffix, logSuffixes } from '../wal/file-names.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
-import { BLOCK_BYTES, BlockFile } from './block-file.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import type { RunningBackup } from './node-store.ts';
-import type { RunTables } from './run-tables.ts';
 import { removeTruncatedWal } from './sqlite-wal.ts';
 import { copyStore } from './store-copy.ts';
 import { CorruptFileError, fileError, isCorruption, writeReason } from './store-errors.ts';
@@ -34,7 +28,6 @@ import { MetaWriter, PAGE_SIZE, readMeta } from './store-file.ts';
 interface BackupSource {
   readonly database: Database.Database;
   readonly log: WriteAheadLog;
-  readonly runs: RunTables;
 }
 
 /**
@@ -53,9 +46,6 @@ export class StoreBackup implements RunningBackup {
   private readonly source: BackupSource;
   private readonly target: StoreFiles;
   private readonly slicePages: number;
-  /** The pages of the block file that have been copied or are being copied. */
-  private readonly knownBlocks = new Set<number>();
-  private copiedBlockCount = 0;
   private isEnded = false;
   private copiedPages = 0;
   private totalPages = 0;
@@ -77,8 +67,8 @@ export class StoreBackup implements RunningBackup {
 
   get progress(): BackupProgress {
     return {
-      copiedBytes: this.copiedPages * PAGE_SIZE + this.copiedBlockCount * BLOCK_BYTES,
-      totalBytes: this.totalPages * PAGE_SIZE + this.knownBlocks.size * BLOCK_BYTES,
+      copiedBytes: this.copiedPages * PAGE_SIZE,
+      totalBytes: this.totalPages * PAGE_SIZE,
     };
   }
 
@@ -101,13 +91,8 @@ export class StoreBackup implements RunningBackup {
     // The file is created here so that it has private permissions before SQLite opens it.
     const file = await fs.promises.open(this.target.storePath, 'wx', 0o600);
     inheritOwner(file.fd, this.target.storePath);
-    const { allocator } = this.source.runs;
     const syncs: Promise<void>[] = [];
-    allocator.pinCount++;
     try {
-      // Most blocks are copied before the SQLite file. Once that file is copied, the WAL cannot
-      // rotate until the backup ends, and may grow only up to a size limit.
-      await this.copyBlocks();
       const progress = (pages: Database.BackupMetadata) => {
         this.checkEnded();
         this.copiedPages = pages.totalPages - pages.remainingPages;
@@ -129,43 +114,10 @@ export class StoreBackup implements RunningBackup {
       this.checkEnded();
       this.source.log.isHeldForBackup = true;
       this.copiedPages = this.totalPages;
-      await this.copyBlocks();
       await Promise.all(syncs);
     } finally {
-      allocator.pinCount--;
       await file.close();
     }
-  }
-
-  /** Copies the pages of the current runs that the backup still lacks, each to the same offset. */
-  private async copyBlocks(): Promise<void> {
-    const { runs, blocks } = this.source.runs;
-    const all = runs.flatMap(({ list }) => [...(list?.pages ?? [])]);
-    const pages = all.filter((page) => !this.knownBlocks.has(page));
-    for (const page of pages) this.knownBlocks.add(page);
-    const target = new BlockFile(this.target.storePath);
-    try {
-      for (let start = 0; start < pages.length; start += this.slicePages) {
-        const slice = pages.slice(start, start + this.slicePages);
-        target.write(slice, blocks.readAll(slice));
-        this.copiedBlockCount += slice.length;
-        if (target.unsyncedCount >= SYNC_PAGES) await this.syncBlocks(target);
-        else await new Promise<void>((resolve) => setImmediate(resolve));
-        this.checkEnded();
-      }
-    } finally {
-      target.close();
-    }
-  }
-
-  /**
-   * Fsyncs the copied blocks without blocking the thread. {@link finalizeCopy} does the final
-   * fsync.
-   */
-  private async syncBlocks(target: BlockFile): Promise<void> {
-    target.unsyncedCount = 0;
-    await using file = await fs.promises.open(this.target.storePath + blocksSuffix, 'r+');
-    await file.datasync();
   }
 
   private async addCommits(commitNumber: number): Promise<void> {

@@ -5,7 +5,7 @@
  * Ordinary transactions are not fsynced individually, unlike
  * {@link StoreDatabase.syncedTransaction}. SQLite fsyncs its WAL before each checkpoint, so a
  * checkpoint makes all earlier transactions durable. The store can then reuse the files of its own
- * write-ahead log, and the pages of compacted runs.
+ * write-ahead log.
  *
  * The background writer runs a checkpoint when SQLite's WAL has grown to its limit, and when it has
  * no other work after a flush. While a backup or follower is copying the database file, a
@@ -20,14 +20,12 @@ import type { HighWaterMarkFile } from './high-water-mark.ts';
 import { readSqliteWalId, type WalCheckpoint } from './sqlite-wal.ts';
 import { tryWrite } from './store-errors.ts';
 
-/** The minimum number of free pages that justifies a `VACUUM`. */
-const FREE_PAGES_MIN = 1024;
-
 /**
- * The maximum number of used pages for a `VACUUM`, which holds all of them in memory and delays the
- * close.
+ * Free pages are returned to the file system once they exceed this fraction of the file, and this
+ * number. New records soon fill fewer pages than that.
  */
-const USED_PAGES_MAX = 4096;
+const FREE_FRACTION_MAX = 1 / 16;
+const FREE_PAGES_MAX = 128;
 
 export class StoreDatabase {
   readonly connection: Database.Database;
@@ -38,8 +36,6 @@ export class StoreDatabase {
    * postponed.
    */
   private heldPages = 0;
-  /** True if the last checkpoint copied all of SQLite's WAL into the database file. */
-  isFullyCheckpointed = false;
   private areNamesSynced = false;
   private readonly markFile: HighWaterMarkFile;
   private readonly statements: ReturnType<typeof prepareStatements>;
@@ -124,19 +120,19 @@ export class StoreDatabase {
     this.areNamesSynced = true;
   }
 
-  /**
-   * Vacuums the database if most of its pages are free, for example after large records were
-   * removed or runs of format 4 were compacted. The file shrinks at the next checkpoint.
-   */
-  dropFreePages(): void {
+  get hasManyFreePages(): boolean {
     const count = (name: string) => this.connection.pragma(name, { simple: true }) as number;
     const freeCount = count('freelist_count');
-    const usedCount = count('page_count') - freeCount;
-    if (freeCount < Math.max(FREE_PAGES_MIN, usedCount) || usedCount > USED_PAGES_MAX) return;
-    // Without this setting, SQLite would write the records to a temporary file outside the data
-    // directory.
-    this.connection.pragma('temp_store = MEMORY');
-    this.connection.exec('VACUUM');
+    // Somebody may have rebuilt the file without incremental vacuuming, so that it cannot shrink.
+    if (freeCount <= FREE_PAGES_MAX || count('auto_vacuum') === 0) return false;
+    return freeCount > FREE_FRACTION_MAX * count('page_count');
+  }
+
+  /**
+   * Removes some free pages. Call this in a transaction. The file shrinks at the next checkpoint.
+   */
+  dropFreePages(): void {
+    this.connection.exec(`PRAGMA incremental_vacuum(${FREE_PAGES_MAX})`);
   }
 
   /**
@@ -164,7 +160,6 @@ export class StoreDatabase {
   private holdLog(pageCount: number): void {
     this.syncLog();
     this.heldPages = pageCount;
-    this.isFullyCheckpointed = false;
   }
 
   /**
@@ -177,8 +172,7 @@ export class StoreDatabase {
     const [{ checkpointed }] = this.connection.pragma('wal_checkpoint(PASSIVE)') as [
       CheckpointResult,
     ];
-    this.isFullyCheckpointed = checkpointed === pageCount;
-    if (log !== null && this.isFullyCheckpointed)
+    if (log !== null && checkpointed === pageCount)
       this.recordCheckpoint({ ...log, pageCount, isDone: true });
   }
 

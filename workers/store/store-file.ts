@@ -36,6 +36,9 @@ export const PAGE_SIZE = 8192;
 
 const CACHE_KIB = 16 * 1024;
 
+/** The size to which SQLite truncates its WAL after a backup or a large record has made it grow. */
+const WAL_BYTES_KEPT = 16 * 1024 * 1024;
+
 /**
  * How long to wait for the lock of another connection. Only a thread that is exiting should still
  * hold it.
@@ -53,7 +56,7 @@ export interface StoreMeta {
   readonly isClean: boolean;
   /** The machine's boot ID during the store's last session. */
   readonly bootId: string;
-  /** The number of the last commit that has been flushed to the runs or ordered tables. */
+  /** The number of the last commit that has been flushed to the tables. */
   readonly writtenNumber: number;
 }
 
@@ -129,6 +132,7 @@ function emptyStore(meta: StoreMeta): Buffer {
   try {
     if (template === null) {
       database.pragma(`page_size = ${PAGE_SIZE}`);
+      database.pragma('auto_vacuum = INCREMENTAL');
       database.pragma(`application_id = ${APPLICATION_ID}`);
       createTables(database);
       database.exec("INSERT INTO meta VALUES (1, '', '', 0, '', 0, '', 0, 0)");
@@ -182,6 +186,9 @@ export function openStoreFile(
     database.pragma('mmap_size = 0');
     database.pragma('trusted_schema = OFF');
     database.pragma('cell_size_check = ON');
+    // Deleted rows are zeroed, so that a corrupt cell pointer cannot bring one back.
+    database.pragma('secure_delete = FAST');
+    database.pragma(`journal_size_limit = ${WAL_BYTES_KEPT}`);
     database.pragma(`cache_size = -${CACHE_KIB}`);
     checkTables(database, file);
     const meta = readMeta(database);

@@ -17,6 +17,7 @@ import type { LogRecord } from '../wal/log-file.ts';
 import { createLargeTableSql } from './large-records.ts';
 import { createTableSql, OrderedTables } from './ordered-tables.ts';
 import { createListTableSql, createRunTablesSql } from './run-tables.ts';
+import { createRecordTablesSql } from './tables/record-tables.ts';
 
 /** The tables of format 1. */
 const firstTables = [
@@ -59,10 +60,14 @@ const steps: readonly ((database: Database.Database, walRecords: readonly LogRec
  * The current store format, which is stored in SQLite's `user_version`. A file with a newer format
  * is rejected.
  */
-export const STORE_FORMAT_VERSION = 1 + steps.length;
+export const STORE_FORMAT_VERSION = 6;
 
 /** Creates the tables of a new file. */
 export function createTables(database: Database.Database, version = STORE_FORMAT_VERSION): void {
+  if (version === STORE_FORMAT_VERSION) {
+    database.exec(`${firstTables[2]}; ${createRecordTablesSql}; PRAGMA user_version = ${version}`);
+    return;
+  }
   for (const statement of firstTables) database.exec(statement);
   database.pragma('user_version = 1');
   migrate(database, [], version);

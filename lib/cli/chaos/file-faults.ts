@@ -5,7 +5,7 @@
 
 import fs from 'node:fs';
 import path from 'node:path';
-import { blocksSuffix, storeFiles, storePathIn } from '../../../workers/internal.ts';
+import { storeFiles, storePathIn } from '../../../workers/internal.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import { plural } from '../../terminal/output.ts';
 
@@ -25,14 +25,11 @@ export function wipeFiles(directory: string, nodeId: string): string {
 }
 
 /**
- * Overwrites random ranges of a node's database file with random bytes. If the node's block file is
- * larger, that file is corrupted instead.
+ * Overwrites random ranges of a node's database file with random bytes.
  * @returns a description of the fault
  */
 export function corruptFile(directory: string, nodeId: string, random: Prng): string {
-  const store = storePathIn(directory, nodeId);
-  const blockBytes = fs.statSync(store + blocksSuffix, { throwIfNoEntry: false })?.size ?? 0;
-  const file = blockBytes > fs.statSync(store).size ? store + blocksSuffix : store;
+  const file = storePathIn(directory, nodeId);
   const descriptor = fs.openSync(file, 'r+');
   try {
     const { size } = fs.fstatSync(descriptor);

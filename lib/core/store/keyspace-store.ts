@@ -4,10 +4,17 @@
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../base/address.ts';
 import { type KeyspaceId, keyspaceIdOf, type SpaceName } from './keyspace-id.ts';
-import type { PartitionStore, RecordSpace, StoredRecord, StoreEntry } from './partition-store.ts';
+import type {
+  OutlineEntry,
+  OutlineSource,
+  PartitionStore,
+  RecordSpace,
+  StoredRecord,
+  StoreEntry,
+} from './partition-store.ts';
 
 /** The paging parameters of `RecordSpace.entries`. */
-type PageBounds = [
+export type PageBounds = [
   after: RecordKey | null,
   countMax: number,
   order?: KeyOrder,
@@ -23,6 +30,10 @@ export abstract class KeyspaceStore
 {
   readonly hints: RecordSpace = new Space(this, 'hints');
   readonly notes: RecordSpace = new Space(this, 'notes');
+  readonly outlines: OutlineSource = {
+    get: (partition, key) => this.getOutline(partition, key),
+    entries: (...page) => this.listOutlines(...page),
+  };
 
   abstract get(keyspaceId: KeyspaceId, key: RecordKey): StoredRecord;
   abstract put(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array): boolean;
@@ -34,9 +45,14 @@ export abstract class KeyspaceStore
     return this.nextPartitionIn('records', after);
   }
 
-  /** Checks nothing by default. Stores that have a file override this method. */
-  checkRows(_rowCountMax: number): boolean {
-    return false;
+  /** Returns the complete record by default. Stores that keep values apart override this method. */
+  protected getOutline(keyspaceId: KeyspaceId, key: RecordKey): OutlineEntry | null {
+    const record = this.get(keyspaceId, key);
+    return record === null ? null : { key, record };
+  }
+
+  protected listOutlines(keyspaceId: KeyspaceId, ...page: PageBounds): OutlineEntry[] {
+    return this.entries(keyspaceId, ...page);
   }
 }
 

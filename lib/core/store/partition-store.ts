@@ -10,13 +10,15 @@
  *    covers. No message that depends on them may leave the node before then.
  * 3. After a crash, the store contains a prefix of its commits that includes all durable ones. Each
  *    commit is atomic.
- * 4. A corrupt record is reported as {@link CORRUPT} and never returned.
+ * 4. A corrupt record is reported as {@link CORRUPT} and never returned. Corruption never makes
+ *    a stored key look absent: if the key itself is unreadable, the read throws.
  * 5. After a method has thrown, only {@link PartitionStore.discard} may be called, and the turn has
  *    no effect.
  *
  * A store belongs to one node and is used on one thread. All methods are synchronous (Dynamo §5).
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../base/address.ts';
+import type { Digest } from './digest.ts';
 
 /** The marker that a store returns for a record that exists but is corrupt. */
 export const CORRUPT: unique symbol = Symbol('corrupt');
@@ -30,6 +32,28 @@ export type StoredRecord = Uint8Array | null | typeof CORRUPT;
 export interface StoreEntry {
   readonly key: RecordKey;
   readonly record: Exclude<StoredRecord, null>;
+}
+
+/** The digest and size of a record. */
+export interface RecordSummary extends Digest {
+  readonly size: number;
+}
+
+/** An entry whose `record` may be only the outline of the stored record (see `outline.ts`). */
+export interface OutlineEntry extends StoreEntry {
+  /** Describes the complete record if `record` is an outline, and is absent otherwise. */
+  readonly complete?: RecordSummary | undefined;
+}
+
+/**
+ * Reads a store's records without their values. An intact outline does not prove that the value is
+ * intact. Once a read has found the value to be corrupt, the outline is reported as corrupt too,
+ * until the store is closed.
+ */
+export interface OutlineSource {
+  get(partition: PartitionId, key: RecordKey): OutlineEntry | null;
+  /** Lists outlines with the same paging as {@link RecordSpace.entries}. */
+  entries(...page: Parameters<RecordSpace['entries']>): OutlineEntry[];
 }
 
 /** Statistics of a node's store. Counters start at 0 when the store is opened. */
@@ -114,6 +138,9 @@ export interface PartitionStore extends RecordSpace {
   /** The table of the node's own metadata, which has only a few small records. */
   readonly notes: RecordSpace;
 
+  /** The table of replicas without its values, which is much cheaper to read. */
+  readonly outlines: OutlineSource;
+
   /**
    * The incarnation ID in the dots of this node's writes, below 2^37. A store that may have lost
    * commits gets a new one, so that no dot is reused.
@@ -147,14 +174,6 @@ export interface PartitionStore extends RecordSpace {
    * @returns `true` if more work remains
    */
   maintain(recordCountMax: number): boolean;
-
-  /**
-   * Reads the next rows of the store's file to detect corruption of the file itself, and throws if
-   * it finds any.
-   *
-   * @returns `false` after the last row, in which case the next call starts again at the first
-   */
-  checkRows(rowCountMax: number): boolean;
 
   /**
    * Records that the node may acknowledge commits before they are durable from now on. After a

@@ -12,6 +12,7 @@
 import type { KeyOrder, PartitionId, RecordKey } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
+import { recordDigest } from '../../core/store/digest.ts';
 import {
   type KeyspaceId,
   partitionOfKeyspace,
@@ -19,11 +20,13 @@ import {
   spaceNames,
   spaceOf,
 } from '../../core/store/keyspace-id.ts';
-import { KeyspaceStore } from '../../core/store/keyspace-store.ts';
+import { KeyspaceStore, type PageBounds } from '../../core/store/keyspace-store.ts';
 import { isRemoval } from '../../core/store/layers.ts';
 import { minHighWaterMark, type OpenReport, type SessionMeta } from '../../core/store/opening.ts';
+import { outlineOf } from '../../core/store/outline.ts';
 import {
   CORRUPT,
+  type OutlineEntry,
   type PartitionStore,
   type StoredRecord,
   type StoreEntry,
@@ -194,6 +197,15 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     );
     for (const { record } of entries) if (record === CORRUPT) this.corruptCount++;
     return entries;
+  }
+
+  protected override getOutline(keyspaceId: KeyspaceId, key: RecordKey): OutlineEntry | null {
+    const entry = super.getOutline(keyspaceId, key);
+    return entry && truncated(entry);
+  }
+
+  protected override listOutlines(keyspaceId: KeyspaceId, ...page: PageBounds): OutlineEntry[] {
+    return super.listOutlines(keyspaceId, ...page).map(truncated);
   }
 
   nextPartitionIn(space: SpaceName, after: PartitionId | null): PartitionId | null {
@@ -370,4 +382,16 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     this.state = 'failed';
     return error;
   }
+}
+
+/**
+ * Turns about half of all records into outlines, whatever their size, because a node must handle
+ * both outlines and complete records.
+ */
+function truncated({ key, record }: StoreEntry): OutlineEntry {
+  if (record === CORRUPT) return { key, record };
+  const complete = { ...recordDigest(key, record), size: record.length };
+  return complete.low % 2 === 0
+    ? { key, record }
+    : { key, record: outlineOf(record).slice(), complete };
 }

@@ -8,7 +8,7 @@ import path from 'node:path';
 import type { Durability } from '../../../lib/core/config/durability.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { spaceOf, storeOptions } from '../store/store-fixture.ts';
-import { crashLimits, storeNames, turnAt, writesRuns } from './store-crash-turns.ts';
+import { crashLimits, storeNames, turnAt } from './store-crash-turns.ts';
 
 const [folder, seed, firstTurn, durability] = process.argv.slice(2) as [
   string,
@@ -24,7 +24,6 @@ const stores = storeNames.map((name) =>
       nodeId: name,
       durability,
       limits: crashLimits,
-      writesRuns: writesRuns(name),
     }),
   ),
 );

@@ -9,11 +9,6 @@ import { keyOf, partitionId } from '../store/store-fixture.ts';
 
 export const storeNames = ['a', 'b', 'c'] as const;
 
-/** Returns true for the one store that writes sorted runs, as a large store does. */
-export function writesRuns(name: string): boolean {
-  return name === 'c';
-}
-
 export const partitionCount = 3;
 
 /** Limits so small that buffer flushes, WAL truncation and checkpoints happen constantly. */

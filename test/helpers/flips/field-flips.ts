@@ -20,7 +20,7 @@ import {
   textOf,
 } from '../store/store-fixture.ts';
 
-const KEY_COUNT = 90;
+const KEY_COUNT = 180;
 const partitions = [2, 3].map(partitionId);
 
 /** The bytes before and after the start of a key that hold its row's header, key and checksum. */
@@ -84,7 +84,6 @@ function check(file: string, random: Prng): string | null {
   let store: NodeStore | null = null;
   try {
     store = openNodeStore(storeOptions(file, { hasPeers: false, limits: defaultLimits }));
-    if (random.chance(0.3)) while (store.checkRows(1000));
     const reads = partitions.flatMap((partition) =>
       [checkGets, checkListing, checkRanges].map((read) => () => read(store!, partition, random)),
     );

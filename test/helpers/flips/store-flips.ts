@@ -112,9 +112,7 @@ export class StoreFlips {
       const image = path.join(this.folder, `image-${number + 1}-${ending}.db`);
       copyStoreFiles(file, image);
       this.images.push({ file: image, newest: new Map(newest), history: new Set(history) });
-      // The store is reopened with sorted runs enabled, so that later images have runs on top of
-      // the tables.
-      if (ending === 'discarded' || ending === 'closed') store = open(file, false, true);
+      if (ending === 'discarded' || ending === 'closed') store = open(file);
     }
     store.close();
   }
@@ -161,15 +159,6 @@ class Trial {
 
   private read(store: NodeStore): string | null {
     const isReported = !['opened', 'recovered'].includes(store.openReport.status);
-    // The contents are checked twice: right after opening, and after the scrub has read the whole
-    // file.
-    const problem = this.compare(store, isReported);
-    if (problem !== null) return problem;
-    while (store.checkRows(50));
-    return this.compare(store, isReported);
-  }
-
-  private compare(store: NodeStore, isReported: boolean): string | null {
     const silent: string[] = [];
     for (const [name, place] of this.places) {
       const found = contentOf(spaceOf(store, place.space).get(place.partition, place.key));
@@ -187,10 +176,8 @@ class Trial {
         return `${name}, which was never written, is listed`;
       }
     }
-    // A row that a lookup no longer finds is detected as corrupt only by a full scan, such as the
-    // scrub's.
     const isDamaged = store.stats().corruptCount > 0;
-    if (silent.length > 0 && !isReported && !isDamaged) return `${silent} are missing`;
+    if (silent.length > 0 && !isReported) return `${silent} are missing`;
     this.isDetected ||= isReported || isDamaged;
     return null;
   }
@@ -253,10 +240,10 @@ class Trial {
   }
 }
 
-function open(file: string, isSuspect = false, writesRuns = false): NodeStore {
+function open(file: string, isSuspect = false): NodeStore {
   // With these options, the high-water mark is updated before each commit returns.
   return openNodeStore(
-    storeOptions(file, { durability: 'normal', limits: crashLimits, isSuspect, writesRuns }),
+    storeOptions(file, { durability: 'normal', limits: crashLimits, isSuspect }),
   );
 }
 

@@ -1,11 +1,6 @@
-/**
- * A write workload that makes a small store create sorted runs, compact them, reuse their pages and
- * defragment its block file.
- */
-import fs from 'node:fs';
+/** A write workload that makes a small store flush often, and free and reuse its pages. */
 import type { ExecutionContext } from 'ava';
 import type { NodeStore, NodeStoreOptions } from '../../../workers/store/open-store.ts';
-import { blocksSuffix } from '../../../workers/wal/file-names.ts';
 import { FsyncScheduler } from '../../../workers/wal/fsync-scheduler.ts';
 import { createFile, p0 } from './filled-store.ts';
 import { bytesOf, keyOf, textOf } from './store-fixture.ts';
@@ -21,18 +16,15 @@ export const ROUND_COMMITS = KEY_COUNT / COMMIT_KEYS;
  */
 const syncs = new FsyncScheduler(Number.POSITIVE_INFINITY);
 
-/** Creates a store file in which every second commit produces a sorted run of a few pages. */
-export function createRunFile(t: ExecutionContext, change: Partial<NodeStoreOptions> = {}) {
+/** Creates a store file in which every second commit fills the write buffer. */
+export function createChurnFile(t: ExecutionContext, change: Partial<NodeStoreOptions> = {}) {
   const limits = { bufferCountMax: 2 * COMMIT_KEYS, bufferBytesMax: 2 ** 20 };
-  const created = createFile(t, {
+  return createFile(t, {
     durability: 'normal',
     limits,
     fsyncScheduler: syncs,
-    writesRuns: true,
     ...change,
   });
-  const blocks = created.file + blocksSuffix;
-  return { ...created, blocks, blockBytes: () => fs.statSync(blocks).size };
 }
 
 /**

@@ -46,9 +46,8 @@ export async function losePowerOften(
   t: Teardown,
   seed: number,
   durability: Durability,
-  writesRuns: boolean,
 ): Promise<string | null> {
-  const world = new World(t, seed, durability, writesRuns);
+  const world = new World(t, seed, durability);
   for (let turn = 0; turn < TURN_COUNT; turn++) await world.act();
   return world.findProblem();
 }
@@ -60,7 +59,6 @@ interface Teardown {
 class World {
   private readonly t: Teardown;
   private readonly durability: Durability;
-  private readonly writesRuns: boolean;
   private readonly random: Prng;
   private readonly folder: string;
   private readonly files: SyncedFiles;
@@ -75,9 +73,8 @@ class World {
   /** The scheduler ignores the real disk's speed, so that a seed always produces the same run. */
   private readonly fsyncScheduler = new FsyncScheduler(Number.POSITIVE_INFINITY);
 
-  constructor(t: Teardown, seed: number, durability: Durability, writesRuns: boolean) {
+  constructor(t: Teardown, seed: number, durability: Durability) {
     this.t = t;
-    this.writesRuns = writesRuns;
     this.durability = durability;
     this.random = new Prng(seed);
     this.folder = temporaryFolder(t);
@@ -201,8 +198,8 @@ class World {
   }
 
   private open(folder: string, bootId: string): NodeStore {
-    const { durability, writesRuns, fsyncScheduler } = this;
-    const change = { durability, writesRuns, fsyncScheduler, bootId };
+    const { durability, fsyncScheduler } = this;
+    const change = { durability, fsyncScheduler, bootId };
     return openNodeStore(storeOptions(path.join(folder, 'a.db'), change));
   }
 }

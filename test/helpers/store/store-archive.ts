@@ -81,7 +81,7 @@ async function packStore(project: string): Promise<void> {
   const records = archivedRecords();
   // The first session fills the tables, and each later one writes a sorted run.
   for (const rest of [0, 2, 4]) {
-    const earlier = openNodeStore({ ...options, writesRuns: rest > 0 });
+    const earlier = openNodeStore(options);
     put(
       earlier,
       records.filter((_, index) => index % 6 === rest),

@@ -435,6 +435,20 @@ export const storeMutants: readonly Mutant[] = [
   },
   // ------------------------------------------------------------------------------- corruption
   {
+    id: 'scan-ignores-the-manifest',
+    bug: 'a scan trusts SQLite to return all rows, although a corrupt page or key can hide some',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'workers/store/tables/record-tables.ts',
+        replace: '!isComplete || !isInside',
+        by: '!isInside',
+      },
+    ],
+    test: { file: 'test/unit/store/field-flips.test.ts', title: 'in the tables' },
+    seedCountMax: 0,
+  },
+  {
     id: 'run-trusts-corrupt-keys',
     bug: 'a sorted run takes a corrupt keyspace ID or key for the end of a range',
     checkers: ['test'],

@@ -11,11 +11,7 @@ const seeds = [1, 2, 3];
 for (const durability of ['full', 'normal'] as const) {
   for (const seed of seeds) {
     test(`durability ${durability} keeps its word when the power goes, seed ${seed}`, async (t) => {
-      t.is(await losePowerOften(t, seed, durability, false), null);
+      t.is(await losePowerOften(t, seed, durability), null);
     });
   }
-
-  test(`durability ${durability} keeps its word for runs too`, async (t) => {
-    t.is(await losePowerOften(t, 4, durability, true), null);
-  });
 }

@@ -20,7 +20,6 @@ import {
   partitionCount,
   storeNames,
   turnAt,
-  writesRuns,
 } from '../../helpers/crash/store-crash-turns.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import {
@@ -129,7 +128,6 @@ class World {
         nodeId: name,
         durability,
         limits: crashLimits,
-        writesRuns: writesRuns(name),
       }),
     );
     this.t.true(

@@ -91,29 +91,28 @@ test('a removal in a damaged row of the journal did not happen', async (t) => {
   again.discard();
 });
 
-test('a row that was moved to another table, partition or key counts as damaged', (t) => {
+test("a row with the content of another table's, partition's or key's row is corrupt", (t) => {
   const { file, open } = createFile(t);
+  const placesIn = (store: NodeStore) =>
+    [
+      [store.hints, p0, keyOf('k')],
+      [store.notes, p0, keyOf('k')],
+      [store, partitionId(1), keyOf('k')],
+      [store, p0, keyOf('l')],
+    ] as const;
   const store = open();
+  for (const [space, partition, key] of placesIn(store)) space.put(partition, key, bytesOf('w'));
   putAndCommit(store, 'k', 'v');
   store.close();
   const database = new Database(file);
-  for (const [table, partition, key] of [
-    ['hint', 0, 'k'],
-    ['note', 0, 'k'],
-    ['record', 1, 'k'],
-    ['record', 0, 'l'],
-  ]) {
-    database
-      .prepare(`INSERT INTO ${table} SELECT ?, ?, sealed FROM record WHERE partition = 0`)
-      .run(partition, Buffer.from(String(key)));
+  for (const table of ['hint', 'note', 'record']) {
+    database.exec(`UPDATE ${table} SET sealed = (SELECT sealed FROM record LIMIT 1)`);
   }
   database.close();
   const again = open();
   t.is(textAt(again, 'k'), 'v');
-  t.is(textOf(again.hints.get(p0, keyOf('k'))), 'CORRUPT');
-  t.is(textOf(again.notes.get(p0, keyOf('k'))), 'CORRUPT');
-  t.is(textOf(again.get(partitionId(1), keyOf('k'))), 'CORRUPT');
-  t.is(textAt(again, 'l'), 'CORRUPT');
+  for (const [space, partition, key] of placesIn(again))
+    t.is(textOf(space.get(partition, key)), 'CORRUPT');
   again.discard();
 });
 
@@ -148,13 +147,10 @@ async function checkSetAside(t: ExecutionContext, open: () => NodeStore): Promis
   }
 }
 
-test('a page that is damaged is met by a read or by the scrub, and the file is set aside', async (t) => {
+test('a get or scan that reads a corrupt page fails, and the file is quarantined', async (t) => {
   for (const meet of [
     (store: NodeStore) => store.get(partitionId(2), keyOf('key 302')),
     (store: NodeStore) => store.entries(partitionId(2), null, 100),
-    (store: NodeStore) => {
-      while (store.checkRows(7));
-    },
   ]) {
     const { file, open } = createLongFile(t);
     damagePageOf(file, 'key 302');
@@ -207,7 +203,7 @@ test('a file that is put in the place of a damaged one is used', (t) => {
   damagePageOf(file, 'key 302');
   const store = open({ hasPeers: false });
   t.throws(() => {
-    while (store.checkRows(100));
+    store.entries(partitionId(2), null, 100);
   });
   store.discard();
   t.throws(() => open({ hasPeers: false }), { code: 'RINGLET_STORE_CORRUPT' });
@@ -216,21 +212,6 @@ test('a file that is put in the place of a damaged one is used', (t) => {
   t.is(again.openReport.status, 'opened');
   t.is(again.entries(p0, null, 1000).length, 100);
   again.discard();
-});
-
-test('the scrub goes on where rows are removed under it', (t) => {
-  const { open } = createLongFile(t);
-  const store = open();
-  for (let index = 0; index < 400; index++) {
-    store.checkRows(1);
-    const number = (index * 7) % 400;
-    store.remove(partitionId(number % 4), keyOf(`key ${100 + number}`));
-    store.commit();
-    while (store.maintain(8));
-  }
-  while (store.checkRows(1));
-  t.is(store.nextPartition(null), null);
-  store.close();
 });
 
 const damages: Record<string, (file: string) => void> = {

@@ -7,7 +7,7 @@ import { isRingletError } from '../../../lib/core/errors.ts';
 import type { NodeStore } from '../../../workers/store/open-store.ts';
 import { storeError, tryWrite } from '../../../workers/store/store-errors.ts';
 import { needing } from '../../helpers/runner/wanting.ts';
-import { churn, createRunFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
+import { churn, createChurnFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
 import { createFile, p0, putAndCommit, textAt } from '../../helpers/store/filled-store.ts';
 import { refersTo } from '../../helpers/store/open-files.ts';
 import { smallLimits } from '../../helpers/store/small-limits.ts';
@@ -159,19 +159,6 @@ test.serial('an I/O error in a log file is not reported as a full disk', async (
   store.discard();
 });
 
-test.serial('a block file that cannot be truncated does not stop the store', async (t) => {
-  const { file, open } = createRunFile(t);
-  const store = open();
-  await whileFailing('ftruncateSync', `${file}-blocks`, 'EPERM', () =>
-    churn(store, 4 * ROUND_COMMITS),
-  );
-  t.is(store.commitNumber, 4 * ROUND_COMMITS);
-  store.close();
-  const again = open();
-  t.true(isChurned(again));
-  again.close();
-});
-
 test.serial('a store closes although its log files cannot be deleted', (t) => {
   const { open } = createFile(t);
   const store = open();
@@ -193,10 +180,12 @@ test.serial('a store closes although its log files cannot be deleted', (t) => {
 });
 
 test.serial('a corrupt store can be discarded although its mark cannot be written', async (t) => {
-  const { file, open, blocks } = createRunFile(t);
+  const { open, file } = createChurnFile(t);
+  const first = open();
+  churn(first, ROUND_COMMITS);
+  first.close();
   const store = open();
-  churn(store, ROUND_COMMITS);
-  fs.truncateSync(blocks);
+  fs.truncateSync(file);
   t.throws(() => isChurned(store), { code: 'RINGLET_STORE_FAILED' });
   // An error here would end the thread with all its nodes, and hide the corruption.
   await whileFailing('writeSync', `${file}.mark`, 'EIO', () => store.discard());

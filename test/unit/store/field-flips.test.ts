@@ -8,12 +8,9 @@ import { createFile } from '../../helpers/store/filled-store.ts';
 
 const FLIP_COUNT = Number(process.env.RINGLET_FLIPS ?? 300);
 
-for (const writesRuns of [false, true]) {
-  const layout = writesRuns ? 'sorted runs' : 'SQLite tables';
-  test(`a flipped bit in ${layout} never shortens a result without an error [slow]`, (t) => {
-    t.log(`RINGLET_SEED=${seed}`);
-    const { file, open } = createFile(t, { limits: defaultLimits, writesRuns });
-    fillForFlips(open);
-    t.deepEqual(flipFields(file, FLIP_COUNT, new Prng(seed)), []);
-  });
-}
+test('a flipped bit in the tables never shortens a result without an error [slow]', (t) => {
+  t.log(`RINGLET_SEED=${seed}`);
+  const { file, open } = createFile(t, { limits: defaultLimits });
+  fillForFlips(open);
+  t.deepEqual(flipFields(file, FLIP_COUNT, new Prng(seed)), []);
+});

@@ -1,7 +1,7 @@
 /** A disk that is full just when SQLite commits a transaction. A limit of pages refuses a statement before that. */
 import test from 'ava';
 import Database from 'better-sqlite3';
-import { churn, createRunFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
+import { churn, createChurnFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
 
 /** Lets commits of SQLite fail while `work` runs. @param isRefused Gets the statements of the transaction. */
 function refuseCommits(work: () => void, isRefused: (statements: string) => boolean): void {
@@ -25,7 +25,7 @@ function refuseCommits(work: () => void, isRefused: (statements: string) => bool
 }
 
 test.serial('a run whose last commit the disk refuses does not count as written', (t) => {
-  const { open } = createRunFile(t);
+  const { open } = createChurnFile(t);
   open().close();
   const store = open();
   refuseCommits(
@@ -44,7 +44,7 @@ test.serial('a run whose last commit the disk refuses does not count as written'
 });
 
 test.serial('a store allows no loss as long as the disk refuses the note of it', (t) => {
-  const store = createRunFile(t, { durability: 'full' }).open();
+  const store = createChurnFile(t, { durability: 'full' }).open();
   refuseCommits(
     () => t.deepEqual([store.allowLoss(), store.allowLoss()], [false, false]),
     () => true,

@@ -115,7 +115,7 @@ test('removed records leave the file when the buffer is written to it', (t) => {
 test('a full buffer is written at the pace of the puts, and at once when there are none', async (t) => {
   const bufferCountMax = 8000;
   const limits = { bufferCountMax, bufferBytesMax: 2 ** 26 };
-  const { open } = createFile(t, { limits, writesRuns: true });
+  const { open } = createFile(t, { limits });
   const store = open();
   let putCount = 0;
   const putUpTo = (count: number) => {

@@ -1,8 +1,8 @@
 /**
- * A node's storage engine on disk, which is a log-structured merge tree (compare Dynamo §6.1).
+ * A node's store on disk: SQLite tables behind a write-ahead log and a write buffer (Dynamo §6.1).
  *
  * A put costs one append to the write-ahead log (WAL) and one entry in the write buffer. The
- * expensive part, sorting the record into the files, happens later, in key order and in small
+ * expensive part, sorting the record into the tables, happens later, in key order and in small
  * slices:
  *
  * - `put` adds the record to the active buffer, as part of the WAL row of the next commit.
@@ -12,15 +12,14 @@
  * - When the fsync completes, the store calls `onDurable`, which releases the messages that were
  *   waiting for the commit.
  * - A full buffer becomes the frozen buffer. A new buffer replaces it, and the WAL rotates.
- * - `maintain` flushes slices of the frozen buffer to a sorted run, and compacts runs
- *   (`background-writer.ts`).
+ * - `maintain` flushes slices of the frozen buffer to the tables (`background-writer.ts`).
  *
  * A store is `open`, `failed` after an error, or `closed`. While the disk is full, an open store is
  * read-only and periodically probes the disk.
  *
  * Invariants:
- * 1. Every committed record or removal is in a run, in its ordered table or in a WAL row after
- *    `writtenNumber`. A WAL file is reused only when its rows are durable in the runs or tables.
+ * 1. Every committed record or removal is in the tables or in a WAL row after `writtenNumber`.
+ *    A WAL file is reused only when its rows are durable in the tables.
  * 2. The records of those WAL rows are in the active or the frozen buffer, so reads check the
  *    buffers first.
  * 3. No SQLite transaction outlives a call.
@@ -29,11 +28,11 @@
  */
 import fs from 'node:fs';
 import { dirname } from 'node:path';
-import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
 import type { RingletError } from '../../lib/core/errors.ts';
 import type { KeyspaceId, SpaceName } from '../../lib/core/store/keyspace-id.ts';
-import { KeyspaceStore } from '../../lib/core/store/keyspace-store.ts';
+import { KeyspaceStore, type PageBounds } from '../../lib/core/store/keyspace-store.ts';
 import {
   isRemoval,
   type Layer,
@@ -44,6 +43,7 @@ import {
 import type { OpenReport } from '../../lib/core/store/opening.ts';
 import {
   CORRUPT,
+  type OutlineEntry,
   type PartitionStore,
   type StoredRecord,
   type StoreEntry,
@@ -55,12 +55,12 @@ import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { WriteBuffer } from '../wal/write-buffer.ts';
 import { BackgroundWriter } from './background-writer.ts';
 import type { NodeStore, NodeStoreOptions } from './node-store.ts';
-import type { OrderedTables } from './ordered-tables.ts';
 import { StoreBackup } from './store-backup.ts';
 import type { StoreDatabase } from './store-database.ts';
 import { diskFullError, isCorruption, storeError, tryWrite } from './store-errors.ts';
 import { PAGE_SIZE } from './store-file.ts';
 import type { StoreSession } from './store-session.ts';
+import type { RecordTables } from './tables/record-tables.ts';
 
 /**
  * The interval between test writes that check whether a full disk has space again. Such a write may
@@ -73,7 +73,7 @@ interface StoreParts {
   readonly database: StoreDatabase;
   readonly session: StoreSession;
   readonly log: WriteAheadLog;
-  readonly tables: OrderedTables;
+  readonly tables: RecordTables;
   /** The replayed records, which are in the WAL but have not been flushed yet. */
   readonly buffer: WriteBuffer;
   /** The number of WAL rows that are corrupt or missing. */
@@ -83,7 +83,7 @@ interface StoreParts {
   readonly reportProgress: () => void;
 }
 
-export class LogStructuredStore extends KeyspaceStore implements NodeStore {
+export class SqliteStore extends KeyspaceStore implements NodeStore {
   readonly openReport: OpenReport;
   private readonly options: NodeStoreOptions;
   /**
@@ -94,7 +94,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
   private readonly database: StoreDatabase;
   private readonly session: StoreSession;
   private readonly log: WriteAheadLog;
-  private readonly tables: OrderedTables;
+  private readonly tables: RecordTables;
   private state: 'open' | 'failed' | 'closed' = 'open';
   private isReadOnly = false;
 
@@ -285,6 +285,15 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     }
   }
 
+  protected override getOutline(keyspaceId: KeyspaceId, key: RecordKey): OutlineEntry | null {
+    this.getCount++;
+    const record = this.getBuffered(keyspaceId, key);
+    if (record !== null) return isRemoval(record) ? null : { key, record };
+    const found = this.attempt('read', () => this.tables.getOutline(keyspaceId, key));
+    if (found?.record === CORRUPT) this.corruptCount++;
+    return found;
+  }
+
   private getBuffered(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
     return (
       this.current.get(keyspaceId, key) ?? this.writer.frozen?.buffer.get(keyspaceId, key) ?? null
@@ -294,22 +303,23 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
   private has(keyspaceId: KeyspaceId, key: RecordKey): boolean {
     const buffered = this.getBuffered(keyspaceId, key);
     if (buffered !== null) return !isRemoval(buffered);
-    return this.attempt('read', () => this.tables.has(keyspaceId, key));
+    return this.attempt('read', () => this.tables.getOutline(keyspaceId, key) !== null);
   }
 
-  entries(
-    keyspaceId: KeyspaceId,
-    after: RecordKey | null,
-    countMax: number,
-    order?: KeyOrder,
-    through?: RecordKey | null,
-  ): StoreEntry[] {
-    if (this.isStarting) this.reportProgress();
-    const found = this.attempt('read', () =>
-      layeredEntries(this.layers(), keyspaceId, after, countMax, order, through),
+  entries(keyspaceId: KeyspaceId, ...page: PageBounds): StoreEntry[] {
+    // The layers are merged first, so that no value is read that a write buffer replaces.
+    return this.list(() =>
+      this.tables.withValues(keyspaceId, layeredEntries(this.layers(), keyspaceId, ...page)),
     );
-    // Corruption is counted only after the layers are merged. A record that a write buffer replaces
-    // may be partly removed from the tables, which is not corruption.
+  }
+
+  protected override listOutlines(keyspaceId: KeyspaceId, ...page: PageBounds): OutlineEntry[] {
+    return this.list(() => layeredEntries(this.layers(), keyspaceId, ...page));
+  }
+
+  private list(read: () => StoreEntry[]): StoreEntry[] {
+    if (this.isStarting) this.reportProgress();
+    const found = this.attempt('read', read);
     for (const { record } of found) if (record === CORRUPT) this.corruptCount++;
     return found;
   }
@@ -324,11 +334,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     return frozen === null ? [current, tables] : [current, frozen.buffer, tables];
   }
 
-  override checkRows(rowCountMax: number): boolean {
-    return this.attempt('check', () => this.tables.order.checkNext(rowCountMax));
-  }
-
-  // ------------------------------------------------------------- Background flushes and compaction
+  // ---------------------------------------------------------------------------- Background flushes
 
   maintain(recordCountMax: number): boolean {
     this.isStarting = false;
@@ -336,7 +342,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
       this.attempt('write to', () => this.startWriting());
     }
     if (this.isReadOnly) return false;
-    if (!this.writer.hasWork && !this.tables.hasMisplaced) return false;
+    if (!this.writer.hasWork) return false;
     const hasMore = this.runWriter(() =>
       this.writer.work(recordCountMax, this.getCount + this.commitCount),
     );
@@ -399,7 +405,7 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
 
   backUp(target: StoreFiles, slicePages: number): StoreBackup {
     assert(this.options.writesDirectly !== true, 'every commit goes through the write-ahead log');
-    const source = { database: this.database.connection, log: this.log, runs: this.tables.runs };
+    const source = { database: this.database.connection, log: this.log };
     return new StoreBackup(source, target, slicePages);
   }
 
@@ -413,7 +419,6 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     const pageCount = this.options.diskPagesMax?.();
     if (pageCount !== undefined) {
       this.database.pageCountMax = pageCount;
-      this.tables.runs.blocks.pageCountMax = pageCount;
       this.log.bytesMax = pageCount * PAGE_SIZE;
     }
     this.isReadOnly = !tryWrite(() => {
@@ -438,9 +443,8 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
       // be written then.
       if (!fs.existsSync(dirname(this.options.path))) return;
       if (!this.isReadOnly) this.flushAll();
-      // Compaction also runs on close, because a store that is only ever open briefly has no other
-      // time for it.
-      if (!this.isReadOnly) this.runWriter(() => this.writer.compactOnClose());
+      // A store that is only ever open briefly has no other time to return free space.
+      if (!this.isReadOnly) this.runWriter(() => this.writer.shrinkOnClose());
       if (!this.isReadOnly) this.endWriting();
     } finally {
       this.discard();
@@ -454,7 +458,6 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
   private endWriting(): void {
     this.attempt('close', () => {
       this.log.checkFiles();
-      tryWrite(() => this.database.dropFreePages(), this.options.path);
       tryWrite(() => {
         this.session.end(this.log.commitNumber);
         // The store runs its own checkpoint first, because that one is recorded in the high-water
@@ -471,7 +474,6 @@ export class LogStructuredStore extends KeyspaceStore implements NodeStore {
     this.state = 'closed';
     this.log.close();
     this.database.connection.close();
-    this.tables.runs.close();
     if (this.isCorrupt) this.session.markFileCorrupt(this.durableNumber);
     this.session.close();
   }

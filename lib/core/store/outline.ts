@@ -1,0 +1,63 @@
+/**
+ * Record outlines, which let a node work on keys without reading values.
+ *
+ * An outline is a record whose values are truncated to {@link OUTLINE_VALUE_BYTES}. It is a valid
+ * version set with the same version vector, dots, tombstones and expiry times, and it keeps the tag
+ * and sequence number of a map item. A store may return the complete record as its outline.
+ *
+ * Invariant: an outline is never stored, merged into a stored record or returned as a value.
+ */
+import { ByteReader, ByteWriter, MalformedError } from '../base/bytes.ts';
+import { EXPIRING, FORMAT } from '../clock/version-set.ts';
+import { type Digest, recordDigest } from './digest.ts';
+import type { OutlineEntry } from './partition-store.ts';
+
+/** A map item's tag takes one byte, and its sequence number at most eight. */
+export const OUTLINE_VALUE_BYTES = 9;
+
+const writer = new ByteWriter();
+
+/**
+ * Returns the outline of a record, which is valid until the next call. A store accepts any bytes,
+ * and the outline of bytes that are no version set is their first byte.
+ */
+export function outlineOf(record: Uint8Array): Uint8Array {
+  try {
+    return truncateValues(record);
+  } catch (error) {
+    if (error instanceof MalformedError) return record.subarray(0, 1);
+    throw error;
+  }
+}
+
+function truncateValues(record: Uint8Array): Uint8Array {
+  const reader = new ByteReader(record);
+  const isExpiring = ((reader.uint8() - FORMAT) & EXPIRING) !== 0;
+  reader.skip(1);
+  reader.skipVarints(2 * reader.varint());
+  const siblingCount = reader.varint();
+  writer.reset();
+  writer.raw(record.subarray(0, reader.offset));
+  for (let index = 0; index < siblingCount; index++) {
+    // A sibling has a dot of two numbers, its value's length plus one, the value and an expiry time.
+    writer.varint(reader.varint());
+    writer.varint(reader.varint());
+    const length = reader.varint() - 1;
+    const start = reader.skip(Math.max(0, length));
+    const keptLength = Math.min(length, OUTLINE_VALUE_BYTES);
+    writer.varint(keptLength + 1);
+    for (let at = 0; at < keptLength; at++) writer.uint8(record[start + at]!);
+    if (isExpiring) writer.varint(reader.varint());
+  }
+  return writer.peek();
+}
+
+/** Returns the digest of the complete record of an entry that is not corrupt. */
+export function digestOfEntry({ key, record, complete }: OutlineEntry): Digest {
+  return complete ?? recordDigest(key, record as Uint8Array);
+}
+
+/** Returns the size of the complete record of an entry that is not corrupt. */
+export function sizeOfEntry({ record, complete }: OutlineEntry): number {
+  return complete?.size ?? (record as Uint8Array).length;
+}

@@ -1,0 +1,164 @@
+/**
+ * The rows of the key tables. The column `sealed` starts with a 4-byte checksum of the keyspace ID,
+ * the key and the rest of the column, which has one of two layouts. A small record is stored inline:
+ *
+ * | bytes | field      |
+ * | ----- | ---------- |
+ * | 1     | 0          |
+ * | ...   | the record |
+ *
+ * A larger record is stored in the value table, and its key row describes it:
+ *
+ * | bytes | field                                          |
+ * | ----- | ---------------------------------------------- |
+ * | 1     | 1                                              |
+ * | 4     | size of the record                             |
+ * | 4     | checksum of the record                         |
+ * | 8     | digest of the record                           |
+ * | ...   | outline (`lib/core/store/outline.ts`)          |
+ */
+import { crc32 } from 'node:zlib';
+import type { RecordKey } from '../../../lib/core/base/address.ts';
+import { ByteWriter } from '../../../lib/core/base/bytes.ts';
+import { recordDigest } from '../../../lib/core/store/digest.ts';
+import { type KeyspaceId, spaceOf } from '../../../lib/core/store/keyspace-id.ts';
+import { outlineOf } from '../../../lib/core/store/outline.ts';
+import {
+  CORRUPT,
+  type OutlineEntry,
+  type RecordSummary,
+} from '../../../lib/core/store/partition-store.ts';
+
+/**
+ * The size of the largest record that is stored in its key row. A separate value costs a second
+ * lookup and about 50 bytes, whereas an inline value slows down all work on keys.
+ */
+export const INLINE_BYTES_MAX = 256;
+
+const Layout = { inline: 0, separate: 1 } as const;
+
+/** The offsets of the fields in the column `sealed`. */
+const LAYOUT = 4;
+const INLINE_RECORD = 5;
+const SIZE = 5;
+const VALUE_CHECKSUM = 9;
+const DIGEST = 13;
+const OUTLINE = 21;
+
+/** A row as SQLite returned it. Its checksum has not been verified. */
+export interface KeyRow {
+  readonly key: RecordKey;
+  /** The result of {@link hashOfKey}. */
+  readonly keyHash: number;
+  /** The bytes that hold the column `sealed`, from `start` to `end`. */
+  readonly bytes: Uint8Array;
+  readonly start: number;
+  readonly end: number;
+  /** The ID of the record in the value table, or 0 if the record is inline. */
+  readonly valueId: number;
+}
+
+/** Describes a record in the value table. */
+export interface ValueReference extends RecordSummary {
+  readonly id: number;
+  readonly checksum: number;
+}
+
+/** The outline of a record, with the reference that is needed to read the rest. */
+export interface TableEntry extends OutlineEntry {
+  readonly complete?: ValueReference | undefined;
+}
+
+/** The CRC-32 remainder of each byte. */
+const crcTable = Int32Array.from(
+  { length: 256 },
+  (_, byte) => ~crc32(Uint8Array.of(byte), 0xffffffff),
+);
+
+/**
+ * Returns the CRC-32 of a key as a signed integer, seeded with its keyspace ID. Keys are short, so
+ * this loop is cheaper than converting them to bytes.
+ */
+export function hashOfKey(keyspaceId: KeyspaceId, key: RecordKey): number {
+  let crc = ~keyspaceId;
+  for (let index = 0; index < key.length; index++) {
+    crc = crcTable[(crc ^ key.charCodeAt(index)) & 0xff]! ^ (crc >>> 8);
+  }
+  return ~crc;
+}
+
+const writer = new ByteWriter(4096);
+
+/** Encodes the column `sealed`. The returned bytes are valid until the next call. */
+export function sealRow(
+  keyspaceId: KeyspaceId,
+  key: RecordKey,
+  keyHash: number,
+  record: Uint8Array,
+): Uint8Array {
+  writer.reset();
+  writer.skip(LAYOUT);
+  if (record.length <= INLINE_BYTES_MAX) {
+    writer.uint8(Layout.inline);
+    writer.raw(record);
+  } else {
+    const { high, low } = recordDigest(key, record);
+    writer.uint8(Layout.separate);
+    writer.uint32(record.length);
+    writer.uint32(crc32(record));
+    writer.uint32(high);
+    writer.uint32(low);
+    // Hints and metadata have no outlines, but an empty one would look like a removal marker.
+    writer.raw(spaceOf(keyspaceId) === 'records' ? outlineOf(record) : record.subarray(0, 1));
+  }
+  const sealed = writer.peek();
+  writer.patchUint32(0, crc32(sealed.subarray(LAYOUT), keyHash >>> 0));
+  return sealed;
+}
+
+/** Verifies and decodes a row. The entry's record is a view of the row's bytes. */
+export function entryOf({ key, keyHash, bytes, start, end, valueId }: KeyRow): TableEntry {
+  const isIntact =
+    end > start + INLINE_RECORD &&
+    uint32At(bytes, start) === crc32(bytes.subarray(start + LAYOUT, end), keyHash >>> 0);
+  if (!isIntact) return { key, record: CORRUPT };
+  if (bytes[start + LAYOUT] === Layout.inline) {
+    return { key, record: bytes.subarray(start + INLINE_RECORD, end) };
+  }
+  const complete = {
+    id: valueId,
+    size: uint32At(bytes, start + SIZE),
+    checksum: uint32At(bytes, start + VALUE_CHECKSUM),
+    high: uint32At(bytes, start + DIGEST),
+    low: uint32At(bytes, start + DIGEST + 4),
+  };
+  return { key, record: bytes.subarray(start + OUTLINE, end), complete };
+}
+
+/**
+ * Verifies and returns the record in the result of a lookup.
+ *
+ * @param bytes The column `sealed`, followed by the row's record from the value table if it has one.
+ */
+export function recordOf(
+  key: RecordKey,
+  keyHash: number,
+  bytes: Uint8Array,
+): Uint8Array | typeof CORRUPT {
+  const end = bytes.length - (bytes[LAYOUT] === Layout.separate ? uint32At(bytes, SIZE) : 0);
+  const { record, complete } = entryOf({ key, keyHash, bytes, start: 0, end, valueId: 0 });
+  return complete === undefined ? record : verifyValue(complete, bytes.subarray(end));
+}
+
+export function verifyValue(
+  { checksum }: ValueReference,
+  record: Uint8Array,
+): Uint8Array | typeof CORRUPT {
+  return crc32(record) === checksum ? record : CORRUPT;
+}
+
+function uint32At(bytes: Uint8Array, at: number): number {
+  return (
+    (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0
+  );
+}

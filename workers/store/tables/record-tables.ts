@@ -1,0 +1,297 @@
+/**
+ * The flushed records of a store. They are kept in a narrow key table for each of records, hints
+ * and metadata (`key-table.ts`), and one table for all larger values (`value-table.ts`). The key
+ * manifest (`key-manifest.ts`) verifies that SQLite's results are complete.
+ *
+ * Invariants:
+ * 1. A corrupt record is returned as {@link CORRUPT}, under its own key.
+ * 2. A stored key is never reported as absent or omitted from a scan. If corruption hides a row,
+ *    the read throws {@link RowOrderError}.
+ * 3. Once a read has found a corrupt value, its outline is reported as corrupt too, until the
+ *    record is overwritten or the store is closed.
+ */
+import type Database from 'better-sqlite3';
+import {
+  isBefore,
+  type KeyOrder,
+  type PartitionId,
+  type RecordKey,
+} from '../../../lib/core/base/address.ts';
+import { NO_BYTES } from '../../../lib/core/base/bytes.ts';
+import {
+  bySpace,
+  type KeyspaceId,
+  keyspaceIdOf,
+  PARTITION_COUNT_MAX,
+  partitionOfKeyspace,
+  type SpaceName,
+  spaceNames,
+  spaceOf,
+} from '../../../lib/core/store/keyspace-id.ts';
+import { isRemoval, type Layer } from '../../../lib/core/store/layers.ts';
+import {
+  CORRUPT,
+  type OutlineEntry,
+  type StoredRecord,
+  type StoreEntry,
+} from '../../../lib/core/store/partition-store.ts';
+import { RowOrderError } from '../store-errors.ts';
+import {
+  createManifestTableSql,
+  fingerprintsOf,
+  type HashedKey,
+  KeyManifest,
+  type Segments,
+} from './key-manifest.ts';
+import {
+  entryOf,
+  hashOfKey,
+  INLINE_BYTES_MAX,
+  type KeyRow,
+  recordOf,
+  sealRow,
+  type TableEntry,
+} from './key-row.ts';
+import { createKeyTableSql, KeyTable } from './key-table.ts';
+import { createValueTableSql, ValueTable } from './value-table.ts';
+
+export const createRecordTablesSql: string = [
+  ...spaceNames.map(createKeyTableSql),
+  createValueTableSql,
+  createManifestTableSql,
+].join(';');
+
+/** A record to write. It is `REMOVAL` to remove the key, or `CORRUPT` to keep it as corrupt. */
+export interface TableChange extends StoreEntry {
+  readonly keyspaceId: KeyspaceId;
+}
+
+/** A file with more corrupt values than this counts as corrupt as a whole. */
+const CORRUPT_COUNT_MAX = 100_000;
+
+/** The record tables of an open store file. The methods pass on SQLite's errors. */
+export class RecordTables implements Layer {
+  private readonly keys: Readonly<Record<SpaceName, KeyTable>>;
+  private readonly values: ValueTable;
+  private readonly manifest: KeyManifest;
+  private readonly loaded = new Map<KeyspaceId, Segments>();
+  /** The keys whose values were found to be corrupt, as returned by {@link nameOf}. */
+  private readonly corruptKeys = new Set<string>();
+
+  constructor(database: Database.Database) {
+    this.keys = bySpace((space) => new KeyTable(database, space));
+    this.values = new ValueTable(database);
+    this.manifest = new KeyManifest(database);
+  }
+
+  private segmentsOf(keyspaceId: KeyspaceId): Segments {
+    let segments = this.loaded.get(keyspaceId);
+    if (segments === undefined) {
+      segments = this.manifest.load(keyspaceId);
+      const partition = partitionOfKeyspace(keyspaceId);
+      // If corruption hides all segments of a keyspace, only the key table can reveal that.
+      if (segments.isEmpty && this.tableOf(keyspaceId).nextPartition(partition - 1) === partition) {
+        throw new RowOrderError();
+      }
+      this.loaded.set(keyspaceId, segments);
+    }
+    return segments;
+  }
+
+  private tableOf(keyspaceId: KeyspaceId): KeyTable {
+    return this.keys[spaceOf(keyspaceId)];
+  }
+
+  // --------------------------------------------------------------------------- Reading single keys
+
+  get(keyspaceId: KeyspaceId, key: RecordKey): StoredRecord {
+    const keyHash = hashOfKey(keyspaceId, key);
+    if (this.loaded.get(keyspaceId)?.mayHave(key, keyHash) === false) return null;
+    const bytes = this.tableOf(keyspaceId).getWithValue(keyspaceId, key);
+    if (bytes === null) return this.confirmAbsent(keyspaceId, key, keyHash);
+    const record = recordOf(key, keyHash, bytes);
+    if (record === CORRUPT) this.rememberCorrupt(keyspaceId, key);
+    return record;
+  }
+
+  getOutline(keyspaceId: KeyspaceId, key: RecordKey): OutlineEntry | null {
+    const keyHash = hashOfKey(keyspaceId, key);
+    if (this.loaded.get(keyspaceId)?.mayHave(key, keyHash) === false) return null;
+    const bytes = this.tableOf(keyspaceId).get(keyspaceId, key);
+    if (bytes === null) return this.confirmAbsent(keyspaceId, key, keyHash);
+    return this.outlineIn(keyspaceId, {
+      key,
+      keyHash,
+      bytes,
+      start: 0,
+      end: bytes.length,
+      valueId: 0,
+    });
+  }
+
+  /** Verifies that a key for which SQLite has found no row is not hidden by corruption. */
+  private confirmAbsent(keyspaceId: KeyspaceId, key: RecordKey, keyHash: number): null {
+    const segments = this.segmentsOf(keyspaceId);
+    if (!segments.mayHave(key, keyHash)) return null;
+    const rows = this.readSegment(keyspaceId, segments, segments.indexOf(key));
+    if (rows.some((row) => row.key === key)) throw new RowOrderError();
+    return null;
+  }
+
+  private readSegment(keyspaceId: KeyspaceId, segments: Segments, index: number): KeyRow[] {
+    const listed = segments.fingerprints[index]!;
+    if (listed === '') return [];
+    const rows = this.tableOf(keyspaceId).readFrom(
+      keyspaceId,
+      segments.firstKeys[index]!,
+      listed.length,
+    );
+    if (fingerprintsOf(rows) !== listed) throw new RowOrderError();
+    return rows;
+  }
+
+  private outlineIn(keyspaceId: KeyspaceId, row: KeyRow): TableEntry {
+    const isCorrupt =
+      this.corruptKeys.size > 0 && this.corruptKeys.has(nameOf(keyspaceId, row.key));
+    return isCorrupt ? { key: row.key, record: CORRUPT } : entryOf(row);
+  }
+
+  private rememberCorrupt(keyspaceId: KeyspaceId, key: RecordKey): void {
+    if (this.corruptKeys.add(nameOf(keyspaceId, key)).size > CORRUPT_COUNT_MAX)
+      throw new RowOrderError();
+  }
+
+  // -------------------------------------------------------------------------------------- Scanning
+
+  /** Lists outlines. {@link withValues} completes them. */
+  entries(
+    keyspaceId: KeyspaceId,
+    after: RecordKey | null,
+    countMax: number,
+    order: KeyOrder = 'ascending',
+    through: RecordKey | null = null,
+  ): TableEntry[] {
+    const segments = this.segmentsOf(keyspaceId);
+    if (segments.isEmpty || countMax === 0) return [];
+    if (after !== null && through !== null && !isBefore(after, through, order)) return [];
+    const rowCountMax = after === null ? countMax : countMax + 1;
+    const rows = this.tableOf(keyspaceId).readWithNeighbors(
+      keyspaceId,
+      { after, through },
+      rowCountMax,
+      order,
+    );
+    if (rows.length === 0) throw new RowOrderError();
+
+    // A page that has no neighbor on one side must extend to that end of the keyspace.
+    const hasPrevious = after !== null && !isBefore(after, rows[0]!.key, order);
+    const hasNext = through !== null && isBefore(through, rows.at(-1)!.key, order);
+    const isAtEnd = !hasNext && rows.length < rowCountMax;
+    const isComplete =
+      order === 'ascending'
+        ? segments.areConsecutive(rows, !hasPrevious, isAtEnd)
+        : segments.areConsecutive(rows.toReversed(), isAtEnd, !hasPrevious);
+    const start = Number(hasPrevious);
+    const page = rows.slice(start, Math.min(start + countMax, rows.length - Number(hasNext)));
+    // A corrupt key elsewhere can make the search for a neighbor end too far away.
+    const isInside =
+      page.length === 0 ||
+      ((after === null || isBefore(after, page[0]!.key, order)) &&
+        (through === null || !isBefore(through, page.at(-1)!.key, order)));
+    if (!isComplete || !isInside) throw new RowOrderError();
+    return page.map((row) => this.outlineIn(keyspaceId, row));
+  }
+
+  /** Replaces the outlines among these entries with their complete records. */
+  withValues(keyspaceId: KeyspaceId, entries: TableEntry[]): StoreEntry[] {
+    const references = entries.map(({ complete }) => complete).filter((one) => one !== undefined);
+    if (references.length === 0) return entries;
+    const records = this.values.read(references);
+    let index = 0;
+    return entries.map((entry) => {
+      if (entry.complete === undefined) return entry;
+      const record = records[index++]!;
+      if (record === CORRUPT) this.rememberCorrupt(keyspaceId, entry.key);
+      return { key: entry.key, record };
+    });
+  }
+
+  nextPartition(space: SpaceName, after: PartitionId | null): PartitionId | null {
+    const first = keyspaceIdOf(space, 0 as PartitionId);
+    const next = this.manifest.nextKeyspace(first + (after ?? -1));
+    const listed = next === null || next >= first + PARTITION_COUNT_MAX ? null : next - first;
+    const found = this.keys[space].nextPartition(after ?? -1);
+    if (found !== listed) throw new RowOrderError();
+    return found;
+  }
+
+  // --------------------------------------------------------------------------------------- Writing
+
+  /**
+   * Applies changes that are sorted by keyspace ID and key. Call this in a transaction, and call
+   * {@link onRollback} if that transaction fails.
+   */
+  write(changes: readonly TableChange[]): void {
+    for (let next = 0; next < changes.length; ) next = this.writeSegment(changes, next);
+  }
+
+  /** Discards the loaded segments, which may have changes that the file does not have. */
+  onRollback(): void {
+    this.loaded.clear();
+  }
+
+  /**
+   * Applies the changes that belong to the same segment as the one at `start`.
+   *
+   * @returns the index of the next change
+   */
+  private writeSegment(changes: readonly TableChange[], start: number): number {
+    const { keyspaceId } = changes[start]!;
+    const segments = this.segmentsOf(keyspaceId);
+    const index = segments.indexOf(changes[start]!.key);
+    const endKey = segments.firstKeys[index + 1];
+    const rows = this.readSegment(keyspaceId, segments, index);
+    const keys: HashedKey[] = [];
+    let haveKeysChanged = false;
+    let [next, nextRow] = [start, 0];
+    for (; changes[next]?.keyspaceId === keyspaceId; next++) {
+      const change = changes[next]!;
+      const { key, record } = change;
+      if (endKey !== undefined && key >= endKey) break;
+      while (nextRow < rows.length && rows[nextRow]!.key < key) keys.push(rows[nextRow++]!);
+      const old = rows[nextRow]?.key === key ? rows[nextRow++]! : null;
+      const isKept = record === CORRUPT || !isRemoval(record);
+      if (isKept) keys.push(this.putRow(change, old));
+      else if (old !== null) this.removeRow(keyspaceId, old);
+      haveKeysChanged ||= isKept !== (old !== null);
+      if (this.corruptKeys.size > 0) this.corruptKeys.delete(nameOf(keyspaceId, key));
+    }
+    if (haveKeysChanged)
+      this.manifest.replace(keyspaceId, segments, index, keys.concat(rows.slice(nextRow)));
+    return next;
+  }
+
+  private putRow({ keyspaceId, key, record }: TableChange, old: KeyRow | null): HashedKey {
+    const keyHash = old?.keyHash ?? hashOfKey(keyspaceId, key);
+    const hasOldValue = old !== null && old.valueId !== 0;
+    let valueId = 0;
+    if (record === CORRUPT || record.length <= INLINE_BYTES_MAX) {
+      if (hasOldValue) this.values.remove(old);
+    } else if (hasOldValue) {
+      this.values.update(old, record);
+      valueId = old.valueId;
+    } else valueId = this.values.insert(keyHash, record);
+    const sealed = record === CORRUPT ? NO_BYTES : sealRow(keyspaceId, key, keyHash, record);
+    this.tableOf(keyspaceId).put(keyspaceId, key, valueId, sealed);
+    return old ?? { key, keyHash };
+  }
+
+  private removeRow(keyspaceId: KeyspaceId, row: KeyRow): void {
+    if (row.valueId !== 0) this.values.remove(row);
+    this.tableOf(keyspaceId).remove(keyspaceId, row.key);
+  }
+}
+
+function nameOf(keyspaceId: KeyspaceId, key: RecordKey): string {
+  return `${keyspaceId} ${key}`;
+}

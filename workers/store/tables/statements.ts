@@ -1,0 +1,34 @@
+/**
+ * Prepares SQL statements on first use. A store has dozens of statements, most of which a short
+ * session never needs.
+ */
+import type Database from 'better-sqlite3';
+
+export type LazyStatement = () => Database.Statement;
+
+/** @param shape Whether a query returns the first column of each row, or each row as an array. */
+export function prepareLazily(
+  database: Database.Database,
+  sql: string,
+  shape?: 'pluck' | 'raw',
+): LazyStatement {
+  let statement: Database.Statement | undefined;
+  return () => {
+    statement ??= shape === undefined ? database.prepare(sql) : database.prepare(sql)[shape]();
+    return statement;
+  };
+}
+
+/** Converts a binary string to the bytes that SQLite compares. */
+export function blobOf(key: string): Buffer {
+  return Buffer.from(key, 'latin1');
+}
+
+/**
+ * Returns the bytes of a blob as a plain `Uint8Array`, whose views are cheaper to create than those
+ * of a `Buffer`. A column of a corrupt row can have any other type, and then counts as empty.
+ */
+export function bytesOf(column: unknown): Uint8Array {
+  if (!(column instanceof Uint8Array)) return new Uint8Array(0);
+  return new Uint8Array(column.buffer, column.byteOffset, column.length);
+}
