@@ -17,6 +17,7 @@ import { checkGoals, remarksOnRows, summarize } from '../bench/harness/standard.
 import { hasClients, hasPackages } from '../bench/peers/presence.ts';
 import { findProgram } from '../bench/peers/servers.ts';
 import { drawReport } from '../bench/report.ts';
+import { phases as scalePhases } from '../bench/scale/workload.ts';
 import { fullSize, stores } from '../bench/ycsb/catalog.ts';
 import { comparisonSection } from '../bench/ycsb/section.ts';
 import { commitSeed } from './helpers/runner/swarm.ts';
@@ -597,4 +598,15 @@ test('small puts are measured beside large values', async (t) => {
   const result = JSON.parse(await run('large.ts', ...sizes, '--json'));
   t.like(result, { largeCount: 2, largeBytes: 2 ** 20, ratioMax: 1.5 });
   t.is(result.ratio, result.largeSeconds / result.emptySeconds);
+});
+
+test.serial('the scale benchmark runs every phase', async (t) => {
+  t.timeout(120_000);
+  const result = JSON.parse(
+    await run('scale/main.ts', '--records', '300', '--scale', '0.01', '--json'),
+  );
+  t.deepEqual(Object.keys(result.phases), Object.keys(scalePhases));
+  t.true(result.phases.get.SQLite.cpuMicros > 0 && result.phases.get.Ringlet.cpuMicros > 0);
+  t.true(result.phases.size.Ringlet.diskPerReplicaByte > 1);
+  t.true(result.phases.join.Ringlet.p99Ms > 0);
 });

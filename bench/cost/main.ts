@@ -2,14 +2,13 @@
  * `npm run bench -- cost`: runs selected cases of the cost benchmark, optionally with other
  * checkouts as additional sides. The standard suite runs the same cases.
  */
-import fs from 'node:fs';
 import path from 'node:path';
-import { Argument, Command, InvalidArgumentError, Option } from 'commander';
+import { Argument, Command, Option } from 'commander';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
 import { exitStatuses } from '../../lib/terminal/help-format.ts';
 import { integer } from '../../lib/terminal/options.ts';
 import { createOutput, formatTable } from '../../lib/terminal/output.ts';
-import { positive, runCommand } from '../harness/command.ts';
+import { addCheckout, positive, runCommand } from '../harness/command.ts';
 import { checkGoal } from '../harness/goals.ts';
 import {
   formatFigure,
@@ -78,11 +77,6 @@ Examples:
   npm run bench -- cost latency --checkout ../before
 
 ${exitStatuses({ 0: 'all trials ran, even if a goal was missed', 1: 'a trial failed' })}`;
-
-function addCheckout(directory: string, earlier: readonly string[] = []): readonly string[] {
-  if (fs.existsSync(path.join(directory, 'dist/lib/index.js'))) return [...earlier, directory];
-  throw new InvalidArgumentError('Expected a checkout in which `npm run build` has been run.');
-}
 
 function selectCases(names: readonly string[]): CaseName[] {
   return caseNames.filter((name) => {

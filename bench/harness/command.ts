@@ -1,4 +1,6 @@
 /** Command-line handling for the benchmarks: argument parsing, error output and exit statuses. */
+import fs from 'node:fs';
+import path from 'node:path';
 import { type Command, CommanderError, InvalidArgumentError } from 'commander';
 import { messageOf } from '../../lib/core/errors.ts';
 import { ExitStatus, exitStatusOf, listenForInterrupts } from '../../lib/terminal/exit.ts';
@@ -58,4 +60,10 @@ export function positive(max: number): (text: string) => number {
     if (text.trim() !== '' && value > 0 && value <= max) return value;
     throw new InvalidArgumentError(`Expected a number greater than 0 and at most ${max}.`);
   };
+}
+
+/** Parses the repeatable option `--checkout`. */
+export function addCheckout(directory: string, earlier: readonly string[] = []): readonly string[] {
+  if (fs.existsSync(path.join(directory, 'dist/lib/index.js'))) return [...earlier, directory];
+  throw new InvalidArgumentError('Expected a checkout in which `npm run build` has been run.');
 }

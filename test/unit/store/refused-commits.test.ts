@@ -24,7 +24,7 @@ function refuseCommits(work: () => void, isRefused: (statements: string) => bool
   }
 }
 
-test.serial('a run whose last commit the disk refuses does not count as written', (t) => {
+test.serial('a flush whose commit fails on a full disk does not count as written', (t) => {
   const { open } = createChurnFile(t);
   open().close();
   const store = open();
@@ -35,7 +35,7 @@ test.serial('a run whose last commit the disk refuses does not count as written'
       // The disk has room for the small transaction by which the store tries it.
       store.maintain(1000);
     },
-    (statements) => statements.includes('INSERT INTO run'),
+    (statements) => statements.includes('INTO record'),
   );
   store.discard();
   const again = open();

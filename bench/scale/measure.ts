@@ -1,0 +1,92 @@
+/** Measures the time, CPU time and I/O of this process during one phase of the scale benchmark. */
+import fs from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { runOperations } from '../../lib/core/base/runner.ts';
+import { Latencies } from '../../lib/terminal/latencies.ts';
+import { generateLoad, type Perform } from '../cost/load.ts';
+import { OPEN_LOOP_COUNT_MAX } from '../harness/phase.ts';
+import { timerClock } from '../harness/timer-clock.ts';
+
+export type Figures = Readonly<Record<string, number>>;
+
+/** The rate of the open loop that runs during faults. */
+const OPEN_LOOP_PER_SECOND = 1000;
+
+/** A process counts as idle while it reads and writes less than this. */
+const IDLE_MB_PER_SECOND = 5;
+
+/**
+ * Returns the process's totals. The bytes are those of system calls, whether or not they reach the
+ * disk, and are known only on Linux.
+ */
+function readTotals() {
+  const io = process.platform === 'linux' ? fs.readFileSync('/proc/self/io', 'utf8') : '';
+  const { user, system } = process.cpuUsage();
+  return {
+    seconds: performance.now() / 1000,
+    cpuSeconds: (user + system) / 1e6,
+    readMB: Number(/rchar: (\d+)/.exec(io)?.[1]) / 1e6,
+    writtenMB: Number(/wchar: (\d+)/.exec(io)?.[1]) / 1e6,
+  };
+}
+
+export async function measure(work: () => unknown): Promise<ReturnType<typeof readTotals>> {
+  const before = readTotals();
+  await work();
+  const after = readTotals();
+  return {
+    seconds: after.seconds - before.seconds,
+    cpuSeconds: after.cpuSeconds - before.cpuSeconds,
+    readMB: after.readMB - before.readMB,
+    writtenMB: after.writtenMB - before.writtenMB,
+  };
+}
+
+/** Runs a closed loop, and returns its rate and the cost of each operation. */
+export async function measureLoop(
+  count: number,
+  inFlight: number,
+  perform: Perform,
+): Promise<Figures> {
+  const used = await measure(() => generateLoad({ first: 0, count, inFlight }, perform));
+  return {
+    perSecond: count / used.seconds,
+    cpuMicros: (1e6 * used.cpuSeconds) / count,
+    readKB: (1000 * used.readMB) / count,
+    writtenKB: (1000 * used.writtenMB) / count,
+  };
+}
+
+/** Runs an open loop until `event` has finished, and returns its latencies and the total cost. */
+export async function measureDuring(
+  event: () => Promise<unknown>,
+  perform: Perform,
+): Promise<Figures> {
+  const latencies = new Latencies();
+  let [next, isOver] = [0, false];
+  const used = await measure(() =>
+    Promise.all([
+      runOperations<number>({
+        clock: timerClock,
+        clients: OPEN_LOOP_COUNT_MAX,
+        targetPerSecond: OPEN_LOOP_PER_SECOND,
+        next: () => (isOver ? null : next++),
+        perform: async (operation) => perform(operation),
+        finish: (_, latencyMs, error) => latencies.record('all', latencyMs, error),
+      }),
+      event().finally(() => {
+        isOver = true;
+      }),
+    ]),
+  );
+  const { p50, p99, p999, errors } = latencies.total(used.seconds);
+  return { ...used, p50Ms: p50, p99Ms: p99, p999Ms: p999, errors };
+}
+
+/** Waits until the process has been idle for three consecutive intervals. */
+export async function untilIdle(intervalMs: number): Promise<void> {
+  for (let idleCount = 0; idleCount < 3; idleCount++) {
+    const { readMB, writtenMB, seconds } = await measure(() => sleep(intervalMs));
+    if ((readMB + writtenMB) / seconds > IDLE_MB_PER_SECOND) idleCount = -1;
+  }
+}
