@@ -8,25 +8,34 @@
 import { setImmediate } from 'node:timers/promises';
 import type Database from 'better-sqlite3';
 import { findItem } from '../../lib/api/map/item.ts';
-import { type PartitionId, type RecordKey, splitRecordKey } from '../../lib/core/base/address.ts';
+import { type RecordKey, splitRecordKey } from '../../lib/core/base/address.ts';
 import { MalformedError } from '../../lib/core/base/bytes.ts';
 import { describeNames } from '../../lib/core/base/key.ts';
 import { decodeVersionSet, expiryOf, siblingCount } from '../../lib/core/clock/version-set.ts';
 import {
+  bySpace,
+  type KeyspaceId,
   keyspaceIdOf,
   partitionOfKeyspace,
   type SpaceName,
+  spaceNames,
   spaceOf,
 } from '../../lib/core/store/keyspace-id.ts';
 import { isRemoval } from '../../lib/core/store/layers.ts';
 import { ObjectBuffer } from '../../lib/core/store/object-buffer.ts';
-import { OrderedTables } from '../store/ordered-tables.ts';
+import { CORRUPT } from '../../lib/core/store/partition-store.ts';
+import { LegacyReader } from '../store/legacy/legacy-reader.ts';
 import { checkPages } from '../store/store-file.ts';
+import { formatOf, STORE_FORMAT_VERSION } from '../store/store-format.ts';
+import { RecordTables, type TableChange } from '../store/tables/record-tables.ts';
 import { replay, type WalContent } from '../wal/wal-replay.ts';
 import type { WalRow } from '../wal/write-ahead-log.ts';
 
 /** The number of rows to read between checks of the abort signal. */
 const SLICE_COUNT = 4096;
+
+/** The number of records that are read at a time. Each may have several megabytes. */
+const PAGE_COUNT = 32;
 
 /** The maximum number of corrupt rows that are listed by key. Further ones are only counted. */
 const NAMED_COUNT_MAX = 20;
@@ -109,19 +118,12 @@ export async function readContent(
   checkPages(database);
   const buffer = new ObjectBuffer();
   const { lastNumber: lastSeq, ...journal } = replay(journalRows, writtenNumber, buffer);
-  const tables = new OrderedTables(database);
   const versions = new VersionTally();
-  const read = (space: SpaceName) => readSpace(space, tables, buffer, versions, signal);
-  let spaces: StoreContent['spaces'];
-  try {
-    spaces = {
-      records: await read('records'),
-      hints: await read('hints'),
-      notes: await read('notes'),
-    };
-  } finally {
-    tables.runs.close();
-  }
+  const isCurrent = formatOf(database) === STORE_FORMAT_VERSION;
+  const flushed = isCurrent
+    ? readTables(new RecordTables(database))
+    : new LegacyReader(database).records();
+  const spaces = await readSpaces(flushed, buffer, versions, signal);
   const { partitions, tombstoneCount, expiredCount, siblingCountMax, transactionCount } = versions;
   return {
     journal: { ...journal, lastSeq },
@@ -136,34 +138,49 @@ export async function readContent(
   };
 }
 
-async function readSpace(
-  space: SpaceName,
-  tables: OrderedTables,
+function* readTables(tables: RecordTables): Generator<TableChange> {
+  for (const space of spaceNames) {
+    let partition = tables.nextPartition(space, null);
+    for (; partition !== null; partition = tables.nextPartition(space, partition)) {
+      yield* readKeyspace(tables, keyspaceIdOf(space, partition));
+    }
+  }
+}
+
+function* readKeyspace(tables: RecordTables, keyspaceId: KeyspaceId): Generator<TableChange> {
+  for (let after: RecordKey | null = null; ; ) {
+    const page = tables.withValues(keyspaceId, tables.entries(keyspaceId, after, PAGE_COUNT));
+    for (const { key, record } of page) yield { keyspaceId, key, record };
+    if (page.length < PAGE_COUNT) return;
+    after = page.at(-1)!.key;
+  }
+}
+
+async function readSpaces(
+  flushed: Iterable<TableChange>,
   buffer: ObjectBuffer,
   versions: VersionTally,
   signal: AbortSignal,
-): Promise<SpaceContent> {
-  const tally = new SpaceTally(space, versions);
-  for (const row of tables.rows(space)) {
+): Promise<StoreContent['spaces']> {
+  const tallies = bySpace((space) => new SpaceTally(space, versions));
+  for (const { keyspaceId, key, record } of flushed) {
+    const tally = tallies[spaceOf(keyspaceId)];
     if (++tally.tableCount % SLICE_COUNT === 0) await yieldToEventLoop(signal);
-    const key = row.key.toString('latin1') as RecordKey;
-    const { partition, record } = row;
     // A table row is skipped if the write-ahead log has a newer record for its key. Such a row may
     // be partly overwritten, which is not corruption.
-    if (buffer.get(keyspaceIdOf(space, partition as PartitionId), key) !== null) continue;
-    if (record === null) tally.addCorrupt(partition, key);
-    else tally.add(partition, key, record);
+    if (buffer.get(keyspaceId, key) !== null) continue;
+    if (record === CORRUPT) tally.addCorrupt(partitionOfKeyspace(keyspaceId), key);
+    else tally.add(partitionOfKeyspace(keyspaceId), key, record);
   }
-  for (const keyspaceId of buffer
-    .keyspaceIds()
-    .filter((candidate) => spaceOf(candidate) === space)) {
+  for (const keyspaceId of buffer.keyspaceIds()) {
+    const tally = tallies[spaceOf(keyspaceId)];
     for (const key of buffer.sortedKeys(keyspaceId)) {
       if (++tally.journalCount % SLICE_COUNT === 0) await yieldToEventLoop(signal);
       const record = buffer.get(keyspaceId, key)!;
       if (!isRemoval(record)) tally.add(partitionOfKeyspace(keyspaceId), key, record);
     }
   }
-  return tally.content();
+  return bySpace((space) => tallies[space].content());
 }
 
 /** Lets the event loop run, so that an abort signal can be delivered, and throws if it was. */

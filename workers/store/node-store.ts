@@ -67,6 +67,12 @@ export interface NodeStoreOptions {
    */
   readonly isSuspect?: boolean;
   /**
+   * The corruption that the caller has found while it tried to migrate the store.
+   *
+   * @default none
+   */
+  readonly corruption?: string | null;
+  /**
    * Returns the page limit of each file, with which tests simulate a disk that fills up and is
    * freed again. It is called on open and before each probe of a full disk.
    *

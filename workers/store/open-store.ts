@@ -20,6 +20,7 @@ import { readWal, replay } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { WriteBuffer } from '../wal/write-buffer.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
+import { migrateStore, removeBlockFile } from './legacy/migration.ts';
 import type { NodeStore, NodeStoreOptions } from './node-store.ts';
 import { SqliteStore } from './sqlite-store.ts';
 import type { WalCheckpoint } from './sqlite-wal.ts';
@@ -30,12 +31,14 @@ import {
   createStoreFile,
   fileStateOf,
   hasCompanion,
+  hasOlderFormat,
   type OpenStoreFile,
-  openStoreFile,
+  openOwnStoreFile,
   setAside,
   sqliteVersion,
 } from './store-file.ts';
-import { StoreSession } from './store-session.ts';
+import { formatOf, STORE_FORMAT_VERSION } from './store-format.ts';
+import { checkLastSession, StoreSession } from './store-session.ts';
 import { RecordTables } from './tables/record-tables.ts';
 
 export type { NodeStore, NodeStoreOptions };
@@ -44,10 +47,10 @@ export type { NodeStore, NodeStoreOptions };
 const PROGRESS_MS = 100;
 
 /**
- * Opens or creates a node's store.
+ * Opens or creates a node's store. A store in an older format is migrated first.
  *
  * @throws {RingletError} RINGLET_SQLITE_VERSION, RINGLET_DATADIR_FOREIGN, RINGLET_DATADIR_LOCKED,
- * RINGLET_FORMAT_NEWER, RINGLET_DISK_FULL (only if the store had to be created),
+ * RINGLET_FORMAT_NEWER, RINGLET_DISK_FULL (only if the store had to be created or migrated),
  * RINGLET_STORE_FAILED, or RINGLET_OPTION_INVALID for an in-memory store whose file exists
  */
 export function openNodeStore(options: NodeStoreOptions): NodeStore {
@@ -66,10 +69,14 @@ export function openNodeStore(options: NodeStoreOptions): NodeStore {
     return Object.assign(store, { openReport, backUp: () => null });
   }
   checkSqliteVersion(sqliteVersion());
+  const corruption = options.corruption ?? migrateNow(options);
   let mark: HighWaterMarkFile | null = null;
   try {
     mark = new HighWaterMarkFile(options.markPath ?? `${options.path}.mark`);
-    const found = openOrCreate(options, mark);
+    const found =
+      corruption === null
+        ? openOrCreate(options, mark)
+        : replaceCorrupt(options, mark.stored, corruption);
     try {
       return recoverStore(options, found, mark);
     } catch (error) {
@@ -81,6 +88,14 @@ export function openNodeStore(options: NodeStoreOptions): NodeStore {
   } catch (error) {
     mark?.close();
     throw openingError(error, 'open', options.path);
+  }
+}
+
+/** Runs all steps of {@link migrateStore} without a pause, and returns its result. */
+function migrateNow(options: NodeStoreOptions): string | null {
+  for (const steps = migrateStore(options); ; options.onProgress?.()) {
+    const step = steps.next();
+    if (step.done) return step.value;
   }
 }
 
@@ -120,7 +135,9 @@ function recoverStore(
       buffer.endRow();
       reportProgress();
     });
-    const openReport = report ?? session.checkLastSession({ lastNumber, damagedCount });
+    const openReport =
+      report ?? checkLastSession(options, meta, session.mark, { lastNumber, damagedCount });
+    removeBlockFile(options.path);
     session.begin(openReport, report !== null, lastNumber);
     log.commitNumber = log.syncedNumber = lastNumber;
     const parts = {
@@ -212,13 +229,10 @@ function createOwnFile(options: NodeStoreOptions): OpenStoreFile {
 }
 
 function openOwnFile(options: NodeStoreOptions, checkpoint: WalCheckpoint | null): OpenStoreFile {
-  const file = openStoreFile(options.path, checkpoint, options.bootId);
-  const { clusterId, nodeId } = file.meta;
-  if (clusterId === options.clusterId && nodeId === options.nodeId) return file;
+  const file = openOwnStoreFile(options, checkpoint);
+  if (formatOf(file.database) === STORE_FORMAT_VERSION) return file;
   file.database.close();
-  throw new RingletError(
-    'RINGLET_DATADIR_FOREIGN',
-    `Cannot use ${quote(options.path)}: the file belongs to node ${quote(nodeId)} of cluster ${quote(clusterId)}`,
-    { advice: "Put this node's own files back, or run `ringlet recover` to set the file aside." },
-  );
+  // The file is not quarantined if only a transient error has prevented its migration.
+  if (hasOlderFormat(options.path)) throw new Error('the file has not been migrated');
+  throw new CorruptFileError("SQLite's write-ahead log has an older format than the file");
 }

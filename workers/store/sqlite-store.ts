@@ -421,9 +421,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
       this.database.pageCountMax = pageCount;
       this.log.bytesMax = pageCount * PAGE_SIZE;
     }
-    this.isReadOnly = !tryWrite(() => {
-      this.current = this.session.startWriting(this.current);
-    }, this.options.path);
+    this.isReadOnly = !tryWrite(() => this.session.startWriting(), this.options.path);
     if (this.isReadOnly) {
       this.probeMs = performance.now() + PROBE_INTERVAL_MS;
       // The store is read-only, but the commits that it has recovered are durable, so the

@@ -14,7 +14,6 @@ import { copyChangingFile } from '../system/copy-file.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
 import { blocksSuffix, contentSuffixes, logSuffixes } from '../wal/file-names.ts';
 import { ROW_HEAD_BYTES } from '../wal/log-file.ts';
-import { STAMP_BYTES } from './block-file.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import { readPart, type WalCheckpoint } from './sqlite-wal.ts';
 
@@ -27,7 +26,8 @@ const COPY_ATTEMPTS = 5;
  */
 const headerSizes: readonly (readonly [suffix: string, size: number])[] = [
   ['-wal', 32],
-  [blocksSuffix, STAMP_BYTES],
+  // A process of an earlier release may have the store open.
+  [blocksSuffix, 4],
   ...logSuffixes.map((suffix) => [suffix, ROW_HEAD_BYTES] as const),
 ];
 

@@ -29,7 +29,7 @@ export class RowOrderError extends Error {
   }
 }
 
-/** Reports that the block file does not contain the blocks that the SQLite file refers to. */
+/** Reports that a sorted run in a store of format 4 or 5 is corrupt or missing. */
 export class CorruptBlockError extends Error {
   override readonly name = 'CorruptBlockError';
 
@@ -199,7 +199,7 @@ export function storeError(error: unknown, action: string, file: string): Ringle
  */
 export function openingError(
   error: unknown,
-  action: 'open' | 'create',
+  action: 'open' | 'create' | 'migrate',
   file: string,
 ): RingletError {
   const failure = writeReason(error, file);

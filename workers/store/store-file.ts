@@ -18,7 +18,8 @@ import type { SessionDurability } from '../../lib/core/store/opening.ts';
 import { renameFile } from '../system/rename-file.ts';
 import { createPrivateFile, syncDirectory, syncFile } from '../system/sync-files.ts';
 import { companionSuffixes } from '../wal/file-names.ts';
-import { removeTruncatedWal, type WalCheckpoint } from './sqlite-wal.ts';
+import type { NodeStoreOptions } from './node-store.ts';
+import { readPart, removeTruncatedWal, type WalCheckpoint } from './sqlite-wal.ts';
 import { CorruptFileError, isCorruption, openingError, sqliteCodeOf } from './store-errors.ts';
 import { createTables, findTableProblem, formatOf, STORE_FORMAT_VERSION } from './store-format.ts';
 
@@ -120,14 +121,14 @@ export function createStoreFile(file: string, meta: StoreMeta): void {
 let template: Buffer | null = null;
 
 /** The offsets of the two version bytes in SQLite's header. The value 2 selects WAL mode. */
-const WRITE_VERSION = 18;
+export const WRITE_VERSION = 18;
 const READ_VERSION = 19;
 
 /**
  * Returns the bytes of an empty store file. The file is built in memory, because SQLite would write
  * each table to disk separately.
  */
-function emptyStore(meta: StoreMeta): Buffer {
+export function emptyStore(meta: StoreMeta): Buffer {
   const database = new Database(template ?? ':memory:');
   try {
     if (template === null) {
@@ -216,6 +217,35 @@ export function openStoreFile(
   }
 }
 
+/** Works like {@link openStoreFile}, but rejects the file of another node or cluster. */
+export function openOwnStoreFile(
+  options: NodeStoreOptions,
+  checkpoint: WalCheckpoint | null,
+): OpenStoreFile {
+  const file = openStoreFile(options.path, checkpoint, options.bootId);
+  const { clusterId, nodeId } = file.meta;
+  if (clusterId === options.clusterId && nodeId === options.nodeId) return file;
+  file.database.close();
+  throw new RingletError(
+    'RINGLET_DATADIR_FOREIGN',
+    `Cannot use ${quote(options.path)}: the file belongs to node ${quote(nodeId)} of cluster ${quote(clusterId)}`,
+    { advice: "Put this node's own files back, or run `ringlet recover` to set the file aside." },
+  );
+}
+
+/** The offset of the store's format version in SQLite's header. */
+const USER_VERSION = 60;
+
+/** Returns true if a file needs a migration. Opening the store reports a file that is unreadable. */
+export function hasOlderFormat(file: string): boolean {
+  try {
+    const version = readPart(file, USER_VERSION, 4)?.readUInt32BE() ?? 0;
+    return version > 0 && version < STORE_FORMAT_VERSION;
+  } catch {
+    return false;
+  }
+}
+
 /**
  * The highest file format version that SQLite writes into its header. The value 2 means WAL mode.
  */
@@ -250,7 +280,7 @@ export function checkHeader(file: string): void {
   if (header.readUInt32BE(68) !== APPLICATION_ID) {
     throw new CorruptFileError('the file belongs to another application');
   }
-  rejectNewerFormat(header.readUInt32BE(60), file);
+  rejectNewerFormat(header.readUInt32BE(USER_VERSION), file);
 }
 
 function rejectNewerFormat(version: number, file: string): void {

@@ -1,5 +1,5 @@
 /**
- * A store session, which lasts from opening a store until closing it. This class checks the
+ * A store session, which lasts from opening a store until closing it. This file checks the
  * previous session for data loss, marks the file as in use, and maintains the metadata row and the
  * high-water mark.
  *
@@ -23,16 +23,37 @@ import {
   type OpenReport,
 } from '../../lib/core/store/opening.ts';
 import { syncDirectory } from '../system/sync-files.ts';
-import { FrozenBuffer } from '../wal/frozen-buffer.ts';
-import { hasLegacyWal } from '../wal/wal-replay.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
-import { WriteBuffer } from '../wal/write-buffer.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import type { StoreDatabase } from './store-database.ts';
 import { isOutOfSpace, isSyncFailure } from './store-errors.ts';
 import { fileStateOf, MetaWriter, type StoreMeta } from './store-file.ts';
-import { migrate } from './store-format.ts';
+
+/**
+ * Checks whether commits of the previous session were lost. Call this before anything is written.
+ *
+ * @throws {RingletError} RINGLET_STORE_ROLLED_BACK
+ */
+export function checkLastSession(
+  options: NodeStoreOptions,
+  meta: StoreMeta,
+  mark: HighWaterMark | null,
+  found: Pick<FoundStore, 'lastNumber' | 'damagedCount'>,
+): OpenReport {
+  const { path, bootId, isSuspect = false, note = null } = options;
+  const { hasPeers = true, acceptsPowerLoss = false } = options;
+  const store = { ...found, highWaterMark: mark, meta, bootId, isSuspect, note };
+  const report = classifyFoundStore(store);
+  const isAccepted = hasPeers || (acceptsPowerLoss && mayLackLastCommits(meta, bootId));
+  checkLossIsRecoverable(
+    report,
+    isBehindRecordedState(store) ? note : mark,
+    isAccepted,
+    quote(path),
+  );
+  return report;
+}
 
 export class StoreSession {
   meta: StoreMeta;
@@ -78,27 +99,6 @@ export class StoreSession {
   }
 
   /**
-   * Checks whether commits of the previous session were lost. Call this before anything is written.
-   *
-   * @throws {RingletError} RINGLET_STORE_ROLLED_BACK
-   */
-  checkLastSession(found: Pick<FoundStore, 'lastNumber' | 'damagedCount'>): OpenReport {
-    const { path, bootId, isSuspect = false, note = null } = this.options;
-    const { hasPeers = true, acceptsPowerLoss = false } = this.options;
-    const { meta, mark } = this;
-    const store = { ...found, highWaterMark: mark, meta, bootId, isSuspect, note };
-    const report = classifyFoundStore(store);
-    const isAccepted = hasPeers || (acceptsPowerLoss && mayLackLastCommits(meta, bootId));
-    checkLossIsRecoverable(
-      report,
-      isBehindRecordedState(store) ? note : mark,
-      isAccepted,
-      quote(path),
-    );
-    return report;
-  }
-
-  /**
    * Starts the session in memory, with a new incarnation if commits may have been lost.
    *
    * @param report The result of checking the previous session.
@@ -119,22 +119,18 @@ export class StoreSession {
   }
 
   /**
-   * Marks the file as in use and migrates it, which also proves that the disk accepts writes. It
-   * can be retried after a failure.
-   *
-   * @param buffer The records that were replayed from the WAL.
-   * @returns the write buffer to continue with
+   * Marks the file as in use, which also proves that the disk accepts writes. It can be retried
+   * after a failure.
    */
-  startWriting(buffer: WriteBuffer): WriteBuffer {
+  startWriting(): void {
     const { isSuspect = false } = this.options;
     try {
       this.log.begin(isSuspect);
-      const left = this.claimFile(buffer);
+      this.claimFile();
       // The checkpoint rewrites the pages that the previous session may have failed to write or
       // fsync.
       if (isSuspect) this.database.checkpoint(0);
       this.hasWritten = true;
-      return left;
     } catch (error) {
       // A failed fsync is normally fatal, because acknowledged data may be lost. A store that was
       // reopened after a disk error may retry until its first successful write. It has acknowledged
@@ -151,11 +147,9 @@ export class StoreSession {
 
   /**
    * Durably marks the file as in use. This is fsynced under every durability setting. Otherwise, a
-   * truncated WAL would look like a clean shutdown. If the file has a legacy WAL table, its records
-   * are flushed, because the migration drops that table.
+   * truncated WAL would look like a clean shutdown.
    */
-  private claimFile(buffer: WriteBuffer): WriteBuffer {
-    const { connection } = this.database;
+  private claimFile(): void {
     const { commitNumber } = this.log;
     // A new file is already marked as in use, so the first call needs no transaction. Later calls
     // do need one. They test whether a full disk has space again, and the tables may have changes
@@ -166,20 +160,13 @@ export class StoreSession {
       syncDirectory(dirname(this.options.path));
       this.database.beginLog();
       this.syncMark(commitNumber);
-      return buffer;
+      return;
     }
-    const isOld = hasLegacyWal(connection);
-    const walRecords = isOld ? new FrozenBuffer(buffer, 0).all() : [];
-    const meta = isOld ? { ...this.meta, writtenNumber: commitNumber } : this.meta;
+    const { meta } = this;
     this.markFile.announce(meta.incarnation, this.incarnationInFile);
-    this.database.syncedTransaction(() => {
-      migrate(connection, walRecords);
-      this.metaWriter.write(meta);
-    });
-    this.meta = meta;
+    this.commitMeta({});
     this.incarnationInFile = meta.incarnation;
     this.syncMark(commitNumber);
-    return isOld ? new WriteBuffer() : buffer;
   }
 
   /**

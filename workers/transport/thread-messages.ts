@@ -37,6 +37,12 @@ export interface BackupProgress {
   readonly totalBytes: number;
 }
 
+/** The progress of one store's migration to the current format. */
+export interface StoreProgress {
+  readonly migratedBytes: number;
+  readonly totalBytes: number;
+}
+
 /** The settings that control how a node's store writes to disk. */
 export interface StoreSettings {
   readonly durability: Durability;

@@ -5,7 +5,7 @@
 /** The suffixes of the two files of the write-ahead log (`write-ahead-log.ts`). */
 export const logSuffixes = ['-log0', '-log1'] as const;
 
-/** The suffix of the block file, which holds the sorted runs (`workers/store/block-file.ts`). */
+/** The suffix of the block file, which only stores of format 5 have (`workers/store/legacy/`). */
 export const blocksSuffix = '-blocks';
 
 /** The suffixes of the files that hold flushed data, in the order in which they must be copied. */

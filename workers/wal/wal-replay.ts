@@ -3,8 +3,7 @@
  *
  * Up to store format 2, the WAL was the SQLite table `journal`, with one row per commit. Such a row
  * has a 4-byte checksum that is seeded with the commit number, followed by the records in the
- * format of `log-file.ts`. Opening such a file flushes those records to the ordered tables and
- * drops the table.
+ * format of `log-file.ts`. The migration writes those records to the tables of the new file.
  */
 
 import { crc32 } from 'node:zlib';

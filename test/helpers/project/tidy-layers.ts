@@ -62,7 +62,7 @@ const ranks: readonly (readonly (readonly [path: string, what: string])[])[] = [
   [['workers/system/', 'Clocks, processes and file operations']],
   [['workers/transport/', 'Messages and calls between threads and processes']],
   [['workers/wal/', 'The write-ahead log and the write buffer']],
-  [['workers/store/', "A node's SQLite database and block file"]],
+  [['workers/store/', "A node's SQLite database, and the migration of older formats"]],
   [
     ['workers/directory/', 'The data directory: its lock, file names and `cluster.json`'],
     ['workers/thread/', 'A worker thread, its nodes and the mailbox router'],

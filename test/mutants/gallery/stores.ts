@@ -450,9 +450,15 @@ export const storeMutants: readonly Mutant[] = [
   },
   {
     id: 'run-trusts-corrupt-keys',
-    bug: 'a sorted run takes a corrupt keyspace ID or key for the end of a range',
+    bug: 'the migration copies a row of a sorted run under its corrupt key',
     checkers: ['test'],
-    changes: [{ file: 'workers/store/run.ts', replace: 'this.verifyKeys(rows, index);', by: '' }],
+    changes: [
+      {
+        file: 'workers/store/legacy/sorted-run.ts',
+        replace: 'recoverKey(bytes, run.filter)',
+        by: 'row',
+      },
+    ],
     test: { file: 'test/unit/store/field-flips.test.ts', title: 'sorted runs' },
     seedCountMax: 0,
   },

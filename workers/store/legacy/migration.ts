@@ -1,0 +1,177 @@
+/**
+ * Migrates a closed store from formats 1 to 5. It copies the records into a new file, renames that
+ * over the old one, and deletes the block file. The write-ahead log (WAL) files and the high-water
+ * mark stay valid, so the store then opens as it would have without the migration.
+ *
+ * Invariants:
+ * 1. After a crash or an error at any point, the store is complete in either format.
+ * 2. A store that would be rejected because it has lost data is not migrated, so that its missing
+ *    files can still be put back.
+ */
+import fs from 'node:fs';
+import path from 'node:path';
+import { messageOf, quote, RingletError } from '../../../lib/core/errors.ts';
+import { ObjectBuffer } from '../../../lib/core/store/object-buffer.ts';
+import { syncDirectory } from '../../system/sync-files.ts';
+import type { StoreProgress } from '../../transport/thread-messages.ts';
+import { blocksSuffix } from '../../wal/file-names.ts';
+import { hasLegacyWal, readWal, replay } from '../../wal/wal-replay.ts';
+import { WriteAheadLog } from '../../wal/write-ahead-log.ts';
+import { HighWaterMarkFile } from '../high-water-mark.ts';
+import type { NodeStoreOptions } from '../node-store.ts';
+import { StoreDatabase } from '../store-database.ts';
+import {
+  CorruptFileError,
+  isCorruption,
+  isDiskFull,
+  openingError,
+  writeReason,
+} from '../store-errors.ts';
+import {
+  checkSqliteVersion,
+  fileStateOf,
+  hasOlderFormat,
+  type OpenStoreFile,
+  openOwnStoreFile,
+  sqliteVersion,
+} from '../store-file.ts';
+import { formatOf, STORE_FORMAT_VERSION } from '../store-format.ts';
+import { checkLastSession } from '../store-session.ts';
+import type { TableChange } from '../tables/record-tables.ts';
+import { LegacyReader } from './legacy-reader.ts';
+import { ReplacementFile } from './replacement-file.ts';
+
+/**
+ * The space that stores turned out to need when their migration filled the disk, by path. A retry
+ * waits for that much, instead of filling the disk again while other nodes are using it.
+ */
+const neededBytesByPath = new Map<string, number>();
+
+/**
+ * Migrates a store in short steps, unless it is missing or has the current format. Ending the
+ * generator early cancels the migration.
+ *
+ * @returns a description of the corruption that prevents the migration, or `null`
+ * @throws {RingletError} the same errors as opening the store
+ */
+export function* migrateStore(options: NodeStoreOptions): Generator<StoreProgress, string | null> {
+  if (!hasOlderFormat(options.path)) return null;
+  checkSqliteVersion(sqliteVersion());
+  let mark: HighWaterMarkFile | undefined;
+  let old: OpenStoreFile | undefined;
+  try {
+    mark = new HighWaterMarkFile(options.markPath ?? `${options.path}.mark`);
+    // Opening the store reports the corruption that its last session has recorded.
+    if (mark.corruptFileState === fileStateOf(options.path)) return null;
+    old = openOwnStoreFile(options, mark.walCheckpoint);
+    if (formatOf(old.database) < STORE_FORMAT_VERSION) yield* replaceFile(options, old, mark);
+    return null;
+  } catch (error) {
+    if (error instanceof CorruptFileError || isCorruption(error)) return messageOf(error);
+    throw openingError(error, 'migrate', options.path);
+  } finally {
+    old?.database.close();
+    mark?.close();
+  }
+}
+
+function* replaceFile(
+  options: NodeStoreOptions,
+  old: OpenStoreFile,
+  mark: HighWaterMarkFile,
+): Generator<StoreProgress, void> {
+  const file = new ReplacementFile(options.path);
+  const reader = new LegacyReader(old.database);
+  const { totalBytes } = reader;
+  checkFreeSpace(options.path, neededBytesByPath.get(options.path) ?? totalBytes);
+  try {
+    const { changes, writtenNumber } = recoverLog(options, old, mark);
+    yield { migratedBytes: 0, totalBytes };
+    new StoreDatabase(old.database, mark).checkpoint(0);
+    file.create({ ...old.meta, writtenNumber }, options.diskPagesMax?.());
+    for (const steps of [
+      file.write(reader.records()),
+      file.write(changes),
+      file.addUserTables(old.database),
+    ]) {
+      for (const _ of steps) yield { migratedBytes: reader.readBytes, totalBytes };
+    }
+    old.database.close();
+    file.publish();
+    removeBlockFile(options.path);
+  } catch (error) {
+    if (!isDiskFull(writeReason(error, options.path))) throw error;
+    const growth = reader.readBytes === 0 ? 1 : Math.min(2, file.size / reader.readBytes);
+    const neededBytes = Math.max(totalBytes, growth * totalBytes, 1.1 * file.size);
+    neededBytesByPath.set(options.path, neededBytes);
+    throw noSpaceError(options.path, neededBytes, error);
+  } finally {
+    file.discard();
+  }
+  neededBytesByPath.delete(options.path);
+  yield { migratedBytes: totalBytes, totalBytes };
+}
+
+/**
+ * Checks the store for lost commits. Up to format 2, the WAL is a table of the old file, so its
+ * changes are returned and must be written to the new one.
+ */
+function recoverLog(
+  options: NodeStoreOptions,
+  { database, meta }: OpenStoreFile,
+  markFile: HighWaterMarkFile,
+): { changes: TableChange[]; writtenNumber: number } {
+  const mark = markFile.markOf(meta.incarnation);
+  const log = new WriteAheadLog(options.path, meta.clusterId, meta.nodeId);
+  const buffer = hasLegacyWal(database) ? new ObjectBuffer() : null;
+  const rows = readWal(database, log, meta, mark, options.bootId);
+  const { lastNumber, damagedCount } = replay(rows, meta.writtenNumber, buffer ?? { put() {} });
+  checkLastSession(options, meta, mark, { lastNumber, damagedCount });
+  if (buffer === null) return { changes: [], writtenNumber: meta.writtenNumber };
+  if (damagedCount > 0 && mark !== null && mark.commitNumber <= lastNumber) {
+    // The corrupt rows disappear with the old file, so the high-water mark must reveal the loss.
+    markFile.write({ ...mark, commitNumber: lastNumber + 1 });
+    markFile.sync();
+  }
+  const changes = buffer
+    .keyspaceIds()
+    .toSorted((one, other) => one - other)
+    .flatMap((keyspaceId) =>
+      buffer
+        .sortedKeys(keyspaceId)
+        .map((key) => ({ keyspaceId, key, record: buffer.get(keyspaceId, key)! })),
+    );
+  return { changes, writtenNumber: lastNumber };
+}
+
+/** Deletes the block file of a store that has been migrated, if it still exists. */
+export function removeBlockFile(storePath: string): void {
+  if (!fs.existsSync(storePath + blocksSuffix)) return;
+  // The process that renamed the store file may have died before the new name was durable.
+  syncDirectory(path.dirname(storePath));
+  fs.rmSync(storePath + blocksSuffix);
+}
+
+function checkFreeSpace(storePath: string, neededBytes: number): void {
+  let disk: fs.StatsFs;
+  try {
+    disk = fs.statfsSync(path.dirname(storePath));
+  } catch {
+    // Not every file system reports its size. A failed write then reveals a full disk.
+    return;
+  }
+  if (disk.blocks > 0 && disk.bavail * disk.bsize < neededBytes)
+    throw noSpaceError(storePath, neededBytes);
+}
+
+function noSpaceError(storePath: string, neededBytes: number, cause?: unknown): RingletError {
+  return new RingletError(
+    'RINGLET_DISK_FULL',
+    `Cannot migrate ${quote(storePath)} to the current store format: the migration needs about ${Math.ceil(neededBytes / 2 ** 20)} MiB of free disk space`,
+    {
+      cause,
+      definite: true,
+      advice: "Free up space on that disk, then retry. The node's data is intact.",
+    },
+  );
+}

@@ -1,0 +1,102 @@
+/**
+ * The file that a migration builds next to a store file, and finally renames over it. It needs no
+ * journal, because an interrupted migration starts again with an empty file.
+ */
+import fs from 'node:fs';
+import path from 'node:path';
+import Database from 'better-sqlite3';
+import { createPrivateFile, publishFile, syncDirectory } from '../../system/sync-files.ts';
+import { emptyStore, type StoreMeta, WRITE_VERSION } from '../store-file.ts';
+import { RecordTables, type TableChange } from '../tables/record-tables.ts';
+import { bytesOf } from '../tables/statements.ts';
+import { copyUserTables } from './user-tables.ts';
+
+/** The limits of one step. Other nodes on the same thread wait while it runs. */
+const STEP_COUNT = 2048;
+const STEP_BYTES = 1024 * 1024;
+
+/** The number of steps between fsyncs, which keep the final fsync short. */
+const SYNC_STEP_COUNT = 16;
+
+/** The two version bytes of SQLite's header that select a rollback journal or WAL mode. */
+const ROLLBACK_MODE = Uint8Array.of(1, 1);
+const WAL_MODE = Uint8Array.of(2, 2);
+
+export class ReplacementFile {
+  private readonly storePath: string;
+  private readonly path: string;
+  private database: Database.Database | null = null;
+  private descriptor: number | null = null;
+
+  /** Removes the file of an interrupted migration, so that its space counts as free. */
+  constructor(storePath: string) {
+    this.storePath = storePath;
+    this.path = `${storePath}.new`;
+    this.discard();
+  }
+
+  /** @param pageCountMax The limit with which tests simulate a full disk. */
+  create(meta: StoreMeta, pageCountMax?: number): void {
+    const bytes = emptyStore(meta);
+    bytes.set(ROLLBACK_MODE, WRITE_VERSION);
+    createPrivateFile(this.path, bytes);
+    this.descriptor = fs.openSync(this.path, 'r+');
+    this.database = new Database(this.path, { fileMustExist: true });
+    this.database.exec(`
+      PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF;
+      PRAGMA secure_delete = FAST; PRAGMA trusted_schema = OFF; PRAGMA foreign_keys = OFF;
+      PRAGMA ignore_check_constraints = ON`);
+    if (pageCountMax !== undefined) this.database.pragma(`max_page_count = ${pageCountMax}`);
+  }
+
+  get size(): number {
+    return this.descriptor === null ? 0 : fs.fstatSync(this.descriptor).size;
+  }
+
+  /** Applies sorted changes, and yields after each step. */
+  *write(changes: Iterable<TableChange>): Generator<void, void> {
+    const tables = new RecordTables(this.database!);
+    const batch: TableChange[] = [];
+    const flush = this.database!.transaction(() => tables.write(batch.splice(0)));
+    let [bytes, stepCount] = [0, 0];
+    for (const change of changes) {
+      bytes += bytesOf(change.record).length;
+      if (batch.push(change) < STEP_COUNT && bytes < STEP_BYTES) continue;
+      flush();
+      bytes = 0;
+      if (++stepCount % SYNC_STEP_COUNT === 0) fs.fdatasyncSync(this.descriptor!);
+      yield;
+    }
+    flush();
+    yield;
+  }
+
+  *addUserTables(source: Database.Database): Generator<void, void> {
+    this.database!.exec('BEGIN');
+    yield* copyUserTables(source, this.database!);
+    this.database!.exec('COMMIT');
+  }
+
+  /** Replaces the store file atomically and durably. That file must be checkpointed and closed. */
+  publish(): void {
+    this.database!.close();
+    fs.writeSync(this.descriptor!, WAL_MODE, 0, WAL_MODE.length, WRITE_VERSION);
+    this.close();
+    // If a power loss brought back the old file's WAL, SQLite would apply it to the new file.
+    fs.rmSync(`${this.storePath}-wal`, { force: true });
+    syncDirectory(path.dirname(this.path));
+    publishFile(this.path, this.storePath);
+  }
+
+  /** Removes the file unless it has been published. */
+  discard(): void {
+    this.close();
+    fs.rmSync(this.path, { force: true });
+  }
+
+  private close(): void {
+    this.database?.close();
+    if (this.descriptor !== null) fs.closeSync(this.descriptor);
+    this.database = this.descriptor = null;
+  }
+}
