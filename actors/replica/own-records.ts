@@ -8,7 +8,11 @@
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { ReadCache } from '../../lib/core/runtime/read-cache.ts';
-import type { PartitionStore, StoredRecord } from '../../lib/core/store/partition-store.ts';
+import type {
+  PartitionStore,
+  RecordSummary,
+  StoredRecord,
+} from '../../lib/core/store/partition-store.ts';
 import type { DeletedRanges } from './deleted-ranges.ts';
 import type { RangeTrees } from './range-trees.ts';
 import type { RecordCount } from './record-count.ts';
@@ -35,6 +39,7 @@ export class OwnRecords {
    * Inserts, replaces or removes a record.
    * @param before The record that is currently stored, or `null` if there is none.
    * @param after The new record, or `null` to remove it.
+   * @param complete The digest and size of the old record, if `before` is only its outline.
    * @returns `false` if the disk is full, in which case nothing has changed
    */
   change(
@@ -42,6 +47,7 @@ export class OwnRecords {
     key: RecordKey,
     before: StoredRecord,
     after: Uint8Array | null,
+    complete?: RecordSummary,
   ): boolean {
     const { store, copies, trees, count, search, deletedRanges } = this.options;
     const isDone = after === null ? store.remove(partition, key) : store.put(partition, key, after);
@@ -49,8 +55,8 @@ export class OwnRecords {
     // The cached record is invalidated now, so that no client reads it after the write is
     // acknowledged.
     if (copies !== null) copies.invalidate(partition, key, store.commitNumber);
-    trees.onChange(partition, key, before, after);
-    count.onChange(before, after);
+    trees.onChange(partition, key, before, after, complete);
+    count.onChange(before, after, complete);
     if (after === null) return true;
     deletedRanges.onChange(partition, key, after);
     search.onChange(partition, after);

@@ -8,7 +8,11 @@ import type { RecordKey } from '../../lib/core/base/address.ts';
 import { publicNames } from '../../lib/core/base/key.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import { HashTree } from '../../lib/core/store/hash-tree.ts';
-import { CORRUPT, type StoredRecord } from '../../lib/core/store/partition-store.ts';
+import {
+  CORRUPT,
+  type RecordSummary,
+  type StoredRecord,
+} from '../../lib/core/store/partition-store.ts';
 
 /**
  * The maximum number of corrupt keys that are tracked per partition. With more, the partition is
@@ -41,27 +45,36 @@ export class PartitionTrees {
 
   /**
    * Updates the trees after a record was inserted, replaced or removed. `null` means no record.
+   * @param complete The digest and size of the old record, if `before` is only its outline.
    * @returns `false` if the old record had undetected corruption. The trees then still include its
    * original content.
    */
-  change(key: RecordKey, before: StoredRecord, after: Uint8Array | null): boolean {
+  change(
+    key: RecordKey,
+    before: StoredRecord,
+    after: Uint8Array | null,
+    complete?: RecordSummary,
+  ): boolean {
     if (before === CORRUPT) return this.removeCorruptKey(key) && this.change(key, null, after);
     if (before !== null && after !== null && this.treeFor(before) === this.treeFor(after)) {
-      this.treeFor(after).replace(key, before, after);
-      this.bytes += after.length - before.length;
+      this.treeFor(after).replace(key, before, after, complete);
+      this.bytes += after.length - (complete?.size ?? before.length);
       return true;
     }
     if (before !== null) {
-      this.treeFor(before).toggle(key, before);
+      this.treeFor(before).toggle(key, before, complete);
       this.count--;
-      this.bytes -= before.length;
+      this.bytes -= complete?.size ?? before.length;
     }
-    if (after !== null) {
-      this.treeFor(after).toggle(key, after);
-      this.count++;
-      this.bytes += after.length;
-    }
+    if (after !== null) this.add(key, after);
     return true;
+  }
+
+  /** Adds an intact record, or its outline together with its digest and size. */
+  add(key: RecordKey, record: Uint8Array, complete?: RecordSummary): void {
+    this.treeFor(record).toggle(key, record, complete);
+    this.count++;
+    this.bytes += complete?.size ?? record.length;
   }
 
   /** Returns the tree of a record's range, and creates it if necessary. */

@@ -29,8 +29,9 @@ import type { Digest } from '../../lib/core/store/digest.ts';
 import type { HashTree } from '../../lib/core/store/hash-tree.ts';
 import {
   CORRUPT,
+  type OutlineEntry,
+  type RecordSummary,
   type StoredRecord,
-  type StoreEntry,
 } from '../../lib/core/store/partition-store.ts';
 import { CORRUPT_COUNT_MAX, PartitionTrees } from './partition-trees.ts';
 
@@ -244,19 +245,22 @@ export class RangeTrees {
   /**
    * Updates the trees. Call this in the turn that inserts, replaces or removes a record. `null`
    * means no record.
+   * @param complete The digest and size of the old record, if `before` is only its outline.
    */
   onChange(
     partition: PartitionId,
     key: RecordKey,
     before: StoredRecord,
     after: Uint8Array | null,
+    complete?: RecordSummary,
   ): void {
     const { scan } = this;
     if (scan !== null && hasPassed(scan, partition, key)) {
-      if (!scan.trees.change(key, before, after)) restart(scan);
+      if (!scan.trees.change(key, before, after, complete)) restart(scan);
     }
     const trees = this.partitions.get(partition);
-    if (trees !== undefined && !trees.change(key, before, after)) this.invalidate(partition);
+    if (trees !== undefined && !trees.change(key, before, after, complete))
+      this.invalidate(partition);
     else if (trees?.hasNewRange === true) {
       trees.hasNewRange = false;
       this.findUnowned(partition, trees);
@@ -306,7 +310,7 @@ export class RangeTrees {
   }
 
   /** Adds the partition's next record to the running scan. */
-  addScanned({ key, record }: StoreEntry): void {
+  addScanned({ key, record, complete }: OutlineEntry): void {
     const { scan } = this;
     assert(
       scan !== null && (scan.position === null || scan.position < key),
@@ -318,7 +322,7 @@ export class RangeTrees {
       scan.trees.addCorruptKey(key);
       return;
     }
-    scan.trees.change(key, null, record);
+    scan.trees.add(key, record, complete);
     const replicationFactor = replicationFactorOf(record);
     this.factorMax = Math.max(this.factorMax, replicationFactor);
     const range = { partition: scan.partition, replicationFactor };

@@ -15,6 +15,7 @@ import { ByteReader, ByteWriter } from '../../lib/core/base/bytes.ts';
 import {
   CORRUPT,
   type PartitionStore,
+  type RecordSummary,
   type StoredRecord,
 } from '../../lib/core/store/partition-store.ts';
 import type { RangeTrees } from './range-trees.ts';
@@ -74,11 +75,11 @@ export class RecordCount {
   }
 
   /** Updates the count. Call this in the turn that inserts, replaces or removes a record. */
-  onChange(before: StoredRecord, after: Uint8Array | null): void {
+  onChange(before: StoredRecord, after: Uint8Array | null, complete?: RecordSummary): void {
     let { count, bytes } = this;
     if (before instanceof Uint8Array) {
       count--;
-      bytes -= before.length;
+      bytes -= complete?.size ?? before.length;
     } else if (before === CORRUPT) {
       // It is unknown whether the corrupt record was included in the count.
       this.isExact = false;

@@ -24,6 +24,9 @@
  *    {@link PartitionMetadata}).
  * 6. A node stores a key either as its own record or as a hint. It has both only if the replication
  *    factor was changed, or if it became a replica node before the hint was handed off.
+ * 7. A write that replaces all values of a record reads only the record's outline. Any other write
+ *    reads the complete record, so a truncated value is never stored, and a corrupt value is never
+ *    acknowledged as stored. A parameter `complete` is set if the old record is only an outline.
  */
 
 import {
@@ -59,6 +62,7 @@ import {
   withoutExpired,
 } from '../../lib/core/clock/version-set.ts';
 import {
+  type ActorId,
   counterOf,
   joinVectors,
   VECTOR_COUNT_MAX,
@@ -75,6 +79,7 @@ import type { Context } from '../../lib/core/runtime/actor.ts';
 import {
   CORRUPT,
   type PartitionStore,
+  type RecordSummary,
   type StoredRecord,
   type StoreEntry,
 } from '../../lib/core/store/partition-store.ts';
@@ -253,13 +258,32 @@ export class Replica {
    * node is a replica node.
    */
   coordinate(context: Context, put: ClientPut, hintFor: ActorAddress | null): CoordinateResult {
-    const { store, hints, floor } = this.options;
+    const { store } = this.options;
     const { partition, key } = put;
-    // 1. Read the record that the write replaces. In rare cases, the node has both its own record
+    const outline = store.outlines.get(partition, key);
+    return (
+      this.coordinateOver(context, put, hintFor, outline?.record ?? null, outline?.complete) ??
+      this.coordinateOver(context, put, hintFor, store.get(partition, key))!
+    );
+  }
+
+  /**
+   * Applies a client's write to the node's own record, or to its outline.
+   * @returns `null` if `own` is an outline, and the write keeps some of the old values
+   */
+  private coordinateOver(
+    context: Context,
+    put: ClientPut,
+    hintFor: ActorAddress | null,
+    own: StoredRecord,
+    complete?: RecordSummary,
+  ): CoordinateResult | null {
+    const { hints, floor } = this.options;
+    const { partition, key } = put;
+    // 1. Find the record that the write replaces. In rare cases, the node has both its own record
     //    and a hint for the key. If the node has its own record, the write always updates that
     //    record. This holds even if a lower replication factor means that the node is no longer a
     //    replica node.
-    const own = store.get(partition, key);
     const hint = hints.count === 0 ? null : hints.read(partition, key);
     if (own instanceof Uint8Array) hintFor = null;
     const stored = hintFor === null ? own : hint;
@@ -285,10 +309,10 @@ export class Replica {
     if (stored !== CORRUPT && other === null) {
       const next = recordAfter(stored, put, floor.actor, counterFloor);
       if (next !== null && next.vector.length <= COORDINATED_ACTOR_COUNT_MAX) {
-        return this.storeWrite(context, put, stored, hintFor, next, next.vector);
+        return this.storeWrite(context, put, stored, hintFor, next, next.vector, complete);
       }
     }
-    return this.coordinateDecoded(context, put, stored, other, hintFor);
+    return this.coordinateDecoded(context, put, stored, other, hintFor, complete);
   }
 
   /**
@@ -303,7 +327,8 @@ export class Replica {
     stored: StoredRecord,
     other: StoredRecord,
     hintFor: ActorAddress | null,
-  ): CoordinateResult {
+    complete: RecordSummary | undefined,
+  ): CoordinateResult | null {
     const { floor } = this.options;
     const { actor } = floor;
     const { partition, key } = put;
@@ -343,13 +368,16 @@ export class Replica {
     const isFull = count > this.options.siblingCountMax;
     context.probe.sometimes('replica: a key has too many siblings', isFull);
     if (isFull && !put.isImport) return { status: 'too-many-siblings' };
+    const needsValues = count > 1 && complete !== undefined;
+    context.probe.sometimes('replica: a write keeps values that the outline omits', needsValues);
+    if (needsValues) return null;
 
     // 3. The writer gets the context of the whole record only if no other value remains. Otherwise,
     //    its next write would replace values that it has not seen.
     const dot = { actor, counter: counterOf(vector, actor) };
     const seen = isOnlyValue(updated, dot) ? vector : [];
-    const record = encodeVersionSet(updated);
-    const result = this.storeWrite(context, put, stored, hintFor, { record, vector, dot }, seen);
+    const next = { record: encodeVersionSet(updated), vector, dot };
+    const result = this.storeWrite(context, put, stored, hintFor, next, seen, complete);
     if (result.status === 'stored') this.trackSiblingCount(count);
     return result;
   }
@@ -361,8 +389,9 @@ export class Replica {
     hintFor: ActorAddress | null,
     { record, dot }: NextRecord,
     seen: VersionVector,
+    complete: RecordSummary | undefined,
   ): CoordinateResult {
-    const status = this.storeRecord(context, partition, key, before, record, hintFor);
+    const status = this.storeRecord(context, partition, key, before, record, hintFor, complete);
     if (status !== 'stored') return { status };
     const epoch = this.options.metadata.epochOf(partition);
     return { status, record, epoch, after: seen, dot };
@@ -415,7 +444,13 @@ export class Replica {
 
     // 2. Read the local record or hint. An existing own record is updated in place, as in
     //    `coordinate`.
-    const own = store.get(partition, key);
+    const outline = store.outlines.get(partition, key);
+    let own = outline?.record ?? null;
+    let complete = outline?.complete;
+    if (complete !== undefined && !supersedes(key, record, own as Uint8Array, floor.actor)) {
+      own = store.get(partition, key);
+      complete = undefined;
+    }
     if (own instanceof Uint8Array) hintFor = null;
     const stored = hintFor === null ? own : hints.read(partition, key);
     if (!collected.isEmptyAt(context.nowMs) && stored !== CORRUPT) {
@@ -431,12 +466,12 @@ export class Replica {
     // 3. Fast path: the record is usually the local one plus one write, and can be stored
     //    unchanged.
     if (stored !== CORRUPT && isNextWrite(stored, record, floor.actor)) {
-      const status = this.storeRecord(context, partition, key, stored, record, hintFor);
+      const status = this.storeRecord(context, partition, key, stored, record, hintFor, complete);
       if (status !== 'stored') return status;
       this.counters.mergeCount++;
       return 'replaced';
     }
-    return this.mergeDecoded(context, partition, key, stored, record, hintFor);
+    return this.mergeDecoded(context, partition, key, stored, record, hintFor, complete);
   }
 
   /**
@@ -450,6 +485,7 @@ export class Replica {
     stored: StoredRecord,
     record: Uint8Array,
     hintFor: ActorAddress | null,
+    complete?: RecordSummary,
   ): ReplicaWriteStatus {
     const isKnown = stored instanceof Uint8Array && equalBytes(stored, record);
     if (isKnown && hintFor === null) return this.confirmStored(partition, key);
@@ -467,7 +503,7 @@ export class Replica {
     context.probe.sometimes('replica: both sides of a merge had news', merged !== incoming);
     const bytes = merged === incoming ? record : encodeVersionSet(merged);
     // A hint is stored again even if its record is unchanged, because it may gain a target.
-    const status = this.storeRecord(context, partition, key, stored, bytes, hintFor);
+    const status = this.storeRecord(context, partition, key, stored, bytes, hintFor, complete);
     if (status !== 'stored' || !hasNewData) return status;
     this.counters.mergeCount++;
     this.trackSiblingCount(siblingCount(merged));
@@ -496,6 +532,7 @@ export class Replica {
     before: StoredRecord,
     record: Uint8Array,
     hintFor: ActorAddress | null,
+    complete: RecordSummary | undefined,
   ): 'stored' | 'disk-full' | 'overloaded' {
     const { metadata, hints, records } = this.options;
     const { counters } = this;
@@ -505,7 +542,7 @@ export class Replica {
     if (metadata.suspects.size > 0 && !metadata.markWritten(partition, key)) return 'disk-full';
     // 2. Write the record.
     if (hintFor === null) {
-      if (!records.change(partition, key, before, record)) return 'disk-full';
+      if (!records.change(partition, key, before, record, complete)) return 'disk-full';
     } else {
       const status = hints.put(partition, key, record, hintFor);
       if (status !== 'stored') return status;
@@ -592,7 +629,7 @@ export class Replica {
       return false;
     }
     if (!this.observeEpoch(context, partition, epoch)) return false;
-    const held = new StoredKeyCursor(store, partition, after);
+    const held = new StoredKeyCursor(store.outlines, partition, after);
     for (const [index, key] of keys.entries()) {
       const record = records[index]!;
       if (held.has(key) || collected.has(partition, key, record, context.nowMs)) {
@@ -712,6 +749,20 @@ export class Replica {
     context.probe.sometimes("replica: another's clock is too far ahead", verdict !== 'accepted');
     if (verdict === 'too-far-ahead') this.counters.skewCount++;
   }
+}
+
+/** True if `record` is newer than the record with this outline, and their merge is `record`. */
+function supersedes(
+  key: RecordKey,
+  record: Uint8Array,
+  outline: Uint8Array,
+  self: ActorId,
+): boolean {
+  if (isNextWrite(outline, record, self)) return true;
+  // A merge of map items can depend on their values, because a sequence number can be reused.
+  if (!isBucketKey(key)) return false;
+  const incoming = decodeVersionSet(record);
+  return mergeVersionSets(decodeVersionSet(outline), incoming) === incoming;
 }
 
 /**

@@ -54,26 +54,33 @@ export class HashTree {
   /** The cached {@link root}, or `null` if a record has changed since it was computed. */
   private knownRoot: Digest | null = null;
 
-  /** Adds a record to the tree, or removes it if it is already there. */
-  toggle(key: RecordKey, record: Uint8Array): void {
-    this.toggleLastKey(leafOf(key), record);
+  /**
+   * Adds a record to the tree, or removes it if it is already there.
+   * @param known The record's digest, which is required if `record` is only an outline.
+   */
+  toggle(key: RecordKey, record: Uint8Array, known?: Digest): void {
+    this.toggleLastKey(leafOf(key), record, known);
   }
 
   /**
    * Replaces a record that is in the tree, and hashes the key only once. This is a hot path (see
    * `bench/micro/hash-tree.bench.ts`).
    */
-  replace(key: RecordKey, before: Uint8Array, after: Uint8Array): void {
+  replace(key: RecordKey, before: Uint8Array, after: Uint8Array, beforeDigest?: Digest): void {
     const leaf = leafOf(key);
-    this.toggleLastKey(leaf, before);
+    this.toggleLastKey(leaf, before, beforeDigest);
     this.toggleLastKey(leaf, after);
   }
 
   /** Toggles a record of the key that {@link leafOf} has just hashed. */
-  private toggleLastKey(leaf: number, record: Uint8Array): void {
+  private toggleLastKey(leaf: number, record: Uint8Array, known?: Digest): void {
     const { view } = this;
     const offset = leaf * DIGEST_BYTES;
-    hashEntryRecord(digest, record);
+    if (known === undefined) hashEntryRecord(digest, record);
+    else {
+      digest[0] = known.high;
+      digest[1] = known.low;
+    }
     view.setInt32(offset, view.getInt32(offset, true) ^ digest[0]!, true);
     view.setInt32(offset + 4, view.getInt32(offset + 4, true) ^ digest[1]!, true);
     this.knownRoot = null;

@@ -5,9 +5,13 @@
 import type { KeyOrder, RecordKey } from '../base/address.ts';
 import type { KeyInterval } from '../base/key-interval.ts';
 import { upperBound } from '../base/search.ts';
-import type { StoreEntry } from './partition-store.ts';
 
-export class SortedRecords<Content extends StoreEntry['record']> {
+interface Entry<Content> {
+  readonly key: RecordKey;
+  readonly record: Content;
+}
+
+export class SortedRecords<Content> {
   private readonly records: Map<RecordKey, Content>;
   private sortedKeys: RecordKey[] | null = null;
 
@@ -55,7 +59,7 @@ export class SortedRecords<Content extends StoreEntry['record']> {
     countMax: number,
     order: KeyOrder,
     through: RecordKey | null = null,
-  ): StoreEntry[] {
+  ): Entry<Content>[] {
     const keys = this.keys();
     return pageOfSorted(
       keys,
@@ -74,19 +78,19 @@ export class SortedRecords<Content extends StoreEntry['record']> {
  * @param sorted Distinct keys in ascending order.
  * @param recordAt Returns the record of the key at an index of `sorted`.
  */
-export function pageOfSorted(
+export function pageOfSorted<Content>(
   sorted: readonly RecordKey[],
   { after, through }: KeyInterval,
   countMax: number,
   order: KeyOrder,
-  recordAt: (index: number) => StoreEntry['record'],
-): StoreEntry[] {
+  recordAt: (index: number) => Content,
+): Entry<Content>[] {
   const isAscending = order === 'ascending';
   const bound = isAscending ? upperBound : lowerBound;
   const [low, high] = isAscending ? [after, through] : [through, after];
   const start = low === null ? 0 : bound(sorted, low);
   const end = high === null ? sorted.length : bound(sorted, high);
-  const page: StoreEntry[] = [];
+  const page: Entry<Content>[] = [];
   for (let offset = 0; offset < Math.min(countMax, end - start); offset++) {
     const index = isAscending ? start + offset : end - 1 - offset;
     page.push({ key: sorted[index]!, record: recordAt(index) });

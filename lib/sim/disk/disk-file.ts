@@ -18,7 +18,8 @@ import type { Prng } from '../../core/base/prng.ts';
 import { bySpace, type SpaceName } from '../../core/store/keyspace-id.ts';
 import type { SessionMeta } from '../../core/store/opening.ts';
 import { CORRUPT, type StoredRecord } from '../../core/store/partition-store.ts';
-import { RecordTable } from './record-table.ts';
+import { CorruptValue, RecordTable } from './record-table.ts';
+import { hasSeparateValue } from './separate-values.ts';
 import { SimulatedMarkFile } from './simulated-mark-file.ts';
 
 /** A record that a commit wrote or removed. */
@@ -212,7 +213,7 @@ export class DiskFile {
   }
 
   /**
-   * Corrupts a random record.
+   * Corrupts a random record. If its value is stored apart from its key, its outline stays intact.
    * @returns the record's location, or `null` if the table is empty
    */
   rotRecord(
@@ -222,7 +223,9 @@ export class DiskFile {
     const table = this.tables[space];
     if (table.count === 0) return null;
     const found = table.locate(random.int(table.count));
-    table.set(found.partition, found.key, CORRUPT);
+    const record = table.get(found.partition, found.key);
+    const isSeparate = record instanceof Uint8Array && hasSeparateValue(found.key, record);
+    table.set(found.partition, found.key, isSeparate ? new CorruptValue(record) : CORRUPT);
     return found;
   }
 

@@ -11,13 +11,25 @@ import { assert } from '../../core/base/assert.ts';
 import { CORRUPT, type StoredRecord, type StoreEntry } from '../../core/store/partition-store.ts';
 import { SortedRecords } from '../../core/store/sorted-records.ts';
 
+/** A record whose value is corrupt, but whose outline is still readable. */
+export class CorruptValue {
+  /** The record before it was corrupted. */
+  readonly original: Uint8Array;
+
+  constructor(original: Uint8Array) {
+    this.original = original;
+  }
+}
+
+type Row = StoreEntry['record'] | CorruptValue;
+
 interface Partition {
   /**
    * Identifies the only table that may modify this partition in place. Other tables must copy it
    * first.
    */
   readonly owner: symbol;
-  readonly records: SortedRecords<StoreEntry['record']>;
+  readonly records: SortedRecords<Row>;
 }
 
 export class RecordTable {
@@ -28,18 +40,25 @@ export class RecordTable {
   private owner = Symbol('table');
 
   get(partition: PartitionId, key: RecordKey): StoredRecord {
-    return this.partitions[partition]?.records.get(key) ?? null;
+    const row = this.partitions[partition]?.records.get(key) ?? null;
+    return row && recordOf(row);
+  }
+
+  /** Returns the row of a key if only its value is corrupt, and otherwise `null`. */
+  corruptValueOf(partition: PartitionId, key: RecordKey): CorruptValue | null {
+    const row = this.partitions[partition]?.records.get(key);
+    return row instanceof CorruptValue ? row : null;
   }
 
   /**
    * Replaces the record of a key, or removes it if `record` is `null`.
    * @returns the previous record
    */
-  set(partition: PartitionId, key: RecordKey, record: StoredRecord): StoredRecord {
+  set(partition: PartitionId, key: RecordKey, record: Row | null): StoredRecord {
     const previous = this.writable(partition).set(key, record);
     this.count += countOf(record) - countOf(previous);
     this.bytes += bytesOf(key, record) - bytesOf(key, previous);
-    return previous;
+    return previous && recordOf(previous);
   }
 
   private writable(partition: PartitionId): Partition['records'] {
@@ -63,7 +82,8 @@ export class RecordTable {
     order: KeyOrder = 'ascending',
     through: RecordKey | null = null,
   ): StoreEntry[] {
-    return this.partitions[partition]?.records.entries(after, countMax, order, through) ?? [];
+    const rows = this.partitions[partition]?.records.entries(after, countMax, order, through) ?? [];
+    return rows.map(({ key, record }) => ({ key, record: recordOf(record) }));
   }
 
   /** Returns the first non-empty partition after `after`, or `null` if there is none. */
@@ -80,7 +100,7 @@ export class RecordTable {
       if (found === undefined) continue;
       const partition = index as PartitionId;
       for (const key of found.records.keys()) {
-        yield { partition, key, record: found.records.get(key)! };
+        yield { partition, key, record: recordOf(found.records.get(key)!) };
       }
     }
   }
@@ -111,11 +131,15 @@ export class RecordTable {
   }
 }
 
-function countOf(record: StoredRecord): number {
+function recordOf(row: Row): StoreEntry['record'] {
+  return row instanceof CorruptValue ? CORRUPT : row;
+}
+
+function countOf(record: Row | null): number {
   return record === null ? 0 : 1;
 }
 
-function bytesOf(key: RecordKey, record: StoredRecord): number {
+function bytesOf(key: RecordKey, record: Row | null): number {
   if (record === null) return 0;
-  return key.length + (record === CORRUPT ? 0 : record.length);
+  return key.length + (record instanceof Uint8Array ? record.length : 0);
 }

@@ -12,7 +12,6 @@
 import type { KeyOrder, PartitionId, RecordKey } from '../../core/base/address.ts';
 import { assert } from '../../core/base/assert.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
-import { recordDigest } from '../../core/store/digest.ts';
 import {
   type KeyspaceId,
   partitionOfKeyspace,
@@ -23,7 +22,6 @@ import {
 import { KeyspaceStore, type PageBounds } from '../../core/store/keyspace-store.ts';
 import { isRemoval } from '../../core/store/layers.ts';
 import { minHighWaterMark, type OpenReport, type SessionMeta } from '../../core/store/opening.ts';
-import { outlineOf } from '../../core/store/outline.ts';
 import {
   CORRUPT,
   type OutlineEntry,
@@ -40,7 +38,8 @@ import {
   storeFailed,
 } from './disk-failures.ts';
 import type { CommittedPut, DiskFile, DiskFiles } from './disk-file.ts';
-import type { RecordTable } from './record-table.ts';
+import type { CorruptValue, RecordTable } from './record-table.ts';
+import { keyRowOf } from './separate-values.ts';
 
 /**
  * Starts a simulated fsync. It calls `done` once, asynchronously, with `null` or the fsync error.
@@ -100,6 +99,8 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
   private putCount = 0;
   private getCount = 0;
   private corruptCount: number;
+  /** The corrupt values that a read has found since the store was opened. */
+  private readonly foundValues = new Set<CorruptValue>();
 
   constructor(options: SimulatedStoreOptions) {
     super();
@@ -172,8 +173,14 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     this.assertOpen();
     this.getCount++;
     const record = this.tableOf(keyspaceId).get(partitionOfKeyspace(keyspaceId), key);
-    if (record === CORRUPT) this.corruptCount++;
+    if (record === CORRUPT) this.onCorrupt(keyspaceId, key);
     return record;
+  }
+
+  private onCorrupt(keyspaceId: KeyspaceId, key: RecordKey): void {
+    this.corruptCount++;
+    const value = this.tableOf(keyspaceId).corruptValueOf(partitionOfKeyspace(keyspaceId), key);
+    if (value !== null) this.foundValues.add(value);
   }
 
   private tableOf(keyspaceId: KeyspaceId): RecordTable {
@@ -195,17 +202,30 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
       order,
       through,
     );
-    for (const { record } of entries) if (record === CORRUPT) this.corruptCount++;
+    for (const { key, record } of entries) if (record === CORRUPT) this.onCorrupt(keyspaceId, key);
     return entries;
   }
 
-  protected override getOutline(keyspaceId: KeyspaceId, key: RecordKey): OutlineEntry | null {
-    const entry = super.getOutline(keyspaceId, key);
-    return entry && truncated(entry);
+  protected override getOutline(partition: PartitionId, key: RecordKey): OutlineEntry | null {
+    this.assertOpen();
+    this.getCount++;
+    const record = this.file.tables.records.get(partition, key);
+    return record && this.outlineOf(partition, { key, record });
   }
 
-  protected override listOutlines(keyspaceId: KeyspaceId, ...page: PageBounds): OutlineEntry[] {
-    return super.listOutlines(keyspaceId, ...page).map(truncated);
+  protected override listOutlines(partition: PartitionId, ...page: PageBounds): OutlineEntry[] {
+    this.assertOpen();
+    const entries = this.file.tables.records.entries(partition, ...page);
+    return entries.map((entry) => this.outlineOf(partition, entry));
+  }
+
+  /** Hides a corrupt value behind its intact outline, until a read of the value has found it. */
+  private outlineOf(partition: PartitionId, { key, record }: StoreEntry): OutlineEntry {
+    if (record !== CORRUPT) return keyRowOf(key, record);
+    const value = this.file.tables.records.corruptValueOf(partition, key);
+    if (value !== null && !this.foundValues.has(value)) return keyRowOf(key, value.original);
+    this.corruptCount++;
+    return { key, record };
   }
 
   nextPartitionIn(space: SpaceName, after: PartitionId | null): PartitionId | null {
@@ -382,16 +402,4 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     this.state = 'failed';
     return error;
   }
-}
-
-/**
- * Turns about half of all records into outlines, whatever their size, because a node must handle
- * both outlines and complete records.
- */
-function truncated({ key, record }: StoreEntry): OutlineEntry {
-  if (record === CORRUPT) return { key, record };
-  const complete = { ...recordDigest(key, record), size: record.length };
-  return complete.low % 2 === 0
-    ? { key, record }
-    : { key, record: outlineOf(record).slice(), complete };
 }

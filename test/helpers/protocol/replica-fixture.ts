@@ -146,9 +146,9 @@ export class ReplicaMachine {
     const loss = isBehind ? 'promises' : 'nothing';
     const parts = createReplicaParts({ address, config, store, loss }, ring, admission);
     const { onChange } = parts.trees;
-    parts.trees.onChange = (partition, key, before, after) => {
+    parts.trees.onChange = (partition, key, before, after, complete) => {
       this.changes.push({ key, before, after });
-      onChange.call(parts.trees, partition, key, before, after);
+      onChange.call(parts.trees, partition, key, before, after, complete);
     };
     parts.replica.start(context);
     return { ...parts, store };

@@ -20,6 +20,20 @@ export const antiEntropyMutants: readonly Mutant[] = [
     seedCountMax: 50,
   },
   {
+    id: 'tree-hashes-outline',
+    bug: 'a write removes the hash of the old outline from a Merkle tree, instead of the old digest',
+    checkers: ['I11', 'I4'],
+    changes: [
+      {
+        file: 'actors/replica/partition-trees.ts',
+        replace: 'replace(key, before, after, complete)',
+        by: 'replace(key, before, after)',
+      },
+    ],
+    plan: { valueBytes: 64 },
+    seedCountMax: 20,
+  },
+  {
     id: 'tree-build-races-writes',
     bug: 'a Merkle tree misses a record that is written behind the scan that is building the tree',
     checkers: ['I11', 'I4'],
