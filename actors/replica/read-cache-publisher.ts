@@ -11,7 +11,7 @@
  *    opens when the node has no hints and no ring change is in progress.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
-import type { ReadCache } from '../../lib/core/runtime/read-cache.ts';
+import type { CacheEntry, ReadCache } from '../../lib/core/runtime/read-cache.ts';
 import type { ReadGate } from '../../lib/core/runtime/read-gate.ts';
 import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
 
@@ -55,9 +55,9 @@ export class ReadCachePublisher {
     this.isOpen = true;
   }
 
-  /** Offers a record that was just read to the read cache. */
-  onRead(partition: PartitionId, key: RecordKey, record: Uint8Array): void {
+  /** Offers a record or digest that was just read to the read cache. */
+  onRead(partition: PartitionId, key: RecordKey, entry: CacheEntry): void {
     const { store, copies } = this.options;
-    if (this.isOpen) copies.offer(partition, key, record, store);
+    if (this.isOpen) copies.offer(partition, key, entry, store);
   }
 }

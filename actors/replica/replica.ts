@@ -5,7 +5,8 @@
  *
  * A write passes through this class on every node that stores it. On the coordinator,
  * {@link Replica.coordinate} assigns the write's dot and creates the new record. On the other
- * nodes, {@link Replica.merge} merges that record. Reads call {@link Replica.readWithHint}.
+ * nodes, {@link Replica.merge} merges that record. Gets call {@link Replica.readForGet} on the
+ * coordinator, and usually only {@link Replica.confirmDigest} on the other nodes.
  *
  * Invariants:
  * 1. Each dot is issued once, by the coordinator of its write. All other nodes merge the record
@@ -76,6 +77,9 @@ import type {
   ReplicaWriteStatus,
 } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
+import { type Digest, isEqualDigest } from '../../lib/core/store/digest.ts';
+import { DigestedRecord } from '../../lib/core/store/digested-record.ts';
+import { digestOfEntry } from '../../lib/core/store/outline.ts';
 import {
   CORRUPT,
   type PartitionStore,
@@ -136,6 +140,9 @@ export type CoordinateResult =
         | 'overloaded'
         | 'unavailable';
     };
+
+/** What a node stores for a key that a get reads. It is `null` if the node has nothing. */
+export type HeldRecord = DigestedRecord | typeof CORRUPT | null;
 
 const DISK_FULL: CoordinateResult = Object.freeze({ status: 'disk-full' });
 
@@ -226,17 +233,49 @@ export class Replica {
    * both.
    */
   readWithHint(partition: PartitionId, key: RecordKey): StoredRecord {
-    const { store, hints, metadata, readCache } = this.options;
+    const { store, hints } = this.options;
     const own = store.get(partition, key);
     if (own === CORRUPT) return CORRUPT;
     const hint = hints.count === 0 ? null : hints.read(partition, key);
     if (own === null) return hint;
     if (hint instanceof Uint8Array) return mergeRecords(own, hint);
-    // After a data loss, the record may be older than one that the node has acknowledged, so it is
-    // not cached.
-    const isCacheable = hint === null && !metadata.isBehind(partition);
-    if (isCacheable && readCache !== null) readCache.onRead(partition, key, own);
     return own;
+  }
+
+  /** Works like {@link readWithHint}, and offers the record to the read cache. */
+  readForGet(partition: PartitionId, key: RecordKey): HeldRecord {
+    const record = this.readWithHint(partition, key);
+    if (record === null || record === CORRUPT) return record;
+    const held = new DigestedRecord(key, record);
+    if (!this.hasHint(partition, key)) this.cacheOf(partition)?.onRead(partition, key, held);
+    return held;
+  }
+
+  /**
+   * Returns true if the node stores exactly the record with this digest, and then offers the digest
+   * to the read cache. A value that is stored apart from its key is neither read nor verified.
+   */
+  confirmDigest(partition: PartitionId, key: RecordKey, digest: Digest): boolean {
+    if (this.hasHint(partition, key)) return false;
+    const entry = this.options.store.outlines.get(partition, key);
+    if (entry === null || entry.record === CORRUPT) return false;
+    if (!isEqualDigest(digestOfEntry(entry), digest)) return false;
+    this.cacheOf(partition)?.onRead(partition, key, { record: null, digest });
+    return true;
+  }
+
+  private hasHint(partition: PartitionId, key: RecordKey): boolean {
+    const { hints } = this.options;
+    return hints.count > 0 && hints.read(partition, key) !== null;
+  }
+
+  /**
+   * Returns the read cache, or `null` if the partition must not be cached. After a data loss, a
+   * record may be older than one that the node has acknowledged.
+   */
+  private cacheOf(partition: PartitionId): ReadCachePublisher | null {
+    const { metadata, readCache } = this.options;
+    return metadata.isBehind(partition) ? null : readCache;
   }
 
   /** Returns up to `countMax` of the node's own records in a partition, in key order. */

@@ -88,13 +88,20 @@ export class ReplicaServer {
     context.send(source, replicaGetReply({ requestId, status: 'read', load, first, answers }));
   }
 
-  private read(context: Context, { partition, key, epoch }: ReplicaRead): ReplicaReadResult {
+  private read(
+    context: Context,
+    { partition, key, epoch, digest }: ReplicaRead,
+  ): ReplicaReadResult {
     const { replica, metadata } = this.options;
     replica.observeEpoch(context, partition, epoch);
+    const isMatch = digest !== null && replica.confirmDigest(partition, key, digest);
+    context.probe.sometimes('node: a read confirms a digest', isMatch);
+    context.probe.sometimes('node: a read has a digest mismatch', digest !== null && !isMatch);
     // A fallback node has no record of its own, and replies with its hint (Dynamo §4.6).
-    const held = replica.readWithHint(partition, key);
+    const held = isMatch ? null : replica.readForGet(partition, key);
     return {
-      record: held === CORRUPT ? null : held,
+      record: held === null || held === CORRUPT ? null : held.record,
+      isMatch,
       isCorrupt: held === CORRUPT,
       isBehind: metadata.isBehind(partition),
       epoch: replica.epochOf(partition),

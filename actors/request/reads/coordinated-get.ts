@@ -27,6 +27,11 @@ export interface CoordinatedGet extends Linked<CoordinatedGet> {
   readonly turn: number;
   /** The other clients whose reads were coalesced with this one, or `null` if there are none. */
   joined: WaitingClient[] | null;
+  /**
+   * True if the read queries all replica nodes for read repair. It then sends no digest, so that
+   * each node also verifies its value.
+   */
+  readonly queriesAll: boolean;
   owners: readonly ActorAddress[];
   /** The view of the ring from which the replica nodes were chosen. */
   view: MembershipView;

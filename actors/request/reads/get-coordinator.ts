@@ -2,7 +2,8 @@
  * Coordinates quorum reads, with one state machine per client request (Dynamo §4.5, §4.6, §5).
  *
  * 1. The coordinator reads its local replica and queries as many other replica nodes as R requires.
- *    For a sample of reads, it queries all of them.
+ *    It sends its record's digest, and they return their record only if it differs. For a sample of
+ *    reads, it fetches the complete records of all replica nodes.
  * 2. If the replies are slow, it sends a hedged request to one more replica node. In place of a
  *    node that is down or fails, it queries a fallback node, which replies with its hint. If a node
  *    that replied has lost records, it queries all replica nodes.
@@ -137,11 +138,11 @@ export class GetCoordinator {
 
     // 3. Read the local replica. A sample of reads queries all other replica nodes, for read
     //    repair.
-    const request = this.createRequest(context, client, message, owners);
-    this.targets.readLocally(context, request);
     const isSampled = fanout !== 'copy' && context.random.chance(readRepairSample);
     const queriesAll =
       fanout === 'all' || isSampled || context.probe.buggify('coordinator: ask all');
+    const request = this.createRequest(context, client, message, owners, queriesAll);
+    this.targets.readLocally(context, request);
     if (queriesAll) this.targets.queryAll(context, request);
 
     // 4. Query as many nodes as the quorum still needs. The requests are sent at the end of the
@@ -157,6 +158,7 @@ export class GetCoordinator {
     client: ActorAddress,
     message: ClientGet,
     owners: readonly ActorAddress[],
+    queriesAll: boolean,
   ): CoordinatedGet {
     const { ring, ids, replica } = this.shared;
     const { partition, readQuorum, primaryQuorum } = message;
@@ -166,6 +168,7 @@ export class GetCoordinator {
       message,
       turn: context.turn,
       joined: null,
+      queriesAll,
       owners,
       view: ring.current,
       awaitsRing: false,

@@ -14,6 +14,7 @@ import type {
   GetStatus,
   ReplicaReadResult,
 } from '../../../lib/core/protocol/messages.ts';
+import type { DigestedRecord } from '../../../lib/core/store/digested-record.ts';
 import { CORRUPT, type StoredRecord } from '../../../lib/core/store/partition-store.ts';
 import {
   addFallback,
@@ -33,6 +34,11 @@ export interface GetCore {
    */
   readonly records: (StoredRecord | undefined)[];
   /**
+   * The coordinator's record if the other nodes are asked to confirm its digest, and otherwise
+   * `null`. It does not change once a request has been sent.
+   */
+  expected: DigestedRecord | null;
+  /**
    * The lowest GC epoch in which a record was read, and the highest epoch that any node reported.
    */
   epoch: CollectionEpoch;
@@ -47,6 +53,7 @@ export function createGetCore(n: number, r: number, pr: number): GetCore {
   return {
     tally: createTally(n, r, pr),
     records: new Array<StoredRecord | undefined>(n).fill(undefined),
+    expected: null,
     epoch: Number.MAX_SAFE_INTEGER,
     epochMax: 0,
     corruptCount: 0,
@@ -73,7 +80,8 @@ export function addResponse(
   if (answer === null) return addGetFailure(core, slot, 'overloaded');
   if (answer.isCorrupt) return addGetFailure(core, slot, 'corrupt');
   if (answer.isBehind) core.behind.push(slot);
-  return addRecord(core, slot, answer.record, answer.epoch);
+  const record = answer.isMatch ? core.expected!.record : answer.record;
+  return addRecord(core, slot, record, answer.epoch);
 }
 
 /**

@@ -5,13 +5,17 @@
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import type { ReplicaRead } from '../../../lib/core/protocol/messages.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
-import { CORRUPT, type StoredRecord } from '../../../lib/core/store/partition-store.ts';
+import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
+import type { HeldRecord } from '../../replica/replica.ts';
 import { nextFallback, nodeAt, unqueriedOwners } from '../node-selection.ts';
 import { markSent, quorumOutcome, ReplyState } from '../quorum.ts';
 import type { RequestBatches } from '../request-batches.ts';
 import type { RequestServices } from '../request-services.ts';
 import { type CoordinatedGet, mayQueryFallback } from './coordinated-get.ts';
 import { addGetFailure, addReader, addRecord } from './get-core.ts';
+
+/** Smaller records are always fetched in full, because a digest would save almost nothing. */
+const DIGEST_READ_BYTES_MIN = 64;
 
 export class ReadTargets {
   private readonly shared: RequestServices;
@@ -31,8 +35,14 @@ export class ReadTargets {
     const { partition, key } = message;
     const owner = owners.indexOf(context.self);
     if (owner < 0 && message.isStrict) return;
-    const held = this.shared.replica.readWithHint(partition, key);
+    const held = this.shared.replica.readForGet(partition, key);
     if (owner >= 0) {
+      if (held !== null && held !== CORRUPT && !request.queriesAll) {
+        const usesDigest =
+          held.record.length >= DIGEST_READ_BYTES_MIN ||
+          context.probe.buggify('coordinator: send the digest of a small record');
+        if (usesDigest) request.core.expected = held;
+      }
       this.addLocal(context, request, owner, held);
       return;
     }
@@ -46,21 +56,21 @@ export class ReadTargets {
     context: Context,
     request: CoordinatedGet,
     slot: number,
-    record: StoredRecord,
+    held: HeldRecord,
   ): void {
-    context.probe.sometimes('coordinator: its own copy is damaged', record === CORRUPT);
+    context.probe.sometimes('coordinator: its own copy is damaged', held === CORRUPT);
     const { replica, metadata } = this.shared;
     const { partition } = request.message;
     const isBehind = metadata.isBehind(partition);
     request.hasLoss ||= isBehind;
     markSent(request.core.tally, slot);
-    if (record === CORRUPT) {
+    if (held === CORRUPT) {
       addGetFailure(request.core, slot, 'corrupt');
       return;
     }
     request.fastest = context.self;
     if (isBehind) request.core.behind.push(slot);
-    addRecord(request.core, slot, record, replica.epochOf(partition));
+    addRecord(request.core, slot, held?.record ?? null, replica.epochOf(partition));
   }
 
   /** Queries all replica nodes, and a fallback node for each one that is down. */
@@ -138,7 +148,7 @@ export class ReadTargets {
     request.fallbacks = [...fallbacks, node];
     const slot = addReader(request.core);
     if (node !== context.self) this.send(context, request, slot, node);
-    else this.addLocal(context, request, slot, replica.readWithHint(partition, key));
+    else this.addLocal(context, request, slot, replica.readForGet(partition, key));
     return true;
   }
 
@@ -183,9 +193,10 @@ export class ReadTargets {
     const { replica, ring } = this.shared;
     const { partition, key } = request.message;
     request.sentMs = context.nowMs;
-    const enqueue = { partition, key, epoch: replica.epochOf(partition) };
+    const digest = request.core.expected?.digest ?? null;
+    const read = { partition, key, epoch: replica.epochOf(partition), digest };
     // The request carries the ring epoch, so that the node can report that it has a newer ring.
-    this.batches.add(context, node, request, slot, ring.ring.epoch, enqueue, key.length);
+    this.batches.add(context, node, request, slot, ring.ring.epoch, read, key.length);
   }
 
   queryOneMore(context: Context, request: CoordinatedGet): boolean {

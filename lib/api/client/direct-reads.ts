@@ -2,8 +2,9 @@
  * Direct reads: the caller's thread reads records from the nodes' shared-memory read caches,
  * without sending a message.
  *
- * A direct read succeeds only if R replica nodes have cached identical bytes for the key, so it
- * never needs a merge or read repair. Otherwise, the client sends the read to a coordinator.
+ * A direct read succeeds only if R replica nodes have cached the same digest for the key, and one
+ * of them has also cached the record. It therefore never needs a merge or read repair. Otherwise,
+ * the client sends the read to a coordinator.
  *
  * The result is as fresh as a quorum read, because a node evicts a cached record before it stores a
  * new version, and an acknowledged write is on W replicas. The latter does not hold while a
@@ -60,7 +61,7 @@ export class DirectReads {
   /**
    * Reads a record from the caches. Returns `null` if the read must go to a coordinator.
    *
-   * @param needed The number of replica nodes that must have cached the same record (R).
+   * @param needed The number of replica nodes that must have cached the same digest (R).
    * @param disks If given, a quorum of several replicas must span more than one disk.
    */
   read(
@@ -74,31 +75,36 @@ export class DirectReads {
     const { gate } = this;
     if (!gate.isOpen || gate.isObserved) return null;
     const hash = hashCacheKey(partition, key);
-    let first: ReadCache | null = null;
-    let firstPosition = 0;
+    // `source` is the first cache that has the record, or the latest one with a digest until then.
+    let source: ReadCache | null = null;
+    let sourcePosition = 0;
     let owner = owners[0]!;
     let count = 0;
-    let isOnOneDisk = disks !== null;
-    for (let index = 0; index < owners.length && count < needed; index++) {
+    let needsOtherDisk = disks !== null && needed > 1;
+    for (let index = 0; index < owners.length; index++) {
       const node = owners[index]!;
       const copies = this.copiesOf[node];
       if (copies === undefined || !gate.isAt(node, ringEpoch)) return null;
       const position = copies.find(hash, partition, key);
       if (position === 0) continue;
-      if (isOnOneDisk && first !== null) {
-        isOnOneDisk = !disks!.areApart(owner, node);
-        if (isOnOneDisk && count === needed - 1) continue;
+      if (source !== null) {
+        if (!source.hasSameDigest(sourcePosition, copies, position)) return null;
+        // The entry that is not used further is validated now, and the other one later.
+        const isIntact = source.hasRecord
+          ? copies.isIntact(position)
+          : source.isIntact(sourcePosition);
+        if (!isIntact) return null;
+        needsOtherDisk &&= !disks!.areApart(owner, node);
       }
-      count++;
-      if (first === null) {
-        first = copies;
-        firstPosition = position;
+      if (source === null || !source.hasRecord) {
+        source = copies;
+        sourcePosition = position;
         owner = node;
-      } else if (!first.hasSameRecord(firstPosition, copies, position)) return null;
-      else if (!copies.isIntact(position)) return null;
+      }
+      if (++count < needed || needsOtherDisk || !source.hasRecord) continue;
+      const record = source.read();
+      return source.isIntact(sourcePosition) ? { record, owner } : null;
     }
-    if (first === null || count < needed) return null;
-    const record = first.read(firstPosition);
-    return first.isIntact(firstPosition) ? { record, owner } : null;
+    return null;
   }
 }

@@ -268,7 +268,7 @@ function describeReplicaWrite(write: ReplicaWrite): string {
 }
 
 function describeReadResult(result: ReplicaReadResult): string {
-  return `${statusOfRead(result)} ${describeRecord(result.record)}`;
+  return `${statusOfRead(result)} ${result.isMatch ? '(same digest)' : describeRecord(result.record)}`;
 }
 
 function describePartitionAndKey({

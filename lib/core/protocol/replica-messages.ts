@@ -1,6 +1,7 @@
 /** The requests that coordinators send to the replica nodes of a key, and the replies to them. */
 import type { ActorAddress, PartitionId, RecordKey, RequestId } from '../base/address.ts';
 import { MalformedError } from '../base/bytes.ts';
+import type { KeyHash } from '../base/hash.ts';
 import {
   type CollectionEpoch,
   collectionEpoch,
@@ -29,10 +30,16 @@ export interface ReplicaRead {
    * later one.
    */
   readonly epoch: CollectionEpoch;
+  /**
+   * The digest of the requester's record, or `null` to request the record unconditionally. A node
+   * whose record has this digest only confirms the match.
+   */
+  readonly digest: KeyHash | null;
 }
 
 /** The estimated size of one read without its key. */
 const READ_HEAD_BYTES = 4;
+const READ_DIGEST_BYTES = 8;
 
 const replicaReads: FieldType<readonly ReplicaRead[]> = {
   read: (from) => {
@@ -42,22 +49,29 @@ const replicaReads: FieldType<readonly ReplicaRead[]> = {
         partition: from.uint16() as PartitionId,
         key: from.binaryString() as RecordKey,
         epoch: from.varint(),
+        digest: flag.read(from) ? { high: from.uint32(), low: from.uint32() } : null,
       });
     }
     return questions;
   },
   write: (to, questions) => {
     to.varint(questions.length);
-    for (const { partition, key, epoch } of questions) {
+    for (const { partition, key, epoch, digest } of questions) {
       to.uint16(partition);
       to.binaryString(key);
       to.varint(epoch);
+      flag.write(to, digest !== null);
+      if (digest === null) continue;
+      to.uint32(digest.high);
+      to.uint32(digest.low);
     }
   },
   size: (questions) => {
     // The fixed message size already covers the overhead of the first read.
     let size = READ_HEAD_BYTES * (questions.length - 1);
-    for (const { key } of questions) size += key.length;
+    for (const { key, digest } of questions) {
+      size += key.length + (digest === null ? 0 : READ_DIGEST_BYTES);
+    }
     return size;
   },
 };
@@ -93,8 +107,10 @@ export const replicaGet = fastMessage('coordinator', 'replica', 'data', {
 
 /** The result of reading one key from a replica node. */
 export interface ReplicaReadResult {
-  /** The record, or `null` if it is missing or corrupt. */
+  /** The record, or `null` if it is missing, is corrupt or matches the request's digest. */
   readonly record: Uint8Array | null;
+  /** True if the node's record has the request's digest. The node may not have read its value. */
+  readonly isMatch: boolean;
   readonly isCorrupt: boolean;
   /** True if the node has lost data of this partition and has not been repaired yet. */
   readonly isBehind: boolean;
@@ -107,16 +123,19 @@ const RESULT_HEAD_BYTES = 4;
 
 const CORRUPT_BIT = 1;
 const BEHIND_BIT = 2;
+const MATCH_BIT = 4;
 
 const replicaReadResults: FieldType<readonly ReplicaReadResult[]> = {
   read: (from) => {
     const answers: ReplicaReadResult[] = [];
     for (let left = from.varint(); left > 0; left--) {
       const bits = from.uint8();
-      if (bits > (CORRUPT_BIT | BEHIND_BIT)) throw new MalformedError('bits of an answer');
+      if (bits > (CORRUPT_BIT | BEHIND_BIT | MATCH_BIT))
+        throw new MalformedError('bits of an answer');
       const epoch = from.varint();
       answers.push({
         record: from.optionalBlob(),
+        isMatch: (bits & MATCH_BIT) !== 0,
         isCorrupt: (bits & CORRUPT_BIT) !== 0,
         isBehind: (bits & BEHIND_BIT) !== 0,
         epoch,
@@ -126,8 +145,10 @@ const replicaReadResults: FieldType<readonly ReplicaReadResult[]> = {
   },
   write: (to, answers) => {
     to.varint(answers.length);
-    for (const { record, isCorrupt, isBehind, epoch } of answers) {
-      to.uint8((isCorrupt ? CORRUPT_BIT : 0) | (isBehind ? BEHIND_BIT : 0));
+    for (const { record, isMatch, isCorrupt, isBehind, epoch } of answers) {
+      to.uint8(
+        (isCorrupt ? CORRUPT_BIT : 0) | (isBehind ? BEHIND_BIT : 0) | (isMatch ? MATCH_BIT : 0),
+      );
       to.varint(epoch);
       to.optionalBlob(record);
     }
@@ -190,9 +211,9 @@ export function rejectionOfReads(
 }
 
 /** Summarizes a read result for traces as `found`, `missing` or `corrupt`. */
-export function statusOfRead({ record, isCorrupt }: ReplicaReadResult): string {
+export function statusOfRead({ record, isMatch, isCorrupt }: ReplicaReadResult): string {
   if (isCorrupt) return 'corrupt';
-  return record === null ? 'missing' : 'found';
+  return record === null && !isMatch ? 'missing' : 'found';
 }
 
 /** A record that one node sends to another to be stored as a replica or a hint. */

@@ -1,6 +1,7 @@
 /**
  * The shared-memory read cache, which holds a node's recently read records in memory that all
- * threads share. The node fills it, and clients read it without sending a message.
+ * threads share. The node fills it, and clients read it without sending a message. If the node
+ * only confirmed the digest of another node's record, it caches only that digest.
  *
  * The memory consists of a ring buffer of records and an index. The index is a set-associative hash
  * table: each key maps to one set and can use any of its seven slots.
@@ -10,13 +11,14 @@
  * does not overwrite what they are reading.
  *
  * Invariants:
- * 1. If a record is found in the cache, the node's store has the same record, committed and
- *    durable.
+ * 1. If a record or its digest is found in the cache, the node's store has that record, committed
+ *    and durable.
  * 2. Each cache has a single writer, which is its node.
  */
 import type { PartitionId, RecordKey } from '../base/address.ts';
 import { allocateBytes, shareMemory } from '../base/bytes.ts';
 import { hashString } from '../base/hash.ts';
+import type { Digest } from '../store/digest.ts';
 import type { PartitionStore } from '../store/partition-store.ts';
 
 /**
@@ -37,14 +39,20 @@ const SLOT_WORDS = 2;
 const WRITTEN = 14;
 
 /**
- * The size of an entry's header in the ring buffer: hash, partition, record size and key size. The
- * record and the key follow it.
+ * The size of an entry's header in the ring buffer, and the offsets of its fields. The key and the
+ * record follow it, each aligned to a word.
  */
-const ENTRY_WORDS = 4;
+const ENTRY_WORDS = 5;
+const PARTITION = 0;
+const KEY_LENGTH = 1;
+/** The length is 0 if the entry has only a digest. */
+const RECORD_LENGTH = 2;
+const DIGEST_HIGH = 3;
+const DIGEST_LOW = 4;
 
 /**
- * The size ratio of the ring buffer to the index. With this ratio, 100-byte records use half of the
- * index slots.
+ * The size ratio of the ring buffer to the index. With this ratio, 100-byte values and their
+ * digests use about two thirds of the index slots.
  */
 const LOG_PART = 8;
 
@@ -67,6 +75,13 @@ export function hashCacheKey(partition: PartitionId, key: RecordKey): number {
   return hashString(key, partition) | 0;
 }
 
+/** What a node caches for a key. */
+export interface CacheEntry {
+  /** The record, or `null` if the node has only confirmed its digest. */
+  readonly record: Uint8Array | null;
+  readonly digest: Digest;
+}
+
 /** The numbers of a store's last commit and of its last durable commit. */
 type Commits = Pick<PartitionStore, 'commitNumber' | 'durableNumber'>;
 
@@ -80,6 +95,10 @@ function isPending(previous: number, { commitNumber, durableNumber }: Commits): 
   return (previous - durableNumber) >>> 0 <= commitNumber - durableNumber;
 }
 
+function wordsOf(byteCount: number): number {
+  return (byteCount + 3) >>> 2;
+}
+
 export class ReadCache {
   private readonly words: Int32Array;
   private readonly bytes: Uint8Array;
@@ -90,8 +109,9 @@ export class ReadCache {
    * The maximum distance from the write position, in words, at which readers still use an entry.
    */
   private readonly readableWords: number;
-  /** The size of the record that {@link find} last found. */
+  /** The size of the record that {@link find} last found, and its offset in bytes. */
   private recordLength = 0;
+  private recordStart = 0;
 
   constructor(buffer: SharedArrayBuffer) {
     this.words = new Int32Array(buffer);
@@ -128,29 +148,38 @@ export class ReadCache {
     }
   }
 
-  /** Caches a record from the store, unless its last modification may not be durable yet. */
-  offer(partition: PartitionId, key: RecordKey, record: Uint8Array, commits: Commits): void {
+  /** Caches a record or its digest, unless its last modification may not be durable yet. */
+  offer(partition: PartitionId, key: RecordKey, entry: CacheEntry, commits: Commits): void {
     const { words } = this;
     const hash = hashCacheKey(partition, key);
     const set = this.setOf(hash);
-    if (isPending(words[set + WRITTEN]!, commits) || this.find(hash, partition, key) !== 0) return;
-    const position = this.append(hash, partition, key, record);
+    if (isPending(words[set + WRITTEN]!, commits)) return;
+    const cached = this.find(hash, partition, key);
+    // An old entry is replaced, because its eviction would soon make the new entries of the other
+    // nodes useless.
+    if (cached !== 0 && this.isRecent(cached) && (this.hasRecord || entry.record === null)) return;
+    const position = this.append(partition, key, entry);
     if (position === 0) return;
     this.sweep(position);
-    const slot = this.chooseSlot(set, position);
+    const slot = this.chooseSlot(set, position, cached);
     Atomics.store(words, slot + 1, 0);
     Atomics.store(words, slot, hash);
     Atomics.store(words, slot + 1, position);
+  }
+
+  private isRecent(position: number): boolean {
+    return (this.words[END]! - position) >>> 0 <= this.readableWords / 2;
   }
 
   /**
    * Appends an entry to the ring buffer. Returns its position, in words written since the buffer
    * was created, or 0 if the record is too large.
    */
-  private append(hash: number, partition: PartitionId, key: RecordKey, record: Uint8Array): number {
+  private append(partition: PartitionId, key: RecordKey, entry: CacheEntry): number {
     const { words, bytes, logMask, logStart } = this;
-    const recordWords = (record.length + 3) >>> 2;
-    const length = ENTRY_WORDS + recordWords + ((key.length + 3) >>> 2);
+    const { record } = entry;
+    const recordLength = record === null ? 0 : record.length;
+    const length = ENTRY_WORDS + wordsOf(key.length) + wordsOf(recordLength);
     if (8 * length > logMask) return 0;
     let position = words[END]!;
     const left = logMask + 1 - (position & logMask);
@@ -161,26 +190,31 @@ export class ReadCache {
     // The new end is published first, so that readers see it before any entry is overwritten.
     Atomics.store(words, END, (position + length) | 0);
     const start = logStart + (position & logMask);
-    words[start] = hash;
-    words[start + 1] = partition;
-    words[start + 2] = record.length;
-    words[start + 3] = key.length;
-    const recordStart = 4 * (start + ENTRY_WORDS);
-    bytes.set(record, recordStart);
-    const keyStart = recordStart + 4 * recordWords;
+    const { high, low } = entry.digest;
+    words[start + PARTITION] = partition;
+    words[start + KEY_LENGTH] = key.length;
+    words[start + RECORD_LENGTH] = recordLength;
+    words[start + DIGEST_HIGH] = high;
+    words[start + DIGEST_LOW] = low;
+    const keyStart = 4 * (start + ENTRY_WORDS);
+    if (record !== null) bytes.set(record, keyStart + 4 * wordsOf(key.length));
     for (let index = 0; index < key.length; index++)
       bytes[keyStart + index] = key.charCodeAt(index);
     return position;
   }
 
-  /** Returns a free slot of the set, or the slot with the oldest entry if all are in use. */
-  private chooseSlot(set: number, position: number): number {
+  /**
+   * Returns the slot for a new entry, which is the one with the oldest entry if none is available.
+   *
+   * @param replaced The position of the entry whose slot is reused, or 0 to use a free slot.
+   */
+  private chooseSlot(set: number, position: number, replaced: number): number {
     const { words } = this;
     let oldest = set;
     let greatestAge = -1;
     for (let slot = set; slot < set + WRITTEN; slot += SLOT_WORDS) {
       const other = words[slot + 1]!;
-      if (other === 0) return slot;
+      if (other === replaced) return slot;
       const age = (position - other) >>> 0;
       if (age > greatestAge) [oldest, greatestAge] = [slot, age];
     }
@@ -213,25 +247,31 @@ export class ReadCache {
     for (let slot = set; slot < set + WRITTEN; slot += SLOT_WORDS) {
       if (words[slot] !== hash) continue;
       const position = Atomics.load(words, slot + 1);
-      if (position !== 0 && this.isOf(position, hash, partition, key)) return position;
+      if (position !== 0 && this.isOf(position, partition, key)) return position;
     }
     return 0;
   }
 
-  private isOf(position: number, hash: number, partition: PartitionId, key: RecordKey): boolean {
+  private isOf(position: number, partition: PartitionId, key: RecordKey): boolean {
     const { words, bytes } = this;
     const start = this.startOf(position);
-    if (words[start] !== hash || words[start + 1] !== partition) return false;
-    const recordLength = words[start + 2]!;
+    if (words[start + PARTITION] !== partition) return false;
+    const recordLength = words[start + RECORD_LENGTH]!;
     // If the entry was overwritten concurrently, its size fields are garbage and must not be used.
-    if (words[start + 3] !== key.length || !this.isIntact(position)) return false;
-    const keyStart = 4 * (start + ENTRY_WORDS + ((recordLength + 3) >>> 2));
+    if (words[start + KEY_LENGTH] !== key.length || !this.isIntact(position)) return false;
+    const keyStart = 4 * (start + ENTRY_WORDS);
     // Keys are compared from the end, because they often share a prefix.
     for (let index = key.length - 1; index >= 0; index--) {
       if (bytes[keyStart + index] !== key.charCodeAt(index)) return false;
     }
     this.recordLength = recordLength;
+    this.recordStart = keyStart + 4 * wordsOf(key.length);
     return true;
+  }
+
+  /** True if the entry that {@link find} last found has a record, and not only its digest. */
+  get hasRecord(): boolean {
+    return this.recordLength > 0;
   }
 
   /**
@@ -243,28 +283,21 @@ export class ReadCache {
   }
 
   /**
-   * Compares the records that this cache and `other` last found. The result is valid only if both
-   * entries are still intact afterward.
+   * Compares the digest of an entry with that of another cache's entry. The result is valid only if
+   * both entries are still intact afterward.
    */
-  hasSameRecord(position: number, other: ReadCache, otherPosition: number): boolean {
-    const { recordLength } = this;
-    if (recordLength !== other.recordLength) return false;
-    const start = this.startOf(position) + ENTRY_WORDS;
-    const otherStart = other.startOf(otherPosition) + ENTRY_WORDS;
-    const wholeWords = recordLength >>> 2;
-    for (let index = 0; index < wholeWords; index++) {
-      if (this.words[start + index] !== other.words[otherStart + index]) return false;
-    }
-    for (let index = 4 * wholeWords; index < recordLength; index++) {
-      if (this.bytes[4 * start + index] !== other.bytes[4 * otherStart + index]) return false;
-    }
-    return true;
+  hasSameDigest(position: number, other: ReadCache, otherPosition: number): boolean {
+    const start = this.startOf(position);
+    const otherStart = other.startOf(otherPosition);
+    return (
+      this.words[start + DIGEST_HIGH] === other.words[otherStart + DIGEST_HIGH] &&
+      this.words[start + DIGEST_LOW] === other.words[otherStart + DIGEST_LOW]
+    );
   }
 
   /** Returns a copy of the record that {@link find} last found. */
-  read(position: number): Uint8Array {
-    const { bytes, recordLength } = this;
-    const start = 4 * (this.startOf(position) + ENTRY_WORDS);
+  read(): Uint8Array {
+    const { bytes, recordLength, recordStart: start } = this;
     const record = allocateBytes(recordLength);
     if (recordLength > LOOP_BYTES_MAX) record.set(bytes.subarray(start, start + recordLength));
     else for (let index = 0; index < recordLength; index++) record[index] = bytes[start + index]!;

@@ -47,6 +47,8 @@ export const requiredSometimes: readonly string[] = [
   'coordinator: a read goes on without a member that stopped',
   'coordinator: a read is behind its session',
   'coordinator: a read is hedged',
+  'node: a read confirms a digest',
+  'node: a read has a digest mismatch',
   'coordinator: a read is overdue',
   'coordinator: a read is passed on',
   'coordinator: a reply came late',

@@ -118,14 +118,16 @@ export const samples = {
   ReplicaGet: messages.replicaGet({
     requestId,
     ringEpoch: 0,
-    questions: [{ partition, key, epoch: 0 }],
+    questions: [{ partition, key, epoch: 0, digest: null }],
   }),
   ReplicaGetReply: messages.replicaGetReply({
     requestId,
     status: 'read',
     load: 0,
     first: 0,
-    answers: [{ record: sampleRecord, isCorrupt: false, isBehind: false, epoch: 0 }],
+    answers: [
+      { record: sampleRecord, isMatch: false, isCorrupt: false, isBehind: false, epoch: 0 },
+    ],
   }),
   ReplicaPut: messages.replicaPut({
     requestId,

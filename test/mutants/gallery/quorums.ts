@@ -314,14 +314,28 @@ export const quorumMutants: readonly Mutant[] = [
     seedCountMax: 50,
   },
   {
+    id: 'any-digest-confirmed',
+    bug: 'a replica confirms the digest of a record that differs from its own',
+    checkers: ['I8', 'I7', 'I2', 'I22', 'I19'],
+    changes: [
+      {
+        file: 'actors/replica/replica.ts',
+        replace: 'if (!isEqualDigest(digestOfEntry(entry), digest)) return false;',
+        by: '',
+      },
+    ],
+    plan: { ...threeCopies, strict: true, ownQuorumShare: 0, valueBytes: 500, readRepairSample: 0 },
+    seedCountMax: 50,
+  },
+  {
     id: 'direct-read-of-one-copy',
     bug: 'a direct read does not compare the cached replicas',
     checkers: ['I8', 'I7', 'I2', 'I22', 'I19'],
     changes: [
       {
         file: directReads,
-        replace: '} else if (!first.hasSameRecord(firstPosition, copies, position)) return null;',
-        by: '}',
+        replace: 'if (!source.hasSameDigest(sourcePosition, copies, position)) return null;',
+        by: '',
       },
     ],
     plan: { ...threeCopies, strict: true, ownQuorumShare: 0 },

@@ -2,6 +2,7 @@
 import { fc, testProp } from '@fast-check/ava';
 import type { PartitionId, RecordKey } from '../../../lib/core/base/address.ts';
 import { createReadCache, hashCacheKey, ReadCache } from '../../../lib/core/runtime/read-cache.ts';
+import { DigestedRecord } from '../../../lib/core/store/digested-record.ts';
 import '../../helpers/runner/same-cases.ts';
 
 const step = fc.record({
@@ -10,6 +11,7 @@ const step = fc.record({
   key: fc.integer({ min: 0, max: 40 }).map((n) => `\x01\xff${'k'.repeat(n % 5)}${n}` as RecordKey),
   /** `null`: it is only read. */
   record: fc.option(fc.uint8Array({ minLength: 1, maxLength: 700 }), { freq: 3 }),
+  isDigestOnly: fc.boolean(),
   commits: fc.boolean(),
   /** The number of commits that an fsync makes durable after this step. */
   syncCount: fc.nat(2),
@@ -28,7 +30,7 @@ testProp(
     let commitNumber = 0;
     let durableNumber = 0;
     let foundCount = 0;
-    for (const { partition, key, record, commits, syncCount } of steps) {
+    for (const { partition, key, record, isDigestOnly, commits, syncCount } of steps) {
       const name = `${partition} ${key}`;
       if (record !== null) {
         node.invalidate(partition, key, commitNumber);
@@ -36,11 +38,15 @@ testProp(
         commitOf.set(name, commitNumber + 1);
       }
       const held = written.get(name) ?? committed.get(name);
-      if (held !== undefined) node.offer(partition, key, held, { commitNumber, durableNumber });
+      if (held !== undefined) {
+        const { digest } = new DigestedRecord(key, held);
+        const entry = { record: isDigestOnly ? null : held, digest };
+        node.offer(partition, key, entry, { commitNumber, durableNumber });
+      }
       const position = reader.find(hashCacheKey(partition, key), partition, key);
       if (position !== 0) {
         foundCount++;
-        t.deepEqual(reader.read(position), committed.get(name));
+        if (reader.hasRecord) t.deepEqual(reader.read(), committed.get(name));
         t.true(reader.isIntact(position));
         t.false(written.has(name));
         t.true(commitOf.get(name)! <= durableNumber);

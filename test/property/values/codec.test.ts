@@ -201,7 +201,15 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
     .record({
       requestId,
       ringEpoch: fewer,
-      questions: fc.array(fc.record({ partition, key, epoch: fewer }), { minLength: 1 }),
+      questions: fc.array(
+        fc.record({
+          partition,
+          key,
+          epoch: fewer,
+          digest: fc.option(fc.record({ high: fc.nat(2 ** 32 - 1), low: fc.nat(2 ** 32 - 1) })),
+        }),
+        { minLength: 1 },
+      ),
     })
     .map(messages.replicaGet),
   ReplicaGetReply: fc
@@ -213,6 +221,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       answers: fc.array(
         fc.record({
           record: optionalBlob,
+          isMatch: fc.boolean(),
           isCorrupt: fc.boolean(),
           isBehind: fc.boolean(),
           epoch: fewer,

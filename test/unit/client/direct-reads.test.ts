@@ -10,6 +10,7 @@ import {
 } from '../../../lib/core/base/address.ts';
 import { hashCacheKey, type ReadCache } from '../../../lib/core/runtime/read-cache.ts';
 import { ReadGate } from '../../../lib/core/runtime/read-gate.ts';
+import { DigestedRecord } from '../../../lib/core/store/digested-record.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
 
 const owners = [0, 1, 2].map(nodeAddress);
@@ -33,8 +34,12 @@ function share() {
     return found === null ? null : [...found.record, `at ${found.owner}`];
   };
   const offer = (node: number, ...record: number[]) =>
-    nodes[node]!.offer(partition, key, new Uint8Array(record), synced);
-  return { memory, nodes, gate: nodeGate, read, offer };
+    nodes[node]!.offer(partition, key, new DigestedRecord(key, new Uint8Array(record)), synced);
+  const confirm = (node: number, ...record: number[]) => {
+    const { digest } = new DigestedRecord(key, new Uint8Array(record));
+    nodes[node]!.offer(partition, key, { record: null, digest }, synced);
+  };
+  return { memory, nodes, gate: nodeGate, read, offer, confirm };
 }
 
 test('a direct read needs the same copy at R owners', (t) => {
@@ -54,6 +59,22 @@ test('a direct read needs the same copy at R owners', (t) => {
     nodes[0]!.invalidate(partition, key, 0);
     offer(0, ...other);
     t.is(read(2), null);
+  }
+});
+
+test('a cached digest counts toward R, but one node must have cached the record', (t) => {
+  for (const holder of owners) {
+    const { nodes, read, offer, confirm } = share();
+    for (const node of owners) confirm(node, 7);
+    t.is(read(1), null);
+    offer(holder, 7);
+    confirm(holder, 7);
+    for (const needed of [1, 2, 3]) t.deepEqual(read(needed), [7, `at ${holder}`]);
+    const other = (holder + 1) % owners.length;
+    nodes[other]!.invalidate(partition, key, 0);
+    t.is(read(3), null);
+    confirm(other, 8);
+    t.is(read(3), null);
   }
 });
 
@@ -95,15 +116,20 @@ test('a copy that was overwritten is not found', (t) => {
   const { nodes } = share();
   const [node] = nodes as [ReadCache];
   const hash = hashCacheKey(partition, key);
-  node.offer(partition, key, new Uint8Array(100), synced);
+  node.offer(partition, key, new DigestedRecord(key, new Uint8Array(100)), synced);
   const position = node.find(hash, partition, key);
   t.not(position, 0);
   for (let index = 0; node.isIntact(position); index++) {
     t.true(index < 1000);
-    node.offer(partition, `other ${index}` as RecordKey, new Uint8Array(1000), synced);
+    node.offer(
+      partition,
+      `other ${index}` as RecordKey,
+      new DigestedRecord(key, new Uint8Array(1000)),
+      synced,
+    );
   }
   t.is(node.find(hash, partition, key), 0);
-  node.offer(partition, key, new Uint8Array(1_000_000), synced);
+  node.offer(partition, key, new DigestedRecord(key, new Uint8Array(1_000_000)), synced);
   t.is(node.find(hash, partition, key), 0, 'nor one that would take all of it');
 });
 
@@ -113,7 +139,7 @@ test('a pending fsync keeps only the records that it covers out of the cache', (
     const [node] = share().nodes as [ReadCache];
     const isCached = (name: RecordKey, commitCount: number, durableCount: number) => {
       const commits = { commitNumber: first + commitCount, durableNumber: first + durableCount };
-      node.offer(partition, name, new Uint8Array(1), commits);
+      node.offer(partition, name, new DigestedRecord(key, new Uint8Array(1)), commits);
       return node.find(hashCacheKey(partition, name), partition, name) !== 0;
     };
     node.invalidate(partition, key, first + 1);

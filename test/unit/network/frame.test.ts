@@ -46,7 +46,7 @@ const arbitraryMessage: fc.Arbitrary<Message> = fc.oneof(
   fc.record(place).map(({ requestId, ...asked }) => ({
     ...samples.ReplicaGet,
     requestId,
-    questions: [{ ...asked, epoch: 0 }],
+    questions: [{ ...asked, epoch: 0, digest: null }],
   })),
   fc
     .record({ ...place, record: arbitraryRecord })

@@ -48,7 +48,7 @@ test('the size of a message follows its key, its value and its context', (t) => 
   const key = 'twelve bytes' as RecordKey;
   const header = messageBytes(ping({ requestId: id, progress: null }));
   t.true(header > 0);
-  const questions = [{ partition, key, epoch: 0 }];
+  const questions = [{ partition, key, epoch: 0, digest: null }];
   t.is(messageBytes({ ...samples.ReplicaGet, questions }), header + 12);
   t.is(messageBytes(putOfCopy(1, { key, record: new Uint8Array(100) })), header + 112);
   const put = (context: { actor: ActorId; counter: number }[], value: Uint8Array | null) =>

@@ -46,11 +46,14 @@ test('long records come in several answers, each of which is of use at once', as
   await cluster.run(1_000);
   fixture.forget();
   const startMs = cluster.nowMs;
-  const found = await fixture.settle(Promise.all(keys.map((key) => bucket.get(key))));
+  // A read of all replicas fetches complete records instead of comparing digests.
+  const found = await fixture.settle(
+    Promise.all(keys.map((key) => bucket.get(key, { fanout: 'all' }))),
+  );
   t.true(found.every((result) => result.value === value));
   t.true(cluster.nowMs - startMs < 100, 'no read had to ask another node');
   const answers = countsIn(fixture.sentOf('ReplicaGetReply').map(({ message }) => message));
-  t.is(sum(answers), keys.length);
+  t.is(sum(answers), 2 * keys.length);
   t.true(Math.max(...answers) <= 3, 'few long records in a message');
   await checkIdle(t, fixture);
 
