@@ -13,7 +13,6 @@ import type { MembershipRecord } from '../lib/core/ring/membership.ts';
 import type { RingCache } from '../lib/core/ring/ring-cache.ts';
 import type { RingView } from '../lib/core/ring/ring-view.ts';
 import type { Context } from '../lib/core/runtime/actor.ts';
-import { digestBytes } from '../lib/core/store/digest.ts';
 import type { StoreLoss } from '../lib/core/store/opening.ts';
 import type { PartitionStore } from '../lib/core/store/partition-store.ts';
 import { AntiEntropy } from './maintenance/anti-entropy.ts';
@@ -40,6 +39,7 @@ import { RecordCount } from './replica/record-count.ts';
 import { RecordRemoval } from './replica/record-removal.ts';
 import { Replica } from './replica/replica.ts';
 import { RequestIds } from './replica/request-ids.ts';
+import { ShutdownSnapshot } from './replica/shutdown-snapshot.ts';
 import { TombstoneSearch } from './replica/tombstone-search.ts';
 import { Coordinator } from './request/coordinator.ts';
 import { DirectWriteServer } from './request/direct-write-server.ts';
@@ -79,6 +79,8 @@ interface NodePartsOptions {
    * existing cluster counts as having lost everything.
    */
   readonly loss: StoreLoss;
+  /** True if the state in which the store was found calls for an immediate scrub of all records. */
+  readonly mayBeCorrupt: boolean;
   /** The delay between the node's start and its first scrub. @default 0 */
   readonly scrubDelayMs?: number;
 }
@@ -105,6 +107,7 @@ export class NodeParts {
   readonly trees: RangeTrees;
   readonly replica: Replica;
   protected readonly recordCount: RecordCount;
+  protected readonly snapshot: ShutdownSnapshot;
   private readonly readCache: ReadCachePublisher | null;
 
   // Request handling, for clients and for the coordinators on other nodes.
@@ -165,6 +168,8 @@ export class NodeParts {
     this.trees = trees;
     this.recordCount = count;
     this.replica = replica;
+    this.snapshot = new ShutdownSnapshot({ store, trees, search, partitionCount, limits });
+    this.snapshot.restore();
 
     // Build the components that coordinate client requests.
     const pages = new PageReader({ replica, hints, deletedRanges });
@@ -204,12 +209,13 @@ export class NodeParts {
       hints,
       metadata,
       trees,
-      digestOf: digestBytes,
+      outlines: store.outlines,
     };
     this.handoff = new HintedHandoff(shared);
     this.transfers = new Transfers(shared);
     this.antiEntropy = new AntiEntropy({ ...shared, transfers: this.transfers });
-    this.scrub = new Scrub({ ...shared, scrubDelayMs: options.scrubDelayMs });
+    const { scrubDelayMs, mayBeCorrupt } = options;
+    this.scrub = new Scrub({ ...shared, store, scrubDelayMs, mayBeCorrupt });
     this.collector = new Collector({ ...shared, search });
     this.handover = new PartitionHandover(shared);
     const { corruptOnPeers } = this.antiEntropy;
@@ -335,7 +341,7 @@ export function createReplicaParts(
     self,
     partitionCount,
     ring,
-    store,
+    outlines: store.outlines,
     admission,
     limits,
     background,

@@ -97,6 +97,7 @@ export class Node extends NodeParts implements Actor {
   start(context: Context): void {
     this.ids.start(context.random);
     this.replica.start(context);
+    context.probe.sometimes('node: starts from a shutdown snapshot', this.snapshot.isRestored);
     this.rejoinCheck.tick(context);
     this.gossip.tick(context);
     const peers = addressesOf(this.ring).filter(
@@ -238,11 +239,15 @@ export class Node extends NodeParts implements Actor {
   }
 
   /**
-   * Saves the record count for the next start. Call this after the node has handled its last
-   * message.
+   * Saves the state that spares the next start a scan. Call this after the node has handled its last
+   * message, and then close the store.
    */
   close(): void {
+    // A commit would hide a data loss that the node has not recorded yet (see `minHighWaterMark`).
+    if (!this.metadata.isSaved) return;
     this.recordCount.close();
+    this.scrub.close();
+    this.snapshot.save();
   }
 
   /**
@@ -322,8 +327,8 @@ export class Node extends NodeParts implements Actor {
    * nodes.
    */
   get isRingAtRest(): boolean {
-    // Only the scrub (the background scan of all records) finds records that belong to other nodes,
-    // so it must be idle too.
+    // Only the Merkle trees reveal records that belong to other nodes, so the scrub must not be
+    // building any.
     return this.gossip.isSettled && this.handover.isIdle && this.scrub.isIdle;
   }
 

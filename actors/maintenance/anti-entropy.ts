@@ -62,6 +62,7 @@ interface AntiEntropyOptions {
   readonly replicationFactor: number;
   readonly ring: Pick<RingView, 'owners' | 'firstFactor'>;
   readonly replica: RecordSource & Pick<Replica, 'read' | 'epochOf' | 'observeEpoch'>;
+  readonly outlines: RecordSource;
   readonly metadata: Pick<PartitionMetadata, 'nextToSync' | 'finishSync' | 'syncRequestCount'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
   /** Anti-entropy skips a partition until its transfer has finished. */

@@ -87,7 +87,7 @@ interface CollectorOptions extends GcParticipantOptions {
   readonly self: ActorAddress;
   readonly search: TombstoneSearch;
   readonly ring: Pick<RingView, 'owners' | 'members' | 'ring'>;
-  readonly replica: Pick<Replica, 'read' | 'observeEpoch'>;
+  readonly replica: Pick<Replica, 'observeEpoch'>;
   readonly metadata: Pick<PartitionMetadata, 'epochOf' | 'raiseEpoch' | 'isBehind' | 'requireSync'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
   readonly ids: Pick<RequestIds, 'take'>;

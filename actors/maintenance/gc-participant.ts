@@ -13,7 +13,7 @@
  * 3. A record is removed only if it still matches the digest that the leader sent.
  */
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
-import { equalBytes, NO_BYTES } from '../../lib/core/base/bytes.ts';
+import { NO_BYTES } from '../../lib/core/base/bytes.ts';
 import { decodeVersionSet, expiryOf } from '../../lib/core/clock/version-set.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import {
@@ -27,26 +27,28 @@ import {
 import type { Membership } from '../../lib/core/ring/membership.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import { DIGEST_BYTES } from '../../lib/core/store/digest.ts';
-import { CORRUPT, type StoredRecord } from '../../lib/core/store/partition-store.ts';
+import { DIGEST_BYTES, writeDigest } from '../../lib/core/store/digest.ts';
+import { digestOfEntry, isDigestOfEntry } from '../../lib/core/store/outline.ts';
+import {
+  CORRUPT,
+  type OutlineEntry,
+  type OutlineSource,
+} from '../../lib/core/store/partition-store.ts';
 import type { HintTable } from '../replica/hint-table.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import type { RecordRemoval } from '../replica/record-removal.ts';
-import type { Replica } from '../replica/replica.ts';
 import { isCollectable } from '../replica/tombstone-search.ts';
 
 export interface GcParticipantOptions {
   readonly ring: Pick<RingView, 'ring'>;
   readonly membership: Pick<Membership, 'isSettled'>;
   readonly trees: Pick<RangeTrees, 'hasStrays'>;
-  readonly replica: Pick<Replica, 'read'>;
+  readonly outlines: Pick<OutlineSource, 'get'>;
   readonly removal: Pick<RecordRemoval, 'collect' | 'pruneVector'>;
   readonly hints: Pick<HintTable, 'hasAny'>;
   readonly metadata: Pick<PartitionMetadata, 'epochOf' | 'raiseEpoch' | 'isBehind'>;
   readonly limits: Pick<Limits, 'spentCountMax'>;
-  /** Computes a digest of {@link DIGEST_BYTES} bytes that identifies a record. */
-  readonly digestOf: (key: RecordKey, record: Uint8Array) => Uint8Array;
 }
 
 /** The keys to garbage-collect, with the digest of each key's record. */
@@ -81,13 +83,13 @@ export class GcParticipant {
 
   /** Returns those of the keys that can be garbage-collected, with the digests of their records. */
   listTombstones(partition: PartitionId, found: readonly RecordKey[], wallMs: number): Tombstones {
-    const { replica, digestOf } = this.options;
+    const { outlines } = this.options;
     const keys: RecordKey[] = [];
     const digests = new Uint8Array(found.length * DIGEST_BYTES);
     for (const key of found) {
-      const record = replica.read(partition, key);
-      if (!this.canCollect(record, wallMs)) continue;
-      digests.set(digestOf(key, record), keys.length * DIGEST_BYTES);
+      const entry = outlines.get(partition, key);
+      if (entry === null || !this.canCollect(entry, wallMs)) continue;
+      writeDigest(digests, keys.length * DIGEST_BYTES, digestOfEntry(entry));
       keys.push(key);
     }
     return { keys, digests: digests.subarray(0, keys.length * DIGEST_BYTES) };
@@ -134,9 +136,12 @@ export class GcParticipant {
   private confirm({ wallMs }: Context, message: CollectCheck): Uint8Array {
     const confirmed = new Uint8Array(Math.ceil(message.keys.length / 8));
     for (const [index, key] of message.keys.entries()) {
-      const record = this.options.replica.read(message.partition, key);
-      const isSame = this.canCollect(record, wallMs) && this.matchesDigest(message, index, record);
-      if (record === null || isSame) {
+      const entry = this.options.outlines.get(message.partition, key);
+      const isSame =
+        entry !== null &&
+        this.canCollect(entry, wallMs) &&
+        this.matchesDigest(message, index, entry);
+      if (entry === null || isSame) {
         confirmed[index >> 3]! |= 1 << (index & 7);
       }
     }
@@ -159,18 +164,19 @@ export class GcParticipant {
    * leader's tombstone.
    */
   remove(context: Context, partition: PartitionId, named: Tombstones) {
-    const { replica, removal } = this.options;
+    const { outlines, removal } = this.options;
     const { wallMs } = context;
     let removedCount = 0;
     let isComplete = true;
     for (const [index, key] of named.keys.entries()) {
-      const record = replica.read(partition, key);
-      if (record === null) continue;
+      const entry = outlines.get(partition, key);
+      if (entry === null) continue;
+      const { record } = entry;
       if (record === CORRUPT) {
         isComplete = false;
         continue;
       }
-      const isSame = this.canCollect(record, wallMs) && this.matchesDigest(named, index, record);
+      const isSame = this.canCollect(entry, wallMs) && this.matchesDigest(named, index, entry);
       context.probe.sometimes('collector: a record changed before its collection', !isSame);
       if (!isSame) continue;
       if (expiryOf(decodeVersionSet(record)) > wallMs) {
@@ -183,17 +189,11 @@ export class GcParticipant {
     return { removedCount, isComplete };
   }
 
-  private matchesDigest(
-    { keys, digests }: Tombstones,
-    index: number,
-    record: StoredRecord,
-  ): boolean {
-    if (!(record instanceof Uint8Array)) return false;
-    const digest = digests.subarray(index * DIGEST_BYTES, (index + 1) * DIGEST_BYTES);
-    return equalBytes(this.options.digestOf(keys[index]!, record), digest);
+  private matchesDigest({ digests }: Tombstones, index: number, entry: OutlineEntry): boolean {
+    return isDigestOfEntry(digests, index * DIGEST_BYTES, entry);
   }
 
-  private canCollect(record: StoredRecord, wallMs: number): record is Uint8Array {
+  private canCollect({ record }: OutlineEntry, wallMs: number): boolean {
     const { limits } = this.options;
     return record instanceof Uint8Array && isCollectable(decodeVersionSet(record), wallMs, limits);
   }

@@ -40,11 +40,11 @@ import {
 } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { allLeaves } from '../../lib/core/store/hash-tree.ts';
-import type { Admission } from '../replica/admission.ts';
+import { type Admission, OUTLINES_PER_UNIT } from '../replica/admission.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
-import type { RangeKeys } from './range-keys.ts';
+import { type RangeKeys, READS_PER_KEY } from './range-keys.ts';
 
 export interface ComparisonParts {
   readonly replica: Pick<Replica, 'epochOf' | 'observeEpoch'>;
@@ -140,6 +140,8 @@ export class RangeComparison {
    */
   private readonly lossy = new Set<RangeName>();
   private roundCount = 1;
+  /** The number of records that the last exchange of keys moved, which the next one pays for. */
+  private movedCount = 0;
   /**
    * The number of keys that differed in this round of comparing the ranges. `earlierFoundCount` is
    * the number for the previous round.
@@ -189,13 +191,21 @@ export class RangeComparison {
   advance(context: Context): void {
     while (this.step !== null) {
       if (this.step.type === 'leaves' && context.nowMs < this.step.dueMs) return;
-      const cost = this.step.type === 'keys' ? this.parts.limits.syncCountMax : 1;
+      const cost = this.step.type === 'keys' ? this.keysCost : 1;
       if (!this.parts.admission.admit('anti-entropy', cost, context.nowMs)) {
         context.probe.sometimes('anti-entropy: waits for requests', true);
         return;
       }
       this.sendStep(context, this.step);
     }
+  }
+
+  /** The admission control cost of the next exchange of keys. */
+  private get keysCost(): number {
+    const { syncCountMax } = this.parts.limits;
+    if (this.plan.isThorough) return syncCountMax;
+    const scanCost = (READS_PER_KEY * syncCountMax) / OUTLINES_PER_UNIT;
+    return Math.min(syncCountMax, scanCost + this.movedCount);
   }
 
   /** Resends a request that has no reply yet, or fails the comparison after the timeout. */
@@ -288,12 +298,23 @@ export class RangeComparison {
   private sendKeys(context: Context, step: Step & { type: 'keys' }): void {
     const { range, leaves, after } = step;
     const interval = { after, through: this.plan.interval.through };
-    const list = this.parts.keys.list(context, range, leaves, interval);
+    const { isThorough } = this.plan;
+    const list = this.parts.keys.list(context, range, leaves, interval, isThorough);
     const { keys, digests, through, damagedKeys } = list;
     for (const key of damagedKeys) this.damagedKeys.add(key);
     const requestId = this.parts.ids.take();
     const epoch = this.parts.replica.epochOf(range.partition);
-    const message = syncKeys({ requestId, ...range, leaves, after, through, keys, digests, epoch });
+    const message = syncKeys({
+      requestId,
+      ...range,
+      leaves,
+      after,
+      through,
+      keys,
+      digests,
+      epoch,
+      isThorough,
+    });
     this.keyCount += keys.length;
     const foundCount = step.foundCount + damagedKeys.length;
     const lostCount = step.lostCount + damagedKeys.length;
@@ -369,6 +390,7 @@ export class RangeComparison {
       this.sentCount += this.parts.keys.send(context, this.plan.peer, range.partition, wanted);
     }
     this.receivedCount += message.sentCount;
+    this.movedCount = wanted.length + message.sentCount;
     const foundCount = request.step.foundCount + wanted.length + message.sentCount;
     if (message.through !== null || request.through !== this.plan.interval.through) {
       const after = message.through ?? request.through;

@@ -2,7 +2,8 @@
  * The key exchange of anti-entropy, which is the last step in comparing a range. One replica node
  * sends the keys of an interval with the digests of their records. The other compares them with its
  * own keys and replies with the differences. Both sides of `actors/maintenance/anti-entropy.ts` use
- * this file.
+ * this file. It reads outlines, and only the values of the records that it sends. A thorough
+ * exchange reads all values, to find corrupt ones.
  *
  * Invariants:
  * 1. A record is sent only if the peer lacks it or has a different one. If the two records of a key
@@ -19,21 +20,18 @@ import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import { type RangeName, replicaPut, type SyncKeys } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import {
-  DIGEST_BYTES,
-  isDigestOf,
-  recordDigest,
-  writeDigest,
-} from '../../lib/core/store/digest.ts';
+import { DIGEST_BYTES, writeDigest } from '../../lib/core/store/digest.ts';
 import { hasLeaf, leafOf } from '../../lib/core/store/hash-tree.ts';
+import { digestOfEntry, isDigestOfEntry, sizeOfEntry } from '../../lib/core/store/outline.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
-import { type RecordSource, RecordWalk } from '../replica/record-walk.ts';
+import { OUTLINE_PAGE, type RecordSource, RecordWalk } from '../replica/record-walk.ts';
 import type { Replica } from '../replica/replica.ts';
 import { NO_REPLY } from '../replica/request-ids.ts';
 
 interface RangeKeysOptions {
   readonly replica: RecordSource & Pick<Replica, 'read' | 'epochOf'>;
+  readonly outlines: RecordSource;
   readonly trees: RangeTrees;
   readonly limits: Pick<Limits, 'syncCountMax'>;
 }
@@ -69,25 +67,33 @@ interface KeyDiff {
   readonly sentCount: number;
 }
 
-const READS_PER_KEY = 2;
+export const READS_PER_KEY = 2;
 /** One step of the key exchange ends once the total size of its records reaches this limit. */
 const STEP_BYTES_MAX = 256 * 1024;
 
 export class RangeKeys {
   private readonly options: RangeKeysOptions;
   private readonly walk: RecordWalk;
+  private readonly outlineWalk: RecordWalk;
   readonly counters: SentCounters = { syncSentCount: 0, syncSentBytes: 0 };
 
   constructor(options: RangeKeysOptions) {
     this.options = options;
     this.walk = new RecordWalk(options.replica);
+    this.outlineWalk = new RecordWalk(options.outlines, OUTLINE_PAGE);
   }
 
   /**
    * Lists this node's keys and digests. The list is short enough for the peer to request all its
    * records at once.
    */
-  list(context: Context, range: RangeName, leaves: Uint8Array, interval: KeyInterval): KeyList {
+  list(
+    context: Context,
+    range: RangeName,
+    leaves: Uint8Array,
+    interval: KeyInterval,
+    isThorough: boolean,
+  ): KeyList {
     const { partition } = range;
     const isTiny = context.probe.buggify('anti-entropy: name one key at a time');
     const countMax = isTiny ? 1 : this.options.limits.syncCountMax;
@@ -95,7 +101,8 @@ export class RangeKeys {
     const digests = new Uint8Array(countMax * DIGEST_BYTES);
     const damagedKeys: RecordKey[] = [];
     let bytes = 0;
-    const last = this.walk.walk(partition, interval, READS_PER_KEY * countMax, (entry) => {
+    const walk = isThorough ? this.walk : this.outlineWalk;
+    const last = walk.walk(partition, interval, READS_PER_KEY * countMax, (entry) => {
       const { key, record } = entry;
       if (record === CORRUPT) {
         this.markCorrupt(context, partition, key);
@@ -103,9 +110,9 @@ export class RangeKeys {
         return true;
       }
       if (!isOfRange(range, leaves, key, record)) return true;
-      writeDigest(digests, keys.length * DIGEST_BYTES, recordDigest(key, record));
+      writeDigest(digests, keys.length * DIGEST_BYTES, digestOfEntry(entry));
       keys.push(key);
-      bytes += key.length + record.length;
+      bytes += key.length + sizeOfEntry(entry);
       return keys.length < countMax && bytes < STEP_BYTES_MAX;
     });
     return {
@@ -125,23 +132,28 @@ export class RangeKeys {
     const countMax = isTiny ? 1 : READS_PER_KEY * this.options.limits.syncCountMax;
     const wanted: RecordKey[] = [];
     let [index, sentCount, sentBytes] = [0, 0, 0];
-    const through = this.walk.walk(partition, message, countMax, ({ key, record }) => {
+    const walk = message.isThorough ? this.walk : this.outlineWalk;
+    const through = walk.walk(partition, message, countMax, (entry) => {
+      const { key } = entry;
       while (index < keys.length && keys[index]! < key) wanted.push(keys[index++]!);
       const isListed = keys[index] === key;
       const offset = index * DIGEST_BYTES;
       if (isListed) index++;
+      if (entry.record !== CORRUPT) {
+        const isDifferent = isListed
+          ? !isDigestOfEntry(digests, offset, entry)
+          : isOfRange(message, leaves, key, entry.record);
+        if (!isDifferent) return true;
+      }
+      const record =
+        entry.complete === undefined ? entry.record : this.options.replica.read(partition, key)!;
       if (record === CORRUPT) {
         this.markCorrupt(context, partition, key);
         wanted.push(key);
         return true;
       }
-      if (isListed) {
-        if (isDigestOf(digests, offset, key, record)) return true;
-        context.probe.sometimes('anti-entropy: two owners have a key differently', true);
-        wanted.push(key);
-      } else if (!isOfRange(message, leaves, key, record)) {
-        return true;
-      }
+      context.probe.sometimes('anti-entropy: two owners have a key differently', isListed);
+      if (isListed) wanted.push(key);
       this.sendRecord(context, requester, partition, key, record);
       sentCount++;
       sentBytes += record.length;

@@ -1,11 +1,17 @@
 /**
- * The scrub: a background scan that reads everything a node stores, once after startup and then
- * once per period. It finds corruption while other nodes still have intact replicas. The store
- * verifies the checksum of everything that it reads, and fails if the corruption goes beyond
- * individual records. The scrub handles individual corrupt records.
+ * The scrub: a background scan that reads everything a node stores once per period. It finds
+ * corruption while other nodes still have intact replicas. The store verifies the checksum of
+ * everything that it reads, and fails if the corruption goes beyond individual records. The scrub
+ * handles individual corrupt records.
  *
- * The scrub also maintains the Merkle trees. The first pass builds them, and later passes verify
- * them against the records. A partition whose trees were invalidated is scanned immediately.
+ * A pass reads the records in bursts of {@link BURST_BYTES} that are spread over the period, and
+ * then reads the hints. It continues after a restart (`scrub-cursor.ts`), and every start allows
+ * one burst, so a series of short-lived processes also completes a pass. There are no pauses in a
+ * small or suspect store, or in the rest of a partition in which corruption was found.
+ *
+ * The scrub also runs the builder of the Merkle trees (`tree-builder.ts`), which never waits for a
+ * pause. After the pass has read a partition, the builder verifies the partition's trees, and
+ * removes the corrupt records from them.
  *
  * Invariants:
  * 1. A partition with corrupt records is marked for anti-entropy, which restores them from the
@@ -16,24 +22,23 @@ import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import type { Background } from '../../lib/core/config/background.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import { CORRUPT } from '../../lib/core/store/partition-store.ts';
-import type { Admission } from '../replica/admission.ts';
+import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-store.ts';
+import { type Admission, OUTLINES_PER_UNIT } from '../replica/admission.ts';
 import type { HintTable } from '../replica/hint-table.ts';
-import type { PartitionMetadata } from '../replica/partition-metadata.ts';
-import type { RangeTrees } from '../replica/range-trees.ts';
-import { type RecordSource, RecordWalk } from '../replica/record-walk.ts';
+import { RecordWalk } from '../replica/record-walk.ts';
+import { ScrubCursor } from './scrub-cursor.ts';
+import { TreeBuilder, type TreeBuilderOptions } from './tree-builder.ts';
 
-interface ScrubOptions {
-  readonly partitionCount: number;
-  readonly replica: RecordSource;
+interface ScrubOptions extends TreeBuilderOptions {
+  readonly store: Pick<PartitionStore, 'get' | 'entries' | 'notes'>;
   readonly hints: Pick<HintTable, 'nextPartition' | 'entries' | 'drop'>;
-  readonly metadata: Pick<PartitionMetadata, 'requireSync'>;
-  readonly trees: RangeTrees;
   readonly admission: Pick<Admission, 'admit'>;
   readonly limits: Pick<Limits, 'maintainCountMax'>;
   readonly background: Pick<Background, 'scrubPeriodMs'>;
   /** The delay between the first tick and the first pass. @default 0 */
   readonly scrubDelayMs?: number | undefined;
+  /** True if the first pass must read the whole store at full speed. @default false */
+  readonly mayBeCorrupt?: boolean | undefined;
 }
 
 /**
@@ -73,16 +78,20 @@ export interface ScrubCounters {
   scrubStrayCount: number;
 }
 
-type Pass =
-  | { readonly type: 'waiting'; readonly untilMs: number }
-  | { readonly type: 'records'; readonly startedMs: number; partition: number }
-  | {
-      readonly type: 'hints';
-      readonly startedMs: number;
-      partition: PartitionId | null;
-      after: RecordKey | null;
-    };
+type Phase =
+  | { readonly type: 'new' | 'starting' | 'waiting' | 'paused' | 'records' }
+  | { readonly type: 'hints'; partition: PartitionId | null; after: RecordKey | null };
 
+/** The amount of data that a pass reads between two pauses. */
+const BURST_BYTES = 1024 * 1024;
+/** A store of up to this size is read without pauses, and from its beginning after each start. */
+const SMALL_STORE_BYTES = 8 * 1024 * 1024;
+/** The estimated size of a record's key and row, which counts toward both sizes above. */
+const ROW_BYTES = 64;
+/** A pass is planned to take this fraction of the period, which leaves time for delays. */
+const PERIOD_FRACTION = 0.9;
+/** A step of the tree builder reads this many times as many records as a step of a pass. */
+const OUTLINES_PER_READ = 4;
 /**
  * Scales the size of a scrub step. The base is the number of records that other background work may
  * write in one turn. The scrub reads this many times as much, because reads are cheaper.
@@ -101,36 +110,43 @@ const RETRY_MS = 25;
 export class Scrub {
   private readonly options: ScrubOptions;
   private readonly walk: RecordWalk;
-  private pass: Pass = { type: 'waiting', untilMs: 0 };
-  private hasStarted = false;
-  /**
-   * The number of misplaced records found in the scrub's current pass. A record is misplaced if
-   * this node is not one of its replica nodes.
-   */
-  private strayCount = 0;
-  /**
-   * True if the current partition scan is part of the scrub's periodic pass over all data, and
-   * false if it rebuilds invalidated Merkle trees.
-   */
-  private isPassScan = false;
-  readonly counters: ScrubCounters = {
-    scrubPassCount: 0,
-    scrubReadCount: 0,
-    scrubCorruptCount: 0,
-    scrubBuiltCount: 0,
-    scrubMismatchCount: 0,
-    scrubStrayCount: 0,
-  };
+  private readonly builder: TreeBuilder;
+  private readonly cursor: ScrubCursor;
+  private phase: Phase = { type: 'new' };
+  /** When the next burst is due, or when the running one was. */
+  private dueMs = 0;
+  private nextPassMs = 0;
+  /** The amount of data that the running burst has read. */
+  private burstBytes = 0;
+  private corruptHintCount = 0;
+  private readonly counts = { scrubPassCount: 0, scrubReadCount: 0, scrubStrayCount: 0 };
 
   constructor(options: ScrubOptions) {
+    const { store, trees } = options;
     this.options = options;
-    this.walk = new RecordWalk(options.replica);
+    this.walk = new RecordWalk(store);
+    this.builder = new TreeBuilder(options);
+    this.cursor = new ScrubCursor(store.notes);
+    for (const { partition, key } of this.cursor.found) {
+      if (store.get(partition, key) === CORRUPT) trees.markCorrupt(partition, key);
+    }
+    if (options.mayBeCorrupt !== true) return;
+    this.cursor.moveTo(0);
+    this.cursor.isUrgent = true;
+  }
+
+  get counters(): ScrubCounters {
+    const { counters } = this.builder;
+    const scrubCorruptCount = counters.scrubCorruptCount + this.corruptHintCount;
+    return { ...this.counts, ...counters, scrubCorruptCount };
   }
 
   get isIdle(): boolean {
-    const { trees } = this.options;
-    const hasScan = trees.scanned !== null || trees.invalidPartition !== null;
-    return this.hasStarted && this.pass.type === 'waiting' && !hasScan;
+    return this.phase.type !== 'new' && !this.isReading && this.builder.isIdle;
+  }
+
+  private get isReading(): boolean {
+    return this.phase.type === 'records' || this.phase.type === 'hints';
   }
 
   /**
@@ -138,8 +154,8 @@ export class Scrub {
    * between passes.
    */
   get progress(): number | null {
-    if (this.pass.type === 'waiting') return null;
-    return this.pass.type === 'hints' ? 1 : this.pass.partition / this.options.partitionCount;
+    if (!this.isReading && this.phase.type !== 'paused') return null;
+    return this.cursor.partition / this.options.partitionCount;
   }
 
   /**
@@ -148,110 +164,171 @@ export class Scrub {
    */
   tick(context: Context): number {
     const { admission, limits } = this.options;
-    if (!this.hasStarted) {
-      this.pass = { type: 'waiting', untilMs: context.nowMs + (this.options.scrubDelayMs ?? 0) };
-    }
-    this.hasStarted = true;
-    if (this.pass.type === 'waiting' && context.nowMs >= this.pass.untilMs) {
-      this.pass = { type: 'records', startedMs: context.nowMs, partition: 0 };
-      this.strayCount = 0;
-    }
-    if (this.isIdle) return this.idleDelayMs(context);
-    const isTiny = context.probe.buggify('scrub: slices of one record');
-    const countMax = isTiny ? 1 : READS_PER_WRITE * limits.maintainCountMax;
-    if (!admission.admit('scrub', countMax, context.nowMs)) return RETRY_MS;
+    const { nowMs } = context;
+    const stepCount = READS_PER_WRITE * limits.maintainCountMax;
+    if (this.phase.type === 'new') this.start(context, stepCount);
+    if (!this.isReading && nowMs >= this.dueMs) this.beginBurst(context);
+    if (this.isIdle) return Math.max(1, this.dueMs - nowMs);
+    const countMax = context.probe.buggify('scrub: slices of one record') ? 1 : stepCount;
+    const cost = this.builder.isIdle
+      ? countMax
+      : (countMax * OUTLINES_PER_READ) / OUTLINES_PER_UNIT;
+    if (!admission.admit('scrub', cost, nowMs)) return RETRY_MS;
     for (let count = 0; count < countMax && !this.isIdle; ) {
-      count += this.read(context, countMax - count);
+      count += Math.max(1, this.read(context, countMax - count));
     }
-    return this.isIdle ? this.idleDelayMs(context) : STEP_MS;
+    return this.isIdle ? Math.max(1, this.dueMs - nowMs) : STEP_MS;
   }
 
-  private idleDelayMs({ nowMs }: Context): number {
-    const { pass } = this;
-    return pass.type === 'waiting' ? Math.max(1, pass.untilMs - nowMs) : STEP_MS;
+  /** Saves the position of the pass before the store is closed. */
+  close(): void {
+    this.cursor.save();
   }
+
+  // ---------------------------------------------------------------- scheduling passes and bursts
+
+  private start(context: Context, stepCount: number): void {
+    const { scrubDelayMs = 0, background, partitionCount } = this.options;
+    const { cursor } = this;
+    this.phase = { type: 'starting' };
+    this.dueMs = context.nowMs + scrubDelayMs;
+    cursor.checkedMs ??= context.wallMs;
+    if (cursor.isUrgent) cursor.save();
+    // An application may always exit before the delay ends. Once a pass is overdue, each start
+    // therefore reads one batch immediately.
+    const isOverdue = Math.abs(context.wallMs - cursor.checkedMs) > background.scrubPeriodMs;
+    if (!isOverdue || scrubDelayMs === 0) return;
+    for (let count = 0; count < stepCount && cursor.partition < partitionCount; ) {
+      count += Math.max(1, this.readRecords(stepCount - count));
+    }
+    if (cursor.partition >= partitionCount) this.rewind(context);
+  }
+
+  private beginBurst(context: Context): void {
+    const { trees, partitionCount, background } = this.options;
+    const { cursor, phase } = this;
+    if (phase.type === 'starting') {
+      this.builder.buildMissing();
+      const isSmall =
+        trees.completeCount === partitionCount && this.storeBytes <= SMALL_STORE_BYTES;
+      if (isSmall && !context.probe.buggify('scrub: resume in a small store')) cursor.moveTo(0);
+      context.probe.sometimes('scrub: a pass continues after a restart', cursor.partition > 0);
+    }
+    if (phase.type !== 'paused') {
+      const leftFraction = 1 - cursor.partition / partitionCount;
+      this.dueMs = context.nowMs;
+      this.nextPassMs = context.nowMs + leftFraction * background.scrubPeriodMs;
+    }
+    this.phase = { type: 'records' };
+  }
+
+  private get storeBytes(): number {
+    const { count, bytes } = this.options.trees.size;
+    return bytes + count * ROW_BYTES;
+  }
+
+  /** Pauses after a full burst, for the burst's part of the period. */
+  private pauseIfDue({ probe }: Context): void {
+    const { cursor, burstBytes } = this;
+    const isForced = burstBytes > 0 && probe.buggify('scrub: pause in a small store');
+    if (burstBytes < BURST_BYTES && !isForced) return;
+    this.burstBytes = 0;
+    const { storeBytes } = this;
+    if (storeBytes <= SMALL_STORE_BYTES && !isForced) return;
+    cursor.save();
+    if (cursor.isUrgent || cursor.found.length > 0) return;
+    const { scrubPeriodMs } = this.options.background;
+    const pauseMs = (PERIOD_FRACTION * scrubPeriodMs * burstBytes) / storeBytes;
+    this.dueMs = Math.min(this.dueMs + pauseMs, this.nextPassMs);
+    this.phase = { type: 'paused' };
+  }
+
+  private endPass(context: Context): void {
+    this.counts.scrubPassCount++;
+    this.counts.scrubStrayCount = this.builder.strayCount;
+    this.rewind(context);
+    this.burstBytes = 0;
+    this.phase = { type: 'waiting' };
+    this.dueMs = this.nextPassMs;
+  }
+
+  /** Moves the cursor back to the first partition, after it has passed the last one. */
+  private rewind({ wallMs }: Context): void {
+    const { cursor } = this;
+    cursor.moveTo(0);
+    cursor.isUrgent = false;
+    // The time is updated rarely, so that a process that only reads has nothing to save.
+    const ageMs = Math.abs(wallMs - cursor.checkedMs!);
+    if (ageMs > this.options.background.scrubPeriodMs / 2) cursor.checkedMs = wallMs;
+    if (cursor.isPassSaved) cursor.save();
+  }
+
+  // -------------------------------------------------------------------- reading records and hints
 
   /**
-   * Continues the scan where the last step ended.
-   * @returns the cost in reads, which is at least 1
+   * Continues where the last step ended.
+   * @returns the cost in reads
    */
   private read(context: Context, countMax: number): number {
-    const { trees } = this.options;
-    if (trees.scanned === null) {
-      const { invalidPartition } = trees;
-      const partition = invalidPartition ?? this.nextPartition();
-      this.isPassScan = invalidPartition === null;
-      if (partition === null) return this.readHints(context, countMax);
-      trees.beginScan(partition);
+    const { builder, cursor, phase } = this;
+    if (!builder.isIdle) {
+      const count = builder.advance(context, countMax === 1 ? 1 : countMax * OUTLINES_PER_READ);
+      return Math.ceil(count / OUTLINES_PER_READ);
     }
-    return this.readRecords(context, countMax);
+    if (phase.type === 'hints') return this.readHints(context, phase, countMax);
+    // The builder is idle, so the trees of the partitions that were read know their corrupt keys.
+    cursor.found = cursor.found.filter(({ partition }) => partition === cursor.partition);
+    if (cursor.partition >= this.options.partitionCount) {
+      const partition = this.options.hints.nextPartition(null);
+      this.phase = { type: 'hints', partition, after: null };
+      return 0;
+    }
+    const count = this.readRecords(countMax);
+    this.pauseIfDue(context);
+    return count;
   }
 
-  /**
-   * Returns the next partition to scrub, or `null` once all partitions are done and only the hints
-   * remain.
-   */
-  private nextPartition(): PartitionId | null {
-    const { pass } = this;
-    if (pass.type !== 'records') return null;
-    if (pass.partition < this.options.partitionCount) return pass.partition++ as PartitionId;
-    const partition = this.options.hints.nextPartition(null);
-    this.pass = { type: 'hints', startedMs: pass.startedMs, partition, after: null };
-    return null;
-  }
-
-  private readRecords(context: Context, countMax: number): number {
-    const { trees } = this.options;
-    const { partition, position } = trees.scanned!;
+  private readRecords(countMax: number): number {
+    const { cursor } = this;
+    const { partition, after } = cursor;
     let count = 0;
-    const interval = { after: position, through: null };
-    const last = this.walk.walk(partition, interval, countMax, (entry) => {
-      trees.addScanned(entry);
-      this.counters.scrubReadCount++;
-      count += entry.record === CORRUPT ? 1 : 1 + Math.floor(entry.record.length / BYTES_PER_READ);
+    cursor.after = this.walk.walk(partition, { after, through: null }, countMax, (entry) => {
+      const { key, record } = entry;
+      if (record === CORRUPT) cursor.addFound(key);
+      const size = record === CORRUPT ? 0 : record.length;
+      this.counts.scrubReadCount++;
+      this.burstBytes += ROW_BYTES + size;
+      count += 1 + Math.floor(size / BYTES_PER_READ);
       return count < countMax;
     });
-    if (last === null) this.endScan(context, partition);
-    return Math.max(1, count);
+    if (cursor.after === null) {
+      this.builder.verify(partition);
+      cursor.moveTo(partition + 1);
+    }
+    return count;
   }
 
-  private endScan(context: Context, partition: PartitionId): void {
-    const { counters } = this;
-    const { corruptCount, strayCount, isBuilt, isMismatch } = this.options.trees.endScan();
-    context.probe.sometimes('scrub: found damage', corruptCount > 0);
-    context.probe.sometimes('scrub: built trees again', isBuilt && counters.scrubPassCount > 0);
-    counters.scrubCorruptCount += corruptCount;
-    if (isBuilt) counters.scrubBuiltCount++;
-    if (isMismatch) counters.scrubMismatchCount++;
-    if (corruptCount > 0 || isMismatch) this.options.metadata.requireSync(partition);
-    if (this.isPassScan) this.strayCount += strayCount;
-  }
-
-  private readHints(context: Context, countMax: number): number {
-    const { pass } = this;
-    const { hints, background } = this.options;
-    if (pass.type !== 'hints') return 1;
-    if (pass.partition === null) {
-      this.counters.scrubPassCount++;
-      this.counters.scrubStrayCount = this.strayCount;
-      this.pass = { type: 'waiting', untilMs: pass.startedMs + background.scrubPeriodMs };
-      return 1;
+  private readHints(context: Context, phase: Phase & { type: 'hints' }, countMax: number): number {
+    const { hints } = this.options;
+    if (phase.partition === null) {
+      this.endPass(context);
+      return 0;
     }
     const wantedCount = Math.min(countMax, HINT_PAGE_COUNT);
-    const page = hints.entries(pass.partition, pass.after, wantedCount);
+    const page = hints.entries(phase.partition, phase.after, wantedCount);
     for (const { key, hint } of page) {
       if (hint !== CORRUPT) continue;
       context.probe.sometimes('scrub: found a damaged hint', true);
-      this.counters.scrubCorruptCount++;
-      hints.drop(context, pass.partition, key);
+      this.corruptHintCount++;
+      hints.drop(context, phase.partition, key);
     }
-    this.counters.scrubReadCount += page.length;
+    this.counts.scrubReadCount += page.length;
     if (page.length < wantedCount) {
-      pass.partition = hints.nextPartition(pass.partition);
-      pass.after = null;
+      phase.partition = hints.nextPartition(phase.partition);
+      phase.after = null;
     } else {
-      pass.after = page.at(-1)!.key;
+      phase.after = page.at(-1)!.key;
     }
-    return Math.max(1, page.length);
+    return page.length;
   }
 }

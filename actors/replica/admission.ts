@@ -73,6 +73,8 @@ export interface AdmissionStats {
  * record.
  */
 export const UNITS_PER_SECOND_MAX = 20_000;
+/** The number of outlines (records without their values) that a scan reads for one unit. */
+export const OUTLINES_PER_UNIT = 16;
 /** Background work always runs at this fraction of its maximum rate or more. */
 export const FRACTION_MIN = 0.02;
 /**

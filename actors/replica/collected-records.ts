@@ -29,10 +29,10 @@ export class CollectedRecords {
   /** The time at which the newest entry expires. */
   private untilMs = Number.NEGATIVE_INFINITY;
 
-  add(partition: PartitionId, key: RecordKey, record: Uint8Array, collectedMs: number): void {
+  add(partition: PartitionId, key: RecordKey, digest: Digest, collectedMs: number): void {
     this.untilMs = collectedMs + KEEP_MS;
     this.records.delete(key);
-    this.records.set(key, { partition, digest: recordDigest(key, record), collectedMs });
+    this.records.set(key, { partition, digest, collectedMs });
     if (this.records.size <= COUNT_MAX) return;
     const [oldest] = this.records.keys();
     this.records.delete(oldest!);

@@ -6,6 +6,7 @@
  */
 import type { RecordKey } from '../../lib/core/base/address.ts';
 import { publicNames } from '../../lib/core/base/key.ts';
+import type { ByteReader, ByteWriter } from '../../lib/core/base/bytes.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import { HashTree } from '../../lib/core/store/hash-tree.ts';
 import {
@@ -101,6 +102,39 @@ export class PartitionTrees {
   isEqual(other: PartitionTrees): boolean {
     const factors = [...this.factors, ...other.factors];
     return factors.every((factor) => this.treeOf(factor).isEqual(other.treeOf(factor)));
+  }
+
+  /** Encodes the trees, the counts and the corrupt keys. */
+  write(writer: ByteWriter): void {
+    writer.varint(this.count);
+    writer.varint(this.bytes);
+    const factors = this.factors.filter((factor) => !this.treeOf(factor).isEmpty);
+    writer.varint(factors.length);
+    for (const factor of factors) {
+      writer.uint8(factor);
+      this.treeOf(factor).write(writer);
+    }
+    writer.varint(this.corruptCount);
+    for (const key of this.corruptKeys ?? []) writer.binaryString(key);
+  }
+
+  /**
+   * Decodes the output of {@link write}.
+   * @param isCorrupt Reads a record, so that the store reports its outline as corrupt again.
+   * @returns `null` if the trees must be rebuilt, because their list of corrupt keys is wrong or
+   * may be incomplete
+   */
+  static read(reader: ByteReader, isCorrupt: (key: RecordKey) => boolean): PartitionTrees | null {
+    const trees = new PartitionTrees();
+    trees.count = reader.varint();
+    trees.bytes = reader.varint();
+    for (let left = reader.varint(); left > 0; left--) trees.addTree(reader.uint8()).read(reader);
+    const corruptCount = reader.varint();
+    for (let left = corruptCount; left > 0; left--) {
+      const key = reader.binaryString() as RecordKey;
+      if (isCorrupt(key)) trees.addCorruptKey(key);
+    }
+    return trees.corruptCount === corruptCount && corruptCount < CORRUPT_COUNT_MAX ? trees : null;
   }
 
   /** The number of known corrupt records, which are in no tree. */

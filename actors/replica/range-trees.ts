@@ -2,7 +2,8 @@
  * A node's Merkle trees, one for each range in which it stores records. A range consists of the
  * keys of one partition that have the same replication factor (Dynamo §4.7: "each node maintains a
  * separate Merkle tree for each key range"). The trees are kept in memory. A tree is updated in the
- * same turn as its record, and is discarded together with the open store if the turn fails.
+ * same turn as its record, and is discarded together with the open store if the turn fails. A clean
+ * shutdown saves the trees for the next start (`shutdown-snapshot.ts`).
  *
  * A scan reads a partition in key order, in batches, and builds new trees. A concurrent write is
  * also applied to the new trees if the scan has passed its key. Otherwise the scan reads it later.
@@ -281,6 +282,18 @@ export class RangeTrees {
     if (trees === undefined || trees.isKnownCorrupt(key)) return false;
     this.invalidate(partition);
     return true;
+  }
+
+  /** Returns a partition's trees for saving, or `null` if it has no valid trees. */
+  treesOf(partition: PartitionId): Pick<PartitionTrees, 'write'> | null {
+    return this.partitions.get(partition) ?? null;
+  }
+
+  /** Adopts trees that are known to match the partition's records, instead of scanning it. */
+  restore(partition: PartitionId, trees: PartitionTrees): void {
+    this.partitions.set(partition, trees);
+    this.factorMax = Math.max(this.factorMax, ...trees.factors);
+    this.findUnowned(partition, trees);
   }
 
   /** Discards a partition's trees until its next scan. */

@@ -1,7 +1,6 @@
 /**
- * Tracks the number and size of a node's records. The Merkle trees provide exact figures only after
- * the first scrub, which takes a while after each start, so the count is also saved in the store's
- * metadata.
+ * Tracks the number and size of a node's records. The Merkle trees provide exact figures once they are
+ * built, which takes a while after a crash, so the count is also saved in the store's metadata.
  *
  * Invariants:
  * 1. A saved count that is flagged as exact is correct. The first change afterward clears the flag.

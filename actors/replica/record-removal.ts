@@ -17,7 +17,9 @@ import {
 } from '../../lib/core/clock/version-set.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import type { ReadGate } from '../../lib/core/runtime/read-gate.ts';
-import type { PartitionStore, StoredRecord } from '../../lib/core/store/partition-store.ts';
+import { recordDigest } from '../../lib/core/store/digest.ts';
+import { digestOfEntry } from '../../lib/core/store/outline.ts';
+import type { OutlineEntry, PartitionStore } from '../../lib/core/store/partition-store.ts';
 import type { CollectedRecords } from './collected-records.ts';
 import type { DotFloor } from './dot-floor.ts';
 import type { HintTable } from './hint-table.ts';
@@ -25,7 +27,7 @@ import type { OwnRecords } from './own-records.ts';
 import type { PartitionMetadata } from './partition-metadata.ts';
 
 interface RecordRemovalOptions {
-  readonly store: Pick<PartitionStore, 'get' | 'entries'>;
+  readonly store: Pick<PartitionStore, 'get' | 'outlines'>;
   readonly records: OwnRecords;
   readonly hints: Pick<HintTable, 'discardSuspect'>;
   readonly metadata: Pick<PartitionMetadata, 'isWrittenSince' | 'clearSuspect'>;
@@ -50,14 +52,16 @@ export class RecordRemoval {
    */
   collect({ nowMs }: Context, partition: PartitionId, key: RecordKey): boolean {
     const { store, records, floor, collected } = this.options;
-    const stored = store.get(partition, key);
+    const entry = store.outlines.get(partition, key);
+    if (entry === null) return true;
+    const { record: stored, complete } = entry;
     // A corrupt record is left for repair, because its dots are unreadable and could be issued
     // again if it were removed.
     if (!(stored instanceof Uint8Array)) return true;
     if (!floor.raiseTo(partition, contextOf(decodeVersionSet(stored)))) return false;
     this.options.gate?.onCollecting(expiryOfRecord(stored));
-    if (!records.change(partition, key, stored, null)) return false;
-    collected.add(partition, key, stored, nowMs);
+    if (!records.change(partition, key, stored, null, complete)) return false;
+    collected.add(partition, key, digestOfEntry(entry), nowMs);
     return true;
   }
 
@@ -74,27 +78,24 @@ export class RecordRemoval {
     if (!floor.raiseTo(partition, contextOf(set))) return false;
     const record = encodeVersionSet(withoutUnusedEntries(set));
     if (!records.change(partition, key, stored, record)) return false;
-    collected.add(partition, key, stored, nowMs);
+    collected.add(partition, key, recordDigest(key, stored), nowMs);
     return true;
   }
 
   /**
    * Removes a record from this node only. Use this if the record is corrupt, or if other nodes keep
    * it.
+   * @param entry The record's current outline.
    * @returns `false` if the disk is full
    */
-  release(partition: PartitionId, key: RecordKey): boolean {
-    const record = this.options.store.get(partition, key);
-    return record === null || this.discard(partition, key, record);
-  }
-
-  private discard(partition: PartitionId, key: RecordKey, record: StoredRecord): boolean {
+  release(partition: PartitionId, entry: OutlineEntry): boolean {
+    const { key, record, complete } = entry;
     const { records, floor } = this.options;
     const isSaved =
       record instanceof Uint8Array
         ? floor.raise(partition, decodeVersionSet(record))
         : floor.retireIncarnation();
-    return isSaved && records.change(partition, key, record, null);
+    return isSaved && records.change(partition, key, record, null, complete);
   }
 
   /**
@@ -106,11 +107,12 @@ export class RecordRemoval {
     const { store, metadata, hints } = this.options;
     let after: RecordKey | null = null;
     for (;;) {
-      const slice = store.entries(partition, after, SLICE_COUNT);
-      for (const { key, record } of slice) {
+      const slice = store.outlines.entries(partition, after, SLICE_COUNT);
+      for (const entry of slice) {
+        const { key } = entry;
         after = key;
         if (metadata.isWrittenSince(partition, key)) continue;
-        if (!this.discard(partition, key, record)) return false;
+        if (!this.release(partition, entry)) return false;
       }
       if (slice.length < SLICE_COUNT) break;
     }

@@ -10,7 +10,7 @@ import {
   type RecordKey,
 } from '../../lib/core/base/address.ts';
 import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
-import type { StoreEntry } from '../../lib/core/store/partition-store.ts';
+import type { OutlineEntry } from '../../lib/core/store/partition-store.ts';
 
 /** A source of records in key order, such as the store or its hint table. */
 export interface RecordSource {
@@ -25,7 +25,7 @@ export interface RecordSource {
     countMax: number,
     order?: KeyOrder,
     through?: RecordKey | null,
-  ): StoreEntry[];
+  ): OutlineEntry[];
 }
 
 /** The target size of a page, in bytes and records. */
@@ -35,6 +35,8 @@ interface PageSize {
 }
 
 const smallPage: PageSize = { bytes: 64 * 1024, countMax: 64 };
+/** The page size for a source of outlines. */
+export const OUTLINE_PAGE: PageSize = { bytes: 128 * 1024, countMax: 256 };
 
 export class RecordWalk {
   readonly source: RecordSource;
@@ -59,7 +61,7 @@ export class RecordWalk {
     partition: PartitionId,
     { after, through }: KeyInterval,
     countMax: number,
-    visit: (entry: StoreEntry) => boolean,
+    visit: (entry: OutlineEntry) => boolean,
     order: KeyOrder = 'ascending',
   ): RecordKey | null {
     let last = after;
@@ -78,7 +80,7 @@ export class RecordWalk {
     return last;
   }
 
-  private adapt(page: readonly StoreEntry[]): void {
+  private adapt(page: readonly OutlineEntry[]): void {
     const bytes = page.reduce((sum, { record }) => sum + sizeOf(record), 0);
     const fittingCount = Math.floor((this.pageSize.bytes * page.length) / Math.max(1, bytes));
     const countMax = Math.min(this.pageSize.countMax, Math.max(this.pageCount, 2 * page.length));
@@ -86,6 +88,6 @@ export class RecordWalk {
   }
 }
 
-function sizeOf(record: StoreEntry['record']): number {
+function sizeOf(record: OutlineEntry['record']): number {
   return record instanceof Uint8Array ? record.length : 0;
 }

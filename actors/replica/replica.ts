@@ -671,7 +671,7 @@ export class Replica {
     const held = new StoredKeyCursor(store.outlines, partition, after);
     for (const [index, key] of keys.entries()) {
       const record = records[index]!;
-      if (held.has(key) || collected.has(partition, key, record, context.nowMs)) {
+      if (held.find(key) !== null || collected.has(partition, key, record, context.nowMs)) {
         this.repair(context, partition, key, record, epoch, null);
         continue;
       }

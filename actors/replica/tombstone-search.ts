@@ -4,14 +4,14 @@
  * scans in small batches.
  *
  * A stored delete marks its partition for a scan. Expiry causes no write, and a scan has to read
- * every record. The search therefore tracks the earliest expiry in each partition, scans the
+ * every outline. The search therefore tracks the earliest expiry in each partition, scans the
  * partition at that time, and waits at least {@link RESCAN_MS_MIN} before the next scan. The
  * interval is halved if at least 25% of the records were collectable, and is otherwise doubled, up
  * to {@link RESCAN_MS_MAX}. If many values expire, four to eight records are read for each one
  * removed, and about 25% of the stored records are expired. If few expire, each record is read once
  * an hour.
  *
- * The candidates are not persisted, so every partition is scanned once after a restart.
+ * Every partition is scanned once after a crash. A clean shutdown saves which ones need no scan.
  */
 
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
@@ -29,14 +29,14 @@ import type { Background } from '../../lib/core/config/background.ts';
 import type { Limits } from '../../lib/core/config/limits.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import type { Admission } from './admission.ts';
+import { type Admission, OUTLINES_PER_UNIT } from './admission.ts';
 import type { RecordSource } from './record-walk.ts';
 
 interface TombstoneSearchOptions {
   readonly self: ActorAddress;
   readonly partitionCount: number;
   readonly ring: Pick<RingView, 'owners'>;
-  readonly store: RecordSource;
+  readonly outlines: RecordSource;
   readonly admission: Pick<Admission, 'admit'>;
   readonly limits: Pick<Limits, 'collectCountMax' | 'spentCountMax'>;
   readonly background: Pick<Background, 'collectMs'>;
@@ -86,7 +86,7 @@ interface PartitionScan {
 }
 
 /** The number of records that one scan step reads. */
-const SLICE_COUNT = 64;
+const SLICE_COUNT = 256;
 /**
  * A GC round takes no more keys once their total length reaches this limit, which bounds the size
  * of its messages.
@@ -116,21 +116,39 @@ export class TombstoneSearch {
     this.onRingChanged();
   }
 
-  /** Recomputes which partitions this node leads, and schedules a scan of each. */
+  /**
+   * Recomputes which partitions this node leads. It schedules an immediate scan of the new ones,
+   * and of those that were waiting for a scan.
+   */
   onRingChanged(): void {
     const { self, ring, partitionCount } = this.options;
-    this.scan = null;
-    this.expiring.clear();
     for (let index = 0; index < partitionCount; index++) {
       const partition = index as PartitionId;
-      if (ring.owners(partition, 1)[0] === self) {
-        this.led.add(partition);
-        this.candidates.set(partition, { readyMs: 0, failureCount: 0 });
-      } else {
+      if (ring.owners(partition, 1)[0] !== self) {
         this.led.delete(partition);
         this.candidates.delete(partition);
+        this.expiring.delete(partition);
+      } else if (this.firstExpiryOf(partition) === null) {
+        this.led.add(partition);
+        this.candidates.set(partition, { readyMs: 0, failureCount: 0 });
       }
     }
+    this.scan = null;
+  }
+
+  /**
+   * Returns the time at which the partition's first value expires, which may be {@link NO_EXPIRY}.
+   * Returns `null` if only a scan can tell whether the partition has something to collect.
+   */
+  firstExpiryOf(partition: PartitionId): number | null {
+    const isPending = this.candidates.has(partition) || this.scan?.partition === partition;
+    if (isPending || !this.led.has(partition)) return null;
+    return this.expiring.get(partition)?.firstMs ?? NO_EXPIRY;
+  }
+
+  /** Adopts a saved result of {@link firstExpiryOf}, instead of scanning the partition. */
+  restore(partition: PartitionId, firstExpiryMs: number): void {
+    if (this.candidates.delete(partition)) this.trackExpiry(partition, firstExpiryMs);
   }
 
   /**
@@ -187,7 +205,8 @@ export class TombstoneSearch {
     const { scan } = this;
     if (scan === null) return false;
     if (!scan.isComplete) {
-      if (!this.options.admission.admit('collection', SLICE_COUNT, context.nowMs)) return true;
+      const cost = SLICE_COUNT / OUTLINES_PER_UNIT;
+      if (!this.options.admission.admit('collection', cost, context.nowMs)) return true;
       this.scanSlice(context, scan);
     }
     if (scan.isComplete && scan.keys.length === 0) this.endScan(context, scan);
@@ -259,9 +278,9 @@ export class TombstoneSearch {
   }
 
   private scanSlice(context: Context, scan: PartitionScan): void {
-    const { store, limits } = this.options;
+    const { outlines, limits } = this.options;
     const expiredMs = this.expiredByAllMs(context);
-    const entries = store.entries(scan.partition, scan.after, SLICE_COUNT);
+    const entries = outlines.entries(scan.partition, scan.after, SLICE_COUNT);
     for (const { key, record } of entries) {
       if (this.isFull(scan)) return;
       scan.after = key;

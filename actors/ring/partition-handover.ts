@@ -33,25 +33,23 @@ import {
 } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
-import {
-  DIGEST_BYTES,
-  isDigestOf,
-  recordDigest,
-  writeDigest,
-} from '../../lib/core/store/digest.ts';
-import { CORRUPT } from '../../lib/core/store/partition-store.ts';
+import { DIGEST_BYTES, writeDigest } from '../../lib/core/store/digest.ts';
+import { digestOfEntry, isDigestOfEntry } from '../../lib/core/store/outline.ts';
+import { CORRUPT, type OutlineSource } from '../../lib/core/store/partition-store.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import type { RecordRemoval } from '../replica/record-removal.ts';
-import { type RecordSource, RecordWalk } from '../replica/record-walk.ts';
+import { OUTLINE_PAGE, RecordWalk } from '../replica/record-walk.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
+import { StoredKeyCursor } from '../replica/stored-key-cursor.ts';
 
 interface PartitionHandoverOptions {
   readonly self: ActorAddress;
   readonly ring: Pick<RingView, 'owners'>;
-  readonly replica: RecordSource & Pick<Replica, 'read' | 'epochOf' | 'observeEpoch'>;
+  readonly outlines: OutlineSource;
+  readonly replica: Pick<Replica, 'read' | 'epochOf' | 'observeEpoch'>;
   readonly removal: Pick<RecordRemoval, 'release'>;
   readonly trees: Pick<RangeTrees, 'strayPartitions' | 'isOwner' | 'mayOwnCorrupt' | 'markCorrupt'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
@@ -106,9 +104,9 @@ const RETRY_MS = 500;
 const READS_PER_KEY = 4;
 /**
  * The number of records that count as one unit of background work when they are offered and removed
- * together.
+ * together. Neither step reads their values.
  */
-const RECORDS_PER_UNIT = 4;
+const RECORDS_PER_UNIT = 16;
 
 export class PartitionHandover {
   private readonly options: PartitionHandoverOptions;
@@ -136,7 +134,7 @@ export class PartitionHandover {
 
   constructor(options: PartitionHandoverOptions) {
     this.options = options;
-    this.walk = new RecordWalk(options.replica);
+    this.walk = new RecordWalk(options.outlines, OUTLINE_PAGE);
   }
 
   get isIdle(): boolean {
@@ -223,7 +221,7 @@ export class PartitionHandover {
       // Records with another replication factor have different replica nodes, so a later pass
       // offers them.
       if (factor !== replicationFactor) return true;
-      writeDigest(digests, keys.length * DIGEST_BYTES, recordDigest(key, record));
+      writeDigest(digests, keys.length * DIGEST_BYTES, digestOfEntry(entry));
       keys.push(key);
       return keys.length < limits.syncCountMax;
     });
@@ -254,7 +252,7 @@ export class PartitionHandover {
   private discardCorrupt(context: Context, partition: PartitionId, key: RecordKey): void {
     const { removal, ring, self } = this.options;
     context.probe.sometimes('release: a record is damaged', true);
-    if (!removal.release(partition, key)) return;
+    if (!removal.release(partition, { key, record: CORRUPT })) return;
     for (const owner of ring.owners(partition, 1)) {
       if (owner !== self) context.send(owner, rangeOwed({ partition }));
     }
@@ -269,12 +267,13 @@ export class PartitionHandover {
     // If the offering node gets no reply, it keeps its records.
     if (!replica.observeEpoch(context, partition, epoch)) return;
     const wanted = new Uint8Array(Math.ceil(keys.length / 8));
+    const stored = new StoredKeyCursor(this.options.outlines, partition);
     for (const [index, key] of keys.entries()) {
-      const record = replica.read(partition, key);
+      const entry = stored.find(key);
       const isHeld =
-        record instanceof Uint8Array &&
-        isDigestOf(digests, index * DIGEST_BYTES, key, record) &&
-        ring.owners(partition, replicationFactorOf(record)).includes(self);
+        entry?.record instanceof Uint8Array &&
+        isDigestOfEntry(digests, index * DIGEST_BYTES, entry) &&
+        ring.owners(partition, replicationFactorOf(entry.record)).includes(self);
       if (!isHeld) wanted[index >> 3]! |= 1 << (index & 7);
     }
     context.send(
@@ -327,14 +326,15 @@ export class PartitionHandover {
   private endIfDone(context: Context, offer: Offer): void {
     if (offer.unanswered.size > 0 || this.sent.size > 0) return;
     this.offer = null;
-    const { replica, removal } = this.options;
+    const { outlines, removal } = this.options;
     const { partition, keys, digests, rejected } = offer;
+    const stored = new StoredKeyCursor(outlines, partition);
     for (const [index, key] of keys.entries()) {
-      const record = replica.read(partition, key);
-      if (rejected.has(index) || !(record instanceof Uint8Array)) continue;
-      const isSame = isDigestOf(digests, index * DIGEST_BYTES, key, record);
+      const entry = stored.find(key);
+      if (rejected.has(index) || entry === null || entry.record === CORRUPT) continue;
+      const isSame = isDigestOfEntry(digests, index * DIGEST_BYTES, entry);
       context.probe.sometimes('release: a record changed after it was offered', !isSame);
-      if (isSame && removal.release(partition, key)) this.counters.releasedCount++;
+      if (isSame && removal.release(partition, entry)) this.counters.releasedCount++;
     }
     context.probe.sometimes('release: records go to their new owners', true);
   }

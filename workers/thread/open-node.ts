@@ -8,15 +8,14 @@ import { drawIncarnation } from '../../lib/core/clock/version-vector.ts';
 import { isRingletError } from '../../lib/core/errors.ts';
 import type { RingCache } from '../../lib/core/ring/ring-cache.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
-import { lossOf } from '../../lib/core/store/opening.ts';
+import { lossOf, mayBeCorrupt } from '../../lib/core/store/opening.ts';
 import { type NodeStore, type NodeStoreOptions, openNodeStore } from '../store/open-store.ts';
 import type { NodeStart, ThreadTask } from '../transport/thread-messages.ts';
 import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 
 /**
- * The delay before a node's startup scrub, which reads all stored data and would slow the first
- * requests. After a crash with 100,000 items, the first response took twice as long without the
- * delay.
+ * The delay before a node starts to build missing Merkle trees and to scrub, both of which would
+ * slow the first requests.
  */
 const SCRUB_DELAY_MS = 1000;
 
@@ -51,7 +50,7 @@ export function openNode(
   const store = openStore(start, random, environment);
   const ownLoss = lossOf(store.openReport, isFounding);
   const loss = ownLoss === 'nothing' && start.isBehind ? 'copies' : ownLoss;
-  const found = { down, isFounding, loss };
+  const found = { down, isFounding, loss, mayBeCorrupt: mayBeCorrupt(store.openReport) };
   const memory = memoryOf(start.memory, address);
   const { config } = task;
   try {

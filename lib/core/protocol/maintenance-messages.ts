@@ -132,6 +132,8 @@ export const syncKeys = message('replica', 'replica', 'data', (from) =>
      * before they read records for each other.
      */
     epoch: from.read(collectionEpoch),
+    /** True if the receiver must read its values to find corrupt ones, and not only their digests. */
+    isThorough: from.read(flag),
   }),
 );
 

@@ -43,6 +43,12 @@ export function writeDigest(target: Uint8Array, offset: number, { high, low }: D
   view.setUint32(4, low, true);
 }
 
+/** Reads a digest that {@link writeDigest} has written. */
+export function readDigest(source: Uint8Array, offset: number): Digest {
+  const view = new DataView(source.buffer, source.byteOffset + offset, DIGEST_BYTES);
+  return { high: view.getUint32(0, true), low: view.getUint32(4, true) };
+}
+
 /** Returns true if the digest encoded in `source` at `offset` matches the record. */
 export function isDigestOf(
   source: Uint8Array,

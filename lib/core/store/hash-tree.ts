@@ -12,6 +12,7 @@
  */
 import type { RecordKey } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
+import type { ByteReader, ByteWriter } from '../base/bytes.ts';
 import { hashBytes, hashEntryKey, hashEntryRecord } from '../base/hash.ts';
 import { DIGEST_BYTES, type Digest } from './digest.ts';
 
@@ -121,6 +122,28 @@ export class HashTree {
       differing[leaf >>> 3]! |= 1 << (leaf & 7);
     }
     return differing;
+  }
+
+  /** Encodes the tree. Empty leaves are omitted, so a tree of few records takes few bytes. */
+  write(writer: ByteWriter): void {
+    const { view } = this;
+    for (let leaf = 0; leaf < LEAF_COUNT; leaf++) {
+      const high = view.getUint32(leaf * DIGEST_BYTES, true);
+      const low = view.getUint32(leaf * DIGEST_BYTES + 4, true);
+      if (high === 0 && low === 0) continue;
+      writer.varint(leaf);
+      writer.uint32(high);
+      writer.uint32(low);
+    }
+    writer.varint(LEAF_COUNT);
+  }
+
+  /** Fills a new tree from the output of {@link write}. */
+  read(reader: ByteReader): void {
+    for (let leaf = reader.varint(); leaf < LEAF_COUNT; leaf = reader.varint()) {
+      this.view.setUint32(leaf * DIGEST_BYTES, reader.uint32(), true);
+      this.view.setUint32(leaf * DIGEST_BYTES + 4, reader.uint32(), true);
+    }
   }
 
   /** Compares two trees by their roots, which are usually cached. */

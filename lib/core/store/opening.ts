@@ -212,6 +212,11 @@ export function mustRenewIncarnation(
   return mayHaveLostData(report) || hasLostPower(meta, bootId);
 }
 
+/** Returns true if the store's files have had a fault that may also have corrupted records. */
+export function mayBeCorrupt({ status }: OpenReport): boolean {
+  return status === 'suspect' || status === 'rolled-back';
+}
+
 function mayHaveLostData({ status }: OpenReport): boolean {
   return status !== 'opened' && status !== 'recovered';
 }

@@ -9,7 +9,7 @@
  */
 import { ByteReader, ByteWriter, MalformedError } from '../base/bytes.ts';
 import { EXPIRING, FORMAT } from '../clock/version-set.ts';
-import { type Digest, recordDigest } from './digest.ts';
+import { type Digest, isEqualDigest, readDigest, recordDigest } from './digest.ts';
 import type { OutlineEntry } from './partition-store.ts';
 
 /** A map item's tag takes one byte, and its sequence number at most eight. */
@@ -55,6 +55,11 @@ function truncateValues(record: Uint8Array): Uint8Array {
 /** Returns the digest of the complete record of an entry that is not corrupt. */
 export function digestOfEntry({ key, record, complete }: OutlineEntry): Digest {
   return complete ?? recordDigest(key, record as Uint8Array);
+}
+
+/** Returns true if the digest encoded in `source` at `offset` is that of an intact entry. */
+export function isDigestOfEntry(source: Uint8Array, offset: number, entry: OutlineEntry): boolean {
+  return isEqualDigest(readDigest(source, offset), digestOfEntry(entry));
 }
 
 /** Returns the size of the complete record of an entry that is not corrupt. */

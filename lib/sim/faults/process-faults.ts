@@ -8,6 +8,8 @@ import type { Plan } from '../plan/plan.ts';
 import { damageOf } from './fault-model.ts';
 import type { FaultScope } from './fault-scope.ts';
 
+/** The probability that a `crash` fault stops its node with a clean shutdown instead. */
+const SHUTDOWN_PROBABILITY = 1 / 3;
 /** The maximum uptime of a node between two crashes in a crash loop. */
 const BOUNCE_MS_MAX = 200;
 /**
@@ -66,7 +68,8 @@ export class ProcessFaults {
 
   private bounce(node: ActorAddress, count: number): void {
     const { scope } = this;
-    scope.world.crash(node, 'crash');
+    if (scope.random.chance(SHUTDOWN_PROBABILITY)) scope.world.shutDown(node);
+    else scope.world.crash(node, 'crash');
     if (count === 0) return;
     scope.restart(node);
     scope.schedule(scope.random.int(BOUNCE_MS_MAX), () => {

@@ -27,7 +27,7 @@ import { RingCache } from '../../core/ring/ring-cache.ts';
 import type { Probe } from '../../core/runtime/actor.ts';
 import type { NodeCondition } from '../../core/runtime/disk-redundancy.ts';
 import { NodeCell } from '../../core/runtime/node-cell.ts';
-import { lossOf, type OpenReport } from '../../core/store/opening.ts';
+import { lossOf, mayBeCorrupt, type OpenReport } from '../../core/store/opening.ts';
 import { isDiskError } from '../disk/disk-failures.ts';
 import type { SimulatedStore } from '../disk/simulated-store.ts';
 import { DiskWatch } from './disk-watch.ts';
@@ -224,6 +224,7 @@ export class NodeHost {
       down: [...this.down].filter((member) => member !== address),
       isFounding,
       loss: mustCatchUp ? 'copies' : loss,
+      mayBeCorrupt: mayBeCorrupt(store.openReport),
     });
     const cell = new NodeCell({ address, actor, store, random, limits: config.limits, probe });
     this.running[address] = { actor, store, cell };
@@ -279,6 +280,18 @@ export class NodeHost {
   crash(node: ActorAddress, reason: string, willRestart = false): void {
     this.options.threads[this.threadOf(node)]!.drop(this.runningNode(node).cell);
     this.onStopped(node, reason, false, willRestart);
+  }
+
+  /** Stops a node and closes its store cleanly. An injected disk fault turns this into a crash. */
+  shutDown(node: ActorAddress): void {
+    const { actor, store } = this.runningNode(node);
+    try {
+      actor.close();
+      store.close();
+    } catch (error) {
+      if (!isDiskError(error)) this.options.onFailure({ node, error });
+    }
+    this.crash(node, 'shutdown');
   }
 
   /**

@@ -573,6 +573,11 @@ export class World {
     this.host.crash(node, reason);
   }
 
+  /** Stops a node and closes its store cleanly, as closing a cluster does. */
+  shutDown(node: ActorAddress): void {
+    this.host.shutDown(node);
+  }
+
   /**
    * Simulates a power loss and reboot. All nodes crash at once, and each disk independently loses
    * some or all writes that were not fsynced.

@@ -22,7 +22,6 @@ import {
 } from '../../../lib/core/protocol/messages.ts';
 import type { Ring } from '../../../lib/core/ring/ring.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
-import { digestBytes } from '../../../lib/core/store/digest.ts';
 import type { StoredRecord } from '../../../lib/core/store/partition-store.ts';
 import { keyOf, putOf, putOfCopy } from './copies.ts';
 import { type Envelope, Machines } from './machines.ts';
@@ -62,7 +61,6 @@ class Member extends ReplicaMachine {
       membership: { isSettled: true },
       // The hash trees are stubbed, because this fixture has no scrub to build them.
       trees: { hasStrays: () => false },
-      digestOf: digestBytes,
     };
     const handoff = new HintedHandoff(options);
     this.parts = { ...this.parts, handoff, collector: new Collector(options) };

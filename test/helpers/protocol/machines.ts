@@ -82,6 +82,7 @@ export abstract class Machines<Node extends ReplicaMachine> {
     ids.start(this.random);
     return {
       ...parts,
+      outlines: parts.store.outlines,
       self: address,
       ring: this.ring,
       partitionCount: config.partitions,

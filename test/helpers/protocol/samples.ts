@@ -170,6 +170,7 @@ export const samples = {
   SyncLeaves: messages.syncLeaves({ requestId, ...range, leaves: value }),
   SyncLeavesReply: messages.syncLeavesReply({ requestId, differing: Uint8Array.of(5, 128) }),
   SyncKeys: messages.syncKeys({
+    isThorough: false,
     ...named,
     ...range,
     leaves: Uint8Array.of(1),

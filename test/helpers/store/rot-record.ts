@@ -10,7 +10,7 @@ export function rotRecord(
   disk: SimulatedDisk,
   partition: PartitionId,
   key: RecordKey,
-  space: 'records' | 'hints' = 'records',
+  space: 'records' | 'hints' | 'notes' = 'records',
 ): boolean {
   // The disk can only corrupt a random record, so seeds are tried on disk images until one hits the
   // right record.

@@ -34,6 +34,20 @@ export const antiEntropyMutants: readonly Mutant[] = [
     seedCountMax: 20,
   },
   {
+    id: 'stale-snapshot-is-restored',
+    bug: 'after a crash, a node restores the Merkle trees of an earlier clean shutdown',
+    checkers: ['I11', 'I4'],
+    changes: [
+      {
+        file: 'actors/replica/shutdown-snapshot.ts',
+        replace: 'writer.varint(commitNumber);',
+        by: '',
+      },
+    ],
+    plan: { ...threeCopies, faults: ['crash'], faultsPerSecond: 4 },
+    seedCountMax: 30,
+  },
+  {
     id: 'tree-build-races-writes',
     bug: 'a Merkle tree misses a record that is written behind the scan that is building the tree',
     checkers: ['I11', 'I4'],

@@ -122,8 +122,8 @@ export const deleteMutants: readonly Mutant[] = [
     changes: [
       {
         file: collectionMember,
-        replace: 'if (record === null || isSame) {',
-        by: 'if (record === null || this.matchesDigest(message, index, record)) {',
+        replace: 'if (entry === null || isSame) {',
+        by: 'if (entry === null || this.matchesDigest(message, index, entry)) {',
       },
     ],
     scenario: 'versions/time-to-live',

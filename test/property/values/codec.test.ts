@@ -313,7 +313,14 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
   SyncLeavesReply: fc.record({ requestId, differing: optionalBlob }).map(messages.syncLeavesReply),
   SyncKeys: fc
     .tuple(
-      fc.record({ requestId, partition, replicationFactor: count, leaves: blob, epoch }),
+      fc.record({
+        requestId,
+        partition,
+        replicationFactor: count,
+        leaves: blob,
+        epoch,
+        isThorough: fc.boolean(),
+      }),
       fc.record({ after: fc.option(key), through: fc.option(key) }),
       digested,
     )

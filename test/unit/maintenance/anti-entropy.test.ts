@@ -447,13 +447,13 @@ test('a peer that does not answer is asked nothing more before the others', (t) 
 // ---------------------------------------------------------------------------------------- damage, scrub
 
 test('the first pass of the scrub builds all trees', (t) => {
-  const fixture = new SyncFixture({ seed: 16, refusal: 0.5, buggify: 0.2 });
+  const fixture = new SyncFixture({ seed: 16, refusal: 0.5, buggify: 0.2, scrubPeriodMs: 20_000 });
   for (const name of names) {
     for (const owner of fixture.owners(P)) owner.put(P, keyOf(name), recordOf(9, name));
   }
   const [first] = fixture.owners(P);
   t.false(first!.scrub.isIdle);
-  fixture.runUntil(() => first!.scrub.isIdle, 10_000);
+  fixture.runUntil(() => first!.scrub.counters.scrubPassCount > 0, 30_000);
   t.true(first!.scrub.isIdle);
   t.deepEqual(first!.wrongRanges(8), []);
   const { scrubPassCount, scrubReadCount, scrubBuiltCount } = first!.scrub.counters;
@@ -473,8 +473,7 @@ test('the scrub reads everything once in a period, and tells how far it is', (t)
     seen.add(first!.scrub.progress);
     return first!.scrub.counters.scrubPassCount === 2;
   }, 3_000);
-  // The first pass ended before there were any records.
-  t.is(first!.scrub.counters.scrubReadCount, names.length);
+  t.is(first!.scrub.counters.scrubReadCount, 2 * names.length);
   t.is(first!.scrub.counters.scrubBuiltCount, 8, 'trees are compared, not built');
   t.true(seen.size > 1, 'something between nothing and all');
   t.is(first!.scrub.counters.scrubMismatchCount, 0);

@@ -22,8 +22,8 @@ test('a stray that is found damaged is left to the scrub if the node may own it'
   const handover = new PartitionHandover({
     self,
     ring: { owners: () => [] },
+    outlines: { entries: () => [{ key, record: CORRUPT }], get: () => ({ key, record: CORRUPT }) },
     replica: {
-      entries: () => [{ key, record: CORRUPT }],
       read: () => CORRUPT,
       epochOf: () => 0,
       observeEpoch: () => true,

@@ -1,0 +1,142 @@
+/** What a node reads after a restart: the shutdown snapshot, the tree builder and the scrub. */
+import test from 'ava';
+import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
+import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
+import { rotRecord } from '../../helpers/store/rot-record.ts';
+
+const NODE = nodeAddress(0);
+const PARTITION_COUNT = 8;
+const PERIOD_MS = 100_000;
+const keys = Array.from({ length: 100 }, (_, index) => `k${index}`);
+/** With values of this size, a store is too large to be scrubbed without pauses. */
+const LARGE_BYTES = 100_000;
+
+async function openFilled(valueBytes = 20, nodes = 1): Promise<VirtualFixture> {
+  const background = { scrubPeriodMs: PERIOD_MS };
+  const fixture = new VirtualFixture({ seed: 1, nodes, partitions: PARTITION_COUNT, background });
+  for (const key of keys) await fixture.settle(fixture.bucket.put(key, 'v'.repeat(valueBytes)));
+  await fixture.cluster.run(1000);
+  return fixture;
+}
+
+function reopen({ world }: VirtualFixture, stop: 'shutDown' | 'crash' = 'shutDown') {
+  world[stop](NODE);
+  world.restart(NODE);
+  return world.node(NODE);
+}
+
+test('a clean restart restores the trees, and does not search for tombstones', async (t) => {
+  const fixture = await openFilled();
+  const { size } = fixture.world.node(NODE).trees;
+  const node = reopen(fixture);
+  t.deepEqual(node.trees.size, size);
+  await fixture.cluster.run(20_000);
+  t.like(node.counters, { scrubBuiltCount: 0, scrubMismatchCount: 0, scrubPassCount: 1 });
+  t.is(node.background.works.collection.grantedCount, 0);
+
+  const { commitNumber } = fixture.world.store(NODE);
+  t.is(reopen(fixture).trees.completeCount, PARTITION_COUNT);
+  t.is(fixture.world.store(NODE).commitNumber, commitNumber, 'an idle node saves nothing');
+});
+
+test('a snapshot is ignored after a later commit', async (t) => {
+  const fixture = await openFilled();
+  reopen(fixture);
+  await fixture.settle(fixture.bucket.put('later', 'v'));
+  const node = reopen(fixture, 'crash');
+  t.is(node.trees.completeCount, 0);
+  await fixture.cluster.run(1000);
+  t.is(node.trees.size.count, keys.length + 1);
+});
+
+for (const note of ['snapshot', 'snapshot 0']) {
+  test(`the trees are rebuilt if the metadata entry "${note}" is corrupt`, async (t) => {
+    const fixture = await openFilled();
+    const { world } = fixture;
+    world.shutDown(NODE);
+    t.true(rotRecord(world.disk(NODE), 0 as PartitionId, note as RecordKey, 'notes'));
+    world.restart(NODE);
+    await fixture.cluster.run(1000);
+    t.is(world.node(NODE).counters.scrubBuiltCount, PARTITION_COUNT);
+    t.is(reopen(fixture).trees.size.count, keys.length);
+  });
+}
+
+test('deleted and expiring keys are collected after a clean restart', async (t) => {
+  const fixture = await openFilled();
+  await fixture.settle(fixture.bucket.delete('k0'));
+  for (const key of ['a', 'b', 'c'])
+    await fixture.settle(fixture.bucket.put(key, 'v', { ttlMs: 5000 }));
+  const node = reopen(fixture);
+  await fixture.cluster.run(200_000);
+  t.is(node.counters.collectedCount, 4);
+});
+
+/** Corrupts ten records. Some of them keep an intact outline. */
+function corruptSome(fixture: VirtualFixture): string[] {
+  const corrupted = keys.slice(0, 10);
+  for (const name of corrupted) {
+    const { partition, key } = fixture.locate(name);
+    rotRecord(fixture.world.disk(NODE), partition, key);
+  }
+  return corrupted;
+}
+
+test('known corrupt records can be overwritten after a clean restart', async (t) => {
+  const fixture = await openFilled();
+  const corrupted = corruptSome(fixture);
+  await fixture.cluster.run(PERIOD_MS + 2000);
+  const node = reopen(fixture);
+  t.is(node.trees.size.count, keys.length - corrupted.length);
+  for (const key of corrupted) await fixture.settle(fixture.bucket.put(key, 'new'));
+  await fixture.cluster.run(PERIOD_MS + 2000);
+  t.like(node.counters, { recordCount: keys.length, scrubBuiltCount: 0, scrubMismatchCount: 0 });
+});
+
+test('after a crash, trees are built without values, and a pass takes its period', async (t) => {
+  const fixture = await openFilled(LARGE_BYTES);
+  const node = reopen(fixture, 'crash');
+  await fixture.cluster.run(1000);
+  t.is(node.trees.size.count, keys.length);
+  t.true(node.counters.scrubReadCount < 25);
+  await fixture.cluster.run(PERIOD_MS / 2);
+  t.true(node.counters.scrubReadCount > 40 && node.counters.scrubReadCount < 80);
+  await fixture.cluster.run(PERIOD_MS / 2 - 2000);
+  t.like(node.counters, { scrubReadCount: keys.length, scrubPassCount: 1 });
+});
+
+for (const stop of ['shutDown', 'crash'] as const) {
+  test(`short runs that end with ${stop} complete a pass together`, async (t) => {
+    const fixture = await openFilled(LARGE_BYTES);
+    let [readCount, passCount] = [0, 0];
+    for (let run = 0; run < 20 && passCount === 0; run++) {
+      const node = reopen(fixture, stop);
+      await fixture.cluster.run(500);
+      t.true(node.counters.scrubReadCount < 25);
+      readCount += node.counters.scrubReadCount;
+      passCount += node.counters.scrubPassCount;
+    }
+    t.is(passCount, 1);
+    // The last run may also have begun the next pass.
+    t.true(readCount >= keys.length && readCount < keys.length + 25);
+  });
+}
+
+test('a suspect store is scrubbed without pauses', async (t) => {
+  const fixture = await openFilled(LARGE_BYTES);
+  const { world } = fixture;
+  const corrupted = corruptSome(fixture);
+  world.disk(NODE).failCommit(1, 'io-error');
+  while (world.isUp(NODE)) await fixture.settle(fixture.bucket.put('k99', 'v').catch(() => {}));
+  t.is(world.restart(NODE)?.status, 'suspect');
+  await fixture.cluster.run(2000);
+  const recordCount = keys.length - corrupted.length;
+  t.like(world.node(NODE).counters, { scrubPassCount: 1, recordCount });
+});
+
+test('a manual repair finds corrupt values behind intact outlines', async (t) => {
+  const fixture = await openFilled(20, 3);
+  const corrupted = corruptSome(fixture);
+  await fixture.settle(fixture.cluster.repair());
+  for (const key of corrupted) t.deepEqual(fixture.valuesAt(NODE, key), ['v'.repeat(20)]);
+});
