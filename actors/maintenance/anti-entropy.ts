@@ -176,8 +176,8 @@ export class AntiEntropy {
   constructor(options: AntiEntropyOptions) {
     this.options = options;
     this.keys = new RangeKeys(options);
-    const { replica, trees, admission, ids, limits } = options;
-    this.parts = { replica, trees, admission, ids, limits, keys: this.keys };
+    const { replica, trees, transfers, admission, ids, limits } = options;
+    this.parts = { replica, trees, transfers, admission, ids, limits, keys: this.keys };
   }
 
   get counters(): AntiEntropyCounters {
@@ -269,17 +269,19 @@ export class AntiEntropy {
   }
 
   onSyncLeaves(context: Context, source: ActorAddress, message: SyncLeaves): void {
-    const { trees } = this.options;
-    const tree = trees.isOwner(message) ? trees.treeOf(message) : null;
+    const { trees, transfers } = this.options;
+    const isReady = trees.isOwner(message) && !transfers.isFilling(message.partition);
+    const tree = isReady ? trees.treeOf(message) : null;
     const differing = tree === null ? null : tree.differingLeaves(message.leaves);
     context.send(source, syncLeavesReply({ requestId: message.requestId, differing }));
   }
 
   onSyncKeys(context: Context, source: ActorAddress, message: SyncKeys): void {
-    const { replica, trees } = this.options;
+    const { replica, trees, transfers } = this.options;
     const { requestId, partition, epoch } = message;
-    // This node does not reply if it does not replicate the range or cannot store the GC epoch. The
-    // peer then retries later.
+    // This node does not reply if it is still fetching the range, does not replicate it, or cannot
+    // store the GC epoch. The peer then retries later.
+    if (!message.isThorough && transfers.isFilling(partition)) return;
     if (!trees.isOwner(message) || !replica.observeEpoch(context, partition, epoch)) return;
     const { through, wanted, sentCount } = this.keys.compare(context, source, message);
     const known = replica.epochOf(partition);

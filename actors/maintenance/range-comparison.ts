@@ -20,7 +20,12 @@
  *    the remaining leaves differed.
  * 2. The keys of a range with equal roots are read only in a thorough comparison.
  */
-import type { ActorAddress, RecordKey, RequestId } from '../../lib/core/base/address.ts';
+import type {
+  ActorAddress,
+  PartitionId,
+  RecordKey,
+  RequestId,
+} from '../../lib/core/base/address.ts';
 import { assert, unreachable } from '../../lib/core/base/assert.ts';
 import { equalBytes } from '../../lib/core/base/bytes.ts';
 import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
@@ -50,6 +55,7 @@ export interface ComparisonParts {
   readonly replica: Pick<Replica, 'epochOf' | 'observeEpoch'>;
   readonly trees: RangeTrees;
   readonly keys: RangeKeys;
+  readonly transfers: { isFilling(partition: PartitionId): boolean };
   readonly admission: Pick<Admission, 'admit'>;
   readonly ids: RequestIds;
   readonly limits: Pick<Limits, 'syncCountMax'>;
@@ -190,6 +196,11 @@ export class RangeComparison {
   /** Sends the next request, if none is in flight and admission control allows it. */
   advance(context: Context): void {
     while (this.step !== null) {
+      if (this.step.type !== 'roots' && this.awaitsTransfer(this.step.range)) {
+        this.unsynced.push(this.step.range);
+        this.selectNextStep(context);
+        continue;
+      }
       if (this.step.type === 'leaves' && context.nowMs < this.step.dueMs) return;
       const cost = this.step.type === 'keys' ? this.keysCost : 1;
       if (!this.parts.admission.admit('anti-entropy', cost, context.nowMs)) {
@@ -198,6 +209,14 @@ export class RangeComparison {
       }
       this.sendStep(context, this.step);
     }
+  }
+
+  /**
+   * True if a transfer is fetching the range, so the comparison would fetch the same records again.
+   * The transfer may have started after the comparison.
+   */
+  private awaitsTransfer({ partition }: RangeName): boolean {
+    return !this.plan.isThorough && this.parts.transfers.isFilling(partition);
   }
 
   /** The admission control cost of the next exchange of keys. */

@@ -5,8 +5,8 @@
  * Invariant: the trees, `count` and `bytes` cover exactly the intact records that were added.
  */
 import type { RecordKey } from '../../lib/core/base/address.ts';
-import { publicNames } from '../../lib/core/base/key.ts';
 import type { ByteReader, ByteWriter } from '../../lib/core/base/bytes.ts';
+import { publicNames } from '../../lib/core/base/key.ts';
 import { replicationFactorOf } from '../../lib/core/clock/version-set.ts';
 import { HashTree } from '../../lib/core/store/hash-tree.ts';
 import {

@@ -29,7 +29,8 @@ export class StoredKeyCursor {
 
   /** Returns the outline of a key, which must be greater than the key of the previous call. */
   find(key: RecordKey): OutlineEntry | null {
-    if (!this.seek(key)) this.readPage();
+    // A page from the start of the partition might have to skip many recently removed records.
+    if (!this.seek(key) && this.previous !== null) this.readPage();
     this.previous = key;
     if (this.seek(key)) return this.page[this.index]?.key === key ? this.page[this.index]! : null;
     this.pageCount = PAGE_COUNT_MIN;

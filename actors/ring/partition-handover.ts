@@ -106,7 +106,7 @@ const READS_PER_KEY = 4;
  * The number of records that count as one unit of background work when they are offered and removed
  * together. Neither step reads their values.
  */
-const RECORDS_PER_UNIT = 16;
+const RECORDS_PER_UNIT = 32;
 
 export class PartitionHandover {
   private readonly options: PartitionHandoverOptions;

@@ -125,19 +125,22 @@ interface Batch {
 export const READ_COUNT_MAX = 4;
 const BATCH_BYTES_MAX = 256 * 1024;
 /**
- * The batch size while background work is fully throttled. A batch is merged in a single turn,
- * which delays requests.
+ * The size and the number of records at which a batch ends while background work is fully
+ * throttled. A batch is merged in a single turn, which delays requests. With smaller batches, most
+ * of the work would go into messages and fsyncs.
  */
-const BATCH_BYTES_MIN = 4 * 1024;
+const BATCH_BYTES_MIN = 64 * 1024;
+const BATCH_COUNT_MIN = 128;
 /** A batch uses at most this fraction of the mailbox, so that all batches in flight fit. */
 const MAILBOX_FRACTION = 1 / 8;
 /** The maximum number of records that are read for one batch. */
 const BATCH_COUNT_MAX = 4096;
 /**
  * The number of records in a batch that count as one unit of background work, because batches have
- * a low cost per record.
+ * a low cost per record. Requests are also slower until a ring change ends, because map writes then
+ * need a coordinator, so a transfer must make good progress even when it is fully throttled.
  */
-const RECORDS_PER_UNIT = 16;
+const RECORDS_PER_UNIT = 64;
 /** The timeout for a batch, which grows by the same amount after each consecutive timeout. */
 const REPLY_TIMEOUT_MS = 2000;
 const TIMEOUT_COUNT_MAX = 8;
@@ -358,6 +361,11 @@ export class Transfers {
     return Math.floor(Math.min(bytes, limits.mailboxBytesMax * MAILBOX_FRACTION));
   }
 
+  private batchCount({ nowMs }: Context): number {
+    const fraction = this.options.admission.fraction(nowMs);
+    return Math.max(BATCH_COUNT_MIN, Math.floor(BATCH_COUNT_MAX * fraction));
+  }
+
   private fail(context: Context, transfer: Transfer): void {
     this.counters.transferFailedCount++;
     transfer.state = 'waiting';
@@ -476,7 +484,7 @@ export class Transfers {
     const bytesLeft = Math.min(bytesMax, this.batchBytes(context));
     // The read is limited to about as many records as fit in the batch. Any extra records would
     // have to be read again for the next batch.
-    const countMax = Math.min(BATCH_COUNT_MAX, Math.ceil(bytesLeft / this.entryBytes));
+    const countMax = Math.min(this.batchCount(context), Math.ceil(bytesLeft / this.entryBytes));
     let bytes = 0;
     const through = this.walk.walk(partition, { after, through: null }, countMax, (entry) => {
       const { key, record } = entry;

@@ -56,12 +56,17 @@ export class SyncNode extends ReplicaMachine {
   readonly metadata = this.parts.metadata;
   readonly scrub: Scrub;
   readonly antiEntropy: AntiEntropy;
+  /** True while the node pretends that transfers are fetching all its partitions. */
+  isFilling = false;
 
   constructor(fixture: SyncFixture, options: ReplicaMachineOptions) {
     super(options);
     const shared = fixture.partOptions(this);
     this.scrub = new Scrub(shared);
-    this.antiEntropy = new AntiEntropy({ ...shared, transfers: { isFilling: () => false } });
+    this.antiEntropy = new AntiEntropy({
+      ...shared,
+      transfers: { isFilling: () => this.isFilling },
+    });
   }
 
   read(partition: PartitionId, key: RecordKey): StoredRecord {

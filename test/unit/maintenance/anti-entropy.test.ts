@@ -65,6 +65,20 @@ test('owners that hold the same send each other nothing but roots, and write not
   }
 });
 
+test('anti-entropy stops sending records to a node whose transfer has started', (t) => {
+  const fixture = new SyncFixture({ seed: 1 });
+  fill(fixture);
+  const [first] = fixture.owners(P);
+  for (const name of names.slice(1)) first!.remove(P, keyOf(name));
+  fixture.runUntil(() => fixture.counts().SyncLeaves !== undefined, 5_000);
+  first!.isFilling = true;
+  sweepAll(fixture);
+  t.deepEqual(fixture.keysSent(), []);
+  first!.isFilling = false;
+  sweepAll(fixture);
+  t.true(fixture.isConverged);
+});
+
 test('every node asks each of the others in turn, once in a period', (t) => {
   const fixture = new SyncFixture({ seed: 2, nodeCount: 4, antiEntropyMs: 1000 });
   fill(fixture, ['k']);
