@@ -17,7 +17,7 @@ export interface Digest {
 
 export const DIGEST_BYTES = 8;
 
-/** A scratch buffer for the last computed digest, so that comparisons do not allocate. */
+/** A scratch buffer for the last computed digest. */
 const halves = new Uint32Array(2);
 
 export function recordDigest(key: RecordKey, record: Uint8Array): Digest {
@@ -47,16 +47,4 @@ export function writeDigest(target: Uint8Array, offset: number, { high, low }: D
 export function readDigest(source: Uint8Array, offset: number): Digest {
   const view = new DataView(source.buffer, source.byteOffset + offset, DIGEST_BYTES);
   return { high: view.getUint32(0, true), low: view.getUint32(4, true) };
-}
-
-/** Returns true if the digest encoded in `source` at `offset` matches the record. */
-export function isDigestOf(
-  source: Uint8Array,
-  offset: number,
-  key: RecordKey,
-  record: Uint8Array,
-): boolean {
-  hashEntry(halves, key, record);
-  const view = new DataView(source.buffer, source.byteOffset + offset, DIGEST_BYTES);
-  return view.getUint32(0, true) === halves[0] && view.getUint32(4, true) === halves[1];
 }

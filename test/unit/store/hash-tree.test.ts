@@ -4,7 +4,6 @@ import type { RecordKey } from '../../../lib/core/base/address.ts';
 import {
   DIGEST_BYTES,
   digestBytes,
-  isDigestOf,
   isEqualDigest,
   recordDigest,
   writeDigest,
@@ -17,6 +16,7 @@ import {
   LEAVES_BYTES,
   leafOf,
 } from '../../../lib/core/store/hash-tree.ts';
+import { isDigestOfEntry } from '../../../lib/core/store/outline.ts';
 
 const keys = Array.from({ length: 2000 }, (_, index) => `\x05carts${index}` as RecordKey);
 
@@ -96,9 +96,9 @@ test('digests travel as eight bytes', (t) => {
   const [key] = keys;
   const record = bytesOf('r');
   bytes.set(digestBytes(key!, record), 2 * DIGEST_BYTES);
-  t.true(isDigestOf(bytes, 2 * DIGEST_BYTES, key!, record));
-  t.false(isDigestOf(bytes, DIGEST_BYTES, key!, record));
-  t.false(isDigestOf(bytes, 2 * DIGEST_BYTES, key!, bytesOf('s')));
+  t.true(isDigestOfEntry(bytes, 2 * DIGEST_BYTES, { key: key!, record }));
+  t.false(isDigestOfEntry(bytes, DIGEST_BYTES, { key: key!, record }));
+  t.false(isDigestOfEntry(bytes, 2 * DIGEST_BYTES, { key: key!, record: bytesOf('s') }));
 });
 
 test('every leaf has its share of the keys', (t) => {
