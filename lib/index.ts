@@ -128,7 +128,7 @@ export type { GroupedKey, ItemKey, Key } from './core/base/key.ts';
 export type { HistogramSample, MetricFamily, MetricSample } from './core/base/metric-text.ts';
 export type { Background } from './core/config/background.ts';
 export type { ClusterConfig } from './core/config/cluster-config.ts';
-export type { ClusterOptions } from './core/config/cluster-options.ts';
+export type { ClusterOptions, MigrationProgress } from './core/config/cluster-options.ts';
 export type { Durability } from './core/config/durability.ts';
 export type { Limits } from './core/config/limits.ts';
 export type { NodeConfig, NodeOptions } from './core/config/node-options.ts';

@@ -56,7 +56,7 @@ export type { Key } from './core/base/key.ts';
 export { Prng } from './core/base/prng.ts';
 export type { Background } from './core/config/background.ts';
 export type { ClusterConfig } from './core/config/cluster-config.ts';
-export type { ClusterOptions } from './core/config/cluster-options.ts';
+export type { ClusterOptions, MigrationProgress } from './core/config/cluster-options.ts';
 export type { Durability } from './core/config/durability.ts';
 export type { Limits } from './core/config/limits.ts';
 export type { NodeOptions } from './core/config/node-options.ts';

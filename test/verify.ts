@@ -49,6 +49,11 @@ const rows: readonly (readonly [name: string, description: string, ...program: s
     'test/helpers/follow/follow-kills-command.ts',
   ],
   [
+    'migration-kills',
+    'kill processes during a store migration',
+    'test/helpers/migration/migration-kills-command.ts',
+  ],
+  [
     'disk-faults',
     'make real file systems fail (needs root)',
     'test/helpers/disks/disk-faults-command.ts',

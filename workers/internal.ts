@@ -20,6 +20,7 @@ export {
   UNFINISHED_FILE,
 } from './directory/directory-names.ts';
 export { directoryOfNode, locateNode } from './directory/node-location.ts';
+export { lacksMigrationSpace } from './directory/pending-migrations.ts';
 export { isServed } from './directory/socket-path.ts';
 export { listWithoutSystemEntries } from './directory/system-entries.ts';
 export { lockBackupCopy } from './follow/backup-copy.ts';

@@ -15,6 +15,7 @@ import { noFaults } from '../serve/faults.ts';
 import { openOwnCluster } from '../serve/own-cluster.ts';
 import { ExitStatus, InputError, inputErrorOf } from '../terminal/exit.ts';
 import { remarkOnLostData } from '../terminal/lost-data.ts';
+import { remarkOnMigration } from '../terminal/migration-progress.ts';
 import { plural } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import { useOrCopy } from '../terminal/use-or-copy.ts';
@@ -143,7 +144,11 @@ async function writeTables(
   target: string,
   { output, signal }: Terminal,
 ): Promise<void> {
-  await using cluster = await openOwnCluster({ dataDir: directory, seed: 1 });
+  await using cluster = await openOwnCluster({
+    dataDir: directory,
+    seed: 1,
+    overrides: remarkOnMigration(output),
+  });
   remarkOnLostData(cluster, output);
   const service = new DynamoService(cluster, noFaults);
   const caller = new ServiceCaller(service, signal);

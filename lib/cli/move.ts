@@ -19,6 +19,7 @@ import { MoveRejectedError, type TableMove } from '../move/table-move.ts';
 import { openOwnCluster, serve } from '../serve/own-cluster.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { remarkOnLostData } from '../terminal/lost-data.ts';
+import { remarkOnMigration } from '../terminal/migration-progress.ts';
 import { type Output, round } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
@@ -46,7 +47,11 @@ export async function move(
   }
   surveyDataDirectory(given.data);
   const source = realpathSync(given.data);
-  await using cluster = await openOwnCluster({ dataDir: given.data, seed: 1 });
+  await using cluster = await openOwnCluster({
+    dataDir: given.data,
+    seed: 1,
+    overrides: remarkOnMigration(terminal.output),
+  });
   remarkOnLostData(cluster, terminal.output);
   await using server = await serve(cluster, { port: 0 });
   const work = run({ names, from: server.url, source, to }, given, terminal);

@@ -11,6 +11,7 @@ import { REDIS_PORT } from '../serve/ports.ts';
 import { ExitStatus, InputError } from '../terminal/exit.ts';
 import { listen, remarkOnQuorums } from '../terminal/listen.ts';
 import { remarkOnLostData } from '../terminal/lost-data.ts';
+import { remarkOnMigration } from '../terminal/migration-progress.ts';
 import { type ClusterArguments, clusterLine } from '../terminal/options.ts';
 import { openPage } from '../terminal/page.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
@@ -57,7 +58,7 @@ export async function serveCluster(
     dataDir: data,
     isInMemory: memory,
     seed: given.seed,
-    overrides,
+    overrides: { ...overrides, ...remarkOnMigration(output) },
     ...timeouts,
   });
   remarkOnLostData(cluster, output);

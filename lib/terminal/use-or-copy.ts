@@ -9,6 +9,7 @@ import {
   copyDirectory,
   isExpiringBackup,
   isWritable,
+  lacksMigrationSpace,
   lockBackupCopy,
 } from '../../workers/internal.ts';
 import { isRingletError, quote } from '../core/errors.ts';
@@ -33,7 +34,9 @@ export async function useOrCopy<T>(
   const held = await lockBackupCopy(directory);
   // Opening a timestamped backup would exempt it from retention.
   const isBackup = isExpiringBackup(directory);
-  if (held === null && !isBackup && isWritable(directory)) {
+  const isOpenable = held === null && !isBackup && isWritable(directory);
+  const isTooFull = isOpenable && lacksMigrationSpace(directory);
+  if (isOpenable && !isTooFull) {
     try {
       return await work(directory, false);
     } catch (error) {
@@ -43,10 +46,11 @@ export async function useOrCopy<T>(
     }
   }
   const copy = await copyDirectory(directory, terminal.signal, parent).finally(() => held?.close());
+  const obstacle = isTooFull ? 'has no space for its migration' : 'is in use or read-only';
   const reason = isBackup
     ? 'is a backup'
     : held === null
-      ? 'is in use or read-only'
+      ? obstacle
       : 'belongs to a continuous backup';
   terminal.output.remark(
     `The data directory ${reason}, so the data is read from a temporary copy.`,

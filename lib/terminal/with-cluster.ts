@@ -8,6 +8,7 @@ import type { ClusterOptions } from '../index.ts';
 import { Cluster, isRingletError } from '../index.ts';
 import { errorLine } from './exit.ts';
 import { remarkOnLostData } from './lost-data.ts';
+import { remarkOnMigration } from './migration-progress.ts';
 import type { Output } from './output.ts';
 import { remarkOnIgnoredZones } from './zones.ts';
 
@@ -41,7 +42,11 @@ export async function withCluster<T>(
   // If an application hosts the shared directory, the command joins only as a client process. It
   // never takes over the nodes, even if the application exits first.
   const isClientProcess = shared && dataDir !== undefined && (await hasHostProcess(dataDir));
-  const cluster = await Cluster.open(isClientProcess ? { ...options, host: false } : options);
+  const cluster = await Cluster.open({
+    ...remarkOnMigration(output),
+    ...options,
+    ...(isClientProcess && { host: false }),
+  });
   remarkOnLostData(cluster, output);
   remarkOnIgnoredZones(options, cluster.config, output);
   const close = () =>

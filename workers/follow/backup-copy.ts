@@ -177,7 +177,7 @@ export class BackupCopy {
       // A different commit number means that the end of the WAL was corrupt. The node stays out of
       // the manifest and is copied again.
       if (commitNumber !== node.position.commitNumber) continue;
-      this.add({ ...node, blockBytes: store.blockBytes, logBytes: 0 });
+      this.add({ ...node, fileBytes: store.fileBytes, blockBytes: 0, logBytes: 0 });
     }
   }
 

@@ -1,12 +1,13 @@
 /**
- * The files of one node in a copy of a continuous backup: the store file with its block file, one
+ * The files of one node in a copy of a continuous backup: the store file, one
  * write-ahead log (WAL) with the commits since the last checkpoint, and a high-water mark. They are
  * sealed like the files of a one-time backup (`workers/store/store-backup.ts`).
  *
  * The store file is copied from the source once. After that, the source's new commits are appended
  * to the copy's WAL. A checkpoint applies that WAL to the store's tables and deletes it, which
  * bounds its size and the memory needed to open the backup. It works by opening and closing the
- * copied store, so it runs the store's normal crash recovery.
+ * copied store, so it runs the store's normal crash recovery, and migrates a store that an earlier
+ * release has written.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -46,6 +47,10 @@ export class CopiedStore {
     this.seed = seedOf(clusterId, id);
   }
 
+  get fileBytes(): number {
+    return sizeOf(this.files.storePath);
+  }
+
   get blockBytes(): number {
     return sizeOf(this.blocksPath);
   }
@@ -70,14 +75,13 @@ export class CopiedStore {
     removeTruncatedWal(files.storePath, copied.walCheckpoint);
     fs.rmSync(files.markPath);
     const incarnation = await finalizeCopy(files, 0);
-    // The checkpoint also upgrades a file from an earlier release to the format that has a WAL.
     const commitNumber = await this.checkpoint(incarnation);
     const position = { commitNumber, incarnation, row: null };
     const { id } = this;
     return {
       id,
       incarnation,
-      blockBytes: this.blockBytes,
+      fileBytes: this.fileBytes,
       logBytes: 0,
       salt: drawSalt(),
       position,
@@ -152,10 +156,18 @@ export class CopiedStore {
    * Checks the copied files against the manifest. Returns `opened` if a cluster has used the store,
    * and `corrupt` if a file is missing or truncated.
    */
-  verify({ incarnation, logBytes, blockBytes = 0 }: CopiedNode): 'intact' | 'opened' | 'corrupt' {
+  verify({
+    incarnation,
+    logBytes,
+    fileBytes = 0,
+    blockBytes = 0,
+  }: CopiedNode): 'intact' | 'opened' | 'corrupt' {
     const mark = HighWaterMarkFile.peek(this.files.markPath);
     if (mark !== null && mark.incarnation !== incarnation) return 'opened';
-    const hasFullLength = sizeOf(this.logPath) >= logBytes && this.blockBytes >= blockBytes;
+    const hasFullLength =
+      sizeOf(this.logPath) >= logBytes &&
+      this.fileBytes >= fileBytes &&
+      this.blockBytes >= blockBytes;
     const isWhole = mark !== null && hasFullLength && fs.existsSync(this.files.storePath);
     return isWhole ? 'intact' : 'corrupt';
   }

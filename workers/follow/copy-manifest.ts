@@ -23,7 +23,9 @@ export interface CopiedNode {
   readonly id: string;
   /** The incarnation of the copied store. It changes if a cluster opens the copy. */
   readonly incarnation: number;
-  /** The size of the copy's block file. @default 0 */
+  /** The size of the copy's store file. Earlier releases did not record it. @default 0 */
+  readonly fileBytes?: number;
+  /** The size of the block file, if the copy still has store format 5. @default 0 */
   readonly blockBytes?: number;
   /** The size of the copy's WAL. `salt` is the salt of its rows. */
   readonly logBytes: number;

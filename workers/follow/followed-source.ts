@@ -8,7 +8,6 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { messageOf } from '../../lib/core/errors.ts';
 import { encodeMembershipState } from '../../lib/core/ring/membership-codec.ts';
 import type { ClusterFile } from '../directory/cluster-file.ts';
 import { type FoundCluster, searchCluster } from '../directory/cluster-search.ts';
@@ -16,10 +15,14 @@ import { noClusterError } from '../directory/directory-error.ts';
 import { isWritable, MARKS_DIRECTORY, storeFilesIn } from '../directory/directory-names.ts';
 import { locateNode } from '../directory/node-location.ts';
 import { hostTime } from '../system/host-time.ts';
-import { renameFile } from '../system/rename-file.ts';
 import { sha256 } from '../system/sha256.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
-import { type ReplicationSlot, SLOT_AGE_MS_MAX, SLOT_PREFIX } from '../wal/replication-slots.ts';
+import {
+  type ReplicationSlot,
+  SLOT_AGE_MS_MAX,
+  SLOT_PREFIX,
+  writeSlotFile,
+} from '../wal/replication-slots.ts';
 import { FatalBackupError } from './fatal-backup-error.ts';
 
 /**
@@ -155,7 +158,7 @@ export class FollowedSource {
     const due = slotPaths.filter(
       (file) => !isKnown || slot.copying !== null || !fs.existsSync(file),
     );
-    const failed = due.flatMap((file) => replaceFile(file, text) ?? []);
+    const failed = due.flatMap((file) => writeSlotFile(file, text) ?? []);
     if (!isKnown) this.written = { text, renewalMs: hostTime.wallMs + RENEWAL_MS };
     return failed.length < slotPaths.length ? null : (failed[0] ?? 'no directory is available');
   }
@@ -170,20 +173,4 @@ export function describeMembers(cluster: ClusterFile): string {
   const ring = membership && Buffer.from(encodeMembershipState(membership)).toString('base64');
   const named = members.map(({ address, id, weight, rack }) => [address, id, weight, rack]);
   return sha256(JSON.stringify([named, nextAddress, ring, cover])).toString('hex', 0, 16);
-}
-
-/** Atomically replaces a file. Returns the error message, or `null` on success. */
-function replaceFile(file: string, text: string): string | null {
-  const unfinished = path.join(path.dirname(file), `new-${path.basename(file)}`);
-  try {
-    fs.rmSync(unfinished, { force: true });
-    // The file is world-readable because the application may run as another user. The directory's
-    // mode excludes everyone else.
-    fs.writeFileSync(unfinished, text, { flag: 'wx' });
-    fs.chmodSync(unfinished, 0o644);
-    renameFile(unfinished, file);
-    return null;
-  } catch (error) {
-    return messageOf(error);
-  }
 }

@@ -21,10 +21,12 @@ import type { NodeTask, Peers, StoreSettings, ThreadNotice } from '../transport/
 import { DiskRetries } from './disk-retries.ts';
 import { canHaveAllWrites, isDiskError, isStoreLoss, type StartedNode } from './first-start.ts';
 import type { HostedNode, HostParts } from './host-state.ts';
+import type { StoreMigrations } from './store-migrations.ts';
 import { isThreadGone, type Thread } from './thread-fleet.ts';
 
 interface NodeSupervisorOptions extends HostParts {
   readonly storeSettings: Partial<StoreSettings>;
+  readonly migrations: StoreMigrations;
   readonly memory: SharedMemory | null;
   /**
    * Returns what a starting node must know about the ring: the latest membership, and whether
@@ -119,26 +121,30 @@ export class NodeSupervisor {
   }
 
   private async startLife(address: ActorAddress, life: number, peers: Peers): Promise<StartedNode> {
-    const { nodes, threads, phase, directory, memory, redundancy } = this.options;
+    const { nodes, threads, phase, directory, memory, redundancy, migrations } = this.options;
     const node = nodes.get(address);
     const { threadIndex } = node;
     await threads.settled(threadIndex);
     this.checkLife(node, life);
     if (threads.get(threadIndex) === undefined) threads.start(threadIndex);
     const thread = this.threadOf(address);
+    const store = { node: this.taskOf(address, node), isSuspect: node.isSuspect, peers };
+    const corruption = await migrations.migrate(thread, store, () => this.checkLife(node, life));
+    // The nodes of a cluster start together, because each asks its peers whether it has lost data.
+    if (phase.current === 'opening') await migrations.settled;
+    this.checkLife(node, life);
     const { latest, areTransfersPaused } = this.options.ring();
     const disk = diskOf(
       latest.ring.members.find((one) => one.address === address) ?? { rack: null },
     );
     const started = thread.control.call('startNode', {
-      node: this.taskOf(address, node),
+      ...store,
+      corruption,
       membership: { state: latest, plan: [] },
       arePaused: areTransfersPaused,
       down: this.downNodes.filter((other) => other !== address),
-      isSuspect: node.isSuspect,
       isBehind: disk !== null && redundancy.mustCatchUp(disk),
       isFounding: phase.current === 'opening' && directory.isNew,
-      peers,
       life,
       memory,
     });

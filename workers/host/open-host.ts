@@ -35,6 +35,7 @@ import { awaitLeases } from '../transport/cache/lease.ts';
 import type { RequestLatencies } from '../transport/request-latencies.ts';
 import type { ThreadStats } from '../transport/thread-messages.ts';
 import { warnOfListenerError } from './listener-errors.ts';
+import { StoreMigrations } from './store-migrations.ts';
 import { type HostExperiment, ThreadHost } from './thread-host.ts';
 import { endWorkers, startWorkers, type ThreadWorker } from './thread-worker.ts';
 
@@ -224,6 +225,7 @@ export async function startHost(
       membership,
       directory,
       onEvent,
+      migrations: new StoreMigrations(options.onMigrationProgress),
       experiment,
       workers,
     });

@@ -65,6 +65,7 @@ import { HostNetwork } from './host-network.ts';
 import { HostRing, isKnownToMembers } from './host-ring.ts';
 import { HostedNodes, HostPhase } from './host-state.ts';
 import { NodeSupervisor } from './node-supervisor.ts';
+import type { StoreMigrations } from './store-migrations.ts';
 import { ThreadFleet } from './thread-fleet.ts';
 import type { ThreadWorker } from './thread-worker.ts';
 
@@ -74,6 +75,7 @@ interface ThreadHostOptions {
   readonly membership: MembershipState;
   readonly directory: DataDirectory;
   readonly onEvent: (event: HostEvent) => void;
+  readonly migrations: StoreMigrations;
   readonly experiment: HostExperiment;
   /** Workers that were started in advance, which the `ThreadFleet` uses for its threads. */
   readonly workers: ThreadWorker[];
@@ -181,6 +183,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     this.supervisor = new NodeSupervisor({
       ...shared,
       memory,
+      migrations: options.migrations,
       storeSettings: experiment.storeSettings ?? {},
       ring: () => this.ring,
       onStatus: (address, status, reason) => this.onStatus(address, status, reason),

@@ -3,7 +3,7 @@
  * command that only reads can open the copy instead.
  *
  * Invariants:
- * 1. The source is not modified, and its owner is not disturbed.
+ * 1. The source's stores are not modified, and its owner never waits.
  * 2. Each node's files are a consistent snapshot, but different nodes are copied at different
  *    times. A reader must therefore compare all replicas of a record.
  */

@@ -14,11 +14,8 @@ import { describeNames } from '../../lib/core/base/key.ts';
 import { decodeVersionSet, expiryOf, siblingCount } from '../../lib/core/clock/version-set.ts';
 import {
   bySpace,
-  type KeyspaceId,
-  keyspaceIdOf,
   partitionOfKeyspace,
   type SpaceName,
-  spaceNames,
   spaceOf,
 } from '../../lib/core/store/keyspace-id.ts';
 import { isRemoval } from '../../lib/core/store/layers.ts';
@@ -27,15 +24,13 @@ import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import { LegacyReader } from '../store/legacy/legacy-reader.ts';
 import { checkPages } from '../store/store-file.ts';
 import { formatOf, STORE_FORMAT_VERSION } from '../store/store-format.ts';
+import { readTables } from '../store/tables/read-tables.ts';
 import { RecordTables, type TableChange } from '../store/tables/record-tables.ts';
 import { replay, type WalContent } from '../wal/wal-replay.ts';
 import type { WalRow } from '../wal/write-ahead-log.ts';
 
 /** The number of rows to read between checks of the abort signal. */
 const SLICE_COUNT = 4096;
-
-/** The number of records that are read at a time. Each may have several megabytes. */
-const PAGE_COUNT = 32;
 
 /** The maximum number of corrupt rows that are listed by key. Further ones are only counted. */
 const NAMED_COUNT_MAX = 20;
@@ -136,24 +131,6 @@ export async function readContent(
     maps: versions.namesOf('map').map(([map, count]) => ({ map, count })),
     transactionCount,
   };
-}
-
-function* readTables(tables: RecordTables): Generator<TableChange> {
-  for (const space of spaceNames) {
-    let partition = tables.nextPartition(space, null);
-    for (; partition !== null; partition = tables.nextPartition(space, partition)) {
-      yield* readKeyspace(tables, keyspaceIdOf(space, partition));
-    }
-  }
-}
-
-function* readKeyspace(tables: RecordTables, keyspaceId: KeyspaceId): Generator<TableChange> {
-  for (let after: RecordKey | null = null; ; ) {
-    const page = tables.withValues(keyspaceId, tables.entries(keyspaceId, after, PAGE_COUNT));
-    for (const { key, record } of page) yield { keyspaceId, key, record };
-    if (page.length < PAGE_COUNT) return;
-    after = page.at(-1)!.key;
-  }
 }
 
 async function readSpaces(

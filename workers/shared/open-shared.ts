@@ -51,6 +51,7 @@ import { findOwner, findSharing, lockedError } from '../directory/directory-lock
 import { checkName, isWritable, prepareDirectory } from '../directory/directory-names.ts';
 import { searchQuietly } from '../directory/hold-cluster.ts';
 import { findMatchingCluster, givenDirectories } from '../directory/matching-cluster.ts';
+import { migrationStateOf } from '../directory/pending-migrations.ts';
 import { realPathOf } from '../directory/real-paths.ts';
 import { findSocket, findSocketUser, isServed } from '../directory/socket-path.ts';
 import { hostClosedError } from '../host/host-state.ts';
@@ -383,7 +384,6 @@ class SharedDirectory implements ItemSource {
   private async find(endMs: number): Promise<Backend> {
     const { options } = this;
     const former = this.latest?.endpoint ?? null;
-    const timeoutMs = options.controlTimeoutMs ?? CONTROL_TIMEOUT_MS;
     if (this.others.length > 0) await probeCluster([this.directory, ...this.others]);
     for (;;) {
       if (this.isClosed) throw hostClosedError();
@@ -392,13 +392,7 @@ class SharedDirectory implements ItemSource {
       // The socket is tried before the lock, because an attempt to lock a directory that is in use
       // blocks this thread.
       this.hostUser = findSocketUser(directory) ?? this.hostUser;
-      const client = InProcessHost.isIn(directory)
-        ? null
-        : await ProcessClient.join(directory, timeoutMs, {
-            mayHost: this.mayTakeOver,
-            ageMs: hostTime.nowMs - this.openedMs,
-            signal: this.closing.signal,
-          });
+      const client = InProcessHost.isIn(directory) ? null : await this.join(directory);
       // Another cluster object in this process may have become the host in the meantime, and is
       // reached without a socket.
       if (InProcessHost.isIn(directory)) client?.close();
@@ -417,6 +411,25 @@ class SharedDirectory implements ItemSource {
       if (!isRingletError(found, 'RINGLET_DATADIR_LOCKED')) throw found;
       this.checkMayWait(found, endMs);
       await hostTime.sleep(POLL_MS);
+    }
+  }
+
+  /** Connects to the host process. The timeout is extended while that process migrates stores. */
+  private async join(directory: string): Promise<ProcessClient | null> {
+    const timeoutMs = this.options.controlTimeoutMs ?? CONTROL_TIMEOUT_MS;
+    for (let lastState = ''; ; ) {
+      try {
+        return await ProcessClient.join(directory, timeoutMs, {
+          mayHost: this.mayTakeOver,
+          ageMs: hostTime.nowMs - this.openedMs,
+          signal: this.closing.signal,
+        });
+      } catch (error) {
+        if (!isRingletError(error, 'RINGLET_TIMEOUT')) throw error;
+        const state = migrationStateOf(directory);
+        if (state === lastState) throw error;
+        lastState = state;
+      }
     }
   }
 

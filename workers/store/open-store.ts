@@ -39,6 +39,7 @@ import {
 } from './store-file.ts';
 import { formatOf, STORE_FORMAT_VERSION } from './store-format.ts';
 import { checkLastSession, StoreSession } from './store-session.ts';
+import { readTables } from './tables/read-tables.ts';
 import { RecordTables } from './tables/record-tables.ts';
 
 export type { NodeStore, NodeStoreOptions };
@@ -135,6 +136,10 @@ function recoverStore(
       buffer.endRow();
       reportProgress();
     });
+    // The high-water mark file records the corruption that an earlier session found. If that file
+    // is missing, as after `ringlet recover`, all rows are checked instead.
+    if (report === null && mark.stored === null)
+      for (const _ of readTables(tables)) reportProgress();
     const openReport =
       report ?? checkLastSession(options, meta, session.mark, { lastNumber, damagedCount });
     removeBlockFile(options.path);

@@ -3,17 +3,19 @@
  * in other processes, and the backup of a stopped node.
  *
  * Invariants:
- * 1. The source is not modified, and the process that has it open is not disturbed.
+ * 1. The source's files are not modified, and the process that has them open never waits.
  * 2. A copy that {@link copyStore} reports as consistent is a state that the store really had, even
  *    if a process was writing to it.
  */
 import fs from 'node:fs';
+import path from 'node:path';
 import { codeOf } from '../../lib/core/errors.ts';
 import type { HighWaterMark } from '../../lib/core/store/opening.ts';
 import { copyChangingFile } from '../system/copy-file.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
 import { blocksSuffix, contentSuffixes, logSuffixes } from '../wal/file-names.ts';
 import { ROW_HEAD_BYTES } from '../wal/log-file.ts';
+import { holdStoreFiles } from '../wal/replication-slots.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import { readPart, type WalCheckpoint } from './sqlite-wal.ts';
 
@@ -38,7 +40,7 @@ export interface StoreCopy {
   /** The last checkpoint of SQLite's WAL, as recorded in the high-water mark file. */
   readonly walCheckpoint: WalCheckpoint | null;
   /**
-   * The combined size of the SQLite file and the block file, or `null` if the SQLite file is
+   * The combined size of the SQLite file and any block file, or `null` if the SQLite file is
    * missing. `logBytes` is the same for all WAL files.
    */
   readonly fileBytes: number | null;
@@ -55,7 +57,10 @@ export interface StoreCopy {
  * The mark is copied first, because it must not be ahead of the store. The WAL files are copied
  * last, so they still have any records that were flushed during the copy. Records can be missing
  * only if a WAL file was reused, which changes its header and causes a retry. For the same reason,
- * the blocks are copied after the files that refer to them.
+ * the block file of format 5 is copied after the files that refer to it.
+ *
+ * A busy store checkpoints more often than a large file can be copied. If the first attempt fails, a
+ * replication slot therefore asks the store to postpone its checkpoints.
  *
  * @param signal Aborts the copy between two attempts.
  * @param suffixes The files to copy. Defaults to all files that hold data.
@@ -66,29 +71,43 @@ export async function copyStore(
   signal?: AbortSignal,
   suffixes: readonly string[] = contentSuffixes,
 ): Promise<StoreCopy> {
-  for (let attempt = 1; ; attempt++) {
-    signal?.throwIfAborted();
-    const state = stateOf(source.storePath);
-    const hasMark = (await copyFile(source.markPath, target.markPath)) !== null;
-    const sizes = new Map<string, number>();
-    for (const suffix of suffixes) {
-      const size = await copyFile(source.storePath + suffix, target.storePath + suffix);
-      if (size !== null) sizes.set(suffix, size);
+  let release: (() => void) | undefined;
+  try {
+    for (let attempt = 1; ; attempt++) {
+      signal?.throwIfAborted();
+      const copy = await copyOnce(source, target, suffixes);
+      if (copy.isConsistent || attempt === COPY_ATTEMPTS) return copy;
+      release ??= holdStoreFiles(source.markPath, path.basename(source.storePath, '.db'));
     }
-    const isConsistent = stateOf(source.storePath) === state;
-    if (!isConsistent && attempt < COPY_ATTEMPTS) continue;
-    const fileBytes = sizes.has('') ? sizes.get('')! + (sizes.get(blocksSuffix) ?? 0) : null;
-    const logs = ['-wal', ...logSuffixes].flatMap((suffix) => sizes.get(suffix) ?? []);
-    const mark = hasMark ? HighWaterMarkFile.read(target.markPath) : null;
-    return {
-      mark: mark?.stored ?? null,
-      markOf: (incarnation) => mark?.markOf(incarnation) ?? null,
-      walCheckpoint: mark?.walCheckpoint ?? null,
-      fileBytes,
-      logBytes: logs.length === 0 ? null : logs.reduce((sum, size) => sum + size, 0),
-      isConsistent,
-    };
+  } finally {
+    release?.();
   }
+}
+
+async function copyOnce(
+  source: StoreFiles,
+  target: StoreFiles,
+  suffixes: readonly string[],
+): Promise<StoreCopy> {
+  const state = stateOf(source.storePath);
+  const hasMark = (await copyFile(source.markPath, target.markPath)) !== null;
+  const sizes = new Map<string, number>();
+  for (const suffix of suffixes) {
+    const size = await copyFile(source.storePath + suffix, target.storePath + suffix);
+    if (size !== null) sizes.set(suffix, size);
+  }
+  const isConsistent = stateOf(source.storePath) === state;
+  const fileBytes = sizes.has('') ? sizes.get('')! + (sizes.get(blocksSuffix) ?? 0) : null;
+  const logs = ['-wal', ...logSuffixes].flatMap((suffix) => sizes.get(suffix) ?? []);
+  const mark = hasMark ? HighWaterMarkFile.read(target.markPath) : null;
+  return {
+    mark: mark?.stored ?? null,
+    markOf: (incarnation) => mark?.markOf(incarnation) ?? null,
+    walCheckpoint: mark?.walCheckpoint ?? null,
+    fileBytes,
+    logBytes: logs.length === 0 ? null : logs.reduce((sum, size) => sum + size, 0),
+    isConsistent,
+  };
 }
 
 /**

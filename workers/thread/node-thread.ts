@@ -27,6 +27,7 @@ import type { TransferAction } from '../../lib/core/runtime/transfer.ts';
 import { TurnRunner } from '../../lib/core/runtime/turn.ts';
 import { createMemoryImage, type MemoryImage } from '../../lib/core/store/memory-store.ts';
 import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-store.ts';
+import { migrateStore } from '../store/legacy/migration.ts';
 import type { NodeStore, NodeStoreOptions } from '../store/open-store.ts';
 import {
   clearTimeout,
@@ -46,6 +47,8 @@ import {
   type NodeState,
   PROGRESS,
   type StoreFiles,
+  type StoreProgress,
+  type StoreStart,
   type ThreadNotice,
   type ThreadStats,
   type ThreadTask,
@@ -53,7 +56,7 @@ import {
 import { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 import { MailboxRouter } from './mailbox-router.ts';
 import { stateOf, statsOf } from './node-stats.ts';
-import { nodeOf, openNode } from './open-node.ts';
+import { type NodeEnvironment, nodeOf, openNode, storeOptionsFor } from './open-node.ts';
 import { listReplicas } from './replica-listing.ts';
 import { RingNotifier } from './ring-notifier.ts';
 import { StoreBackups } from './store-backups.ts';
@@ -96,6 +99,7 @@ export class NodeThread {
    */
   private readonly lives = new Map<ActorAddress, number>();
   private readonly verdicts: VerdictCollector;
+  private readonly migrations = new Map<ActorAddress, Generator<StoreProgress, string | null>>();
   private readonly backups = new StoreBackups();
   private readonly fsyncScheduler = new FsyncScheduler();
   /**
@@ -145,6 +149,7 @@ export class NodeThread {
   // ------------------------------------------------------ Starting, stopping and controlling nodes
 
   killNode(address: ActorAddress): void {
+    this.endMigration(address);
     const cell = this.runner.get(address);
     if (cell === undefined) return;
     this.runner.remove(address);
@@ -159,17 +164,7 @@ export class NodeThread {
     const { address } = start.node;
     this.killNode(address);
     const random = this.random.split(`${start.node.id} ${this.random.uint32()}`);
-    const { store, actor } = openNode(start, random, {
-      task: this.task,
-      rings: this.rings,
-      needsOtherThread: (other) => !this.router.isLocal(other),
-      fsyncScheduler: this.fsyncScheduler,
-      onProgress: this.reportProgress,
-      storeOptions: {
-        ...(this.task.config.threads === 0 && { image: this.imageOf(address) }),
-        ...this.storeOptionsOf(address),
-      },
-    });
+    const { store, actor } = openNode(start, random, this.environmentOf(address));
     actor.pauseTransfers(start.arePaused);
     const { limits } = this.task.config;
     this.runner.add(new NodeCell({ address, actor, store, random, limits }));
@@ -180,6 +175,38 @@ export class NodeThread {
     // that the host gave it, and those peers may be starting too.
     const state = { ...stateOf(this.cell(address), start.life), downPeers: [] };
     return { address, open: store.openReport, state, ring: actor.gossip.record.state };
+  }
+
+  private environmentOf(address: ActorAddress): NodeEnvironment {
+    return {
+      task: this.task,
+      rings: this.rings,
+      needsOtherThread: (other) => !this.router.isLocal(other),
+      fsyncScheduler: this.fsyncScheduler,
+      onProgress: this.reportProgress,
+      storeOptions: {
+        ...(this.task.config.threads === 0 && { image: this.imageOf(address) }),
+        ...this.storeOptionsOf(address),
+      },
+    };
+  }
+
+  /** Runs the next step of migrating a node's store. The node is killed first if it is running. */
+  advanceMigration(start: StoreStart): IteratorResult<StoreProgress, string | null> {
+    const { address } = start.node;
+    if (!this.migrations.has(address)) {
+      this.killNode(address);
+      const options = storeOptionsFor(start, this.random, this.environmentOf(address));
+      this.migrations.set(address, migrateStore(options));
+    }
+    return this.migrations.get(address)!.next();
+  }
+
+  /** Releases the files of a migration, and cancels it unless it is complete. */
+  endMigration(address: ActorAddress): void {
+    const migration = this.migrations.get(address);
+    this.migrations.delete(address);
+    migration?.return(null);
   }
 
   private imageOf(address: ActorAddress): MemoryImage {
@@ -520,6 +547,7 @@ export class NodeThread {
       this.task.noticePort.close();
     };
     setImmediate(() => setImmediate(closePorts));
+    for (const address of this.migrations.keys()) this.endMigration(address);
     this.closeStores();
   }
 

@@ -10,7 +10,7 @@ import type { RingCache } from '../../lib/core/ring/ring-cache.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import { lossOf, mayBeCorrupt } from '../../lib/core/store/opening.ts';
 import { type NodeStore, type NodeStoreOptions, openNodeStore } from '../store/open-store.ts';
-import type { NodeStart, ThreadTask } from '../transport/thread-messages.ts';
+import type { NodeStart, StoreStart, ThreadTask } from '../transport/thread-messages.ts';
 import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 
 /**
@@ -20,7 +20,7 @@ import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 const SCRUB_DELAY_MS = 1000;
 
 /** The dependencies that a node gets from its thread. */
-interface NodeEnvironment {
+export interface NodeEnvironment {
   readonly task: ThreadTask;
   readonly rings: RingCache;
   /** Returns true if the given node runs on another thread. */
@@ -47,7 +47,7 @@ export function openNode(
   const { down, isFounding, membership } = start;
   const { address } = start.node;
   const { task, rings, needsOtherThread } = environment;
-  const store = openStore(start, random, environment);
+  const store = openNodeStore(storeOptionsFor(start, random, environment));
   const ownLoss = lossOf(store.openReport, isFounding);
   const loss = ownLoss === 'nothing' && start.isBehind ? 'copies' : ownLoss;
   const found = { down, isFounding, loss, mayBeCorrupt: mayBeCorrupt(store.openReport) };
@@ -65,13 +65,13 @@ export function openNode(
   }
 }
 
-function openStore(
-  { node, peers, isSuspect }: NodeStart,
+export function storeOptionsFor(
+  { node, peers, isSuspect, corruption = null }: StoreStart,
   random: Prng,
   { task, fsyncScheduler, onProgress, storeOptions }: NodeEnvironment,
-): NodeStore {
+): NodeStoreOptions {
   const { config, clusterId, bootId } = task;
-  return openNodeStore({
+  return {
     path: node.storePath,
     markPath: node.markPath,
     note: node.note,
@@ -87,8 +87,9 @@ function openStore(
     isSuspect,
     onProgress,
     fsyncScheduler,
+    corruption,
     ...storeOptions,
-  });
+  };
 }
 
 /** Returns the node actor inside a cell, which is the runtime's container for one running node. */

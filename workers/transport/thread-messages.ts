@@ -114,6 +114,8 @@ export interface NodeStart {
   readonly down: readonly ActorAddress[];
   /** True if the store's last session ended with a disk error, so its file must be checked. */
   readonly isSuspect: boolean;
+  /** The corruption that has prevented the migration of the store. @default none */
+  readonly corruption?: string | null;
   /**
    * True if the cluster may have acknowledged writes that reached no node on this node's disk. The
    * node then first runs anti-entropy on all partitions to fetch them.
@@ -127,6 +129,9 @@ export interface NodeStart {
    */
   readonly memory: SharedMemory | null;
 }
+
+/** The part of a node's start that is needed to open or migrate its store. */
+export type StoreStart = Pick<NodeStart, 'node' | 'peers' | 'isSuspect' | 'corruption'>;
 
 /** The result of starting a node. */
 export interface NodeStartReport {

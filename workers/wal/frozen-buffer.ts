@@ -1,5 +1,5 @@
 /**
- * A frozen write buffer (an immutable memtable) that is being flushed to a sorted run or to the
+ * A frozen write buffer (an immutable memtable) that is being flushed to the
  * ordered tables. It accepts no more puts, and tracks how far the flush has come.
  *
  * Invariant: slices are sorted by keyspace ID and key, so a flush touches each page of a table only
@@ -75,7 +75,7 @@ export class FrozenBuffer {
    * Returns the next records to flush, at least one and at most `countMax`. It does not advance the
    * position, because their transaction may still fail.
    */
-  slice(countMax: number, bytesMax = SLICE_BYTES_MAX): LogRecord[] {
+  slice(countMax: number): LogRecord[] {
     const slice: LogRecord[] = [];
     let bytes = 0;
     let keyIndex = this.keyIndex;
@@ -83,7 +83,7 @@ export class FrozenBuffer {
       const keyspaceId = this.keyspaceIds[index]!;
       const keys = this.keysAt(index);
       for (let key = keys.at(keyIndex); key !== undefined; key = keys.at(++keyIndex)) {
-        if (slice.length >= countMax || bytes >= bytesMax) return slice;
+        if (slice.length >= countMax || bytes >= SLICE_BYTES_MAX) return slice;
         const record = this.buffer.get(keyspaceId, key)!;
         slice.push({ keyspaceId, key, record });
         bytes += record.length;
@@ -91,11 +91,6 @@ export class FrozenBuffer {
       keyIndex = 0;
     }
     return slice;
-  }
-
-  /** Returns all records that have not been flushed yet. */
-  all(): LogRecord[] {
-    return this.slice(Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY);
   }
 
   /** Advances the flush position past a batch of records that has been written. */

@@ -10,7 +10,9 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { hostTime } from '../system/host-time.ts';
+import { messageOf } from '../../lib/core/errors.ts';
+import { clearTimeout, type HostTimer, hostTime, setTimeout } from '../system/host-time.ts';
+import { renameFile } from '../system/rename-file.ts';
 
 export const SLOT_PREFIX = 'follower-';
 
@@ -89,5 +91,43 @@ function readSlot(file: string, nodeId: string): WalRetention {
   } catch {
     // A slot that is corrupt or is being replaced is skipped, so that the other slots still count.
     return NO_RETENTION;
+  }
+}
+
+/**
+ * Creates a temporary slot that asks a store to leave its files unchanged, apart from appends. It
+ * has no effect if the directory is read-only.
+ *
+ * @returns a function that removes the slot
+ */
+export function holdStoreFiles(markPath: string, nodeId: string): () => void {
+  // The name is fixed, so that killed processes cannot leave more than one slot for each node.
+  const file = path.join(path.dirname(markPath), `${SLOT_PREFIX}copy-${nodeId}.json`);
+  const slot: ReplicationSlot = { commits: [], copying: nodeId };
+  let timer: HostTimer;
+  const renew = () => {
+    timer = setTimeout(renew, COPYING_MS_MAX / 5);
+    return writeSlotFile(file, JSON.stringify(slot));
+  };
+  const isWritten = renew() === null;
+  return () => {
+    clearTimeout(timer);
+    if (isWritten) fs.rmSync(file, { force: true });
+  };
+}
+
+/** Atomically replaces a slot's file. Returns the error message, or `null` on success. */
+export function writeSlotFile(file: string, text: string): string | null {
+  const unfinished = path.join(path.dirname(file), `new-${path.basename(file)}`);
+  try {
+    fs.rmSync(unfinished, { force: true });
+    // The file is world-readable because the application may run as another user. The directory's
+    // mode excludes everyone else.
+    fs.writeFileSync(unfinished, text, { flag: 'wx' });
+    fs.chmodSync(unfinished, 0o644);
+    renameFile(unfinished, file);
+    return null;
+  } catch (error) {
+    return messageOf(error);
   }
 }

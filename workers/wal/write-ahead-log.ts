@@ -1,6 +1,6 @@
 /**
  * The write-ahead log (WAL) of a store, which makes commits durable before their records are
- * flushed to the sorted runs or tables. It is separate from SQLite's own WAL (the `-wal` file),
+ * flushed to the tables. It is separate from SQLite's own WAL (the `-wal` file),
  * which protects only SQLite's tables.
  *
  * All writes of a node's turn form one commit (group commit), which is appended as one checksummed
@@ -243,7 +243,7 @@ export class WriteAheadLog implements FsyncListener {
   /**
    * Switches to the other WAL file, unless the store, a backup or a follower still needs its rows.
    *
-   * @param checkpointedNumber The last commit that is durable in the runs and tables.
+   * @param checkpointedNumber The last commit that is durable in the tables.
    */
   rotate(checkpointedNumber: number): void {
     const other = this.files[this.current === this.files[0] ? 1 : 0];

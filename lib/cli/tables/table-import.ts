@@ -21,6 +21,7 @@ import { noFaults } from '../../serve/faults.ts';
 import { openOwnCluster } from '../../serve/own-cluster.ts';
 import { ExitStatus, InputError, inputErrorOf } from '../../terminal/exit.ts';
 import { remarkOnLostData } from '../../terminal/lost-data.ts';
+import { remarkOnMigration } from '../../terminal/migration-progress.ts';
 import { plural } from '../../terminal/output.ts';
 import { showProgress } from '../../terminal/progress.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
@@ -69,7 +70,11 @@ export async function importTables(
     requests.set(table, await untilAborted(creationOf(table, given.keys), signal));
   if (!hasCluster) for (const table of planned) await define(table);
 
-  await using cluster = await openOwnCluster({ dataDir: directory, seed: 1 });
+  await using cluster = await openOwnCluster({
+    dataDir: directory,
+    seed: 1,
+    overrides: remarkOnMigration(output),
+  });
   remarkOnLostData(cluster, output);
   const service = new DynamoService(cluster, noFaults);
   const caller = new ServiceCaller(service, signal);

@@ -13,6 +13,16 @@ import type { Replication } from './replication.ts';
 
 export type { Steward } from '../ring/steward.ts';
 
+/** The progress of migrating one node's store from the format of an earlier release. */
+export interface MigrationProgress {
+  /** The node's id. */
+  readonly node: string;
+  /** The number of bytes migrated so far. It equals `totalBytes` when the store is complete. */
+  readonly migratedBytes: number;
+  /** The size of the node's data in the old format, in bytes. */
+  readonly totalBytes: number;
+}
+
 /** The options of `Cluster.open()`. All of them are optional, and an unknown option is an error. */
 export interface ClusterOptions {
   /**
@@ -107,6 +117,13 @@ export interface ClusterOptions {
    */
   readonly lockTimeoutMs?: number | undefined;
   /**
+   * Called repeatedly while this process migrates the stores of an earlier release, one node at a
+   * time. `Cluster.open()` resolves after the migration.
+   *
+   * @default none
+   */
+  readonly onMigrationProgress?: ((progress: MigrationProgress) => void) | undefined;
+  /**
    * Whether to create a new cluster if the data directory does not contain one. Set it to `false`
    * where data must already exist, so that an unmounted disk causes an error instead of an empty
    * cluster.
@@ -181,6 +198,7 @@ export const clusterOptionNames: Record<keyof ClusterOptions, true> = {
   requestTimeoutMs: true,
   controlTimeoutMs: true,
   lockTimeoutMs: true,
+  onMigrationProgress: true,
   create: true,
   shared: true,
   host: true,

@@ -8,6 +8,7 @@
 
 import {
   checkBoolean,
+  checkFunction,
   checkInteger,
   checkNumber,
   checkOneOf,
@@ -74,6 +75,7 @@ export function resolveConfig(
     requestTimeoutMs = 5000,
     controlTimeoutMs = 20_000,
     lockTimeoutMs = 0,
+    onMigrationProgress,
     create = true,
     shared = false,
     host = true,
@@ -85,6 +87,7 @@ export function resolveConfig(
     background = {},
     limits = {},
   } = given;
+  if (onMigrationProgress !== undefined) checkFunction('onMigrationProgress', onMigrationProgress);
   if (dataDir !== undefined && typeof dataDir !== 'string') {
     throw invalidOption('dataDir', dataDir, 'a path');
   }

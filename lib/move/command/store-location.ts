@@ -15,6 +15,7 @@ import { Cluster, type MapStore } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { checkLocalPath } from '../../terminal/local-paths.ts';
 import { remarkOnLostData } from '../../terminal/lost-data.ts';
+import { remarkOnMigration } from '../../terminal/migration-progress.ts';
 import type { Terminal } from '../../terminal/with-cluster.ts';
 import { endpointOf } from '../api-client.ts';
 import { environmentOptions } from '../environment.ts';
@@ -119,7 +120,13 @@ async function openDirectory(dataDir: string, opening: Opening): Promise<OpenedS
   const open = async (host: boolean): Promise<Cluster> => {
     const own = isTarget ? {} : { create: false, limits: SOURCE_LIMITS };
     try {
-      const opened = await Cluster.open({ dataDir, shared: true, host, ...own });
+      const opened = await Cluster.open({
+        dataDir,
+        shared: true,
+        host,
+        ...own,
+        ...remarkOnMigration(output),
+      });
       remarkOnLostData(opened, output);
       return opened;
     } catch (error) {

@@ -5,13 +5,11 @@
 import fs from 'node:fs';
 import type { Prng } from '../../../lib/core/base/prng.ts';
 import { PAGE_SIZE } from '../../../workers/store/store-file.ts';
-import { blocksSuffix, logSuffixes } from '../../../workers/wal/file-names.ts';
+import { logSuffixes } from '../../../workers/wal/file-names.ts';
 
 /** The files of one store. */
 export interface StoreFiles {
   readonly database: string;
-  /** The block file, which exists only in a store with sorted runs. */
-  readonly blocks: string;
   /** SQLite's write-ahead log and the store's own WAL files. */
   readonly logs: readonly string[];
   readonly mark: string;
@@ -23,7 +21,7 @@ export interface StoreFiles {
  */
 export function filesOf(store: string, mark = `${store}.mark`): StoreFiles {
   const logs = ['-wal', ...logSuffixes].map((end) => store + end);
-  return { database: store, blocks: store + blocksSuffix, logs, mark };
+  return { database: store, logs, mark };
 }
 
 /**
@@ -57,8 +55,8 @@ export function damage(files: StoreFiles, kind: DamageKind, random: Prng): Damag
  * hit too.
  */
 function flip(files: StoreFiles, random: Prng): string {
-  const { database, blocks, logs, mark } = files;
-  const others = [blocks, blocks, ...logs].filter(isThere);
+  const { database, logs, mark } = files;
+  const others = logs.filter(isThere);
   const file = random.pick([database, database, database, ...others, mark]);
   const bytes = fs.readFileSync(file);
   const offset = drawOffset(bytes, random);
@@ -85,8 +83,8 @@ function drawOffset(bytes: Uint8Array, random: Prng): number {
   return offset;
 }
 
-function cut({ database, blocks, logs }: StoreFiles, random: Prng): string {
-  const there = [blocks, ...logs].filter(isThere);
+function cut({ database, logs }: StoreFiles, random: Prng): string {
+  const there = logs.filter(isThere);
   const file = there.length > 0 && random.chance(0.8) ? random.pick(there) : database;
   // The file is truncated before its trailing zeros, because losing only a log's padding has no
   // effect.
@@ -95,10 +93,10 @@ function cut({ database, blocks, logs }: StoreFiles, random: Prng): string {
   return `${file} cut to ${size} bytes`;
 }
 
-function remove({ database, blocks, logs, mark }: StoreFiles, random: Prng): string {
-  const all = [database, blocks, ...logs, mark];
+function remove({ database, logs, mark }: StoreFiles, random: Prng): string {
+  const all = [database, ...logs, mark];
   const removed = random.pick([
-    [random.pick([...logs, ...[blocks].filter(isThere)])],
+    [random.pick(logs)],
     logs,
     [mark],
     [database],

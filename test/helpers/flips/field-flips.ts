@@ -36,7 +36,10 @@ function valueAt(index: number, session: number): string | null {
   return `${index % 2 === 0 ? session : 0}`.repeat(index % 30 === 0 ? 2500 : 60 + 2 * index);
 }
 
-/** Writes the store that {@link flipFields} expects. A second session changes every other key. */
+/**
+ * Writes the store that {@link flipFields} expects. A second session changes every other key. An
+ * archive of format 5 has the same records, so they must not change.
+ */
 export function fillForFlips(open: () => NodeStore): void {
   for (const session of [0, 1]) {
     const store = open();

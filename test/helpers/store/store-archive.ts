@@ -33,7 +33,7 @@ interface ArchivedRecord {
 
 /**
  * Returns the contents of every archived store. Half of the records are in the WAL, and half are in
- * the tables and, from format 4 on, in sorted runs. Some records are large.
+ * the tables and, in formats 4 and 5, in sorted runs. Some records are large.
  */
 export function archivedRecords(): ArchivedRecord[] {
   const own = Array.from({ length: 60 }, (_, index) => {
@@ -53,12 +53,18 @@ function longRecord(index: number): Uint8Array {
 
 /** Unpacks the archived store of a format, and returns the path of its database. */
 export function unpackStore(format: number, folder: string): string {
-  const packed = fs.readFileSync(path.join(FOLDER, `store-format-${format}.json.br`));
-  const files: Record<string, string> = JSON.parse(brotliDecompressSync(packed).toString());
-  for (const [name, content] of Object.entries(files)) {
-    fs.writeFileSync(path.join(folder, name), Buffer.from(content, 'latin1'));
-  }
+  unpackArchive(`store-format-${format}`, folder);
   return path.join(folder, STORE);
+}
+
+/** Unpacks an archive, which is a compressed JSON object with the contents of files by path. */
+export function unpackArchive(name: string, folder: string): void {
+  const packed = fs.readFileSync(path.join(FOLDER, `${name}.json.br`));
+  const files: Record<string, string> = JSON.parse(brotliDecompressSync(packed).toString());
+  for (const [file, content] of Object.entries(files)) {
+    fs.mkdirSync(path.dirname(path.join(folder, file)), { recursive: true, mode: 0o700 });
+    fs.writeFileSync(path.join(folder, file), Buffer.from(content, 'latin1'));
+  }
 }
 
 function put(store: PartitionStore, records: readonly ArchivedRecord[]): void {
@@ -79,7 +85,6 @@ async function packStore(project: string): Promise<void> {
   const limits = { bufferCountMax: 1000, bufferBytesMax: 2 ** 25 };
   const options = storeOptions(file, { durability: 'normal', limits });
   const records = archivedRecords();
-  // The first session fills the tables, and each later one writes a sorted run.
   for (const rest of [0, 2, 4]) {
     const earlier = openNodeStore(options);
     put(

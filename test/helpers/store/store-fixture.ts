@@ -64,12 +64,6 @@ export function copyStoreFiles(from: string, to: string): void {
   }
 }
 
-/** Returns the combined size of a store's database and block file. */
-export function storedBytes(store: string): number {
-  const blocks = fs.statSync(store + blocksSuffix, { throwIfNoEntry: false });
-  return fs.statSync(store).size + (blocks?.size ?? 0);
-}
-
 /** Truncates the WAL files of node a's store after the given commit. */
 export function cutLogs(store: string, lastNumber: number): void {
   for (const file of logSuffixes.map((suffix) => store + suffix)) {

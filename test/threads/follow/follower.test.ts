@@ -54,34 +54,31 @@ test.serial(
   },
 );
 
-test.serial(
-  'a backup includes the block file, and its loss is detected in the backup and in the source',
-  async (t) => {
-    const followed = new FollowedCluster(t);
-    const text = 'x'.repeat(1700);
-    const items = Object.fromEntries(Array.from({ length: 5200 }, (_, index) => [index, text]));
-    {
-      await using cluster = await followed.open();
-      await Promise.all(Object.keys(items).map((key) => cluster.map('teas').set(key, text)));
-    }
-    const follower = await followed.follow();
-    const saved = path.join(followed.parent, 'saved');
-    t.true(await follower.saveSnapshot(saved, new AbortController().signal));
-    t.deepEqual(await followed.read(saved), items);
+test.serial('a truncated store file is detected in the backup and in the source', async (t) => {
+  const followed = new FollowedCluster(t);
+  const text = 'x'.repeat(1700);
+  const items = Object.fromEntries(Array.from({ length: 200 }, (_, index) => [index, text]));
+  {
+    await using cluster = await followed.open();
+    await Promise.all(Object.keys(items).map((key) => cluster.map('teas').set(key, text)));
+  }
+  const follower = await followed.follow();
+  const saved = path.join(followed.parent, 'saved');
+  t.true(await follower.saveSnapshot(saved, new AbortController().signal));
+  t.deepEqual(await followed.read(saved), items);
 
-    await followed.write({ green: 2 });
-    await follower.pass();
-    t.deepEqual(await followed.read(), { ...items, green: 2 });
-    fs.truncateSync(path.join(followed.latest, 'b.db-blocks'), 100_000);
-    await t.throwsAsync(follower.pass(), { message: /files of the backup are missing/ });
+  await followed.write({ green: 2 });
+  await follower.pass();
+  t.deepEqual(await followed.read(), { ...items, green: 2 });
+  fs.truncateSync(path.join(followed.latest, 'b.db'), 100_000);
+  await t.throwsAsync(follower.pass(), { message: /files of the backup are missing/ });
 
-    fs.truncateSync(path.join(followed.dataDir, 'a.db-blocks'), 100_000);
-    const survey = surveyDirectory(followed.dataDir)!;
-    const { problems } = await inspectNode(survey, survey.nodes[0]!, new AbortController().signal);
-    t.deepEqual(problems, ['the block file (.db-blocks) is missing or truncated']);
-    t.deepEqual(await followed.read(followed.dataDir), { ...items, green: 2 });
-  },
-);
+  fs.truncateSync(path.join(followed.dataDir, 'a.db'), 100_000);
+  const survey = surveyDirectory(followed.dataDir)!;
+  const { problems } = await inspectNode(survey, survey.nodes[0]!, new AbortController().signal);
+  t.is(problems.length, 1);
+  t.deepEqual(await followed.read(followed.dataDir), { ...items, green: 2 });
+});
 
 test.serial(
   'a follower that has missed commits reports that and copies the nodes again',

@@ -278,48 +278,6 @@ const damages: readonly Damage[] = [
     problems: [/^a: corrupt hints: 1 \(carts\/cart%3A100 in partition 5\)$/],
   },
   {
-    title: 'a note in another row',
-    from: 'clean',
-    apply: (folder) => change(`${folder}/a.db`, 'UPDATE note SET partition = 8'),
-    status: 'opened',
-    problems: [/^a: corrupt notes: 1 \(epoch in partition 8\)$/],
-  },
-  {
-    title: 'a record in a partition that cannot be',
-    from: 'clean',
-    apply: (folder) =>
-      change(`${folder}/a.db`, 'UPDATE record SET partition = -1 WHERE partition = 0'),
-    status: 'opened',
-    problems: [/^a: corrupt records: 3 \(carts\/cart%3A0 in partition -1, .*\)$/],
-  },
-  {
-    title: 'a key that is no key',
-    from: 'clean',
-    apply: (folder) =>
-      change(`${folder}/a.db`, "UPDATE record SET key = x'05c3a9200a' WHERE hex(key) LIKE '%3A37'"),
-    status: 'opened',
-    problems: [/^a: corrupt records: 1 \(%C3%A9%20%0A\/ in partition 3\)$/],
-  },
-  {
-    title: 'many records',
-    from: 'clean',
-    apply: (folder) =>
-      change(
-        `${folder}/a.db`,
-        'WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 50) ' +
-          "INSERT INTO record SELECT 9, CAST(i AS BLOB), x'00' FROM n",
-      ),
-    status: 'opened',
-    problems: [/^a: corrupt records: 50 \((?:[^,]+, ){20}…\)$/],
-  },
-  {
-    title: 'a hint under another key',
-    from: 'clean',
-    apply: (folder) => change(`${folder}/a.db`, "UPDATE hint SET key = x'01'"),
-    status: 'opened',
-    problems: [/^a: corrupt hints: 1 \(\/ in partition 5\)$/],
-  },
-  {
     title: 'a row of the journal',
     from: 'killed',
     apply: (folder) => flipText(`${folder}/a.db-log1`, 'epoch'),
@@ -336,7 +294,7 @@ const damages: readonly Damage[] = [
   {
     title: 'a page',
     from: 'clean',
-    apply: (folder) => flipByte(`${folder}/a.db`, 8192),
+    apply: (folder) => flipByte(`${folder}/a.db`, 2 * 8192),
     status: 'quarantined',
     problems: [/^a: /],
   },
@@ -476,6 +434,38 @@ for (const { title, from, apply, status, problems } of damages) {
     }
   });
 }
+
+const corruptKeys = {
+  'a note in another partition': 'UPDATE note SET partition = 8',
+  'a record in an impossible partition': 'UPDATE record SET partition = -1 WHERE partition = 0',
+  'a record under another key': "UPDATE record SET key = x'05c3a9200a' WHERE hex(key) LIKE '%3A37'",
+  'a hint under another key': "UPDATE hint SET key = x'01'",
+};
+
+for (const [title, sql] of Object.entries(corruptKeys)) {
+  test(`${title} makes the file corrupt, and accepting the loss quarantines it`, async (t) => {
+    const folder = copyOf(t, 'clean');
+    change(`${folder}/a.db`, sql);
+    const { problems, nodes } = await inspect(t, folder);
+    t.deepEqual(problems, ['a: the rows of the store are missing or out of order']);
+    t.is(nodes[0]!.opening.status, 'quarantined');
+    fs.rmSync(`${folder}/marks/a.mark`);
+    t.is(openReally(folder, folderNodes)[0]!.status, 'quarantined');
+  });
+}
+
+test('only the first corrupt records are listed, with printable keys', async (t) => {
+  const folder = copyOf(t, 'clean');
+  const { directory, stores } = openFolder(folder);
+  for (let index = 0; index < 50; index++) {
+    stores.get('a')!.put(partitionId(9), keyOf(`\x05\xc3\xa9 \n${index}`), bytesOf('value'));
+  }
+  for (const store of stores.values()) store.close();
+  directory.close();
+  change(`${folder}/a.db`, "UPDATE record SET sealed = x'00' WHERE partition = 9");
+  const { problems } = await inspect(t, folder);
+  t.regex(problems.join(), /^a: corrupt records: 50 \((?:%C3%A9%20%0A[^,]+, ){20}…\)$/);
+});
 
 test('if more nodes are damaged than the others can repair, all of them are refused', async (t) => {
   const folder = copyOf(t, 'clean');
@@ -703,7 +693,7 @@ test('a store that changes while it is copied is copied again, a limited number 
 
 test('problems in an incomplete copy are not reported as damage', async (t) => {
   const folder = copyOf(t, 'clean');
-  change(`${folder}/a.db`, `INSERT INTO note VALUES (9, x'00', zeroblob(${BIG_BYTES}))`);
+  change(`${folder}/a.db`, `INSERT INTO note VALUES (9, x'00', 0, zeroblob(${BIG_BYTES}))`);
   const survey = surveyDirectory(folder)!;
   const [a] = survey.nodes;
   t.is((await inspectNode(survey, a!, signal)).problems.length, 1);

@@ -1,27 +1,32 @@
 /**
  * Files of older formats open with all records, even if the process is killed during the
- * conversion. Additions by other tools do not count as damage.
+ * migration. Additions by other tools do not count as damage.
  */
 import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import Database from 'better-sqlite3';
+import { migrateStore } from '../../../workers/store/legacy/migration.ts';
 import {
   type NodeStore,
   type NodeStoreOptions,
   openNodeStore,
 } from '../../../workers/store/open-store.ts';
-import { formatOf, STORE_FORMAT_VERSION } from '../../../workers/store/store-format.ts';
+import { hasOlderFormat } from '../../../workers/store/store-file.ts';
+import { STORE_FORMAT_VERSION } from '../../../workers/store/store-format.ts';
+import { syncDirectory, syncFile } from '../../../workers/system/sync-files.ts';
 import { archivedRecords, unpackStore } from '../../helpers/store/store-archive.ts';
 import {
   bytesOf,
-  copyStoreFiles,
+  damageText,
   keyOf,
   partitionId,
   spaceOf,
   storeOptions,
   temporaryFolder,
+  textOf,
 } from '../../helpers/store/store-fixture.ts';
+import { type FolderImage, SyncedFiles, writeImage } from '../../helpers/store/synced-files.ts';
 
 const p0 = partitionId(0);
 
@@ -31,7 +36,7 @@ function open(file: string, change: Partial<NodeStoreOptions> = {}): NodeStore {
 }
 
 /** Fails unless the store has exactly what was archived, by key and in its listings. */
-function checkInteger(t: ExecutionContext, store: NodeStore, when: string): void {
+function checkRecords(t: ExecutionContext, store: NodeStore, when: string): void {
   for (const { space, partition, key, record } of archivedRecords()) {
     const found = spaceOf(store, space).get(partitionId(partition), keyOf(key));
     t.true(found instanceof Uint8Array && Buffer.compare(found, record) === 0, `${when}: ${key}`);
@@ -46,78 +51,135 @@ function checkInteger(t: ExecutionContext, store: NodeStore, when: string): void
   );
 }
 
-/** Long records that an ordered table holds itself. */
-function misplacedCount(file: string): number {
+/** Fails unless a store opens without a loss, has all records, and leaves no other files. */
+function checkOpens(t: ExecutionContext, file: string, when: string): void {
+  const store = open(file);
+  t.is(store.openReport.status, 'recovered', when);
+  checkRecords(t, store, when);
+  store.close();
+  t.false(hasOlderFormat(file));
+  t.deepEqual(fs.readdirSync(path.dirname(file)).sort(), ['a.db', 'a.db.mark'], when);
+}
+
+function withDatabase<T>(file: string, work: (database: Database.Database) => T): T {
   const database = new Database(file);
-  const count = database.prepare<[], number>(
-    'SELECT count(*) FROM (SELECT sealed FROM record UNION ALL SELECT sealed FROM hint) WHERE length(sealed) > 2500',
-  );
-  const found = count.pluck().get()!;
-  database.close();
-  return found;
+  try {
+    return work(database);
+  } finally {
+    database.close();
+  }
+}
+
+for (let format = 1; format <= STORE_FORMAT_VERSION; format++) {
+  test(`a store of format ${format} opens with all records`, (t) => {
+    const file = unpackStore(format, temporaryFolder(t));
+    checkOpens(t, file, 'opened');
+    t.is(
+      withDatabase(file, (database) => database.pragma('integrity_check', { simple: true })),
+      'ok',
+    );
+  });
 }
 
 for (let format = 1; format < STORE_FORMAT_VERSION; format++) {
-  test(`a store of format ${format} opens whole, killed after any step of its migration`, (t) => {
-    const folder = temporaryFolder(t);
+  test(`the migration of format ${format} survives a kill or power loss at any step [slow]`, (t) => {
+    const [folder, restored] = [temporaryFolder(t), temporaryFolder(t)];
     const file = unpackStore(format, folder);
-    const image = path.join(folder, 'image.db');
-    let store = open(file);
-    t.is(store.openReport.status, 'recovered');
-    checkInteger(t, store, 'opened');
-    for (let isMore = true; isMore; ) {
-      isMore = store.maintain(1);
-      copyStoreFiles(file, image);
-      const killed = open(image);
-      t.is(killed.openReport.status, 'recovered');
-      checkInteger(t, killed, 'killed');
-      killed.discard();
+    const disk = new SyncedFiles(t, folder);
+    for (const name of fs.readdirSync(folder)) syncFile(path.join(folder, name));
+    syncDirectory(folder);
+    const images: FolderImage[] = [];
+    const capture = () =>
+      images.push(
+        disk.image(() => true),
+        disk.image(),
+        disk.namedImage(),
+      );
+    disk.onSync = capture;
+    for (const _ of migrateStore(storeOptions(file))) capture();
+    for (const [index, image] of images.entries()) {
+      writeImage(image, restored);
+      checkOpens(t, path.join(restored, 'a.db'), `image ${index}`);
     }
-    store.close();
-    t.is(misplacedCount(file), 0);
-    store = open(file);
-    t.is(store.openReport.status, 'opened');
-    checkInteger(t, store, 'migrated');
-    store.discard();
-    const database = new Database(file);
-    t.is(formatOf(database), STORE_FORMAT_VERSION);
-    database.close();
   });
 
-  test(`a store of format ${format} is read as it is while the disk is full`, (t) => {
+  test(`a full disk leaves a store of format ${format} intact`, (t) => {
     const file = unpackStore(format, temporaryFolder(t));
-    let pageCount = 1;
-    const store = open(file, { diskPagesMax: () => pageCount });
-    t.true(store.stats().isReadOnly);
-    checkInteger(t, store, 'full');
-    pageCount = 1_000_000;
-    while (store.stats().isReadOnly) store.maintain(8);
-    while (store.maintain(8));
-    checkInteger(t, store, 'with space');
-    store.close();
-    t.is(misplacedCount(file), 0);
+    for (const pageCount of [1, 20]) {
+      t.throws(() => open(file, { diskPagesMax: () => pageCount }).discard(), {
+        code: 'RINGLET_DISK_FULL',
+        message: /needs about \d MiB/,
+      });
+      t.false(fs.existsSync(`${file}.new`));
+    }
+    checkOpens(t, file, 'with space');
   });
 }
 
-test('runs of format 4 leave their table when they are merged with new ones', (t) => {
-  const file = unpackStore(4, temporaryFolder(t));
-  const blockCount = () => {
-    const database = new Database(file);
-    const count = database.prepare('SELECT count(*) FROM block').pluck().get();
-    database.close();
-    return count;
-  };
-  open(file).close();
-  t.is(blockCount(), 2);
-  for (let round = 0; round < 3; round++) {
-    const store = open(file);
-    checkInteger(t, store, `round ${round}`);
-    for (const { space, partition, key, record } of archivedRecords()) {
-      spaceOf(store, space).put(partitionId(partition), keyOf(key), record);
-    }
-    store.close();
-  }
-  t.is(blockCount(), 0);
+test('a canceled migration removes its file, and a leftover block file is deleted', (t) => {
+  const file = unpackStore(5, temporaryFolder(t));
+  for (const _ of migrateStore(storeOptions(file))) if (fs.existsSync(`${file}.new`)) break;
+  t.deepEqual([hasOlderFormat(file), fs.existsSync(`${file}.new`)], [true, false]);
+  const blocks = fs.readFileSync(`${file}-blocks`);
+  Array.from(migrateStore(storeOptions(file)));
+  fs.writeFileSync(`${file}-blocks`, blocks);
+  checkOpens(t, file, 'killed after the rename');
+});
+
+for (const [format, suffix] of [
+  [2, '-wal'],
+  [5, '-blocks'],
+  [5, '-log0'],
+] as const) {
+  test(`a store of format ${format} is not migrated until its ${suffix} file is put back`, (t) => {
+    const file = unpackStore(format, temporaryFolder(t));
+    fs.renameSync(file + suffix, `${file}.moved`);
+    t.throws(() => open(file, { hasPeers: false }), { message: /no other node can supply/ });
+    t.true(hasOlderFormat(file));
+    fs.renameSync(`${file}.moved`, file + suffix);
+    checkOpens(t, file, 'restored');
+  });
+}
+
+test('a corrupt row of the journal table is still reported after the migration', (t) => {
+  const file = unpackStore(2, temporaryFolder(t));
+  withDatabase(file, (database) =>
+    database.exec(
+      "UPDATE journal SET batch = x'00' WHERE seq = (SELECT max(seq) - 1 FROM journal)",
+    ),
+  );
+  t.throws(() => open(file, { hasPeers: false }), { message: /1 corrupt row/ });
+  Array.from(migrateStore(storeOptions(file)));
+  t.false(hasOlderFormat(file));
+  t.throws(() => open(file, { hasPeers: false }), { code: 'RINGLET_STORE_ROLLED_BACK' });
+});
+
+test('corrupt records of tables and runs are still corrupt after the migration', (t) => {
+  const file = unpackStore(5, temporaryFolder(t));
+  for (const index of [12, 16, 20]) damageText(file, `value ${index}`);
+  const store = open(file, { hasPeers: false });
+  const found = [12, 16, 20, 24].map((index) => textOf(store.get(p0, keyOf(`key ${index}`))));
+  t.deepEqual(found, ['CORRUPT', 'CORRUPT', 'CORRUPT', 'value 24']);
+  store.close();
+});
+
+test('the migration keeps the tables, views and indexes that a user has added', (t) => {
+  const file = unpackStore(5, temporaryFolder(t));
+  withDatabase(file, (database) =>
+    database.exec(`
+    CREATE TABLE "my ""t" (a, b, c AS (a - 1)); INSERT INTO "my ""t" VALUES (9007199254740993, 1.0);
+    CREATE INDEX mine ON "my ""t" (a); CREATE INDEX obsolete ON large (key);
+    CREATE VIEW described AS SELECT a || ' ' || c || ' ' || typeof(b) FROM "my ""t" INDEXED BY mine;
+    CREATE TABLE value (a); INSERT INTO value VALUES ('renamed');
+    CREATE VIRTUAL TABLE words USING fts5(a); INSERT INTO words VALUES ('green tea'); ANALYZE`),
+  );
+  checkOpens(t, file, 'migrated');
+  const found = withDatabase(file, (database) =>
+    ['described', 'user_value', "words('tea')"].map((name) =>
+      database.prepare(`SELECT * FROM ${name}`).pluck().get(),
+    ),
+  );
+  t.deepEqual(found, ['9007199254740993 9007199254740992 real', 'renamed', 'green tea']);
 });
 
 const additions: Record<string, string> = {
@@ -156,7 +218,7 @@ test('a long record that becomes short or is removed leaves nothing behind', (t)
     store.close();
     const database = new Database(file);
     const isLong = record !== null && record.length > 2000;
-    t.is(database.prepare('SELECT count(*) FROM large').pluck().get(), isLong ? 2 : 0);
+    t.is(database.prepare('SELECT count(*) FROM value').pluck().get(), isLong ? 2 : 0);
     database.close();
   }
 });

@@ -83,7 +83,8 @@ function* replaceFile(
   const file = new ReplacementFile(options.path);
   const reader = new LegacyReader(old.database);
   const { totalBytes } = reader;
-  checkFreeSpace(options.path, neededBytesByPath.get(options.path) ?? totalBytes);
+  const expectedBytes = neededBytesByPath.get(options.path) ?? totalBytes;
+  if (!hasFreeSpace(options.path, expectedBytes)) throw noSpaceError(options.path, expectedBytes);
   try {
     const { changes, writtenNumber } = recoverLog(options, old, mark);
     yield { migratedBytes: 0, totalBytes };
@@ -152,16 +153,14 @@ export function removeBlockFile(storePath: string): void {
   fs.rmSync(storePath + blocksSuffix);
 }
 
-function checkFreeSpace(storePath: string, neededBytes: number): void {
-  let disk: fs.StatsFs;
+export function hasFreeSpace(storePath: string, neededBytes: number): boolean {
   try {
-    disk = fs.statfsSync(path.dirname(storePath));
+    const { blocks, bavail, bsize } = fs.statfsSync(path.dirname(storePath));
+    return blocks === 0 || bavail * bsize >= neededBytes;
   } catch {
     // Not every file system reports its size. A failed write then reveals a full disk.
-    return;
+    return true;
   }
-  if (disk.blocks > 0 && disk.bavail * disk.bsize < neededBytes)
-    throw noSpaceError(storePath, neededBytes);
 }
 
 function noSpaceError(storePath: string, neededBytes: number, cause?: unknown): RingletError {

@@ -67,6 +67,7 @@ export class ReplacementFile {
       if (++stepCount % SYNC_STEP_COUNT === 0) fs.fdatasyncSync(this.descriptor!);
       yield;
     }
+    if (batch.length === 0) return;
     flush();
     yield;
   }

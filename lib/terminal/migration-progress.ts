@@ -1,0 +1,21 @@
+/** Reports on stderr that a command is migrating the stores of an earlier release. */
+import type { ClusterOptions, MigrationProgress } from '../index.ts';
+import type { Output } from './output.ts';
+
+const INTERVAL_MS = 2000;
+
+/** Returns the cluster option that prints a line for each store, and then one every two seconds. */
+export function remarkOnMigration(output: Output): Pick<ClusterOptions, 'onMigrationProgress'> {
+  let lastMs = 0;
+  const onMigrationProgress = ({ node, migratedBytes, totalBytes }: MigrationProgress): void => {
+    if (migratedBytes > 0 && performance.now() < lastMs + INTERVAL_MS) return;
+    lastMs = performance.now();
+    const size = `${(totalBytes / 2 ** 20).toFixed(1)} MiB`;
+    output.remark(
+      migratedBytes === 0
+        ? `Migrating node ${node} (${size}) to the current store format.`
+        : `Migrated ${Math.floor((100 * migratedBytes) / totalBytes)}% of node ${node}.`,
+    );
+  };
+  return { onMigrationProgress };
+}

@@ -1,0 +1,128 @@
+/** Clusters, commands and continuous backups on a data directory in store format 5. */
+import fs from 'node:fs';
+import path from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { Cluster, type MigrationProgress } from '../../../lib/index.ts';
+import { createOutput } from '../../../lib/terminal/output.ts';
+import { useOrCopy } from '../../../lib/terminal/use-or-copy.ts';
+import { withCluster } from '../../../lib/terminal/with-cluster.ts';
+import { inspectNode, surveyDirectory } from '../../../workers/inspect/inspect.ts';
+import { hasOlderFormat } from '../../../workers/store/store-file.ts';
+import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
+import {
+  archivedItems,
+  findProblems,
+  unpackCluster,
+} from '../../helpers/migration/archived-cluster.ts';
+import { quickFolder } from '../../helpers/store/quick-folder.ts';
+
+const { signal } = new AbortController();
+const patient = { threads: 0, requestTimeoutMs: 60_000 };
+
+function namesIn(directory: string, pattern: RegExp): string[] {
+  return fs.readdirSync(directory).filter((name) => pattern.test(name));
+}
+
+/** Makes a directory's disk report no free space while `isFull` returns true. */
+function reportFullDisk(t: ExecutionContext, directory: string, isFull: () => boolean): void {
+  const { statfsSync } = fs;
+  const real = fs.realpathSync(directory);
+  const report = (name: string) => ({
+    ...statfsSync(name),
+    ...(name === real && isFull() && { bavail: 0 }),
+  });
+  Object.assign(fs, { statfsSync: report });
+  t.teardown(() => void Object.assign(fs, { statfsSync }));
+}
+
+test.serial('nodes on different threads are migrated one at a time, with progress', async (t) => {
+  const dataDir = unpackCluster(quickFolder(t));
+  const reports: MigrationProgress[] = [];
+  const onMigrationProgress = (progress: MigrationProgress) => {
+    reports.push(progress);
+    t.true(namesIn(dataDir, /\.db\.new/).length <= 1);
+  };
+  await using cluster = await Cluster.open({
+    ...patient,
+    dataDir,
+    threads: 3,
+    onMigrationProgress,
+  });
+  t.regex(reports.map(({ node }) => node).join(''), /^a{3,}b{3,}c{3,}$/);
+  t.is(reports.filter((one) => one.migratedBytes === one.totalBytes).length, 3);
+  t.deepEqual(await findProblems(cluster), []);
+  t.deepEqual(namesIn(dataDir, /\.db(\.|-blocks)/), []);
+});
+
+test.serial('inspection counts the same items before and after the migration', async (t) => {
+  const dataDir = unpackCluster(quickFolder(t));
+  const maps = [{ map: 'teas', count: Object.keys(archivedItems()).length }];
+  for (const isOld of [true, false]) {
+    if (!isOld) await (await Cluster.open({ ...patient, dataDir })).close();
+    const survey = surveyDirectory(dataDir)!;
+    const { problems, content } = await inspectNode(survey, survey.nodes[0]!, signal);
+    t.deepEqual([problems, content?.maps], [[], maps]);
+    t.is(hasOlderFormat(path.join(dataDir, 'a.db')), isOld);
+  }
+});
+
+test.serial(
+  'a store with a truncated block file is quarantined, and the others are migrated',
+  async (t) => {
+    const dataDir = unpackCluster(quickFolder(t));
+    fs.truncateSync(path.join(dataDir, 'a.db-blocks'), 100_000);
+    const survey = surveyDirectory(dataDir)!;
+    const { problems } = await inspectNode(survey, survey.nodes[0]!, signal);
+    t.deepEqual(problems, ['the block file (.db-blocks) is missing or truncated']);
+    await using cluster = await Cluster.open({ ...patient, dataDir });
+    t.deepEqual(namesIn(dataDir, /blocks|db\.new/), ['a.db.corrupt-1-blocks']);
+    t.is(await cluster.map('teas').count(), Object.keys(archivedItems()).length);
+  },
+);
+
+test.serial('a node without space stays down, is backed up, and is migrated later', async (t) => {
+  const dataDir = unpackCluster(quickFolder(t));
+  let isFull = true;
+  reportFullDisk(t, dataDir, () => isFull && !hasOlderFormat(path.join(dataDir, 'b.db')));
+  await using cluster = await Cluster.open({ ...patient, dataDir, restartNodes: false });
+  t.regex(JSON.stringify(cluster.events.recent), /c\.db.* needs about \d+ MiB/);
+  const backup = await cluster.backup(path.join(quickFolder(t), 'backup'));
+  isFull = false;
+  await cluster.node('c').restart();
+  t.deepEqual(await findProblems(cluster), []);
+  await using restored = await Cluster.open({ ...patient, dataDir: backup.path });
+  t.deepEqual(await findProblems(restored), []);
+});
+
+test.serial(
+  'on a full disk the cluster does not open, but commands read from a copy',
+  async (t) => {
+    const dataDir = unpackCluster(quickFolder(t));
+    reportFullDisk(t, dataDir, () => true);
+    await t.throwsAsync(Cluster.open({ ...patient, dataDir }), { code: 'RINGLET_DISK_FULL' });
+    const lines: string[] = [];
+    const terminal = {
+      signal,
+      output: { ...createOutput(true), remark: (line: string) => void lines.push(line) },
+    };
+    const read = (copy: string) =>
+      withCluster({ ...patient, dataDir: copy }, terminal, findProblems);
+    t.deepEqual(await useOrCopy(dataDir, terminal, read), []);
+    t.is(lines.filter((line) => line.startsWith('Migrating node')).length, 3);
+  },
+);
+
+test.serial(
+  'a continuous backup copies an old source, and follows it through its migration',
+  async (t) => {
+    const followed = new FollowedCluster(t, patient);
+    unpackCluster(followed.dataDir);
+    const follower = await followed.follow();
+    t.deepEqual(namesIn(followed.latest, /blocks/), []);
+    t.true(hasOlderFormat(path.join(followed.dataDir, 'a.db')));
+    await followed.write({ green: 1 });
+    await follower.pass();
+    t.deepEqual(await followed.read(), { ...archivedItems(), green: 1 });
+    t.deepEqual(followed.missed, []);
+  },
+);
