@@ -106,7 +106,7 @@ export class KeyTable {
       const [later, earlier, forward, backward] =
         order === 'ascending' ? ['>', '<', 'ASC', 'DESC'] : ['<', '>', 'DESC', 'ASC'];
       const nearest = (comparison: string, direction: string) =>
-        `coalesce((SELECT key FROM ${this.name} WHERE partition = ? AND key ${comparison} ? ` +
+        `coalesce((SELECT key FROM ${this.name} WHERE partition = +? AND key ${comparison} +? ` +
         `ORDER BY key ${direction} LIMIT 1), ?)`;
       const start = hasAfter ? `AND key ${later}= ${nearest(`${earlier}=`, backward)}` : '';
       const end = hasThrough ? `AND key ${earlier}= ${nearest(later, forward)}` : '';
@@ -159,14 +159,14 @@ function unpack(keyspaceId: KeyspaceId, page: PackedPage, order: KeyOrder): KeyR
 
 /** @param clauses The conditions on the key, followed by an `ORDER BY` clause. */
 function pageSql(table: string, clauses: string): string {
-  // The columns of a corrupt row can have any type. Only a blob compares as `>= x''`. The `+` in
-  // the limit keeps SQLite from compiling the statement again for each value that is bound to it.
+  // The columns of a corrupt row can have any type. Only a blob compares as `>= x''`. A `+` before
+  // a parameter keeps SQLite from compiling the statement again for each value that is bound to it.
   return `
     SELECT CAST(group_concat(key || sealed, '') AS BLOB),
       json_group_array(
         CASE WHEN key >= x'' THEN octet_length(sealed) * ${KEY_LENGTH_END} + length(key) END),
       json_group_array(value_id + 0)
-    FROM (SELECT key, value_id, sealed FROM ${table} WHERE partition = ? ${clauses} LIMIT +?)`;
+    FROM (SELECT key, value_id, sealed FROM ${table} WHERE partition = +? ${clauses} LIMIT +?)`;
 }
 
 function statementsOf(database: Database.Database, table: string) {
@@ -179,10 +179,10 @@ function statementsOf(database: Database.Database, table: string) {
       `SELECT iif(value_id = 0, sealed, ${withValue}) ${ofKey}`,
       'pluck',
     ),
-    from: prepareLazily(database, pageSql(table, 'AND key >= ? ORDER BY key'), 'raw'),
+    from: prepareLazily(database, pageSql(table, 'AND key >= +? ORDER BY key'), 'raw'),
     nextPartition: prepareLazily(
       database,
-      `SELECT partition FROM ${table} WHERE partition > ? ORDER BY partition LIMIT 1`,
+      `SELECT partition FROM ${table} WHERE partition > +? ORDER BY partition LIMIT 1`,
       'pluck',
     ),
     put: prepareLazily(
