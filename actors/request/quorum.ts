@@ -52,13 +52,20 @@ export function createTally(primaryCount: number, needed: number, primariesNeede
     primaryCount,
     needed,
     primariesNeeded,
-    states: new Array<ReplyState>(primaryCount).fill(ReplyState.unsent),
+    states: createSlots<ReplyState>(primaryCount, ReplyState.unsent),
     outstanding: 0,
     primariesOutstanding: 0,
     succeeded: 0,
     primariesSucceeded: 0,
     failed: 0,
   };
+}
+
+/** Returns an array with one value for each node. For so few, a loop is cheaper than `fill()`. */
+export function createSlots<Value>(count: number, value: Value): Value[] {
+  const slots = new Array<Value>(count);
+  for (let slot = 0; slot < count; slot++) slots[slot] = value;
+  return slots;
 }
 
 /** Adds a fallback node to the tally and returns the node's index (slot) in it. */

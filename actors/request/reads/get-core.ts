@@ -19,6 +19,7 @@ import { CORRUPT, type StoredRecord } from '../../../lib/core/store/partition-st
 import {
   addFallback,
   countReply,
+  createSlots,
   createTally,
   isReliableQuorum,
   quorumOutcome,
@@ -52,7 +53,7 @@ export interface GetCore {
 export function createGetCore(n: number, r: number, pr: number): GetCore {
   return {
     tally: createTally(n, r, pr),
-    records: new Array<StoredRecord | undefined>(n).fill(undefined),
+    records: createSlots<StoredRecord | undefined>(n, undefined),
     expected: null,
     epoch: Number.MAX_SAFE_INTEGER,
     epochMax: 0,

@@ -56,7 +56,12 @@ const DIGEST_LOW = 4;
  */
 const LOG_PART = 8;
 
-const BYTES_MIN = 16 * 1024;
+/** The memory that one set takes in the index, plus its share of the ring buffer. */
+const SET_BYTES = 4 * SET_WORDS * (1 + LOG_PART);
+
+/** The ring buffer has at least 16 KiB. Its 32-bit positions limit it to 8 GiB. */
+const SET_COUNT_MIN = 32;
+const SET_COUNT_MAX = 2 ** 24;
 
 /** The largest record that a loop copies faster than `TypedArray.set`. */
 const LOOP_BYTES_MAX = 512;
@@ -66,9 +71,9 @@ const LOOP_BYTES_MAX = 512;
  * about 18 KiB.
  */
 export function createReadCache(bytesMax: number): SharedArrayBuffer {
-  let logBytes = BYTES_MIN;
-  while (2 * logBytes * (1 + 1 / LOG_PART) <= bytesMax) logBytes *= 2;
-  return shareMemory(4 * HEAD_WORDS + logBytes / LOG_PART + logBytes);
+  const fittingCount = Math.floor((bytesMax - 4 * HEAD_WORDS) / SET_BYTES);
+  const setCount = Math.min(SET_COUNT_MAX, Math.max(SET_COUNT_MIN, fittingCount));
+  return shareMemory(4 * HEAD_WORDS + setCount * SET_BYTES);
 }
 
 export function hashCacheKey(partition: PartitionId, key: RecordKey): number {
@@ -102,8 +107,13 @@ function wordsOf(byteCount: number): number {
 export class ReadCache {
   private readonly words: Int32Array;
   private readonly bytes: Uint8Array;
-  private readonly setMask: number;
+  private readonly setCount: number;
   private readonly logStart: number;
+  private readonly logWords: number;
+  /**
+   * Maps a position to its offset in the ring buffer. Each lap takes a power of two of positions,
+   * so that positions can wrap at 32 bits. Those beyond the end of the buffer are skipped.
+   */
   private readonly logMask: number;
   /**
    * The maximum distance from the write position, in words, at which readers still use an entry.
@@ -112,15 +122,18 @@ export class ReadCache {
   /** The size of the record that {@link find} last found, and its offset in bytes. */
   private recordLength = 0;
   private recordStart = 0;
+  /** The number of the set that {@link sweep} last visited. */
+  private sweptSet = 0;
 
   constructor(buffer: SharedArrayBuffer) {
     this.words = new Int32Array(buffer);
     this.bytes = new Uint8Array(buffer);
     const logWords = ((this.words.length - HEAD_WORDS) * LOG_PART) / (LOG_PART + 1);
     this.logStart = this.words.length - logWords;
-    this.logMask = logWords - 1;
-    this.setMask = (this.logStart - HEAD_WORDS) / SET_WORDS - 1;
-    this.readableWords = logWords - logWords / 8;
+    this.logWords = logWords;
+    this.logMask = -1 >>> Math.clz32(logWords - 1);
+    this.setCount = (this.logStart - HEAD_WORDS) / SET_WORDS;
+    this.readableWords = this.logMask + 1 - logWords / 8;
   }
 
   // --------------------------------------------------- writing the cache, which only its node does
@@ -167,25 +180,25 @@ export class ReadCache {
     Atomics.store(words, slot + 1, position);
   }
 
+  /** True if an intact entry is in the newer half of the ring buffer. */
   private isRecent(position: number): boolean {
-    return (this.words[END]! - position) >>> 0 <= this.readableWords / 2;
+    const { words, logMask, logWords } = this;
+    const distance = (words[END]! & logMask) - (position & logMask);
+    return (distance < 0 ? distance + logWords : distance) <= logWords / 2;
   }
 
   /**
-   * Appends an entry to the ring buffer. Returns its position, in words written since the buffer
-   * was created, or 0 if the record is too large.
+   * Appends an entry to the ring buffer. Returns its position, or 0 if the record is too large.
    */
   private append(partition: PartitionId, key: RecordKey, entry: CacheEntry): number {
-    const { words, bytes, logMask, logStart } = this;
+    const { words, bytes, logMask, logStart, logWords } = this;
     const { record } = entry;
     const recordLength = record === null ? 0 : record.length;
     const length = ENTRY_WORDS + wordsOf(key.length) + wordsOf(recordLength);
-    if (8 * length > logMask) return 0;
+    if (8 * length >= logWords) return 0;
     let position = words[END]!;
-    const left = logMask + 1 - (position & logMask);
-    if (left < length) position = (position + left) | 0;
-    // Position 0 is reserved to mean "no entry", so it is skipped when the counter wraps, once per
-    // 16 GiB.
+    if ((position & logMask) + length > logWords) position = ((position | logMask) + 1) | 0;
+    // Position 0 is reserved to mean "no entry", so it is skipped when the counter wraps.
     if (position === 0) position = logMask + 1;
     // The new end is published first, so that readers see it before any entry is overwritten.
     Atomics.store(words, END, (position + length) | 0);
@@ -222,15 +235,17 @@ export class ReadCache {
   }
 
   /**
-   * Clears the slots of one set that point to overwritten entries. Otherwise, those slots would
-   * appear valid again once the position counter wraps.
+   * Clears the slots of the next set that point to overwritten entries. Otherwise, those slots
+   * would appear valid again once the position counter wraps.
    */
   private sweep(position: number): void {
     const { words } = this;
-    const set = this.setOf(position);
+    this.sweptSet = (this.sweptSet + 1) % this.setCount;
+    const set = this.setOf(this.sweptSet);
     for (let slot = set; slot < set + WRITTEN; slot += SLOT_WORDS) {
       const other = words[slot + 1]!;
-      if (other !== 0 && !this.isIntact(other)) Atomics.store(words, slot + 1, 0);
+      const isOverwritten = other !== 0 && (position - other) >>> 0 > this.readableWords;
+      if (isOverwritten) Atomics.store(words, slot + 1, 0);
     }
   }
 
@@ -309,6 +324,6 @@ export class ReadCache {
   }
 
   private setOf(hash: number): number {
-    return HEAD_WORDS + (hash & this.setMask) * SET_WORDS;
+    return HEAD_WORDS + ((hash & 0x7fffffff) % this.setCount) * SET_WORDS;
   }
 }

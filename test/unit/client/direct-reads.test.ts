@@ -8,7 +8,7 @@ import {
   type PartitionId,
   type RecordKey,
 } from '../../../lib/core/base/address.ts';
-import { hashCacheKey, type ReadCache } from '../../../lib/core/runtime/read-cache.ts';
+import { createReadCache, hashCacheKey, ReadCache } from '../../../lib/core/runtime/read-cache.ts';
 import { ReadGate } from '../../../lib/core/runtime/read-gate.ts';
 import { DigestedRecord } from '../../../lib/core/store/digested-record.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
@@ -131,6 +131,29 @@ test('a copy that was overwritten is not found', (t) => {
   t.is(node.find(hash, partition, key), 0);
   node.offer(partition, key, new DigestedRecord(key, new Uint8Array(1_000_000)), synced);
   t.is(node.find(hash, partition, key), 0, 'nor one that would take all of it');
+});
+
+test('a cache of any size uses its memory, also when its positions wrap', (t) => {
+  for (const bytesMax of [73_792, 75_000, 100_000, 147_000]) {
+    for (const firstPosition of [0, 2 ** 31 - 2 ** 16, -(2 ** 16)]) {
+      const buffer = createReadCache(bytesMax);
+      t.true(buffer.byteLength <= bytesMax);
+      new Int32Array(buffer)[0] = firstPosition;
+      const cache = new ReadCache(buffer);
+      const names = Array.from({ length: 1000 }, (_, index) => `k${index}` as RecordKey);
+      const isCached = (name: RecordKey, index: number) => {
+        if (cache.find(hashCacheKey(partition, name), partition, name) === 0) return false;
+        if (!cache.read().every((byte) => byte === index % 256)) t.fail(`${name} is overwritten`);
+        return true;
+      };
+      for (const [index, name] of names.entries()) {
+        const record = new Uint8Array(1000).fill(index);
+        cache.offer(partition, name, new DigestedRecord(name, record), synced);
+        if (index % 50 === 0) t.is(names.filter(isCached).at(-1), name);
+      }
+      t.true(names.filter(isCached).length * 1000 > 0.7 * bytesMax);
+    }
+  }
 });
 
 test('a pending fsync keeps only the records that it covers out of the cache', (t) => {
