@@ -172,7 +172,7 @@ export class NodeParts {
     this.snapshot.restore();
 
     // Build the components that coordinate client requests.
-    const pages = new PageReader({ replica, hints, deletedRanges });
+    const pages = new PageReader({ store, hints, deletedRanges });
     this.readRepair = new ReadRepair(replica);
     this.coordinator = new Coordinator({
       self,
@@ -349,7 +349,7 @@ export function createReplicaParts(
   });
   const copies = memory?.copies ?? null;
   const { siblingCountMax } = limits;
-  const deletedRanges = new DeletedRanges(store);
+  const deletedRanges = new DeletedRanges(store.outlines);
   const records = new OwnRecords({
     store,
     copies,

@@ -23,7 +23,7 @@ import {
 import { firstIndexOf } from '../../lib/core/base/search.ts';
 import { hasNoValue } from '../../lib/core/clock/item-tag.ts';
 import type { PageRequest } from '../../lib/core/protocol/messages.ts';
-import type { PartitionStore, StoredRecord } from '../../lib/core/store/partition-store.ts';
+import type { OutlineSource, StoredRecord } from '../../lib/core/store/partition-store.ts';
 
 /** A range of keys without values, from `from` (inclusive) to `to` (exclusive). */
 interface DeletedRange {
@@ -66,12 +66,12 @@ const SKIP_COUNT_MAX = 4096;
 const SLICE_COUNT = 32;
 
 export class DeletedRanges {
-  private readonly store: Pick<PartitionStore, 'get' | 'entries'>;
+  private readonly outlines: OutlineSource;
   private readonly partitions = new Map<PartitionId, DeletedRange[]>();
   private rangeCount = 0;
 
-  constructor(store: Pick<PartitionStore, 'get' | 'entries'>) {
-    this.store = store;
+  constructor(outlines: OutlineSource) {
+    this.outlines = outlines;
   }
 
   /**
@@ -112,11 +112,11 @@ export class DeletedRanges {
     // The store's iteration excludes its start key, so an ascending scan reads that key separately.
     let last = start;
     if (isAscending) {
-      const first = this.store.get(partition, start);
-      if (first !== null && !isSkipped(start, first)) return { position: start, count: 0 };
+      const first = this.outlines.get(partition, start);
+      if (first !== null && !isSkipped(start, first.record)) return { position: start, count: 0 };
     }
     while (keys.length < SKIP_COUNT_MAX) {
-      const entries = this.store.entries(partition, last, SLICE_COUNT, order);
+      const entries = this.outlines.entries(partition, last, SLICE_COUNT, order);
       if (!entries.every(({ key, record }) => isSkipped(key, record))) break;
       if (entries.length < SLICE_COUNT) break;
       last = keys.at(-1)!;

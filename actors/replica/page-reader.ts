@@ -10,31 +10,34 @@
  * 3. A node's page includes tombstones, because another node may still have the deleted value. Only
  *    tombstones before `begin` are omitted. If another node has a value there, the scan is repeated
  *    from that key without omissions (see {@link PageReader.firstOmitted}).
- * 4. Both the bytes that are read for a page and the bytes that are sent are limited. A keys-only
- *    page sends much less than it reads.
+ * 4. The size of a page is limited, and so are the values that are read for it. Only a page of
+ *    `values` reads more than outlines.
  * 5. A page does not depend on the node's clock. As in a get, the client decides what has expired.
  */
-import {
-  isBefore,
-  type KeyOrder,
-  keyAfter,
-  type PartitionId,
-  type RecordKey,
-} from '../../lib/core/base/address.ts';
+import { isBefore, type KeyOrder, keyAfter, type RecordKey } from '../../lib/core/base/address.ts';
 import { hasNoValue } from '../../lib/core/clock/item-tag.ts';
 import { isSameWrite } from '../../lib/core/clock/sibling-cursor.ts';
 import { mergeRecords, withoutValues } from '../../lib/core/clock/version-set.ts';
-import { emptyPage, type PageRequest, type RecordPage } from '../../lib/core/protocol/messages.ts';
+import {
+  DEFERRED,
+  emptyPage,
+  isDeferred,
+  type PageRequest,
+  type RecordPage,
+} from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
+import { sizeOfEntry } from '../../lib/core/store/outline.ts';
 import {
   CORRUPT,
+  type OutlineEntry,
+  type OutlineSource,
+  type PartitionStore,
   type StoredRecord,
-  type StoreEntry,
 } from '../../lib/core/store/partition-store.ts';
 import { type DeletedRanges, KEPT_COUNT, positionAfter } from './deleted-ranges.ts';
 import type { HintTable } from './hint-table.ts';
-import { type RecordSource, RecordWalk } from './record-walk.ts';
-import type { Replica } from './replica.ts';
+import { PageDigests } from './page-digests.ts';
+import { beginningAt, PageSource, startOf } from './page-source.ts';
 
 /**
  * The maximum number of bytes to read for one page. The record that reaches the limit is still
@@ -56,37 +59,41 @@ export interface OwnerPage {
 }
 
 interface PageReaderOptions {
-  readonly replica: Pick<Replica, 'read' | 'entries'>;
+  readonly store: Pick<PartitionStore, 'get' | 'entries' | 'outlines'>;
   readonly hints: HintTable;
   readonly deletedRanges: DeletedRanges;
 }
 
-/** A source of records for pages: either the node's own records or its hints. */
-interface PageSource {
-  // The iterator over the source's records. It is reused between pages, because it adapts its batch
-  // size to the size of the records.
-  readonly walk: RecordWalk;
-  readonly read: (partition: PartitionId, key: RecordKey) => StoredRecord;
-}
-
 /** Reads pages of everything that a node stores, including its hints. */
 export class PageReader {
+  readonly digests: PageDigests;
   private readonly options: PageReaderOptions;
-  private readonly own: PageSource;
+  private readonly records: PageSource;
+  private readonly outlines: PageSource;
   private readonly hinted: PageSource;
 
   constructor(options: PageReaderOptions) {
-    const { replica, hints } = options;
+    const { store, hints, deletedRanges } = options;
     this.options = options;
-    this.own = {
-      walk: new RecordWalk(replica, STORE_PAGE),
-      read: (...args) => replica.read(...args),
+    this.digests = new PageDigests({ outlines: store.outlines, hints, deletedRanges });
+    const records: OutlineSource = {
+      get: (partition, key) => entryOf(key, store.get(partition, key)),
+      entries: (...page) => store.entries(...page),
     };
-    const entries: RecordSource['entries'] = (partition, after, countMax, order) =>
+    this.records = new PageSource(records, STORE_PAGE);
+    this.outlines = new PageSource(store.outlines, STORE_PAGE);
+    const entries: OutlineSource['entries'] = (partition, after, countMax, order) =>
       hints
         .entries(partition, after, countMax, order)
         .map(({ key, hint }) => ({ key, record: hint === CORRUPT ? hint : hint.record }));
-    this.hinted = { walk: new RecordWalk({ entries }), read: (...args) => hints.read(...args) };
+    this.hinted = new PageSource({
+      get: (partition, key) => entryOf(key, hints.read(partition, key)),
+      entries,
+    });
+  }
+
+  private readOwn(wanted: PageRequest, keptCount = 0): RecordPage {
+    return readPage(wanted.content === 'values' ? this.records : this.outlines, wanted, keptCount);
   }
 
   /**
@@ -97,10 +104,10 @@ export class PageReader {
     // A hint may contain a value for a key that is deleted locally, so no tombstones can be
     // skipped.
     if (this.options.hints.hasAny(wanted.partition)) {
-      const pages = [readPage(this.own, wanted), readPage(this.hinted, wanted)];
+      const pages = [this.readOwn(wanted), readPage(this.hinted, wanted)];
       return { begin: null, page: mergePages(pages, wanted.order) };
     }
-    if (!passesDeleted) return { begin: null, page: readPage(this.own, wanted) };
+    if (!passesDeleted) return { begin: null, page: this.readOwn(wanted) };
     return this.readSkippingDeleted(context, wanted);
   }
 
@@ -114,7 +121,7 @@ export class PageReader {
     const keptCount = context.probe.buggify('scan: leave out all deleted keys') ? 0 : KEPT_COUNT;
     const start = startOf(wanted);
     let begin = deletedRanges.skip(partition, start, order);
-    let page = readPage(this.own, beginningAt(wanted, begin), keptCount);
+    let page = this.readOwn(beginningAt(wanted, begin), keptCount);
     let deletedCount = countLeadingDeleted(page);
     let skippedCount = 0;
     if (deletedCount === page.keys.length && page.through !== null) {
@@ -122,7 +129,7 @@ export class PageReader {
       const skipped = deletedRanges.readPastDeleted(beginningAt(wanted, begin), keptCount);
       begin = skipped.position;
       skippedCount = skipped.count;
-      page = readPage(this.own, beginningAt(wanted, begin), keptCount);
+      page = this.readOwn(beginningAt(wanted, begin), keptCount);
       deletedCount = countLeadingDeleted(page);
     } else if (deletedCount > keptCount) {
       skippedCount = deletedCount - keptCount;
@@ -172,62 +179,57 @@ export class PageReader {
  * Reads one page from a source.
  * @param keptCount The number of leading tombstones that do not count toward the page's limit.
  */
-function readPage({ walk, read }: PageSource, wanted: PageRequest, keptCount = 0): RecordPage {
-  const { partition, from, to, order, countMax, bytesMax, keysOnly } = wanted;
-  if (from >= to) return emptyPage;
-  const isAscending = order === 'ascending';
+function readPage(source: PageSource, wanted: PageRequest, keptCount = 0): RecordPage {
+  const { order, countMax, bytesMax } = wanted;
   const keys: RecordKey[] = [];
   const records: (Uint8Array | null)[] = [];
   let readBytes = 0;
   let sentBytes = 0;
   let deletedCount = 0;
-  let isComplete = false;
-  const visit = ({ key, record }: StoreEntry) => {
-    // The walk includes its last bound, whereas a page excludes `to`.
-    isComplete = key === to;
-    if (isComplete) return false;
+  let hasRoom = true;
+  const visit = (entry: OutlineEntry) => {
+    const { key, record } = entry;
+    const sent = recordToSend(entry, wanted);
+    const isLeading = deletedCount === keys.length && deletedCount < keptCount;
+    if (isLeading && isDeleted(key, sent)) deletedCount++;
     keys.push(key);
-    // A map stores a delete as a tagged value, so that value is sent even in a keys-only page. The
-    // receiver could not recognize the delete otherwise.
-    const isLeading = deletedCount === keys.length - 1 && deletedCount < keptCount;
-    const hasValue = record === CORRUPT || !(keysOnly || isLeading) || !hasNoValue(key, record, 0);
-    const sent = record !== CORRUPT && keysOnly && hasValue ? withoutValues(record) : record;
-    if (isLeading && !hasValue) deletedCount++;
-    const isFit = sent !== CORRUPT && sent.length <= bytesMax;
-    records.push(isFit ? sent : null);
-    sentBytes += key.length + (isFit ? sent.length : 0);
+    records.push(sent);
+    sentBytes += key.length + (sent?.length ?? 0);
     readBytes += record === CORRUPT ? 0 : record.length;
     const isFull = keys.length - deletedCount >= countMax;
-    return !isFull && sentBytes < bytesMax && readBytes < READ_BYTES_MAX;
+    hasRoom = !isFull && sentBytes < bytesMax && readBytes < READ_BYTES_MAX;
+    return hasRoom;
   };
-  let after = to;
-  if (isAscending) {
-    // The record iterator excludes its start key, so `from` normally needs a separate read. That
-    // read can be saved if `from` ends in a zero byte, which is how a scan continues after a key.
-    // The iterator then starts at `from` without that byte, since no key lies between the two.
-    const isAfterKey = from.endsWith('\0');
-    after = isAfterKey ? (from.slice(0, -1) as RecordKey) : from;
-    const first = isAfterKey ? null : read(partition, from);
-    if (first !== null && !visit({ key: from, record: first })) {
-      return { through: from, keys, records };
-    }
+  // Most pages have no leading tombstones, so the records that make up for them are read separately.
+  let through = source.walk(wanted, countMax, visit);
+  if (through !== null && hasRoom) {
+    through = source.walk(beginningAt(wanted, positionAfter(through, order)), keptCount, visit);
   }
-  const interval = { after, through: isAscending ? to : from };
-  const leftCount = countMax + keptCount - keys.length;
-  const last = walk.walk(partition, interval, leftCount, visit, order);
-  return { through: isComplete ? null : last, keys, records };
+  return { through, keys, records };
 }
 
-/**
- * Returns the bound at which a page starts: `from` in ascending order, and the exclusive `to` in
- * descending order.
- */
-function startOf({ from, to, order }: PageRequest): RecordKey {
-  return order === 'ascending' ? from : to;
+/** Returns as much of a record as the scan asks for, or `null` if it is corrupt or too large. */
+function recordToSend(entry: OutlineEntry, { content, bytesMax }: PageRequest): Uint8Array | null {
+  const { key, record, complete } = entry;
+  if (record === CORRUPT) return null;
+  if (content === 'keys' || content === 'count') {
+    // A map stores a delete as a tagged value, so that value is sent even in a keys-only page. The
+    // receiver could not recognize the delete otherwise.
+    const sent = hasNoValue(key, record, 0) ? record : withoutValues(record);
+    return sent.length <= bytesMax ? sent : null;
+  }
+  if (sizeOfEntry(entry) > bytesMax) return null;
+  // The outline of a delete is its complete record.
+  return complete === undefined || hasNoValue(key, record, 0) ? record : DEFERRED;
 }
 
-function beginningAt(wanted: PageRequest, position: RecordKey): PageRequest {
-  return wanted.order === 'ascending' ? { ...wanted, from: position } : { ...wanted, to: position };
+function entryOf(key: RecordKey, record: StoredRecord): OutlineEntry | null {
+  return record === null ? null : { key, record };
+}
+
+/** True if a page's record shows that its key is deleted. */
+function isDeleted(key: RecordKey, record: Uint8Array | null): boolean {
+  return record !== null && !isDeferred(record) && hasNoValue(key, record, 0);
 }
 
 function withoutFirst({ through, keys, records }: RecordPage, count: number): RecordPage {
@@ -236,9 +238,7 @@ function withoutFirst({ through, keys, records }: RecordPage, count: number): Re
 
 /** Returns the number of records without a value at the start of a page. */
 function countLeadingDeleted({ keys, records }: RecordPage): number {
-  const count = records.findIndex(
-    (record, index) => record === null || !hasNoValue(keys[index]!, record, 0),
-  );
+  const count = records.findIndex((record, index) => !isDeleted(keys[index]!, record));
   return count < 0 ? records.length : count;
 }
 
@@ -292,20 +292,19 @@ function nearestEnd(pages: readonly RecordPage[], order: KeyOrder): RecordKey | 
 }
 
 /**
- * Merges two pages' records of a key. If one page has the key without its record, the result is
- * `null`, because the other record may be older.
+ * Merges two pages' records of a key. If one page has the key without its record, so does
+ * the result, because the other record may be older.
  */
 function mergeTwo(a: Uint8Array | null, b: Uint8Array | null): Uint8Array | null {
   if (a === null || b === null) return null;
+  if (isDeferred(a) || isDeferred(b)) return DEFERRED;
   return isSameWrite(a, b) ? a : mergeRecords(a, b);
 }
 
 /** Returns the page without its deleted keys. */
 export function withoutDeleted(page: RecordPage): RecordPage {
   const { through, keys, records } = page;
-  const isLeft = records.map(
-    (record, index) => record === null || !hasNoValue(keys[index]!, record, 0),
-  );
+  const isLeft = records.map((record, index) => !isDeleted(keys[index]!, record));
   if (!isLeft.includes(false)) return page;
   return {
     through,

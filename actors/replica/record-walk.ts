@@ -29,7 +29,7 @@ export interface RecordSource {
 }
 
 /** The target size of a page, in bytes and records. */
-interface PageSize {
+export interface PageSize {
   readonly bytes: number;
   readonly countMax: number;
 }

@@ -110,15 +110,18 @@ export class ReplicaServer {
 
   onReplicaScan(context: Context, source: ActorAddress, message: ReplicaScan): void {
     const { replica, pages, ownLoad } = this.options;
-    const { requestId, wanted, ringEpoch, passesDeleted } = message;
+    const { requestId, wanted, ringEpoch, passesDeleted, expected } = message;
     const { partition } = wanted;
     ownLoad.add(context.nowMs, REPLICA_WORK);
     replica.observeEpoch(context, partition, message.epoch);
     const hasMoved = this.hasMoved(context, source, ringEpoch);
-    const { begin, page } = hasMoved
-      ? { begin: null, page: emptyPage }
-      : pages.read(context, wanted, passesDeleted);
-    const status = hasMoved ? 'moved' : 'read';
+    const isCompared = !hasMoved && expected !== null;
+    const isConfirmed = isCompared && pages.digests.confirms(wanted, expected);
+    const { begin, page } =
+      hasMoved || isConfirmed || (isCompared && wanted.content === 'count')
+        ? { begin: null, page: emptyPage }
+        : pages.read(context, wanted, passesDeleted);
+    const status = hasMoved ? 'moved' : isConfirmed ? 'confirmed' : 'read';
     const load = ownLoad.report(context.nowMs);
     const epoch = replica.epochOf(partition);
     const isBehind = this.options.metadata.isBehind(partition);

@@ -8,7 +8,11 @@
  *        ├─ a node uses a newer ring: waits for that ring, then queries its replica nodes
  *        ├─ a node knows a later GC epoch: queries the nodes again
  *        ├─ a node has a value where another skipped tombstones: rescans from there in full
+ *        ├─ a node's digest differs, and the replies cannot be merged: rescans without digests
  *        └─ the deadline passes ──> fails
+ *
+ * For a count or a page of large values, the coordinator sends the digest of its own page, and the
+ * other nodes only confirm it (`page-digests.ts`).
  *
  * A later GC epoch restarts the scan because the earlier pages may contain records that have since
  * been garbage-collected.
@@ -30,6 +34,7 @@ import {
   type CollectionEpoch,
   clientScanReply,
   emptyPage,
+  type PageDigest,
   type PageRequest,
   type ReplicaScanReply,
   replicaScan,
@@ -39,6 +44,7 @@ import {
 import { rejectionOfRequest } from '../../lib/core/protocol/rejections.ts';
 import type { MembershipView } from '../../lib/core/ring/membership.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
+import { digestOfPage, hasLargeRecords } from '../replica/page-digests.ts';
 import { mergePages, type OwnerPage, withoutDeleted } from '../replica/page-reader.ts';
 import { mayMissSoleReplicas } from './excluded-disk-reads.ts';
 import { unqueriedOwners } from './node-selection.ts';
@@ -65,6 +71,10 @@ interface ScanRequest {
   wanted: PageRequest;
   /** True if the replica nodes may omit leading tombstones. */
   passesDeleted: boolean;
+  /** False once the replicas are known to differ. */
+  usesDigest: boolean;
+  /** The digest of the local page, or `null` if the other nodes must send their pages. */
+  expected: PageDigest | null;
   readonly client: ActorAddress;
   readonly message: ClientScan;
   readonly startedMs: number;
@@ -132,6 +142,8 @@ export class ScanCoordinator {
       id: ids.take(),
       wanted,
       passesDeleted: true,
+      usesDigest: true,
+      expected: null,
       client,
       message,
       startedMs: context.nowMs,
@@ -155,7 +167,7 @@ export class ScanCoordinator {
 
   /** Reads the local page if this node is a replica node, and requests the remaining pages. */
   private begin(context: Context, scan: ScanRequest): void {
-    const { replica, pages, metadata } = this.shared;
+    const { replica, metadata } = this.shared;
     const { wanted } = scan;
     this.scans.set(scan.id, scan);
     scan.epoch = replica.epochOf(wanted.partition);
@@ -164,10 +176,32 @@ export class ScanCoordinator {
     if (slot >= 0) {
       markSent(scan.tally, slot);
       countReply(scan.tally, slot, true);
-      scan.pages.push(pages.read(context, wanted, scan.passesDeleted));
+      scan.pages.push(this.readLocal(context, scan));
       if (metadata.isBehind(wanted.partition)) scan.behind.push(slot);
     }
     this.advance(context, scan);
+  }
+
+  /** Reads the local page, and sets the digest that the other nodes should confirm. */
+  private readLocal(context: Context, scan: ScanRequest): OwnerPage {
+    const { pages } = this.shared;
+    const { wanted, usesDigest } = scan;
+    if (usesDigest && wanted.content === 'count') {
+      scan.expected = pages.digests.read(wanted);
+      if (scan.expected !== null) {
+        return { begin: null, page: { ...emptyPage, through: scan.expected.through } };
+      }
+    }
+    const local = pages.read(context, wanted, scan.passesDeleted);
+    if (
+      usesDigest &&
+      wanted.content === 'values' &&
+      scan.tally.needed > 1 &&
+      (hasLargeRecords(local.page) || context.probe.buggify('scan: confirm small records'))
+    ) {
+      scan.expected = digestOfPage(local.page);
+    }
+    return local;
   }
 
   onReplicaScanReply(context: Context, source: ActorAddress, message: ReplicaScanReply): void {
@@ -179,11 +213,11 @@ export class ScanCoordinator {
     const scan = this.scans.get(requestId);
     const slot = scan === undefined ? -1 : scan.owners.indexOf(source);
     if (scan === undefined || slot < 0) return;
-    if (!countReply(scan.tally, slot, status === 'read')) return;
-    if (status === 'read') {
-      scan.pages.push({ begin, page });
-      if (isBehind) scan.behind.push(slot);
-    }
+    const isRead = status === 'read' || status === 'confirmed';
+    if (!countReply(scan.tally, slot, isRead)) return;
+    context.probe.sometimes('coordinator: a replica confirms a page', status === 'confirmed');
+    if (status === 'read') scan.pages.push({ begin, page });
+    if (isRead && isBehind) scan.behind.push(slot);
     if (status === 'overloaded') scan.overloadedCount++;
     if (status === 'moved') scan.awaitsRing = true;
     if (epoch > scan.epochMax) scan.epochMax = epoch;
@@ -217,6 +251,7 @@ export class ScanCoordinator {
     } else if (
       !this.restartForGc(context, scan) &&
       !this.awaitsOwners(context, scan) &&
+      !this.restartForMismatch(context, scan) &&
       !this.restartForValue(context, scan)
     ) {
       // A scan with R=1 gives no consistency guarantee, so it does not check whether it may have
@@ -256,6 +291,21 @@ export class ScanCoordinator {
   }
 
   /**
+   * Restarts the scan without a digest if a node differs, unless every node has sent its records. A
+   * node that only confirmed may have the tombstone for a value of the node that differs.
+   * @returns `false` if the scan was not restarted
+   */
+  private restartForMismatch(context: Context, scan: ScanRequest): boolean {
+    const { expected, pages, tally, wanted } = scan;
+    if (expected === null || pages.length === 1) return false;
+    context.probe.sometimes('coordinator: the digest of a page differs', true);
+    if (wanted.content !== 'count' && pages.length === tally.succeeded) return false;
+    scan.usesDigest = false;
+    this.restart(context, scan);
+    return true;
+  }
+
+  /**
    * Restarts the scan if one node skipped a key as deleted, but another node has a value for that
    * key. The new scan starts at that key, because no node has a value before it. This time, no
    * tombstones are skipped.
@@ -272,6 +322,7 @@ export class ScanCoordinator {
     scan.wanted =
       wanted.order === 'ascending' ? { ...wanted, from: key } : { ...wanted, to: keyAfter(key) };
     scan.passesDeleted = false;
+    scan.usesDigest = false;
     this.restart(context, scan);
     return true;
   }
@@ -299,6 +350,7 @@ export class ScanCoordinator {
     scan.id = this.shared.ids.take();
     scan.tally = createTally(scan.owners.length, scan.tally.needed, 0);
     scan.pages = [];
+    scan.expected = null;
     scan.behind = [];
     scan.overloadedCount = 0;
     this.begin(context, scan);
@@ -320,11 +372,14 @@ export class ScanCoordinator {
 
   private send(context: Context, scan: ScanRequest, node: ActorAddress): void {
     const { load, peers, ring } = this.shared;
-    const { id: requestId, wanted, epoch, passesDeleted } = scan;
+    const { id: requestId, wanted, epoch, passesDeleted, expected } = scan;
     const ringEpoch = ring.ring.epoch;
     load.onSent(node);
     peers.onSent(node, context.nowMs);
-    context.send(node, replicaScan({ requestId, wanted, epoch, ringEpoch, passesDeleted }));
+    context.send(
+      node,
+      replicaScan({ requestId, wanted, epoch, ringEpoch, passesDeleted, expected }),
+    );
   }
 
   /** Sends hedged requests for slow scans, and times out those whose deadline has passed. */
@@ -389,6 +444,7 @@ export class ScanCoordinator {
         received: tally.succeeded,
         isWhole: isRead && isReliableQuorum(tally, scan.behind.length),
         page,
+        count: isRead && message.wanted.content === 'count' ? (scan.expected?.count ?? 0) : 0,
         load: ownLoad.report(context.nowMs),
       }),
     );

@@ -99,6 +99,8 @@ export class TableItems {
     next: NewValue,
     settings: RequestSettings,
   ): Promise<number> {
+    // A table cannot confirm an item more cheaply than the caller can read it.
+    if (next.ifConfirmed === true) return 0;
     const bytes = next.value?.length;
     const [etag] = await this.change(operation, [location], () => [next], settings, { bytes });
     return etag!;

@@ -51,5 +51,10 @@ export function openTableReads(
       mayBeStale: !isConsistent,
     };
   }
-  return { settings: defaultSettings, readerOf };
+  async function count(scan: ItemScan, settings: RequestSettings): Promise<number> {
+    let total = 0;
+    for await (const batch of readerOf(undefined, settings).keys(scan)) total += [...batch].length;
+    return total;
+  }
+  return { settings: defaultSettings, readerOf, count };
 }

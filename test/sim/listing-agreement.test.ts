@@ -71,6 +71,8 @@ async function open({ seed = 1, collectMs = NO_GC_MS, isIndexed = true } = {}) {
       keys: [async () => (await listOf(map.keys({ group }))).length, length],
       page: [async () => (await map.page({ group })).items.length, length],
       count: [() => map.count({ group }), length],
+      'count of all partitions': [() => map.count(), length],
+      limit: [() => listOf(map.values({ limit: 3 })), values.slice(0, 3)],
       query: [() => listOf(cluster.map('m', { indexes }).values({ index: 'kind' })), values],
       export: [async () => (await exported()).length, length],
       'export of a majority': [async () => (await exported(2)).length, length],

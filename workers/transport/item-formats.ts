@@ -274,12 +274,13 @@ const expiry: Format<number> = {
 const indexerNumber = optional(varint);
 
 const sentValue: Format<SentValue> = {
-  write(writer, { value, ttlMs, expiresMs, indexer = null, isNew = false }) {
+  write(writer, { value, ttlMs, expiresMs, indexer = null, isNew = false, ifConfirmed = false }) {
     optionalBytes.write(writer, value);
     expiry.write(writer, ttlMs);
     expiry.write(writer, expiresMs);
     indexerNumber.write(writer, indexer);
     boolean.write(writer, isNew);
+    boolean.write(writer, ifConfirmed);
   },
   read: (reader) => ({
     value: optionalBytes.read(reader),
@@ -287,6 +288,7 @@ const sentValue: Format<SentValue> = {
     expiresMs: expiry.read(reader),
     indexer: indexerNumber.read(reader) ?? undefined,
     isNew: boolean.read(reader),
+    ifConfirmed: boolean.read(reader),
   }),
 };
 

@@ -255,10 +255,10 @@ export class ItemServer {
   }
 
   private newValueOf(sent: SentValue, request: ItemRequest, settings: RequestSettings): NewValue {
-    const { value, ttlMs, expiresMs, isNew } = sent;
+    const { value, ttlMs, expiresMs, isNew, ifConfirmed } = sent;
     const indexer =
       sent.indexer === undefined ? undefined : this.indexerOf(sent.indexer, request, settings);
-    return { value, ttlMs, expiresMs, indexer, isNew };
+    return { value, ttlMs, expiresMs, indexer, isNew, ifConfirmed };
   }
 
   /** Creates a proxy for one of the client's indexer functions, with the request's timeout. */

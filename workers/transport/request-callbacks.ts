@@ -27,9 +27,16 @@ export class RequestCallbacks {
   }
 
   /** Prepares a value to be sent. From then on, the request may write. */
-  send({ value, ttlMs, expiresMs, indexer, isNew }: NewValue): SentValue {
+  send({ value, ttlMs, expiresMs, indexer, isNew, ifConfirmed }: NewValue): SentValue {
     this.mayWrite = true;
-    return { value, ttlMs, expiresMs, indexer: indexer && this.numberOf(indexer), isNew };
+    return {
+      value,
+      ttlMs,
+      expiresMs,
+      indexer: indexer && this.numberOf(indexer),
+      isNew,
+      ifConfirmed,
+    };
   }
 
   /**

@@ -3,6 +3,9 @@
  * each one. A scan therefore merges pages from every partition, and yields the keys that sort
  * before all unread ranges. It fetches a partition's next page when few of its keys are left.
  *
+ * A scan with a small limit needs only a few of the keys on its first pages. Those pages therefore
+ * defer the values that are stored apart from their keys, and the scan fetches the ones it yields.
+ *
  * Invariants:
  * 1. A key that exists throughout the scan is yielded exactly once, in order. A key that is written
  *    or deleted concurrently may or may not be yielded.
@@ -33,6 +36,7 @@ import { checkTimeout } from '../../core/config/durations.ts';
 import type { Given } from '../../core/config/option-group.ts';
 import { type Replication, resolveReplication } from '../../core/config/replication.ts';
 import { checkAborted, isRingletError } from '../../core/errors.ts';
+import { isDeferred, type PageContent, type PageRequest } from '../../core/protocol/messages.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import { quorumsAfterLoss } from '../client/reread.ts';
@@ -170,6 +174,12 @@ const PAGE_BYTES_MIN = 1024;
 const PAGE_BYTES_MAX = 64 * 1024;
 
 /**
+ * Values are deferred if the first pages have more than this many keys for each result. A get costs
+ * about as much as that many values on a page.
+ */
+const OVERFETCH_MAX = 3;
+
+/**
  * Validates scan options, and splits them into the key range and the request options.
  *
  * @param bucketStart The prefix of the bucket's record keys.
@@ -240,7 +250,7 @@ interface Cursor {
   found: FoundRecord[];
 }
 
-/** An entry of a page. Its record is `null` if it must be fetched with a separate get. */
+/** An entry of a page. Its record is `null` or deferred if it must be fetched with a separate get. */
 type FoundRecord = Omit<ScannedRecord, 'record'> & { readonly record: Uint8Array | null };
 
 /**
@@ -260,10 +270,12 @@ export async function* scanRecordBatches(
   const progress = { leftCount: scan.limit };
   const time = scan.includesExpired ? { wallMs: 0 } : environment.time;
   while (!reader.isComplete) {
-    for (const batch of splitAtOmitted(await reader.read())) {
-      const first = batch[0]!;
+    const found = await reader.read();
+    for (let start = 0; start < found.length; ) {
+      const batch = nextBatch(found, start, progress.leftCount);
+      start += batch.length;
       checkAborted('Scan', settings.signal);
-      if (first.record === null) batch[0] = { ...first, record: await reader.readAlone(first) };
+      if (batch.some(isOmitted)) await reader.fetchOmitted(batch);
       yield liveRecords(batch, progress, time, settings.signal);
       if (progress.leftCount === 0) return;
     }
@@ -283,8 +295,12 @@ export function scanRecords(
 export async function readListedRecord(
   client: ScanEnvironment['client'],
   { partition, key }: Pick<ScannedRecord, 'partition' | 'key'>,
-  settings: RequestSettings,
+  given: RequestSettings,
 ): Promise<Uint8Array | null> {
+  // A fallback node does not have the key, so its response would make the key look deleted.
+  const settings = given.replication.strict
+    ? given
+    : { ...given, replication: { ...given.replication, strict: true } };
   const first = await client.get(partition, key, 'quorum', settings);
   const replication = first.isWhole
     ? null
@@ -296,17 +312,26 @@ export async function readListedRecord(
   return record === null || hasNoValue(key, record, 0) ? null : record;
 }
 
+function isOmitted({ record }: FoundRecord): boolean {
+  return record === null || isDeferred(record);
+}
+
 /**
- * Splits entries into batches in which only the first record may have to be fetched. Such a record
- * can be large, so a scan holds only one of them at a time.
+ * Returns the entries from `start` on whose records can be fetched together. A `null` record can be
+ * large, so it always starts a batch. No record beyond the first `neededCount` is fetched.
  */
-function* splitAtOmitted(found: readonly FoundRecord[]): Iterable<FoundRecord[]> {
-  let start = 0;
-  for (let end = 1; end <= found.length; end++) {
-    if (end < found.length && found[end]!.record !== null) continue;
-    yield found.slice(start, end);
-    start = end;
+function nextBatch(
+  found: readonly FoundRecord[],
+  start: number,
+  neededCount: number,
+): FoundRecord[] {
+  const fetchedEnd = start + Math.min(neededCount, PAGES_BYTES / PAGE_BYTES_MAX);
+  let end = start + 1;
+  for (; end < found.length; end++) {
+    const { record } = found[end]!;
+    if (record === null || (end >= fetchedEnd && isDeferred(record))) break;
   }
+  return found.slice(start, end);
 }
 
 /** Yields the entries that have a live value, and counts them toward the scan's limit. */
@@ -340,15 +365,55 @@ function firstPageCount(limit: number, partitionCount: number, countMax: number)
   return Math.max(PAGE_COUNT_MIN, Math.min(countMax, enough));
 }
 
-function partitionsOf({ partitionCount }: Ring): PartitionId[] {
-  return Array.from({ length: partitionCount }, (_, index) => index as PartitionId);
+/**
+ * Returns the partitions of a scan, each with its lower bound. Only one partition (`home`) can
+ * contain the key `from`. The others start at the next key, which is less work for their stores.
+ */
+export function partitionStarts(
+  ring: Ring,
+  { from, home = partitionOf(ring, from), isHomeOnly = false }: Omit<Scan, 'keysOnly'>,
+): { partition: PartitionId; from: RecordKey }[] {
+  if (isHomeOnly) return [{ partition: home, from }];
+  const afterFirst = keyAfter(from);
+  return Array.from({ length: ring.partitionCount }, (_, index) => ({
+    partition: index as PartitionId,
+    from: index === home ? from : afterFirst,
+  }));
+}
+
+/** Returns the request that counts a slice of a map's items, without those expired at `wallMs`. */
+export function countRequest(
+  { partition, from, to, countMax }: Pick<PageRequest, 'partition' | 'from' | 'to' | 'countMax'>,
+  wallMs: number,
+): PageRequest {
+  return {
+    partition,
+    from,
+    to,
+    order: 'ascending',
+    countMax,
+    bytesMax: PAGE_BYTES_MAX,
+    content: 'count',
+    wallMs: Math.max(0, Math.floor(wallMs)),
+  };
+}
+
+/** Retries a request if its coordinator stops, so that a long scan survives a node failure. */
+export async function retryIfStopped<Result>(begin: () => Promise<Result>): Promise<Result> {
+  for (;;) {
+    try {
+      return await begin();
+    } catch (error) {
+      if (!isRingletError(error, 'RINGLET_NODE_STOPPED')) throw error;
+    }
+  }
 }
 
 /** Fetches pages from all partitions concurrently, and merges them in key order. */
 class ScanReader {
   private readonly client: ScanEnvironment['client'];
   private readonly order: KeyOrder;
-  private readonly keysOnly: boolean;
+  private content: PageContent;
   private readonly settings: RequestSettings;
   /** The partitions that still have keys to fetch or to yield. */
   private cursors: readonly Cursor[];
@@ -357,22 +422,22 @@ class ScanReader {
   private readonly bytesMax: number;
 
   constructor({ client, ring }: ScanEnvironment, scan: Scan, settings: RequestSettings) {
-    const { from, to, order, limit, keysOnly } = scan;
+    const { to, order, limit, keysOnly, isHomeOnly = false } = scan;
     this.client = client;
     this.order = order;
-    this.keysOnly = keysOnly;
     this.settings = settings;
-    // Only one partition (`home`) can contain the range's first key, `from`. The other partitions
-    // are scanned from the next greater key, which is less work for their stores.
-    const { home = partitionOf(ring, from), isHomeOnly = false } = scan;
-    const afterFirst = keyAfter(from);
-    const partitions = isHomeOnly ? [home] : partitionsOf(ring);
-    this.cursors = partitions.map((partition) => {
-      const start = partition === home ? from : afterFirst;
-      return { partition, from: start, to, isComplete: false, found: [] };
-    });
+    const partitions = partitionStarts(ring, scan);
+    this.cursors = partitions.map(({ partition, from }) => ({
+      partition,
+      from,
+      to,
+      isComplete: false,
+      found: [],
+    }));
     this.pageCountMax = isHomeOnly ? HOME_PAGE_COUNT_MAX : PAGE_COUNT_MAX;
     this.countMax = firstPageCount(limit, partitions.length, this.pageCountMax);
+    const defersValues = !isHomeOnly && this.countMax * partitions.length > OVERFETCH_MAX * limit;
+    this.content = keysOnly ? 'keys' : defersValues ? 'inline-values' : 'values';
     const share = Math.floor(PAGES_BYTES / partitions.length);
     this.bytesMax = Math.max(PAGE_BYTES_MIN, Math.min(PAGE_BYTES_MAX, share));
   }
@@ -391,6 +456,8 @@ class ScanReader {
       !isComplete && found.length <= this.countMax / 2;
     await inParallel(this.cursors.filter(isLow), PARALLEL_COUNT, (cursor) => this.fill(cursor));
     this.countMax = Math.min(this.pageCountMax, 2 * this.countMax);
+    // A scan that needs more pages may be passing expired values, each of which would take a get.
+    if (this.content === 'inline-values') this.content = 'values';
     const isSorted = this.cursors.length === 1;
     const taken = this.take();
     this.cursors = this.cursors.filter(({ isComplete, found }) => !isComplete || found.length > 0);
@@ -398,10 +465,12 @@ class ScanReader {
   }
 
   private async fill(cursor: Cursor): Promise<void> {
-    const { order, countMax, bytesMax, keysOnly } = this;
+    const { order, countMax, bytesMax, content } = this;
     const { partition, from, to, found } = cursor;
-    const wanted = { partition, from, to, order, countMax, bytesMax, keysOnly };
-    const { page, coordinator } = await this.ask(() => this.client.scan(wanted, this.settings));
+    const wanted = { partition, from, to, order, countMax, bytesMax, content, wallMs: 0 };
+    const { page, coordinator } = await retryIfStopped(() =>
+      this.client.scan(wanted, this.settings),
+    );
     const { through, keys, records } = page;
     for (let index = 0; index < keys.length; index++) {
       found.push({ key: keys[index]!, partition, record: records[index]!, coordinator });
@@ -434,24 +503,16 @@ class ScanReader {
   }
 
   /**
-   * Reads a record with a separate get. A scan's page omits a record that is large, or whose
-   * scanned replica is corrupt.
+   * Reads the records that pages have omitted because they are deferred, large or corrupt. The
+   * record of a key that turns out to be deleted becomes `null`.
    */
-  readAlone(found: FoundRecord): Promise<Uint8Array | null> {
-    return this.ask(() => readListedRecord(this.client, found, this.settings));
-  }
-
-  /**
-   * Runs a request, and retries it if its coordinator stops, so a long scan survives a node
-   * failure.
-   */
-  private async ask<Result>(begin: () => Promise<Result>): Promise<Result> {
-    for (;;) {
-      try {
-        return await begin();
-      } catch (error) {
-        if (!isRingletError(error, 'RINGLET_NODE_STOPPED')) throw error;
-      }
-    }
+  fetchOmitted(batch: FoundRecord[]): Promise<void> {
+    return inParallel(batch, batch.length, async (found, index) => {
+      if (!isOmitted(found)) return;
+      const record = await retryIfStopped(() =>
+        readListedRecord(this.client, found, this.settings),
+      );
+      batch[index] = { ...found, record };
+    });
   }
 }

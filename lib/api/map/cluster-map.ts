@@ -504,7 +504,7 @@ export class ClusterMap<T> {
    */
   keys(options: GroupOptions): AsyncGenerator<GroupedKey, void, void>;
   /**
-   * Scans the map like {@link entries}, and yields only the keys. Nodes do not send the values,
+   * Scans the map like {@link entries}, and yields only the keys. Nodes do not read the values,
    * unless you pass `index` or `copy`.
    *
    * @throws {RingletError} The same errors as {@link entries}.
@@ -540,14 +540,14 @@ export class ClusterMap<T> {
 
   /**
    * Counts the items in the map, or in a group, key range or index query. It scans the matching
-   * items, so its cost grows with their number. A query of an index on an array field counts an item
+   * keys, so its cost grows with their number. A query of an index on an array field counts an item
    * once for each matching element.
    *
    * @throws {RingletError} The same errors as {@link entries}.
    * @example const waiting = await jobs.count({ group: 'open' });
    */
   async count(options: ClearOptions | IndexQuery = noOptions): Promise<number> {
-    if (!isQuery(options)) readOptions('count option', options, clearOptionNames);
+    if (!isQuery(options)) return await this.reads.count(options);
     let count = 0;
     for await (const _ of this.keys(options)) count++;
     return count;
@@ -608,13 +608,16 @@ export class ClusterMap<T> {
       });
     }
     const settings = this.reads.settingsOf({ timeoutMs, signal });
+    const removal = { ...this.removal, ifConfirmed: true };
     let count = 0;
     let begunCount = 0;
     try {
       for await (const found of regroup(this.reads.scan(given, listKeys), CLEARED_COUNT)) {
         begunCount += found.length;
         await inParallel(found, found.length, async ({ key: recordKey, partition }) => {
-          if (await this.remove({ recordKey, partition }, settings)) count++;
+          const location = { recordKey, partition };
+          const version = await this.environment.items.set('delete', location, removal, settings);
+          if (version !== 0 || (await this.remove(location, settings))) count++;
         });
       }
     } catch (error) {

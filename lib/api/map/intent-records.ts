@@ -72,7 +72,8 @@ export class IntentRecords {
         order: 'ascending',
         countMax: COUNT_MAX,
         bytesMax: BYTES_MAX,
-        keysOnly: false,
+        content: 'values',
+        wallMs: 0,
       };
       const { page } = yield* wait<ScanResult>((onDone, onFailed) =>
         this.client.startScan(wanted, this.requests.remaining(settings), onDone, onFailed),

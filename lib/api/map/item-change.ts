@@ -18,6 +18,11 @@ export interface NewValue extends Expiry {
    * reads nothing, even if the map is watched or indexed. @default false
    */
   readonly isNew?: boolean | undefined;
+  /**
+   * True to write only if the store can confirm that the item exists, for which a cluster reads no
+   * value. Otherwise `set` returns 0, which does not prove that the item is missing. @default false
+   */
+  readonly ifConfirmed?: boolean | undefined;
 }
 
 /** The new value that deletes an item. */

@@ -15,6 +15,8 @@ export interface ItemReads {
   readonly settings: RequestSettings;
   /** Returns a reader. If `copy` is set, it reads single replicas, which may be stale. */
   readerOf(copy: CopyChoice | undefined, settings: RequestSettings): ItemReader;
+  /** Counts the existing items in the range of an ascending scan that has no limit. */
+  count(scan: ItemScan, settings: RequestSettings): Promise<number>;
 }
 
 /** The key range, order and limit of a scan. */

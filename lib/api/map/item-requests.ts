@@ -8,14 +8,21 @@
  * 2. A write that fails with a definite error is not stored, and never will be.
  */
 
-import type { PartitionId, RecordKey } from '../../core/base/address.ts';
+import { keyAfter, type PartitionId, type RecordKey } from '../../core/base/address.ts';
 import { type Backoff, backoffMs } from '../../core/base/backoff.ts';
 import type { StepTime } from '../../core/base/time.ts';
 import { isTransient } from '../../core/base/transient.ts';
 import { encodeSequencedRecord } from '../../core/clock/sequenced-record.ts';
 import { counterOf, EMPTY_VECTOR, SEQUENCER } from '../../core/clock/version-vector.ts';
 import { isRingletError, type RingletError } from '../../core/errors.ts';
-import type { Client, ClientPutResult, GetResult, RequestSettings } from '../client/client.ts';
+import { countRequest } from '../bucket/scan.ts';
+import type {
+  Client,
+  ClientPutResult,
+  GetResult,
+  RequestSettings,
+  ScanResult,
+} from '../client/client.ts';
 import { type FoundItem, findItem, type ItemWrite } from './item.ts';
 import { type Steps, sleep, wait } from './steps.ts';
 
@@ -36,7 +43,7 @@ export interface TimedSettings extends RequestSettings {
 const BACKOFF: Backoff = { firstMs: 2, maxMs: 250 };
 
 export class ItemRequests {
-  private readonly client: Pick<Client, 'startGet' | 'startPut' | 'ring'>;
+  private readonly client: Pick<Client, 'startGet' | 'startPut' | 'startScan' | 'ring'>;
   private readonly time: StepTime;
 
   constructor(client: ItemRequests['client'], time: StepTime) {
@@ -68,6 +75,19 @@ export class ItemRequests {
     const replication = { ...settings.replication, r: count };
     const { record, isAgreed } = yield* this.get(location, { ...settings, replication });
     return findItem(record, isAgreed);
+  }
+
+  /** Returns true if R replicas agree that an item exists. None of them reads its value. */
+  *existsOnMajority(
+    { partition, recordKey }: ItemLocation,
+    settings: TimedSettings,
+  ): Steps<boolean> {
+    const slice = { partition, from: recordKey, to: keyAfter(recordKey), countMax: 1 };
+    const wanted = countRequest(slice, this.time.wallMs);
+    const { count } = yield* wait<ScanResult>((onDone, onFailed) =>
+      this.client.startScan(wanted, this.remaining(settings), onDone, onFailed),
+    );
+    return count === 1;
   }
 
   private *get({ partition, recordKey }: ItemLocation, settings: TimedSettings): Steps<GetResult> {

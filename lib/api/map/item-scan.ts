@@ -20,7 +20,7 @@ import {
 import type { Client, RequestSettings } from '../client/client.ts';
 import type { ItemAccess } from './item-access.ts';
 
-interface ItemScanEnvironment extends ScanEnvironment {
+export interface ItemScanEnvironment extends ScanEnvironment {
   readonly items: Pick<ItemAccess, 'ready' | 'read'>;
 }
 

@@ -16,6 +16,8 @@ import type { MapServices, StoreEnvironment } from './map-environment.ts';
 import type { Bounds, MapFormat } from './map-format.ts';
 import { NodeReads } from './node-reads.ts';
 import {
+  type ClearOptions,
+  clearOptionNames,
   type ItemListOptions,
   type ItemOptions,
   listOptionNames,
@@ -64,6 +66,19 @@ export class MapReads {
     const scan = this.withHome(this.rangeOf(group, bounds));
     try {
       yield* list(this.readerOf(copy, settings), scan);
+    } catch (error) {
+      throw withCaller(error);
+    }
+  }
+
+  /** Validates the options of a count and runs it. */
+  async count(options: ClearOptions): Promise<number> {
+    const given = readOptions('count option', options, clearOptionNames);
+    const { group, timeoutMs, signal, ...bounds } = given;
+    const settings = this.settingsOf({ timeoutMs, signal });
+    const scan = this.withHome(this.rangeOf(group, bounds));
+    try {
+      return await this.store.count(scan, settings);
     } catch (error) {
       throw withCaller(error);
     }

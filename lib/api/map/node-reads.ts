@@ -12,7 +12,8 @@ import type { Ring } from '../../core/ring/ring.ts';
 import { type Scan, type ScannedRecord, scanRecordBatches } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { currentItem, findItem, type Item, itemAt } from './item.ts';
-import type { ItemReader, ItemReads, ListedKey } from './item-reads.ts';
+import { countItems } from './item-count.ts';
+import type { ItemReader, ItemReads, ItemScan, ListedKey } from './item-reads.ts';
 import type { ItemLocation } from './item-requests.ts';
 import { scanItemBatches } from './item-scan.ts';
 import type { MapEnvironment } from './map-environment.ts';
@@ -46,6 +47,10 @@ export class NodeReads implements ItemReads {
     return this.known.settings;
   }
 
+  count(scan: ItemScan, settings: RequestSettings): Promise<number> {
+    return countItems(this.environment, scan, settings);
+  }
+
   readerOf(copy: CopyChoice | undefined, settings: RequestSettings): ItemReader {
     const { environment } = this;
     if (copy === undefined) {
@@ -69,9 +74,7 @@ export class NodeReads implements ItemReads {
         throw withCaller(error);
       }
     };
-    // Comparing replicas needs their sequence numbers, which are stored in the values.
-    const records = (scan: Scan) =>
-      scanRecordBatches({ ...environment, client }, { ...scan, keysOnly: false }, settings);
+    const records = (scan: Scan) => scanRecordBatches({ ...environment, client }, scan, settings);
     return this.readerFrom(records, read, true);
   }
 

@@ -224,7 +224,7 @@ export class Sequencer {
    *
    * @param shouldCache Whether to cache the write, so that the item's next change needs no read.
    * Caching costs as much CPU time as all other work for the write in this thread.
-   * @returns The sequence number of the write.
+   * @returns The sequence number of the write, or 0 if `next.ifConfirmed` prevented it.
    * @throws {RingletError} The same errors as `bucket.put()`.
    */
   *set(
@@ -248,6 +248,8 @@ export class Sequencer {
       let found = next.isNew === true ? NO_ITEM : null;
       if (found === null && needsOldValue)
         found = this.latest.take(recordKey) ?? (yield* this.currentUnlessCorrupt(location, timed));
+      if (next.ifConfirmed === true && !(yield* this.confirmExists(location, found, timed)))
+        return 0;
       const seenMs = this.environment.time.wallMs;
       this.latest.forget(recordKey);
       for (let above = found?.sequenceNumber ?? 0; ; ) {
@@ -584,6 +586,18 @@ export class Sequencer {
     } catch (error) {
       throw asDefinite(error);
     }
+  }
+
+  /** Returns true if a locked item certainly exists. `found` is the item if it was already read. */
+  private *confirmExists(
+    location: ItemLocation,
+    found: FoundItem | null,
+    settings: TimedSettings,
+  ): Steps<boolean> {
+    const known = found ?? this.latest.take(location.recordKey);
+    if (known !== null) return itemAt(known, this.environment.time.wallMs).value !== null;
+    if (this.inDoubtWrites.mayBeIn(location.partition)) return false;
+    return yield* this.requests.existsOnMajority(location, settings);
   }
 
   /**

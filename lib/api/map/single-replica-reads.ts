@@ -73,7 +73,10 @@ export class SingleReplicaReads {
     settings: RequestSettings,
   ): Promise<ScanResult> {
     const { client, replication } = this;
-    const ask = (reader: ActorAddress) => client.scan(wanted, { ...settings, replication, reader });
+    // Comparing replicas needs their sequence numbers, which are stored in the values.
+    const withValues = { ...wanted, content: 'values' } as const;
+    const ask = (reader: ActorAddress) =>
+      client.scan(withValues, { ...settings, replication, reader });
     const owners = this.owners(wanted.partition);
     if (choice === 'any') return ask(this.random.pick(owners));
     return oldestOf(owners.map(ask), ({ page }) =>

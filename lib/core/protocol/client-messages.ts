@@ -426,6 +426,8 @@ export const clientScanReply = message('coordinator', 'client', 'data', (from) =
   isWhole: from.read(flag),
   /** The page of records, which is empty unless the status is `read`. */
   page: from.read(recordPage),
+  /** The number of items that the page covers without listing them. Only a count has any. */
+  count: from.read(varint),
   load: from.read(nodeLoad),
 }));
 

@@ -191,12 +191,13 @@ function contentOf(message: Message): string {
       return `${idOf(requestId)} ${describePageRequest(wanted)} ${quorum} ${describeMs(timeoutMs)}`;
     }
     case MessageKind.ClientScanReply: {
-      const { requestId, status, received, needed, page } = message;
-      return `${idOf(requestId)} ${status} ${received}/${needed} ${describePage(page)}`;
+      const { requestId, status, received, needed, page, count } = message;
+      return `${idOf(requestId)} ${status} ${received}/${needed} ${describePage(page, count)}`;
     }
     case MessageKind.ReplicaScan:
       return `${idOf(message.requestId)} ${describePageRequest(message.wanted)}`;
     case MessageKind.ReplicaScanReply:
+      if (message.status === 'confirmed') return `${idOf(message.requestId)} confirmed`;
       return `${idOf(message.requestId)} ${message.status} ${describePage(message.page)}`;
     case MessageKind.TracedRequest:
       return describe(message.request);
@@ -243,15 +244,22 @@ function describeInterval({ after, through }: SyncKeys): string {
   return `${start} ${through === null ? 'to the last' : `through ${describeKey(through)}`}`;
 }
 
+const contentSuffixes: Readonly<Record<PageRequest['content'], string>> = {
+  values: '',
+  keys: ' without values',
+  'inline-values': ' with inline values',
+  count: ' as a count',
+};
+
 function describePageRequest(wanted: PageRequest): string {
-  const { partition, from, to, order, countMax, keysOnly } = wanted;
+  const { partition, from, to, order, countMax, content } = wanted;
   const range = `from ${describeKey(from)} to ${describeKey(to)}`;
-  const how = `${order === 'descending' ? ' downwards' : ''}${keysOnly ? ' without values' : ''}`;
+  const how = `${order === 'descending' ? ' downwards' : ''}${contentSuffixes[content]}`;
   return `p${partition} ${countMax} keys ${range}${how}`;
 }
 
-function describePage({ keys, through }: RecordPage): string {
-  return `${keys.length} keys, ${through === null ? 'the last' : `through ${describeKey(through)}`}`;
+function describePage({ keys, through }: RecordPage, count = 0): string {
+  return `${keys.length + count} keys, ${through === null ? 'the last' : `through ${describeKey(through)}`}`;
 }
 
 function countBits(bytes: Uint8Array): number {

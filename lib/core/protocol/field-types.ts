@@ -283,6 +283,16 @@ export interface PageOf<R> {
  */
 export type RecordPage = PageOf<Uint8Array | null>;
 
+/**
+ * Replaces a record that was not read for a page. Unlike a `null` record, it is small enough to be
+ * fetched together with others. Real records are never empty.
+ */
+export const DEFERRED: Uint8Array = new Uint8Array(0);
+
+export function isDeferred(record: Uint8Array | null): boolean {
+  return record !== null && record.length === 0;
+}
+
 /** An empty page that ends a scan. */
 export const emptyPage: PageOf<never> = Object.freeze({ through: null, keys: [], records: [] });
 
@@ -317,6 +327,16 @@ function pageOf<R>(record: FieldType<R>, countedBytes: number): FieldType<PageOf
 
 const keyOrder: FieldType<KeyOrder> = oneOf(...keyOrders);
 
+/**
+ * What a scan returns:
+ * - `values`: complete records.
+ * - `keys`: records without their values (`withoutValues` in `lib/core/clock/version-set.ts`).
+ * - `inline-values`: the records that are stored with their keys. The others are {@link DEFERRED}.
+ * - `count`: the number of a map's items if the replicas agree, and otherwise the same as `keys`.
+ */
+export type PageContent = TypeOf<typeof pageContent>;
+const pageContent = oneOf('values', 'keys', 'inline-values', 'count');
+
 /** The key range, order and size limits of one page of a partition scan. */
 export type PageRequest = TypeOf<typeof pageRequest>;
 export const pageRequest = structOf((from) => ({
@@ -332,9 +352,17 @@ export const pageRequest = structOf((from) => ({
    * first key is always returned.
    */
   bytesMax: from.read(varint),
-  /**
-   * True to strip the values from the records (see `withoutValues` in
-   * `lib/core/clock/version-set.ts`).
-   */
-  keysOnly: from.read(flag),
+  content: from.read(pageContent),
+  /** The client's Unix time, which decides what has expired in a count. Other scans pass 0. */
+  wallMs: from.read(varint),
+}));
+
+/** Describes the entries of a page that are not deleted (see `actors/replica/page-digests.ts`). */
+export type PageDigest = TypeOf<typeof pageDigest>;
+export const pageDigest = structOf((from) => ({
+  /** The last key that the page covers, or `null` if it reaches the end of the requested range. */
+  through: from.read(optionalKey),
+  count: from.read(varint),
+  high: from.read(uint32),
+  low: from.read(uint32),
 }));

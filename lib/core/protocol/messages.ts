@@ -25,7 +25,11 @@ export * from './client-messages.ts';
 export * from './direct-messages.ts';
 export {
   type CollectionEpoch,
+  DEFERRED,
   emptyPage,
+  isDeferred,
+  type PageContent,
+  type PageDigest,
   type PageOf,
   type PageRequest,
   type RecordPage,

@@ -153,6 +153,7 @@ export function rejectionOfRequest(
         received: 0,
         isWhole: false,
         page: emptyPage,
+        count: 0,
         load,
       });
     default:

@@ -11,9 +11,11 @@ import {
   listOf,
   nodeLoad,
   oneOf,
+  optional,
   optionalAddress,
   optionalKey,
   optionalProgress,
+  pageDigest,
   pageRequest,
   recordPage,
   varint,
@@ -397,6 +399,8 @@ export function statusOfWrite(
   return { status, epoch: 0 };
 }
 
+const optionalPageDigest = optional(pageDigest);
+
 /** A request to a replica node for a page of its records. The reply is {@link ReplicaScanReply}. */
 export type ReplicaScan = MessageOf<typeof replicaScan>;
 export const replicaScan = message('coordinator', 'replica', 'data', (from) => ({
@@ -415,9 +419,14 @@ export const replicaScan = message('coordinator', 'replica', 'data', (from) => (
    * {@link ReplicaScanReply}.
    */
   passesDeleted: from.read(flag),
+  /**
+   * The digest of the coordinator's own page, if it has one. A node with the same entries replies
+   * `confirmed` without a page. Any other node sends its page, which is empty for a count.
+   */
+  expected: from.read(optionalPageDigest),
 }));
 
-const scanStatus = oneOf('read', 'overloaded', 'moved');
+const scanStatus = oneOf('read', 'overloaded', 'moved', 'confirmed');
 
 /** The reply to {@link ReplicaScan}, with one replica node's records, including tombstones. */
 export type ReplicaScanReply = MessageOf<typeof replicaScanReply>;

@@ -2,13 +2,13 @@
  * Reads a key through a scan instead of a get. The workloads pass the result to the checkers of
  * gets, so a scan must either fail or return what a get may return (I3, I8, I19).
  */
-import { keyAfterPrefix } from '../../api/bucket/scan.ts';
+import { countRequest, keyAfterPrefix } from '../../api/bucket/scan.ts';
 import type { Client, RequestSettings, ScanResult } from '../../api/client/client.ts';
 import type { ItemLocation } from '../../api/map/item-requests.ts';
 import { type Steps, wait } from '../../api/map/steps.ts';
 import { keyAfter, keyOrders, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
-import type { PageRequest } from '../../core/protocol/messages.ts';
+import { isDeferred, type PageRequest } from '../../core/protocol/messages.ts';
 
 const PAGE_BYTES_MAX = 64 * 1024;
 
@@ -32,14 +32,18 @@ export function* listedRecord(
     order: random.pick(keyOrders),
     countMax: random.pick([1, 2, 64]),
     bytesMax: PAGE_BYTES_MAX,
-    keysOnly: false,
+    content: random.pick(['values', 'values', 'inline-values'] as const),
+    wallMs: 0,
   };
   while (wanted.from <= recordKey && recordKey < wanted.to) {
     const { page } = yield* wait<ScanResult>((onDone, onFailed) =>
       client.startScan(wanted, settings, onDone, onFailed),
     );
     const index = page.keys.indexOf(recordKey);
-    if (index >= 0) return page.records[index] ?? 'omitted';
+    if (index >= 0) {
+      const record = page.records[index]!;
+      return record === null || isDeferred(record) ? 'omitted' : record;
+    }
     if (page.through === null) break;
     wanted =
       wanted.order === 'ascending'
@@ -47,4 +51,24 @@ export function* listedRecord(
         : { ...wanted, to: page.through };
   }
   return null;
+}
+
+/**
+ * Counts one item of a map, ignoring its expiry.
+ *
+ * @returns `null` if the item is not counted, and otherwise `'omitted'`, because a count has no record
+ */
+export function* countedRecord(
+  client: Pick<Client, 'startScan'>,
+  { partition, recordKey }: ItemLocation,
+  settings: RequestSettings,
+): Steps<null | 'omitted'> {
+  const wanted = countRequest(
+    { partition, from: recordKey, to: keyAfter(recordKey), countMax: 1 },
+    0,
+  );
+  const { page, count } = yield* wait<ScanResult>((onDone, onFailed) =>
+    client.startScan(wanted, settings, onDone, onFailed),
+  );
+  return count + page.keys.length === 0 ? null : 'omitted';
 }

@@ -32,7 +32,7 @@ import { defineIndexes, missingEntry, sessionIndexer } from '../checkers/index-e
 import { type FoundValue, ItemHistory, type ItemOperation } from '../checkers/item-history.ts';
 import { hasExpirySteps, ITEM_TTL_MS } from '../faults/process-faults.ts';
 import type { Plan } from '../plan/plan.ts';
-import { listedRecord } from './listed-record.ts';
+import { countedRecord, listedRecord } from './listed-record.ts';
 import { MapProcess } from './map-process.ts';
 
 interface MapSessionsOptions extends SharedRun {
@@ -88,6 +88,8 @@ const DRAIN_MS_MAX = 120_000;
  * may be missing.
  */
 const RECOVERING_DRAIN_MS_MAX = 2_000;
+/** The fraction of scans that count the item instead of listing it. */
+const COUNT_RATE = 0.25;
 
 /**
  * Returns the number of map sessions in a plan, or 0 if its limits do not allow a concurrent
@@ -370,6 +372,7 @@ export class MapSessions {
     const operation = this.begin([location.recordKey]);
     function* steps(): ReturnType<typeof listedRecord> {
       yield* sequencer.ready(settings);
+      if (random.chance(COUNT_RATE)) return yield* countedRecord(client, location, settings);
       return yield* listedRecord(client, location, settings, random);
     }
     this.follow(operation, steps(), (record) => {

@@ -75,7 +75,8 @@ const wanted: messages.PageRequest = {
   order: 'ascending',
   countMax: 9,
   bytesMax: 99,
-  keysOnly: false,
+  content: 'values',
+  wallMs: 0,
 };
 
 const clientPut = messages.clientPut({
@@ -251,13 +252,20 @@ export const samples = {
     timeoutMs: 100,
     ringEpoch: 0,
   }),
-  ClientScanReply: messages.clientScanReply({ ...answered, isWhole: true, status: 'read', page }),
+  ClientScanReply: messages.clientScanReply({
+    ...answered,
+    isWhole: true,
+    status: 'read',
+    page,
+    count: 0,
+  }),
   ReplicaScan: messages.replicaScan({
     requestId,
     wanted,
     epoch: 4,
     ringEpoch: 0,
     passesDeleted: true,
+    expected: null,
   }),
   ReplicaScanReply: messages.replicaScanReply({
     requestId,

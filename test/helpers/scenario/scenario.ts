@@ -289,7 +289,14 @@ export class Scenario {
     const { world } = this;
     const { partition } = this.locate(key);
     const range = { from: scenarioKey(''), to: scenarioKey('\xff'), order: 'ascending' } as const;
-    const wanted = { partition, ...range, countMax, bytesMax: 1000, keysOnly };
+    const wanted = {
+      partition,
+      ...range,
+      countMax,
+      bytesMax: 1000,
+      content: keysOnly ? 'keys' : 'values',
+      wallMs: 0,
+    } as const;
     return this.request(`scan ${key}`, words, [], (settings, onEnd) => {
       const onDone = ({ page: { keys, records, through } }: ScanResult) => {
         const entries = keys.map((found, index) => {

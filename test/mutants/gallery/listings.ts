@@ -45,7 +45,7 @@ export const listingMutants: readonly Mutant[] = [
         file: 'actors/replica/page-reader.ts',
         replace: 'let deletedCount = countLeadingDeleted(page);',
         by: `let deletedCount = [...page.records, null].findIndex(
-          (record, index) => record === null || !hasNoValue(page.keys[index], record, context.wallMs - 60_000));`,
+          (record, index) => !record?.length || !hasNoValue(page.keys[index], record, context.wallMs - 60_000));`,
       },
       // This change is harmless on its own. It lets scans skip keys although the map has only a few.
       {
@@ -62,6 +62,40 @@ export const listingMutants: readonly Mutant[] = [
       directWriteShare: 0,
     },
     seedCountMax: 400,
+  },
+  {
+    id: 'scan-confirms-any-digest',
+    bug: 'a node confirms a page or count that differs from its own, so a stale coordinator decides alone',
+    checkers: ['I19', 'I8'],
+    changes: [
+      {
+        file: 'actors/replica/page-digests.ts',
+        replace: 'return own.count === expected.count && isEqualDigest(own, expected);',
+        by: 'return true;',
+      },
+    ],
+    plan: {
+      ...scans,
+      buggify: true,
+      faults: ['loss', 'partition'],
+      loss: 0.2,
+      directWriteShare: 0,
+    },
+    seedCountMax: 100,
+  },
+  {
+    id: 'scan-merges-without-confirming-node',
+    bug: 'a scan merges a stale page without the tombstones of a node that only confirmed a digest',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/request/scan-coordinator.ts',
+        replace: ' && pages.length === tally.succeeded',
+        by: '',
+      },
+    ],
+    test: { file: 'test/sim/listing-digests.test.ts', title: 'a tombstone on a confirming node' },
+    seedCountMax: 0,
   },
   {
     id: 'deleted-range-hides-a-write',

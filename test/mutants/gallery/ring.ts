@@ -145,8 +145,8 @@ export const ringMutants: readonly Mutant[] = [
       },
       {
         file: pageReader,
-        replace: 'keysOnly && hasValue ?',
-        by: 'keysOnly ?',
+        replace: 'hasNoValue(key, record, 0) ? record : withoutValues(record)',
+        by: 'withoutValues(record)',
       },
     ],
     scenario: 'files/scan-of-stale-replica',

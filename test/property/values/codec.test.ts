@@ -102,7 +102,8 @@ const pageRequest: fc.Arbitrary<messages.PageRequest> = fc.record({
   order: fc.constantFrom(...keyOrders),
   countMax: fc.nat(1000),
   bytesMax: fc.nat(2 ** 20),
-  keysOnly: fc.boolean(),
+  content: fc.constantFrom('values', 'keys', 'inline-values', 'count'),
+  wallMs: fc.maxSafeNat(),
 });
 const pageOf = <T>(record: fc.Arbitrary<T>): fc.Arbitrary<messages.PageOf<T>> =>
   fc
@@ -402,6 +403,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       received: count,
       isWhole: fc.boolean(),
       page: pageOf(optionalBlob),
+      count,
       load: depth,
     })
     .map(messages.clientScanReply),
@@ -412,12 +414,18 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       epoch,
       ringEpoch: epoch,
       passesDeleted: fc.boolean(),
+      expected: fc.option(
+        fc.record(
+          { through: fc.option(key), count, high: fc.nat(), low: fc.nat() },
+          { noNullPrototype: true },
+        ),
+      ),
     })
     .map(messages.replicaScan),
   ReplicaScanReply: fc
     .record({
       requestId,
-      status: fc.constantFrom('read', 'overloaded', 'moved'),
+      status: fc.constantFrom('read', 'overloaded', 'moved', 'confirmed'),
       begin: fc.option(key),
       page: pageOf(optionalBlob),
       load: depth,

@@ -27,6 +27,7 @@ test('single-replica reads go to the replica nodes of the current ring', async (
       return {
         page: { keys: [], records: [], through: null },
         isWhole: true,
+        count: 0,
         coordinator: members[0]!.address,
       };
     },
@@ -41,7 +42,13 @@ test('single-replica reads go to the replica nodes of the current ring', async (
       const partition = id as PartitionId;
       const key = 'k' as RecordKey;
       await get(partition, key, 'quorum', settings);
-      const range = { from: key, to: key, order: 'ascending', keysOnly: false } as const;
+      const range = {
+        from: key,
+        to: key,
+        order: 'ascending',
+        content: 'values',
+        wallMs: 0,
+      } as const;
       await scan({ partition, ...range, countMax: 1, bytesMax: 1 }, settings);
     }
     return [...asked].sort();

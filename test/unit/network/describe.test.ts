@@ -179,7 +179,7 @@ const lines: [Message, string][] = [
   [
     {
       ...samples.ReplicaScan,
-      wanted: { ...samples.ReplicaScan.wanted, order: 'descending', keysOnly: true },
+      wanted: { ...samples.ReplicaScan.wanted, order: 'descending', content: 'keys' },
     },
     'ReplicaScan #17 p5 9 keys from carts/k17 to carts/k18 downwards without values',
   ],

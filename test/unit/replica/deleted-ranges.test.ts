@@ -25,7 +25,7 @@ const keyOf = (index: number) => `\x01b${String(index).padStart(4, '0')}` as Rec
 /** A node with the records of one partition. */
 class Machine {
   readonly store = openMemoryStore({ incarnation: 1, image: createMemoryImage() });
-  readonly deletedRanges = new DeletedRanges(this.store);
+  readonly deletedRanges = new DeletedRanges(this.store.outlines);
   readonly values = new Set<RecordKey>();
   /** Records that were read one after another. */
   readCount = 0;
@@ -35,8 +35,9 @@ class Machine {
   constructor() {
     const { store, deletedRanges } = this;
     this.pages = new PageReader({
-      replica: {
-        read: (...place) => store.get(...place),
+      store: {
+        outlines: store.outlines,
+        get: (...place) => store.get(...place),
         entries: (...range) => {
           const entries = store.entries(...range);
           this.readCount += entries.length;
@@ -70,7 +71,11 @@ class Machine {
 
   read(from: RecordKey, order: KeyOrder, countMax: number) {
     const wanted = { partition: HOME, from, to: END, order, countMax };
-    return this.pages.read(this.context, { ...wanted, bytesMax: 1000, keysOnly: false }, true);
+    return this.pages.read(
+      this.context,
+      { ...wanted, bytesMax: 1000, content: 'values' as const, wallMs: 0 },
+      true,
+    );
   }
 
   /** The keys with values, page by page. */
@@ -83,7 +88,8 @@ class Machine {
       order,
       countMax,
       bytesMax: 1000,
-      keysOnly: false,
+      content: 'values' as const,
+      wallMs: 0,
     };
     for (;;) {
       const { page } = this.pages.read(this.context, wanted, true);

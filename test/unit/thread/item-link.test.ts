@@ -17,8 +17,15 @@ import { locationOf, PARTITION_COUNT, settings } from '../../helpers/shared/item
 const [a, b] = [locationOf('a'), locationOf('b')];
 const value = Uint8Array.of(0, 255);
 const item = { ticket: 2 ** 45, value, expiresMs: Number.POSITIVE_INFINITY };
-const sent = { value, ttlMs: 0.5, expiresMs: 2 ** 41, indexer: 0, isNew: false };
-const removal = { value: null, ttlMs: 0, expiresMs: 0, indexer: undefined, isNew: true };
+const sent = { value, ttlMs: 0.5, expiresMs: 2 ** 41, indexer: 0, isNew: false, ifConfirmed: true };
+const removal = {
+  value: null,
+  ttlMs: 0,
+  expiresMs: 0,
+  indexer: undefined,
+  isNew: true,
+  ifConfirmed: false,
+};
 const wanted = {
   from: a.recordKey,
   to: 'z',

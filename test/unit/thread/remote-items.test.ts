@@ -76,7 +76,13 @@ test('requests keep their settings, their values and their order', async (t) => 
   const replication = defaultReplication(1);
   const others = [{ timeoutMs: WAIT_MS_MAX }, { coordinatorId: 'ä€' }, { replication }];
   const reads = Promise.allSettled(others.map((other) => read({ ...settings, ...other })));
-  const next: NewValue = { value: Uint8Array.of(7), ttlMs: 5, expiresMs: NO_EXPIRY, isNew: true };
+  const next: NewValue = {
+    value: Uint8Array.of(7),
+    ttlMs: 5,
+    expiresMs: NO_EXPIRY,
+    isNew: true,
+    ifConfirmed: true,
+  };
   const write = t.throwsAsync(items.set('set', location, next, settings));
   await untilReceived(4);
   t.true(received[0]!.settings.timeoutMs <= WAIT_MS_MAX);

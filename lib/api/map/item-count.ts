@@ -1,0 +1,90 @@
+/**
+ * Counts the items of a key range on the nodes, in bounded slices of each partition. A slice whose
+ * replicas agree arrives as a number, and any other as a page of merged keys.
+ *
+ * Invariant: an item that exists throughout the call is counted exactly once, as in a scan.
+ */
+import { keyAfter, type PartitionId, type RecordKey } from '../../core/base/address.ts';
+import { inParallel } from '../../core/base/parallel.ts';
+import { expiryOfRecord, SiblingCursor } from '../../core/clock/sibling-cursor.ts';
+import { countRequest, partitionStarts, retryIfStopped } from '../bucket/scan.ts';
+import type { RequestSettings } from '../client/client.ts';
+import { currentItem } from './item.ts';
+import type { ItemScan } from './item-reads.ts';
+import { type ItemScanEnvironment, scanItemBatches } from './item-scan.ts';
+
+/**
+ * The first slices are small and concurrent, so a small map takes one round trip. Few of the larger
+ * slices are in flight at a time, because other requests wait behind them.
+ */
+const FIRST_SLICES = { countMax: 64, parallelCount: 64 };
+const LATER_SLICES = { countMax: 1024, parallelCount: 4 };
+
+/** The position of a count in one partition. `from` is `null` once the partition is complete. */
+interface Cursor {
+  readonly partition: PartitionId;
+  from: RecordKey | null;
+}
+
+/** @throws The same errors as {@link scanItemBatches}. */
+export async function countItems(
+  environment: ItemScanEnvironment,
+  scan: ItemScan,
+  settings: RequestSettings,
+): Promise<number> {
+  const { client, ring, items, time } = environment;
+  if (!(await items.ready(settings))) return countInDoubt(environment, scan, settings);
+  if (scan.from >= scan.to) return 0;
+  let total = 0;
+
+  async function countSlice(cursor: Cursor, countMax: number): Promise<void> {
+    const { partition } = cursor;
+    const wanted = countRequest(
+      { partition, from: cursor.from!, to: scan.to, countMax },
+      time.wallMs,
+    );
+    const { page, count } = await retryIfStopped(() => client.scan(wanted, settings));
+    total += count;
+    const ambiguous: RecordKey[] = [];
+    for (const [index, record] of page.records.entries()) {
+      // Without their values, siblings do not show whether the newest one is a delete.
+      if (record === null || new SiblingCursor(record).count > 1) ambiguous.push(page.keys[index]!);
+      else if (expiryOfRecord(record) > wanted.wallMs) total++;
+    }
+    for (const recordKey of ambiguous) {
+      const { value } = await items.read({ partition, recordKey }, settings);
+      if (value !== null) total++;
+    }
+    cursor.from = page.through === null ? null : keyAfter(page.through);
+  }
+
+  const cursors: Cursor[] = partitionStarts(ring, scan);
+  if (cursors.length > 1) {
+    await inParallel(cursors, FIRST_SLICES.parallelCount, (cursor) =>
+      countSlice(cursor, FIRST_SLICES.countMax),
+    );
+  }
+  let hasEnded = false;
+  try {
+    await inParallel(cursors, LATER_SLICES.parallelCount, async (cursor) => {
+      while (cursor.from !== null && !hasEnded) await countSlice(cursor, LATER_SLICES.countMax);
+    });
+  } finally {
+    hasEnded = true;
+  }
+  return total;
+}
+
+/** Counts with a scan, which resolves the in-doubt writes of each item. */
+async function countInDoubt(
+  environment: ItemScanEnvironment,
+  scan: ItemScan,
+  settings: RequestSettings,
+): Promise<number> {
+  let total = 0;
+  for await (const batch of scanItemBatches(environment, { ...scan, keysOnly: false }, settings)) {
+    for (const { record } of batch)
+      if (currentItem(record, environment.time).value !== null) total++;
+  }
+  return total;
+}

@@ -1,0 +1,132 @@
+/** Tests how many values listings read, and that their digests never hide a stale replica. */
+import test from 'ava';
+import { Prng } from '../../lib/core/base/prng.ts';
+import type { StoredRecord } from '../../lib/core/store/partition-store.ts';
+import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
+import { listOf } from '../helpers/runner/list-of.ts';
+import { seed } from '../helpers/runner/seed.ts';
+
+const NEVER_MS = 1_000_000;
+const VALUE_LENGTH = 300;
+
+const keyOf = (index: number) => `k${1000 + index}`;
+const largeValue = (text: string) => text.padEnd(VALUE_LENGTH, '.');
+
+async function open(itemCount: number) {
+  const background = { collectMs: NEVER_MS, antiEntropyMs: NEVER_MS };
+  const fixture = new VirtualFixture({ seed, nodes: 3, partitions: 8, background });
+  const { cluster } = fixture;
+  const map = cluster.map<string>('m');
+  const entries = Array.from({ length: itemCount }, (_, index): [string, string] => [
+    keyOf(index),
+    largeValue(`${index}`),
+  ]);
+  await cluster.run(5000);
+  await cluster.settle(map.setMany(entries));
+  await cluster.run(1000);
+  return { fixture, cluster, map, entries };
+}
+
+/** Returns a function that reports how many large records the stores have read since its last call. */
+function countValueReads({ world, nodes }: VirtualFixture): () => number {
+  let count = 0;
+  const add = (record: StoredRecord) => {
+    if (record instanceof Uint8Array && record.length > VALUE_LENGTH) count++;
+    return record;
+  };
+  for (const node of nodes) {
+    const store = world.store(node);
+    const [get, entries] = [store.get.bind(store), store.entries.bind(store)];
+    store.get = (...location) => add(get(...location));
+    store.entries = (...page) => entries(...page).filter(({ record }) => add(record));
+  }
+  return () => {
+    const taken = count;
+    count = 0;
+    return taken;
+  };
+}
+
+test('listings read each returned value at most once, and no other value', async (t) => {
+  const { fixture, cluster, map, entries } = await open(600);
+  const takeReadCount = countValueReads(fixture);
+  t.is(await cluster.settle(map.count()), 600);
+  t.is((await cluster.settle(listOf(map.keys()))).length, 600);
+  t.is(takeReadCount(), 0);
+  t.deepEqual(await cluster.settle(listOf(map.entries())), entries);
+  t.is(takeReadCount(), 600);
+  t.deepEqual(
+    await cluster.settle(listOf(map.entries({ gte: keyOf(70), limit: 10 }))),
+    entries.slice(70, 80),
+  );
+  t.true(takeReadCount() <= 10);
+  t.is(await cluster.settle(map.clear({ lt: keyOf(50) })), 50);
+  t.is(takeReadCount(), 0);
+});
+
+test('concurrent calls of clear() count each item once', async (t) => {
+  const { cluster, map } = await open(30);
+  const [first, second] = await cluster.settle(Promise.all([map.clear(), map.clear()]));
+  t.is(first + second, 30);
+  t.is(await cluster.settle(map.count()), 0);
+});
+
+test('counts and ranges are exact although every replica has missed writes', async (t) => {
+  t.log(`seed ${seed}`);
+  const random = new Prng(seed);
+  const { fixture, cluster, map, entries } = await open(600);
+  const model = new Map(entries);
+  const { world, nodes } = fixture;
+  const before = nodes.map((node) => [...world.store(node).all()]);
+  for (let step = 0; step < 40; step++) {
+    const key = keyOf(random.int(600));
+    const kind = random.pick(['delete', 'expire', 'update'] as const);
+    const value = largeValue(`step ${step}`);
+    if (kind === 'delete') await cluster.settle(map.delete(key));
+    else await cluster.settle(map.set(key, value, kind === 'expire' ? { ttlMs: 100 } : {}));
+    if (kind === 'update') model.set(key, value);
+    else model.delete(key);
+  }
+  await cluster.run(1000);
+  // Each item reverts to its first version on one node.
+  for (const [index, node] of nodes.entries()) {
+    for (const { partition, key, record } of before[index]!) {
+      if (key.charCodeAt(key.length - 1) % nodes.length === index)
+        world.store(node).put(partition, key, record as Uint8Array);
+    }
+  }
+  const expected = [...model].sort(([a], [b]) => (a < b ? -1 : 1));
+  t.is(await cluster.settle(map.count()), model.size);
+  t.deepEqual(await cluster.settle(listOf(map.entries())), expected);
+  for (let round = 0; round < 10; round++) {
+    const [gte, limit, reverse] = [keyOf(random.int(600)), 1 + random.int(40), random.chance(0.5)];
+    const range = expected.filter(([key]) => key >= gte);
+    t.is(await cluster.settle(map.count({ gte })), range.length);
+    t.deepEqual(
+      await cluster.settle(listOf(map.entries({ gte, limit, reverse }))),
+      (reverse ? range.reverse() : range).slice(0, limit),
+    );
+  }
+});
+
+test('a tombstone on a confirming node hides the value of a node that differs', async (t) => {
+  const { fixture, cluster } = await open(0);
+  const { bucket, world, nodes } = fixture;
+  const keys = Array.from({ length: 40 }, (_, index) => keyOf(index));
+  await cluster.settle(Promise.all([...keys, 'a'].map((key) => bucket.put(key, largeValue(key)))));
+  await cluster.run(1000);
+  const value = fixture.recordAt(nodes[0]!, 'a')!;
+  await cluster.settle(bucket.delete('a'));
+  await cluster.run(1000);
+  const tombstone = fixture.recordAt(nodes[0]!, 'a')!;
+  const { partition, key } = fixture.locate('a');
+  // The nodes take turns, because the case needs the node without a record to be the coordinator.
+  for (let round = 0; round < 12; round++) {
+    const storeAt = (offset: number) => world.store(nodes[(round + offset) % nodes.length]!);
+    storeAt(0).remove(partition, key);
+    storeAt(1).put(partition, key, tombstone);
+    storeAt(2).put(partition, key, value);
+    const found = await cluster.settle(listOf(bucket.entries({ r: 3, reverse: true })));
+    t.deepEqual(found.map(([name]) => name).reverse(), keys);
+  }
+});
