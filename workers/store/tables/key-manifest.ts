@@ -73,6 +73,17 @@ export class Segments {
     return this.fingerprints[this.indexOf(key)]!.includes(String.fromCharCode(keyHash & 0xffff));
   }
 
+  /** Returns true if at least `count` keys certainly lie between two keys, given in either order. */
+  hasKeysBetween(one: RecordKey, other: RecordKey, count: number): boolean {
+    const [low, high] = one < other ? [one, other] : [other, one];
+    const end = this.indexOf(high);
+    let leftCount = count;
+    for (let index = this.indexOf(low) + 1; index < end && leftCount > 0; index++) {
+      leftCount -= this.fingerprints[index]!.length;
+    }
+    return leftCount <= 0;
+  }
+
   /**
    * Returns true if the keys, in ascending order, are consecutive in the manifest.
    *

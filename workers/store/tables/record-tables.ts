@@ -175,9 +175,12 @@ export class RecordTables implements Layer {
     if (segments.isEmpty || countMax === 0) return [];
     if (after !== null && through !== null && !isBefore(after, through, order)) return [];
     const rowCountMax = after === null ? countMax : countMax + 1;
+    // Each bound costs SQLite a search, which is wasted on a bound that the page cannot reach.
+    const isFar =
+      after !== null && through !== null && segments.hasKeysBetween(after, through, rowCountMax);
     const rows = this.tableOf(keyspaceId).readWithNeighbors(
       keyspaceId,
-      { after, through },
+      { after, through: isFar ? null : through },
       rowCountMax,
       order,
     );
