@@ -337,6 +337,10 @@ const keyOrder: FieldType<KeyOrder> = oneOf(...keyOrders);
 export type PageContent = TypeOf<typeof pageContent>;
 const pageContent = oneOf('values', 'keys', 'inline-values', 'count');
 
+// These numbers exceed the fixed allowance in a message's estimated size.
+const unixTime: FieldType<number> = { ...varint, size: (value) => (value === 0 ? 0 : 8) };
+const digestHalf: FieldType<number> = { ...uint32, size: () => 8 };
+
 /** The key range, order and size limits of one page of a partition scan. */
 export type PageRequest = TypeOf<typeof pageRequest>;
 export const pageRequest = structOf((from) => ({
@@ -354,7 +358,7 @@ export const pageRequest = structOf((from) => ({
   bytesMax: from.read(varint),
   content: from.read(pageContent),
   /** The client's Unix time, which decides what has expired in a count. Other scans pass 0. */
-  wallMs: from.read(varint),
+  wallMs: from.read(unixTime),
 }));
 
 /** Describes the entries of a page that are not deleted (see `actors/replica/page-digests.ts`). */
@@ -363,6 +367,6 @@ export const pageDigest = structOf((from) => ({
   /** The last key that the page covers, or `null` if it reaches the end of the requested range. */
   through: from.read(optionalKey),
   count: from.read(varint),
-  high: from.read(uint32),
-  low: from.read(uint32),
+  high: from.read(digestHalf),
+  low: from.read(digestHalf),
 }));
