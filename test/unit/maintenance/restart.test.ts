@@ -1,7 +1,10 @@
 /** What a node reads after a restart: the shutdown snapshot, the tree builder and the scrub. */
 import test from 'ava';
+import { Scrub } from '../../../actors/maintenance/scrub.ts';
 import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
 import { VirtualFixture } from '../../helpers/cluster/virtual-fixture.ts';
+import { keyOf, recordOf } from '../../helpers/protocol/copies.ts';
+import { ReplicaMachine } from '../../helpers/protocol/replica-fixture.ts';
 import { rotRecord } from '../../helpers/store/rot-record.ts';
 
 const NODE = nodeAddress(0);
@@ -121,6 +124,35 @@ for (const stop of ['shutDown', 'crash'] as const) {
     t.true(readCount >= keys.length && readCount < keys.length + 25);
   });
 }
+
+test('runs that end before the scrub starts still find corruption once a pass is overdue', (t) => {
+  const machine = new ReplicaMachine({ limits: { maintainCountMax: 4 } });
+  const { limits, background, partitions: partitionCount } = machine.config;
+  const partition = 1 as PartitionId;
+  for (const key of keys)
+    machine.turn(({ store }) => store.put(partition, keyOf(key), recordOf(9, 'v')));
+  machine.damage('records', partition, keyOf('k99'));
+  const runBriefly = (): number => {
+    machine.restart();
+    return machine.turn((parts, context) => {
+      const settings = { limits, background, partitionCount, scrubDelayMs: 1000 };
+      const admission = { admit: () => true };
+      const scrub = new Scrub({ ...parts, ...settings, admission, outlines: parts.store.outlines });
+      while (!scrub.isIdle) scrub.tick(context);
+      scrub.close();
+      return scrub.counters.scrubReadCount;
+    });
+  };
+  t.is(runBriefly(), 0);
+  machine.wallMs += 2 * background.scrubPeriodMs;
+  const readCounts = Array.from({ length: 10 }, runBriefly);
+  t.true(Math.max(...readCounts) <= 16);
+  t.is(
+    readCounts.reduce((sum, count) => sum + count),
+    keys.length,
+  );
+  t.is(machine.parts.metadata.syncReason(partition), 'missed');
+});
 
 test('a suspect store is scrubbed without pauses', async (t) => {
   const fixture = await openFilled(LARGE_BYTES);
