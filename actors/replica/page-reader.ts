@@ -123,6 +123,9 @@ export class PageReader {
     let begin = deletedRanges.skip(partition, start, order);
     let page = this.readOwn(beginningAt(wanted, begin), keptCount);
     let deletedCount = countLeadingDeleted(page);
+    // Ranges that start at arbitrary keys would fill the index with gaps that contain no tombstone.
+    const startsWithValue = begin === start && deletedCount === 0 && page.keys.length > 0;
+    if (startsWithValue && wanted.content === 'inline-values') return { begin: null, page };
     let skippedCount = 0;
     if (deletedCount === page.keys.length && page.through !== null) {
       // The page contains only tombstones, so it is read again from where they end.

@@ -126,7 +126,9 @@ test('a tombstone on a confirming node hides the value of a node that differs', 
     storeAt(0).remove(partition, key);
     storeAt(1).put(partition, key, tombstone);
     storeAt(2).put(partition, key, value);
-    const found = await cluster.settle(listOf(bucket.entries({ r: 3, reverse: true })));
+    const found = await cluster.settle(
+      listOf(bucket.entries({ r: 3, reverse: true, limit: 1000 })),
+    );
     t.deepEqual(found.map(([name]) => name).reverse(), keys);
   }
 });

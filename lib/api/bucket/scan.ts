@@ -174,10 +174,10 @@ const PAGE_BYTES_MIN = 1024;
 const PAGE_BYTES_MAX = 64 * 1024;
 
 /**
- * Values are deferred if the first pages have more than this many keys for each result. A get costs
- * about as much as that many values on a page.
+ * Values are deferred if the first pages have more than this many keys for each result. With fewer, the
+ * gets would cost more than the values that they avoid.
  */
-const OVERFETCH_MAX = 3;
+const OVERFETCH_MAX = 2;
 
 /**
  * Validates scan options, and splits them into the key range and the request options.
@@ -270,7 +270,7 @@ export async function* scanRecordBatches(
   const progress = { leftCount: scan.limit };
   const time = scan.includesExpired ? { wallMs: 0 } : environment.time;
   while (!reader.isComplete) {
-    const found = await reader.read();
+    const found = await reader.read(progress.leftCount);
     for (let start = 0; start < found.length; ) {
       const batch = nextBatch(found, start, progress.leftCount);
       start += batch.length;
@@ -352,16 +352,18 @@ function* liveRecords(
 }
 
 /**
- * Returns the number of keys for the first page of each partition. With a limit, one page is almost
- * always enough: keys are distributed randomly, so a partition rarely has more than the mean plus
- * four standard deviations of them.
+ * Returns the number of keys for the first page of each partition. With a limit, one page is
+ * usually enough: keys are distributed randomly, so a partition rarely has more than the mean plus
+ * three standard deviations of them.
  */
 function firstPageCount(limit: number, partitionCount: number, countMax: number): number {
   if (limit === Number.POSITIVE_INFINITY) {
     return partitionCount === 1 ? HOME_PAGE_COUNT_MIN : PAGE_COUNT_MIN;
   }
   const mean = limit / partitionCount;
-  const enough = Math.ceil(mean + 4 * Math.sqrt(mean) + 1);
+  // A single partition has no variance, but its page may contain tombstones.
+  const margin = partitionCount === 1 ? 4 * Math.sqrt(mean) + 1 : 3 * Math.sqrt(mean);
+  const enough = Math.ceil(mean + margin);
   return Math.max(PAGE_COUNT_MIN, Math.min(countMax, enough));
 }
 
@@ -418,6 +420,7 @@ class ScanReader {
   /** The partitions that still have keys to fetch or to yield. */
   private cursors: readonly Cursor[];
   private countMax: number;
+  private roundCount = 0;
   private readonly pageCountMax: number;
   private readonly bytesMax: number;
 
@@ -449,15 +452,20 @@ class ScanReader {
   /**
    * Fetches the next page of each partition that has few buffered records left.
    *
+   * @param neededCount The number of results that are missing to reach the scan's limit.
    * @returns the next records in order, up to the first key that might not have been fetched
    */
-  async read(): Promise<FoundRecord[]> {
-    const isLow = ({ isComplete, found }: Cursor) =>
-      !isComplete && found.length <= this.countMax / 2;
+  async read(neededCount: number): Promise<FoundRecord[]> {
+    // If the first pages fell just short of the limit, only the exhausted partitions need another.
+    const bufferedCount = this.cursors.reduce((sum, { found }) => sum + found.length, 0);
+    const isNearLimit = this.roundCount++ === 1 && bufferedCount >= neededCount;
+    const lowCount = isNearLimit ? 0 : this.countMax / 2;
+    // A scan that needs many more pages may be passing expired values, each of which would take a get.
+    if (this.content === 'inline-values' && this.roundCount > 1 && !isNearLimit)
+      this.content = 'values';
+    const isLow = ({ isComplete, found }: Cursor) => !isComplete && found.length <= lowCount;
     await inParallel(this.cursors.filter(isLow), PARALLEL_COUNT, (cursor) => this.fill(cursor));
     this.countMax = Math.min(this.pageCountMax, 2 * this.countMax);
-    // A scan that needs more pages may be passing expired values, each of which would take a get.
-    if (this.content === 'inline-values') this.content = 'values';
     const isSorted = this.cursors.length === 1;
     const taken = this.take();
     this.cursors = this.cursors.filter(({ isComplete, found }) => !isComplete || found.length > 0);
