@@ -201,7 +201,7 @@ export class Admission {
   }
 
   /**
-   * Returns the current rate fraction, for work that sizes itself, such as the store's compaction.
+   * Returns the current rate fraction, for work that sizes itself, such as the store's flushes.
    */
   fraction(nowMs: number): number {
     this.advance(nowMs);

@@ -24,16 +24,20 @@ import type { RecordTables } from './tables/record-tables.ts';
 
 /**
  * A background checkpoint runs when SQLite's WAL reaches this fraction of a full write buffer.
+ * Smaller checkpoints need more fsyncs, and larger ones make requests wait longer.
  */
-const WAL_PART_MAX = 1 / 64;
+const WAL_PART_MAX = 1 / 16;
 
 /**
  * If no background work runs, a checkpoint is forced when SQLite's WAL exceeds its normal limit by
  * this factor.
  */
-const WAL_HARD_FACTOR = 4;
+const WAL_HARD_FACTOR = 2;
 
 const WAL_PAGES_MIN = 8;
+
+/** A smaller checkpoint does not justify an additional fsync in the background. */
+const PRESYNC_PAGES_MIN = 128;
 
 /**
  * The number of records that each transaction flushes when the flush cannot wait for later turns:
@@ -51,20 +55,27 @@ const LAST_STEP_COUNT = 256;
  * The number of records that a busy store flushes in one transaction. Smaller transactions write the
  * pages that they share more often, and larger ones make requests wait longer.
  */
-const SLICE_COUNT = 512;
+const SLICE_COUNT = 256;
 
 /**
  * The flush of the frozen buffer must be complete when the active buffer is filled to this
  * fraction.
  */
-const WRITTEN_AT = 1 / 2;
+const WRITTEN_AT = 3 / 4;
+
+/**
+ * The number of records by which background work keeps a flush ahead of its schedule, so that
+ * commits need not flush. Background work runs while the turn's fsyncs are in flight, whereas a
+ * commit that flushes delays the fsyncs of the thread's other stores.
+ */
+const AHEAD_COUNT = 8 * SLICE_COUNT;
 
 /**
  * The factor by which background work slows down while the store is busy. Slowing down is safe,
  * because commits do the remaining flushing ({@link BackgroundWriter.keepUp}) and reads do not
  * depend on it. At full speed, background work made requests queue up for several seconds.
  */
-const BUSY_FACTOR = 4;
+const BUSY_FACTOR = 8;
 
 /**
  * The increment of the store's activity score (`busyCount`). Each call of
@@ -116,6 +127,8 @@ export class BackgroundWriter {
    * when the flush could begin. It is `null` until then.
    */
   private usedAtStart: number | null = null;
+  /** The number of records that should have been flushed by now. */
+  private pacedCount = 0;
   private readonly log: WriteAheadLog;
   private readonly database: StoreDatabase;
   private readonly tables: RecordTables;
@@ -146,6 +159,7 @@ export class BackgroundWriter {
   startFlush(buffer: WriteBuffer, lastNumber: number): void {
     this.frozen = new FrozenBuffer(buffer, lastNumber);
     this.usedAtStart = null;
+    this.pacedCount = 0;
     this.hasWork = true;
   }
 
@@ -171,8 +185,8 @@ export class BackgroundWriter {
     this.usedAtStart ??= used;
     const rest = WRITTEN_AT - this.usedAtStart;
     const fraction = used >= WRITTEN_AT ? 1 : (used - this.usedAtStart) / rest;
-    const pacedCount = Math.ceil(fraction * this.frozen.buffer.count);
-    const dueCount = pacedCount - this.frozen.writtenCount;
+    this.pacedCount = Math.ceil(fraction * this.frozen.buffer.count);
+    const dueCount = this.pacedCount - this.frozen.writtenCount;
     if (fraction === 1 || dueCount >= SLICE_COUNT) this.flushUpTo(dueCount);
   }
 
@@ -183,7 +197,7 @@ export class BackgroundWriter {
    * @returns `true` if more work can be done immediately
    */
   work(recordCountMax: number, useCount: number): boolean {
-    if (!this.mayWrite) return false;
+    if (!this.mayWrite || this.database.presync === 'running') return false;
     this.recordUse(useCount);
     if (this.findWork()) this.doPart(recordCountMax);
     this.hasWork = this.findWork();
@@ -206,13 +220,22 @@ export class BackgroundWriter {
   }
 
   private doPart(recordCountMax: number): void {
-    if (this.database.walPages >= this.walPagesMax) this.checkpoint(this.walPagesMax);
+    if (this.database.walPages >= this.walPagesMax) this.stepCheckpoint();
     else if (this.frozen !== null) {
       if (this.frozen.sortNext()) return;
+      const isDue = this.frozen.writtenCount < this.pacedCount + AHEAD_COUNT;
       if (!this.isBusy) this.flushSlice(this.frozen, recordCountMax);
-      else if (this.takeCredit(recordCountMax)) this.flushSlice(this.frozen, SLICE_COUNT);
-    } else if (!this.isCheckpointed) this.checkpoint(0);
+      else if (isDue || this.takeCredit(recordCountMax)) this.flushSlice(this.frozen, SLICE_COUNT);
+    } else if (!this.isCheckpointed) this.stepCheckpoint();
     else if (!this.isBusy || this.takeCredit(recordCountMax)) this.shrink();
+  }
+
+  /** Runs a checkpoint. If it is large and requests would wait for it, a background fsync comes first. */
+  private stepCheckpoint(): void {
+    const { presync, walPages } = this.database;
+    if (this.isBusy && presync === 'none' && walPages >= PRESYNC_PAGES_MIN)
+      this.database.startPresync();
+    else this.checkpoint(0);
   }
 
   /** Adds up the budgets of a busy store's steps, and returns true once they allow a whole slice. */

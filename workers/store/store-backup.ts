@@ -21,7 +21,13 @@ import { HighWaterMarkFile } from './high-water-mark.ts';
 import type { RunningBackup } from './node-store.ts';
 import { removeTruncatedWal } from './sqlite-wal.ts';
 import { copyStore } from './store-copy.ts';
-import { CorruptFileError, fileError, isCorruption, writeReason } from './store-errors.ts';
+import {
+  CORRUPT_ADVICE,
+  CorruptFileError,
+  fileError,
+  isCorruption,
+  writeReason,
+} from './store-errors.ts';
 import { MetaWriter, PAGE_SIZE, readMeta } from './store-file.ts';
 
 /** The components of a store that a backup reads. */
@@ -211,7 +217,5 @@ function copyError(error: unknown, file: string): RingletError {
   const reason = writeReason(error, file);
   const problem = `Cannot back up a store to ${quote(file)}: ${messageOf(reason)}`;
   if (!isCorrupt) return fileError(reason, 'RINGLET_DATADIR', problem);
-  const advice =
-    'Run `ringlet inspect` on the data directory to find the corrupt store, and see docs/troubleshooting.md.';
-  return fileError(error, 'RINGLET_STORE_CORRUPT', problem, { advice });
+  return fileError(error, 'RINGLET_STORE_CORRUPT', problem, { advice: CORRUPT_ADVICE });
 }

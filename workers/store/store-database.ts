@@ -10,7 +10,12 @@
  * The background writer runs a checkpoint when SQLite's WAL has grown to its limit, and when it has
  * no other work after a flush. While a backup or follower is copying the database file, a
  * checkpoint only fsyncs the WAL. That is equally durable, and leaves the file unchanged.
+ *
+ * Checkpoints run on the store's thread. A second connection on another thread would need either a
+ * memory-mapped `-shm` file, with which a failing disk crashes the process, or the `unix-excl` VFS,
+ * which requires URI file names for every user of better-sqlite3 in the process.
  */
+import fs from 'node:fs';
 import { dirname } from 'node:path';
 import type Database from 'better-sqlite3';
 import { assert } from '../../lib/core/base/assert.ts';
@@ -36,6 +41,9 @@ export class StoreDatabase {
    * postponed.
    */
   private heldPages = 0;
+  /** The state of the background fsync that precedes the next checkpoint. */
+  presync: 'none' | 'running' | 'done' = 'none';
+  private presyncError: Error | null = null;
   private areNamesSynced = false;
   private readonly markFile: HighWaterMarkFile;
   private readonly statements: ReturnType<typeof prepareStatements>;
@@ -136,6 +144,20 @@ export class StoreDatabase {
   }
 
   /**
+   * Starts an fsync of SQLite's WAL in the background. The next checkpoint still fsyncs the WAL
+   * itself, but then has little to wait for.
+   */
+  startPresync(): void {
+    const descriptor = fs.openSync(`${this.connection.name}-wal`, 'r+');
+    this.presync = 'running';
+    fs.fdatasync(descriptor, (error) => {
+      fs.close(descriptor, () => {});
+      this.presyncError ??= error;
+      this.presync = 'done';
+    });
+  }
+
+  /**
    * Checkpoints all of SQLite's WAL if it has at least `pageCountMin` pages.
    *
    * SQLite fsyncs the file here, on this thread. Do not move these fsyncs into the background:
@@ -147,6 +169,7 @@ export class StoreDatabase {
    * @returns `true` if the WAL was checkpointed or fsynced
    */
   checkpoint(pageCountMin: number, isHeld?: (pageCount: number) => boolean): boolean {
+    if (this.presyncError !== null) throw syncFailure(this.presyncError);
     const [, pageCount, copiedCount] = this.statements.measureWal.get() as [number, number, number];
     this.walPages = pageCount - this.heldPages;
     if (this.walPages < pageCountMin) return false;
@@ -154,6 +177,7 @@ export class StoreDatabase {
     if (copiedCount < pageCount && isHeld?.(pageCount) === true) this.holdLog(pageCount);
     else this.checkpointLog(pageCount);
     this.walPages = 0;
+    if (this.presync === 'done') this.presync = 'none';
     return true;
   }
 

@@ -144,9 +144,13 @@ const adviceByCode: Readonly<Record<string, string>> = {
 
 export const DISK_FULL_ADVICE = 'Free up space on that disk, then retry.';
 
+export const CORRUPT_ADVICE =
+  'Run `ringlet inspect` on the data directory to find the corrupt store, and see docs/troubleshooting.md.';
+
 /** Returns the advice for an error of SQLite or the file system. */
 export function adviceFor(error: unknown): string {
   if (isOutOfSpace(error)) return DISK_FULL_ADVICE;
+  if (isCorruption(error)) return CORRUPT_ADVICE;
   return (
     adviceByCode[codeOf(error) ?? ''] ??
     'Check that the disk is mounted, writable and free of errors.'

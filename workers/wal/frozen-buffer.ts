@@ -1,6 +1,6 @@
 /**
- * A frozen write buffer (an immutable memtable) that is being flushed to the
- * ordered tables. It accepts no more puts, and tracks how far the flush has come.
+ * A frozen write buffer (an immutable memtable) that is being flushed to the tables.
+ * It accepts no more puts, and tracks how far the flush has come.
  *
  * Invariant: slices are sorted by keyspace ID and key, so a flush touches each page of a table only
  * once.

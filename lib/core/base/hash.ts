@@ -139,7 +139,7 @@ export function hashKey(text: string, seed: HashSeed): KeyHash {
   return { high, low: lanes[1]! >>> 0 };
 }
 
-/** The seed of record digests. It is fixed, because nodes compare their digests with each other. */
+/** The seed of record digests. It is fixed, because nodes store and compare digests. */
 const ENTRY_SEED: HashSeed = { high: 0x52656331, low: 0x6f726432 };
 
 /**
@@ -170,12 +170,16 @@ export function hashEntryRecord(target: Uint32Array, bytes: Uint8Array): void {
   let high = lanes[0]!;
   let low = lanes[1]!;
   const end = bytes.length & ~3;
+  // Reading whole words is faster, but only a long record pays for creating the view.
+  const words = end < 256 ? null : new DataView(bytes.buffer, bytes.byteOffset, end);
   for (let index = 0; index < end; index += 4) {
     const mixed = mixBlock(
-      bytes[index]! |
-        (bytes[index + 1]! << 8) |
-        (bytes[index + 2]! << 16) |
-        (bytes[index + 3]! << 24),
+      words !== null
+        ? words.getInt32(index, true)
+        : bytes[index]! |
+            (bytes[index + 1]! << 8) |
+            (bytes[index + 2]! << 16) |
+            (bytes[index + 3]! << 24),
     );
     high ^= mixed;
     high = (Math.imul((high << 13) | (high >>> 19), 5) + 0xe6546b64) | 0;

@@ -1,5 +1,5 @@
 /**
- * Merged scans over a layered (log-structured) store, such as write buffers on top of a table. If
+ * Merged scans over a layered store, such as write buffers on top of a table. If
  * several layers contain a key, the newest one wins, and a removal marker in it hides the older
  * records.
  *

@@ -1,6 +1,7 @@
 /** A store on a disk that is full, that fails, or from which its files are deleted while it is open. */
 import fs from 'node:fs';
 import path from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
@@ -297,3 +298,24 @@ for (const [title, disappear] of Object.entries(disappearances)) {
     store.discard();
   });
 }
+
+test.serial("a failed background fsync of SQLite's WAL fails the store", async (t) => {
+  const { file, open } = createFile(t, {
+    limits: { bufferCountMax: 1000, bufferBytesMax: 2 ** 24 },
+  });
+  const store = open();
+  for (let index = 0; index < 1000; index++) store.put(p0, keyOf(`${index}`), new Uint8Array(4000));
+  store.commit();
+  await untilDurable(store);
+  const flushWhileBusy = async () => {
+    while (store.stats().bufferedCount > 0) {
+      store.get(p0, keyOf('0'));
+      store.maintain(1);
+      await setImmediate();
+    }
+  };
+  await whileFailing('fdatasync', `${file}-wal`, 'ENOSPC', async () => {
+    await t.throwsAsync(flushWhileBusy, { code: 'RINGLET_STORE_FAILED' });
+  });
+  store.discard();
+});

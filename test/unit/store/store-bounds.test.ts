@@ -130,8 +130,8 @@ test('a full buffer is written at the pace of the puts, and at once when there a
   await untilDurable(store);
   putUpTo(1.25 * bufferCountMax);
   t.is(store.stats().bufferedCount, 1.25 * bufferCountMax, 'the full buffer is still there');
-  putUpTo(1.5 * bufferCountMax);
-  t.is(store.stats().bufferedCount, 0.5 * bufferCountMax, 'it is gone');
+  putUpTo(1.75 * bufferCountMax);
+  t.is(store.stats().bufferedCount, 0.75 * bufferCountMax, 'it is gone');
 
   putUpTo(2 * bufferCountMax);
   await untilDurable(store);

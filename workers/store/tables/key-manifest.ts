@@ -194,10 +194,14 @@ function statementsOf(database: Database.Database) {
   const load = `
     SELECT CAST(group_concat(first_key || sealed, '') AS BLOB),
       json_group_array(json_array(octet_length(first_key), octet_length(sealed)))
-    FROM (SELECT first_key, sealed FROM manifest WHERE keyspace = ? ORDER BY first_key)`;
+    FROM (SELECT first_key, sealed FROM manifest WHERE keyspace = +? ORDER BY first_key)`;
   return {
     load: prepareLazily(database, load, 'raw'),
-    next: prepareLazily(database, 'SELECT min(keyspace) FROM manifest WHERE keyspace > ?', 'pluck'),
+    next: prepareLazily(
+      database,
+      'SELECT min(keyspace) FROM manifest WHERE keyspace > +?',
+      'pluck',
+    ),
     put: prepareLazily(
       database,
       'REPLACE INTO manifest (keyspace, first_key, sealed) VALUES (?, ?, ?)',

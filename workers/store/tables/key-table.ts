@@ -116,7 +116,7 @@ export class KeyTable {
     return this.pages[index]();
   }
 
-  /** Reads up to `countMax` rows in ascending order, starting at the key `first`. */
+  /** Reads up to `countMax` rows in ascending order, starting at the key `first`, without `sealed`. */
   readFrom(keyspaceId: KeyspaceId, first: RecordKey, countMax: number): KeyRow[] {
     const page = this.statements
       .from()
@@ -169,6 +169,14 @@ function pageSql(table: string, clauses: string): string {
     FROM (SELECT key, value_id, sealed FROM ${table} WHERE partition = +? ${clauses} LIMIT +?)`;
 }
 
+/** Works like {@link pageSql} for an ascending page whose rows have an empty column `sealed`. */
+function keysSql(table: string): string {
+  return `
+    SELECT CAST(group_concat(key, '') AS BLOB),
+      json_group_array(CASE WHEN key >= x'' THEN length(key) END), json_group_array(value_id + 0)
+    FROM (SELECT key, value_id FROM ${table} WHERE partition = +? AND key >= +? ORDER BY key LIMIT +?)`;
+}
+
 function statementsOf(database: Database.Database, table: string) {
   const ofKey = `FROM ${table} WHERE partition = ? AND key = ?`;
   const withValue = 'CAST(sealed || (SELECT record FROM value WHERE id = value_id) AS BLOB)';
@@ -179,7 +187,7 @@ function statementsOf(database: Database.Database, table: string) {
       `SELECT iif(value_id = 0, sealed, ${withValue}) ${ofKey}`,
       'pluck',
     ),
-    from: prepareLazily(database, pageSql(table, 'AND key >= +? ORDER BY key'), 'raw'),
+    from: prepareLazily(database, keysSql(table), 'raw'),
     nextPartition: prepareLazily(
       database,
       `SELECT partition FROM ${table} WHERE partition > +? ORDER BY partition LIMIT 1`,
