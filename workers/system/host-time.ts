@@ -73,7 +73,8 @@ export const hostTime: HostTime = {
   },
   sleep: (durationMs, isIdle = false) =>
     new Promise((resolve) => {
-      const timer = setTimeout(resolve, durationMs);
+      // A deadline can pass while the caller computes the delay, and Node.js warns of a negative one.
+      const timer = setTimeout(resolve, Math.max(0, durationMs));
       if (isIdle) timer.unref();
     }),
   onKeepsFailing: backgroundWarnings(performance.now),
