@@ -6,15 +6,21 @@ import { Cluster, type MigrationProgress } from '../../../lib/index.ts';
 import { createOutput } from '../../../lib/terminal/output.ts';
 import { useOrCopy } from '../../../lib/terminal/use-or-copy.ts';
 import { withCluster } from '../../../lib/terminal/with-cluster.ts';
+import { BackupCopy } from '../../../workers/follow/backup-copy.ts';
+import { writeManifest } from '../../../workers/follow/copy-manifest.ts';
 import { inspectNode, surveyDirectory } from '../../../workers/inspect/inspect.ts';
+import { finalizeCopy } from '../../../workers/store/store-backup.ts';
 import { hasOlderFormat } from '../../../workers/store/store-file.ts';
+import { tableSuffixes } from '../../../workers/wal/file-names.ts';
 import { FollowedCluster } from '../../helpers/follow/followed-cluster.ts';
 import {
   archivedItems,
   findProblems,
   unpackCluster,
 } from '../../helpers/migration/archived-cluster.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
+import { fillDisk, mountSmallDisk, removeSmallDisk } from '../../helpers/store/small-disk.ts';
 
 const { signal } = new AbortController();
 const patient = { threads: 0, requestTimeoutMs: 60_000 };
@@ -124,5 +130,77 @@ test.serial(
     await follower.pass();
     t.deepEqual(await followed.read(), { ...archivedItems(), green: 1 });
     t.deepEqual(followed.missed, []);
+  },
+);
+
+/** Gives a copy the unmigrated stores and the manifest that a follower of format 5 would leave. */
+async function downgradeCopy(directory: string, source: string): Promise<void> {
+  const copy = new BackupCopy(directory);
+  const nodes = copy.nodes.map(async ({ fileBytes: _, ...node }) => {
+    const store = copy.storeOf(node.id);
+    for (const suffix of tableSuffixes)
+      fs.copyFileSync(path.join(source, `${node.id}.db${suffix}`), store.files.storePath + suffix);
+    await finalizeCopy(store.files, node.position.commitNumber);
+    return { ...node, blockBytes: store.blockBytes };
+  });
+  writeManifest(directory, { ...copy.manifest!, nodes: await Promise.all(nodes) });
+}
+
+test.serial(
+  'a continuous backup resumes an old target, and migrates it at a checkpoint [slow]',
+  async (t) => {
+    const followed = new FollowedCluster(t, patient);
+    unpackCluster(followed.dataDir);
+    const first = await followed.follow();
+    first.close();
+    const manifests = fs.globSync('*/follow.json', { cwd: first.paths.copiesPath });
+    const directories = manifests.map((name) => path.join(first.paths.copiesPath, name, '..'));
+    t.is(directories.length, 2);
+    for (const directory of directories) await downgradeCopy(directory, followed.dataDir);
+    followed.events.length = 0;
+
+    await followed.write({ green: 1 });
+    (await followed.follow()).close();
+    t.is(namesIn(followed.latest, /blocks/).length, 3);
+    t.deepEqual(await followed.read(), { ...archivedItems(), green: 1 });
+
+    for (const copy of directories.map((directory) => new BackupCopy(directory))) {
+      // Only a long log is checkpointed.
+      const nodes = copy.nodes.map((node) => ({ ...node, logBytes: 2 ** 30 }));
+      copy.manifest = { ...copy.manifest!, nodes };
+      await copy.checkpointLogs();
+    }
+    await followed.write({ black: 2 });
+    await followed.follow();
+    t.deepEqual(namesIn(followed.latest, /blocks/), []);
+    t.deepEqual(await followed.read(), { ...archivedItems(), green: 1, black: 2 });
+    t.deepEqual(
+      followed.events.filter(({ type }) => type === 'copying'),
+      [],
+    );
+  },
+);
+
+const disk = mountSmallDisk('64m');
+test.after.always(() => {
+  if (disk !== null) removeSmallDisk(disk);
+});
+
+needing(
+  'the right to mount',
+  disk !== null,
+  test.serial,
+)(
+  'a migration that runs out of space leaves the old stores intact, and can be repeated [slow]',
+  async (t) => {
+    const dataDir = unpackCluster(path.join(disk!, 'data'));
+    const onMigrationProgress = () => fillDisk(disk!);
+    await t.throwsAsync(Cluster.open({ ...patient, dataDir, onMigrationProgress }), {
+      code: 'RINGLET_DISK_FULL',
+    });
+    t.deepEqual(namesIn(dataDir, /\.db\./), []);
+    fs.rmSync(path.join(disk!, 'fill'));
+    await using cluster = await Cluster.open({ ...patient, dataDir });
+    t.deepEqual(await findProblems(cluster), []);
   },
 );
