@@ -4,7 +4,7 @@
  * output of `inspect --json`, so they must not change.
  *
  * Invariants:
- * 1. The stores are not modified, whether or not it is in use (see
+ * 1. The stores are not modified, whether or not the directory is in use (see
  *    `workers/store/store-copy.ts`). If its owner is not visible, the lock is taken briefly to find
  *    out whether there is one.
  * 2. A store is checked by the same functions here and when it is opened, so both reach the same

@@ -20,7 +20,7 @@ export class CorruptFileError extends Error {
   override readonly name = 'CorruptFileError';
 }
 
-/** Reports that rows are not sorted by key, which means that the store is corrupt. */
+/** Reports that rows are missing or out of order, which means that the store is corrupt. */
 export class RowOrderError extends Error {
   override readonly name = 'RowOrderError';
 

@@ -19,7 +19,7 @@ const writer = new ByteWriter();
 
 /**
  * Returns the outline of a record, which is valid until the next call. A store accepts any bytes,
- * and the outline of bytes that are no version set is their first byte.
+ * and the outline of bytes that are not a version set is their first byte.
  */
 export function outlineOf(record: Uint8Array): Uint8Array {
   try {

@@ -14,6 +14,10 @@ import { recordDigest } from '../../../lib/core/store/digest.ts';
 import { CORRUPT } from '../../../lib/core/store/partition-store.ts';
 import type { NodeStore } from '../../../workers/store/open-store.ts';
 import { INLINE_BYTES_MAX } from '../../../workers/store/tables/key-row.ts';
+import {
+  createRecordTablesSql,
+  RecordTables,
+} from '../../../workers/store/tables/record-tables.ts';
 import { seed } from '../../helpers/runner/seed.ts';
 import { createFile, p0, textAt } from '../../helpers/store/filled-store.ts';
 import {
@@ -116,6 +120,20 @@ test('an outline has the version, expiry and digest of a record, and does not re
   const repaired = open();
   t.deepEqual(repaired.get(p0, key), record);
   repaired.close();
+});
+
+test('a value that was misread once is listed again after an intact read', (t) => {
+  const database = new Database(':memory:').exec(createRecordTablesSql);
+  t.teardown(() => void database.close());
+  const tables = new RecordTables(database);
+  const [key, record] = [keyOf('key'), bytesOf('x'.repeat(1000))];
+  tables.write([{ keyspaceId: p0, key, record }]);
+  const overwrite = database.prepare('UPDATE value SET record = ?');
+  overwrite.run(bytesOf('y'.repeat(1000)));
+  t.is(tables.get(p0, key), CORRUPT);
+  overwrite.run(record);
+  t.deepEqual(tables.get(p0, key), record);
+  t.deepEqual(tables.withValues(p0, tables.entries(p0, null, 5)), [{ key, record }]);
 });
 
 test("a corrupt value ID does not overwrite another key's value", (t) => {

@@ -49,7 +49,7 @@ export function fingerprintsOf(keys: readonly HashedKey[]): string {
   if (keys.length <= 8 * SEGMENT_COUNT_MAX) {
     return String.fromCharCode(...keys.map(({ keyHash }) => keyHash & 0xffff));
   }
-  // A call cannot have any number of arguments.
+  // JavaScript engines limit the number of arguments in a call.
   const half = keys.length >>> 1;
   return fingerprintsOf(keys.slice(0, half)) + fingerprintsOf(keys.slice(half));
 }

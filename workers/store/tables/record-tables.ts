@@ -8,7 +8,7 @@
  * 2. A stored key is never reported as absent or omitted from a scan. If corruption hides a row,
  *    the read throws {@link RowOrderError}.
  * 3. Once a read has found a corrupt value, its outline is reported as corrupt too, until the
- *    record is overwritten or the store is closed.
+ *    record is overwritten, a get finds it intact, or the store is closed.
  */
 import type Database from 'better-sqlite3';
 import {
@@ -111,6 +111,7 @@ export class RecordTables implements Layer {
     if (bytes === null) return this.confirmAbsent(keyspaceId, key, keyHash);
     const record = recordOf(key, keyHash, bytes);
     if (record === CORRUPT) this.rememberCorrupt(keyspaceId, key);
+    else this.forgetCorrupt(keyspaceId, key);
     return record;
   }
 
@@ -154,6 +155,10 @@ export class RecordTables implements Layer {
     const isCorrupt =
       this.corruptKeys.size > 0 && this.corruptKeys.has(nameOf(keyspaceId, row.key));
     return isCorrupt ? { key: row.key, record: CORRUPT } : entryOf(row);
+  }
+
+  private forgetCorrupt(keyspaceId: KeyspaceId, key: RecordKey): void {
+    if (this.corruptKeys.size > 0) this.corruptKeys.delete(nameOf(keyspaceId, key));
   }
 
   private rememberCorrupt(keyspaceId: KeyspaceId, key: RecordKey): void {
@@ -267,7 +272,7 @@ export class RecordTables implements Layer {
       if (isKept) keys.push(this.putRow(change, old));
       else if (old !== null) this.removeRow(keyspaceId, old);
       haveKeysChanged ||= isKept !== (old !== null);
-      if (this.corruptKeys.size > 0) this.corruptKeys.delete(nameOf(keyspaceId, key));
+      this.forgetCorrupt(keyspaceId, key);
     }
     if (haveKeysChanged)
       this.manifest.replace(keyspaceId, segments, index, keys.concat(rows.slice(nextRow)));
