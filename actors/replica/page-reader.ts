@@ -18,14 +18,13 @@ import { isBefore, type KeyOrder, keyAfter, type RecordKey } from '../../lib/cor
 import { hasNoValue } from '../../lib/core/clock/item-tag.ts';
 import { isSameWrite } from '../../lib/core/clock/sibling-cursor.ts';
 import { mergeRecords, withoutValues } from '../../lib/core/clock/version-set.ts';
-import {
-  DEFERRED,
-  emptyPage,
-  isDeferred,
-  type PageRequest,
-  type RecordPage,
-} from '../../lib/core/protocol/messages.ts';
+import { emptyPage, type PageRequest, type RecordPage } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
+import {
+  deferredRecord,
+  isDeferred,
+  mergeDeferred,
+} from '../../lib/core/store/deferred-records.ts';
 import { sizeOfEntry } from '../../lib/core/store/outline.ts';
 import {
   CORRUPT,
@@ -94,6 +93,25 @@ export class PageReader {
 
   private readOwn(wanted: PageRequest, keptCount = 0): RecordPage {
     return readPage(wanted.content === 'values' ? this.records : this.outlines, wanted, keptCount);
+  }
+
+  /**
+   * Reads this node's records of the listed keys, until it has read `bytesMax`. A record that is
+   * missing, corrupt or too large is `null`.
+   */
+  readListed({ listed, bytesMax }: PageRequest): RecordPage {
+    const keys: RecordKey[] = [];
+    const records: (Uint8Array | null)[] = [];
+    let readBytes = 0;
+    for (const { partition, key } of listed) {
+      const record = this.options.store.get(partition, key);
+      const isIntact = record !== null && record !== CORRUPT;
+      keys.push(key);
+      records.push(isIntact && record.length <= bytesMax ? record : null);
+      readBytes += key.length + (isIntact ? record.length : 0);
+      if (readBytes >= bytesMax) break;
+    }
+    return { through: null, keys, records };
   }
 
   /**
@@ -223,7 +241,7 @@ function recordToSend(entry: OutlineEntry, { content, bytesMax }: PageRequest): 
   }
   if (sizeOfEntry(entry) > bytesMax) return null;
   // The outline of a delete is its complete record.
-  return complete === undefined || hasNoValue(key, record, 0) ? record : DEFERRED;
+  return complete === undefined || hasNoValue(key, record, 0) ? record : deferredRecord(complete);
 }
 
 function entryOf(key: RecordKey, record: StoredRecord): OutlineEntry | null {
@@ -279,7 +297,7 @@ function mergeTwoPages(
     const key = isInA ? keyA! : keyB;
     if (through !== null && isBefore(through, key, order)) break;
     keys.push(key);
-    if (isInBoth) records.push(mergeTwo(a.records[indexA++]!, b.records[indexB++]!));
+    if (isInBoth) records.push(mergeTwo(key, a.records[indexA++]!, b.records[indexB++]!));
     else records.push(isInA ? a.records[indexA++]! : b.records[indexB++]!);
   }
   return { through, keys, records };
@@ -298,9 +316,10 @@ function nearestEnd(pages: readonly RecordPage[], order: KeyOrder): RecordKey | 
  * Merges two pages' records of a key. If one page has the key without its record, so does
  * the result, because the other record may be older.
  */
-function mergeTwo(a: Uint8Array | null, b: Uint8Array | null): Uint8Array | null {
+function mergeTwo(key: RecordKey, a: Uint8Array | null, b: Uint8Array | null): Uint8Array | null {
   if (a === null || b === null) return null;
-  if (isDeferred(a) || isDeferred(b)) return DEFERRED;
+  if (isDeferred(a)) return mergeDeferred(key, a, b);
+  if (isDeferred(b)) return mergeDeferred(key, b, a);
   return isSameWrite(a, b) ? a : mergeRecords(a, b);
 }
 

@@ -128,6 +128,10 @@ export class ScanCoordinator {
 
   onClientScan(context: Context, client: ActorAddress, message: ClientScan): void {
     const { ring, ownLoad, counters, ids } = this.shared;
+    if (message.wanted.listed.length > 0) {
+      this.sendListed(context, client, message);
+      return;
+    }
     counters.scanCount++;
     const { wanted, replicationFactor, readQuorum: needed, timeoutMs } = message;
     const owners = ring.readers(wanted.partition, replicationFactor);
@@ -163,6 +167,24 @@ export class ScanCoordinator {
     };
     ownLoad.waitingCount++;
     this.begin(context, scan);
+  }
+
+  /** Responds with local records. They need no quorum, because the client verifies their digests. */
+  private sendListed(context: Context, client: ActorAddress, message: ClientScan): void {
+    const { pages, ownLoad } = this.shared;
+    context.send(
+      client,
+      clientScanReply({
+        requestId: message.requestId,
+        status: 'read',
+        needed: message.readQuorum,
+        received: 1,
+        isWhole: true,
+        page: pages.readListed(message.wanted),
+        count: 0,
+        load: ownLoad.report(context.nowMs),
+      }),
+    );
   }
 
   /** Reads the local page if this node is a replica node, and requests the remaining pages. */

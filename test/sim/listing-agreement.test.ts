@@ -24,7 +24,8 @@ interface Value {
 }
 
 function itemOf(text: string): Value {
-  return { kind: 'item', text };
+  // Some values are large enough to be stored apart from their keys.
+  return { kind: 'item', text: /[02468w]$/.test(text) ? text.padEnd(300, '.') : text };
 }
 
 /** Returns `null` if the call fails because too few nodes respond. */

@@ -1,6 +1,8 @@
 /** Tests how many values listings read, and that their digests never hide a stale replica. */
 import test from 'ava';
+import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
+import { MessageKind } from '../../lib/core/protocol/messages.ts';
 import type { StoredRecord } from '../../lib/core/store/partition-store.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
@@ -132,3 +134,86 @@ test('a tombstone on a confirming node hides the value of a node that differs', 
     t.deepEqual(found.map(([name]) => name).reverse(), keys);
   }
 });
+
+/** Opens a bucket whose values were overwritten. `revert` restores the old records on one node. */
+async function openOverwritten(length = VALUE_LENGTH) {
+  const { fixture, cluster } = await open(0);
+  const { bucket, world, nodes } = fixture;
+  const keys = Array.from({ length: 15 }, (_, index) => keyOf(index));
+  const write = async (text: string) => {
+    const values = keys.map((key) => `${text} ${key}`.padEnd(length, '.'));
+    for (const [index, key] of keys.entries()) {
+      const { context } = await cluster.settle(bucket.get(key));
+      await cluster.settle(bucket.put(key, values[index]!, { context }));
+    }
+    await cluster.run(1000);
+    return values;
+  };
+  await write('old');
+  const old = [...world.store(nodes[0]!).all()];
+  const values = await write('new');
+  const revert = (node: ActorAddress) => {
+    for (const { partition, key, record } of old)
+      world.store(node).put(partition, key, record as Uint8Array);
+  };
+  const range = async () => {
+    const found = await cluster.settle(listOf(bucket.entries({ limit: keys.length })));
+    return found.flatMap(([, { siblings }]) => siblings);
+  };
+  fixture.forget();
+  return { fixture, values, revert, range };
+}
+
+test('a range fetches its values with one request for each node', async (t) => {
+  const { fixture, values, range } = await openOverwritten();
+  t.deepEqual(await range(), values);
+  const targets = fixture.sent
+    .filter(
+      ({ message }) => message.kind === MessageKind.ClientScan && message.wanted.listed.length > 0,
+    )
+    .map(({ target }) => target);
+  t.true(targets.length > 0);
+  t.is(new Set(targets).size, targets.length);
+  t.is(fixture.sentOf('ClientGet').length, 0);
+});
+
+test('a bucket range reads the values that exceed a reply with strict quorums', async (t) => {
+  const { fixture, values, range } = await openOverwritten(40_000);
+  t.deepEqual(await range(), values);
+  const gets = fixture.sentOf('ClientGet');
+  t.true(gets.length > 0);
+  t.true(gets.every(({ message }) => message.kind === MessageKind.ClientGet && message.isStrict));
+});
+
+test('a range merges the records of replicas that differ', async (t) => {
+  const { fixture, values, revert, range } = await openOverwritten();
+  for (const node of fixture.nodes) {
+    const store = fixture.world.store(node);
+    const current = [...store.all()];
+    revert(node);
+    t.deepEqual(await range(), values);
+    for (const { partition, key, record } of current)
+      store.put(partition, key, record as Uint8Array);
+  }
+});
+
+for (const fault of ['reverts', 'crashes', 'pauses'] as const) {
+  test(`a range reads from a quorum if a node ${fault} after it has listed the keys`, async (t) => {
+    const { fixture, values, revert, range } = await openOverwritten();
+    const { cluster, world, nodes } = fixture;
+    const client = world.clients[0]!;
+    const startScan = client.startScan.bind(client);
+    let isInjected = false;
+    client.startScan = (wanted, settings, ...callbacks) => {
+      startScan(wanted, settings, ...callbacks);
+      if (wanted.listed.length === 0 || isInjected) return;
+      isInjected = true;
+      const node = cluster.node('abc'[nodes.indexOf(settings.reader!)]!);
+      if (fault === 'reverts') revert(settings.reader!);
+      else if (fault === 'crashes') node.crash();
+      else node.pause();
+    };
+    t.deepEqual(await range(), values);
+    t.true(isInjected);
+  });
+}

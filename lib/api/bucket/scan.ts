@@ -36,10 +36,12 @@ import { checkTimeout } from '../../core/config/durations.ts';
 import type { Given } from '../../core/config/option-group.ts';
 import { type Replication, resolveReplication } from '../../core/config/replication.ts';
 import { checkAborted, isRingletError } from '../../core/errors.ts';
-import { isDeferred, type PageContent, type PageRequest } from '../../core/protocol/messages.ts';
+import type { PageContent, PageRequest } from '../../core/protocol/messages.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
+import { isDeferred } from '../../core/store/deferred-records.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import { quorumsAfterLoss } from '../client/reread.ts';
+import { type FoundRecord, fetchDeferred } from './fetch-deferred.ts';
 
 /**
  * The options of a bucket scan, such as `bucket.entries()`. Keys are compared by their bytes, and
@@ -175,7 +177,7 @@ const PAGE_BYTES_MAX = 64 * 1024;
 
 /**
  * Values are deferred if the first pages have more than this many keys for each result. With fewer, the
- * gets would cost more than the values that they avoid.
+ * second round trip would cost more than the values that it avoids.
  */
 const OVERFETCH_MAX = 2;
 
@@ -249,9 +251,6 @@ interface Cursor {
   /** The records that have been fetched but not yet yielded, in scan order. */
   found: FoundRecord[];
 }
-
-/** An entry of a page. Its record is `null` or deferred if it must be fetched with a separate get. */
-type FoundRecord = Omit<ScannedRecord, 'record'> & { readonly record: Uint8Array | null };
 
 /**
  * Yields the live keys of a range in order. The signal and each key's expiry are checked when the
@@ -397,6 +396,7 @@ export function countRequest(
     bytesMax: PAGE_BYTES_MAX,
     content: 'count',
     wallMs: Math.max(0, Math.floor(wallMs)),
+    listed: [],
   };
 }
 
@@ -460,7 +460,7 @@ class ScanReader {
     const bufferedCount = this.cursors.reduce((sum, { found }) => sum + found.length, 0);
     const isNearLimit = this.roundCount++ === 1 && bufferedCount >= neededCount;
     const lowCount = isNearLimit ? 0 : this.countMax / 2;
-    // A scan that needs many more pages may be passing expired values, each of which would take a get.
+    // A scan that needs many more pages may be passing expired values, each of which would be fetched.
     if (this.content === 'inline-values' && this.roundCount > 1 && !isNearLimit)
       this.content = 'values';
     const isLow = ({ isComplete, found }: Cursor) => !isComplete && found.length <= lowCount;
@@ -475,7 +475,17 @@ class ScanReader {
   private async fill(cursor: Cursor): Promise<void> {
     const { order, countMax, bytesMax, content } = this;
     const { partition, from, to, found } = cursor;
-    const wanted = { partition, from, to, order, countMax, bytesMax, content, wallMs: 0 };
+    const wanted = {
+      partition,
+      from,
+      to,
+      order,
+      countMax,
+      bytesMax,
+      content,
+      wallMs: 0,
+      listed: [],
+    };
     const { page, coordinator } = await retryIfStopped(() =>
       this.client.scan(wanted, this.settings),
     );
@@ -514,13 +524,12 @@ class ScanReader {
    * Reads the records that pages have omitted because they are deferred, large or corrupt. The
    * record of a key that turns out to be deleted becomes `null`.
    */
-  fetchOmitted(batch: FoundRecord[]): Promise<void> {
-    return inParallel(batch, batch.length, async (found, index) => {
-      if (!isOmitted(found)) return;
-      const record = await retryIfStopped(() =>
+  async fetchOmitted(batch: readonly FoundRecord[]): Promise<void> {
+    await fetchDeferred(this.client, batch, this.settings);
+    await inParallel(batch.filter(isOmitted), batch.length, async (found) => {
+      found.record = await retryIfStopped(() =>
         readListedRecord(this.client, found, this.settings),
       );
-      batch[index] = { ...found, record };
     });
   }
 }

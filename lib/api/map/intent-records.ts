@@ -74,6 +74,7 @@ export class IntentRecords {
         bytesMax: BYTES_MAX,
         content: 'values',
         wallMs: 0,
+        listed: [],
       };
       const { page } = yield* wait<ScanResult>((onDone, onFailed) =>
         this.client.startScan(wanted, this.requests.remaining(settings), onDone, onFailed),

@@ -252,7 +252,8 @@ const contentSuffixes: Readonly<Record<PageRequest['content'], string>> = {
 };
 
 function describePageRequest(wanted: PageRequest): string {
-  const { partition, from, to, order, countMax, content } = wanted;
+  const { partition, from, to, order, countMax, content, listed } = wanted;
+  if (listed.length > 0) return `${listed.length} listed keys from ${describeKey(from)}`;
   const range = `from ${describeKey(from)} to ${describeKey(to)}`;
   const how = `${order === 'descending' ? ' downwards' : ''}${contentSuffixes[content]}`;
   return `p${partition} ${countMax} keys ${range}${how}`;

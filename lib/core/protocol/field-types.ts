@@ -283,16 +283,6 @@ export interface PageOf<R> {
  */
 export type RecordPage = PageOf<Uint8Array | null>;
 
-/**
- * Replaces a record that was not read for a page. Unlike a `null` record, it is small enough to be
- * fetched together with others. Real records are never empty.
- */
-export const DEFERRED: Uint8Array = new Uint8Array(0);
-
-export function isDeferred(record: Uint8Array | null): boolean {
-  return record !== null && record.length === 0;
-}
-
 /** An empty page that ends a scan. */
 export const emptyPage: PageOf<never> = Object.freeze({ through: null, keys: [], records: [] });
 
@@ -331,7 +321,8 @@ const keyOrder: FieldType<KeyOrder> = oneOf(...keyOrders);
  * What a scan returns:
  * - `values`: complete records.
  * - `keys`: records without their values (`withoutValues` in `lib/core/clock/version-set.ts`).
- * - `inline-values`: the records that are stored with their keys. The others are {@link DEFERRED}.
+ * - `inline-values`: the records that are stored with their keys. The others are deferred
+ *   (`lib/core/store/deferred-records.ts`).
  * - `count`: the number of a map's items if the replicas agree, and otherwise the same as `keys`.
  */
 export type PageContent = TypeOf<typeof pageContent>;
@@ -340,6 +331,12 @@ const pageContent = oneOf('values', 'keys', 'inline-values', 'count');
 // These numbers exceed the fixed allowance in a message's estimated size.
 const unixTime: FieldType<number> = { ...varint, size: (value) => (value === 0 ? 0 : 8) };
 const digestHalf: FieldType<number> = { ...uint32, size: () => 8 };
+
+const recordLocations = listOf(
+  structOf((from) => ({ partition: from.read(partitionId), key: from.read(recordKey) })),
+  3,
+  4,
+);
 
 /** The key range, order and size limits of one page of a partition scan. */
 export type PageRequest = TypeOf<typeof pageRequest>;
@@ -359,6 +356,11 @@ export const pageRequest = structOf((from) => ({
   content: from.read(pageContent),
   /** The client's Unix time, which decides what has expired in a count. Other scans pass 0. */
   wallMs: from.read(unixTime),
+  /**
+   * Keys that earlier pages have deferred. If there are any, the receiver ignores the range and the
+   * quorum, and returns its own records of these keys.
+   */
+  listed: from.read(recordLocations),
 }));
 
 /** Describes the entries of a page that are not deleted (see `actors/replica/page-digests.ts`). */

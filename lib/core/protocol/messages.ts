@@ -25,9 +25,7 @@ export * from './client-messages.ts';
 export * from './direct-messages.ts';
 export {
   type CollectionEpoch,
-  DEFERRED,
   emptyPage,
-  isDeferred,
   type PageContent,
   type PageDigest,
   type PageOf,

@@ -2,13 +2,16 @@
  * Reads a key through a scan instead of a get. The workloads pass the result to the checkers of
  * gets, so a scan must either fail or return what a get may return (I3, I8, I19).
  */
+
+import { listedRequest } from '../../api/bucket/fetch-deferred.ts';
 import { countRequest, keyAfterPrefix } from '../../api/bucket/scan.ts';
 import type { Client, RequestSettings, ScanResult } from '../../api/client/client.ts';
 import type { ItemLocation } from '../../api/map/item-requests.ts';
 import { type Steps, wait } from '../../api/map/steps.ts';
 import { keyAfter, keyOrders, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
-import { isDeferred, type PageRequest } from '../../core/protocol/messages.ts';
+import type { PageRequest } from '../../core/protocol/messages.ts';
+import { isDeferred, matchesDeferred } from '../../core/store/deferred-records.ts';
 
 const PAGE_BYTES_MAX = 64 * 1024;
 
@@ -34,6 +37,7 @@ export function* listedRecord(
     bytesMax: PAGE_BYTES_MAX,
     content: random.pick(['values', 'values', 'inline-values'] as const),
     wallMs: 0,
+    listed: [],
   };
   while (wanted.from <= recordKey && recordKey < wanted.to) {
     const { page } = yield* wait<ScanResult>((onDone, onFailed) =>
@@ -42,7 +46,18 @@ export function* listedRecord(
     const index = page.keys.indexOf(recordKey);
     if (index >= 0) {
       const record = page.records[index]!;
-      return record === null || isDeferred(record) ? 'omitted' : record;
+      if (record === null || !isDeferred(record)) return record ?? 'omitted';
+      // Any node may respond, including a stale one that was not part of the page's quorum.
+      const fetched = yield* wait<ScanResult>((onDone, onFailed) =>
+        client.startScan(
+          listedRequest([{ partition, key: recordKey }]),
+          settings,
+          onDone,
+          onFailed,
+        ),
+      );
+      const own = fetched.page.records[0]!;
+      return own !== null && matchesDeferred(recordKey, record, own) ? own : 'omitted';
     }
     if (page.through === null) break;
     wanted =

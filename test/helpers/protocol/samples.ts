@@ -77,6 +77,7 @@ const wanted: messages.PageRequest = {
   bytesMax: 99,
   content: 'values',
   wallMs: 0,
+  listed: [],
 };
 
 const clientPut = messages.clientPut({

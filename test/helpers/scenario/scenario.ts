@@ -296,6 +296,7 @@ export class Scenario {
       bytesMax: 1000,
       content: keysOnly ? 'keys' : 'values',
       wallMs: 0,
+      listed: [],
     } as const;
     return this.request(`scan ${key}`, words, [], (settings, onEnd) => {
       const onDone = ({ page: { keys, records, through } }: ScanResult) => {

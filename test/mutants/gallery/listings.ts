@@ -45,7 +45,7 @@ export const listingMutants: readonly Mutant[] = [
         file: 'actors/replica/page-reader.ts',
         replace: 'let deletedCount = countLeadingDeleted(page);',
         by: `let deletedCount = [...page.records, null].findIndex(
-          (record, index) => !record?.length || !hasNoValue(page.keys[index], record, context.wallMs - 60_000));`,
+          (record, index) => !record?.[0] || !hasNoValue(page.keys[index], record, context.wallMs - 60_000));`,
       },
       // This change is harmless on its own. It lets scans skip keys although the map has only a few.
       {
@@ -95,6 +95,37 @@ export const listingMutants: readonly Mutant[] = [
       },
     ],
     test: { file: 'test/sim/listing-digests.test.ts', title: 'a tombstone on a confirming node' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'range-accepts-any-record',
+    bug: 'a range accepts a record from one replica although it is not the one that the quorum listed',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/bucket/fetch-deferred.ts',
+        replace: ' && matchesDeferred(found.key, found.record!, record)',
+        by: '',
+      },
+    ],
+    test: {
+      file: 'test/sim/listing-digests.test.ts',
+      title: 'a range reads from a quorum if a node reverts',
+    },
+    seedCountMax: 0,
+  },
+  {
+    id: 'range-keeps-one-digest',
+    bug: 'a page keeps the digest of one replica although another differs, so a range returns a stale value',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/core/store/deferred-records.ts',
+        replace: '? other : CONFLICTING',
+        by: '? other : placeholder',
+      },
+    ],
+    test: { file: 'test/sim/listing-digests.test.ts', title: 'a range merges the records' },
     seedCountMax: 0,
   },
   {

@@ -104,6 +104,7 @@ const pageRequest: fc.Arbitrary<messages.PageRequest> = fc.record({
   bytesMax: fc.nat(2 ** 20),
   content: fc.constantFrom('values', 'keys', 'inline-values', 'count'),
   wallMs: fc.maxSafeNat(),
+  listed: fc.array(fc.record({ partition, key }), { maxLength: 3 }),
 });
 const pageOf = <T>(record: fc.Arbitrary<T>): fc.Arbitrary<messages.PageOf<T>> =>
   fc

@@ -48,6 +48,7 @@ test('single-replica reads go to the replica nodes of the current ring', async (
         order: 'ascending',
         content: 'values',
         wallMs: 0,
+        listed: [],
       } as const;
       await scan({ partition, ...range, countMax: 1, bytesMax: 1 }, settings);
     }

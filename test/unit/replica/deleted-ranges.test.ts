@@ -73,7 +73,7 @@ class Machine {
     const wanted = { partition: HOME, from, to: END, order, countMax };
     return this.pages.read(
       this.context,
-      { ...wanted, bytesMax: 1000, content: 'values' as const, wallMs: 0 },
+      { ...wanted, bytesMax: 1000, content: 'values' as const, wallMs: 0, listed: [] },
       true,
     );
   }
@@ -90,6 +90,7 @@ class Machine {
       bytesMax: 1000,
       content: 'values' as const,
       wallMs: 0,
+      listed: [],
     };
     for (;;) {
       const { page } = this.pages.read(this.context, wanted, true);
