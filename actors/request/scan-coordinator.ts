@@ -47,6 +47,7 @@ import type { Context } from '../../lib/core/runtime/actor.ts';
 import { digestOfPage, hasLargeRecords } from '../replica/page-digests.ts';
 import { mergePages, type OwnerPage, withoutDeleted } from '../replica/page-reader.ts';
 import { mayMissSoleReplicas } from './excluded-disk-reads.ts';
+import { localScanReply } from './local-scans.ts';
 import { unqueriedOwners } from './node-selection.ts';
 import {
   abandon,
@@ -129,7 +130,7 @@ export class ScanCoordinator {
   onClientScan(context: Context, client: ActorAddress, message: ClientScan): void {
     const { ring, ownLoad, counters, ids } = this.shared;
     if (message.wanted.listed.length > 0) {
-      this.sendListed(context, client, message);
+      context.send(client, localScanReply(context, this.shared, message));
       return;
     }
     counters.scanCount++;
@@ -167,24 +168,6 @@ export class ScanCoordinator {
     };
     ownLoad.waitingCount++;
     this.begin(context, scan);
-  }
-
-  /** Responds with local records. They need no quorum, because the client verifies their digests. */
-  private sendListed(context: Context, client: ActorAddress, message: ClientScan): void {
-    const { pages, ownLoad } = this.shared;
-    context.send(
-      client,
-      clientScanReply({
-        requestId: message.requestId,
-        status: 'read',
-        needed: message.readQuorum,
-        received: 1,
-        isWhole: true,
-        page: pages.readListed(message.wanted),
-        count: 0,
-        load: ownLoad.report(context.nowMs),
-      }),
-    );
   }
 
   /** Reads the local page if this node is a replica node, and requests the remaining pages. */
@@ -466,6 +449,7 @@ export class ScanCoordinator {
         received: tally.succeeded,
         isWhole: isRead && isReliableQuorum(tally, scan.behind.length),
         page,
+        pages: [],
         count: isRead && message.wanted.content === 'count' ? (scan.expected?.count ?? 0) : 0,
         load: ownLoad.report(context.nowMs),
       }),

@@ -108,6 +108,8 @@ export class RecordedClient {
     return NOT_SENT;
   };
 
+  readonly directReaders: Client['directReaders'] = (...args) => this.client.directReaders(...args);
+
   readonly scan: Client['scan'] = (...args) =>
     new Promise((resolve, reject) => this.startScan(...args, resolve, reject));
 

@@ -14,9 +14,9 @@ const VALUE_LENGTH = 300;
 const keyOf = (index: number) => `k${1000 + index}`;
 const largeValue = (text: string) => text.padEnd(VALUE_LENGTH, '.');
 
-async function open(itemCount: number) {
+async function open(itemCount: number, readsDirectly = false) {
   const background = { collectMs: NEVER_MS, antiEntropyMs: NEVER_MS };
-  const fixture = new VirtualFixture({ seed, nodes: 3, partitions: 8, background });
+  const fixture = new VirtualFixture({ seed, nodes: 3, partitions: 8, background, readsDirectly });
   const { cluster } = fixture;
   const map = cluster.map<string>('m');
   const entries = Array.from({ length: itemCount }, (_, index): [string, string] => [
@@ -136,8 +136,8 @@ test('a tombstone on a confirming node hides the value of a node that differs', 
 });
 
 /** Opens a bucket whose values were overwritten. `revert` restores the old records on one node. */
-async function openOverwritten(length = VALUE_LENGTH) {
-  const { fixture, cluster } = await open(0);
+async function openOverwritten(length = VALUE_LENGTH, readsDirectly = false) {
+  const { fixture, cluster } = await open(0, readsDirectly);
   const { bucket, world, nodes } = fixture;
   const keys = Array.from({ length: 15 }, (_, index) => keyOf(index));
   const write = async (text: string) => {
@@ -217,3 +217,52 @@ for (const fault of ['reverts', 'crashes', 'pauses'] as const) {
     t.true(isInjected);
   });
 }
+
+test('a range in a healthy cluster reads its first pages with one request for each node', async (t) => {
+  const { fixture, cluster, map, entries } = await open(100, true);
+  for (const reverse of [false, true]) {
+    fixture.forget();
+    const found = await cluster.settle(listOf(map.entries({ gte: keyOf(7), limit: 4, reverse })));
+    t.deepEqual(found, reverse ? entries.slice(-4).reverse() : entries.slice(7, 11));
+    t.true(fixture.sentOf('ClientScan').length <= 2 * fixture.nodes.length);
+    t.is(fixture.sentOf('ReplicaScan').length, 0);
+  }
+});
+
+for (const length of [20, VALUE_LENGTH]) {
+  test(`direct pages that differ are read again by a coordinator (${length} bytes)`, async (t) => {
+    const { fixture, values, revert, range } = await openOverwritten(length, true);
+    revert(fixture.nodes[0]!);
+    t.deepEqual(await range(), values);
+  });
+}
+
+for (const fault of ['crash', 'pause'] as const) {
+  test(`direct pages are not read from a stale node alone after a ${fault} of another`, async (t) => {
+    for (const id of ['b', 'c']) {
+      const { fixture, values, revert, range } = await openOverwritten(VALUE_LENGTH, true);
+      revert(fixture.nodes[0]!);
+      const client = fixture.world.clients[0]!;
+      const startScan = client.startScan.bind(client);
+      client.startScan = (...request) => {
+        client.startScan = startScan;
+        startScan(...request);
+        fixture.cluster.node(id)[fault]();
+      };
+      t.deepEqual(await range(), values);
+    }
+  });
+}
+
+test('direct pages of nodes that have lost their data do not count', async (t) => {
+  const { fixture, cluster, map, entries } = await open(100, true);
+  const { world } = fixture;
+  // The client has chosen the nodes just before they are wiped.
+  world.clients[0]!.directReaders = () => fixture.nodes.slice(0, 2);
+  for (const node of [cluster.node('a'), cluster.node('b')]) {
+    node.crash();
+    node.wipe();
+    node.restart();
+  }
+  t.deepEqual(await cluster.settle(listOf(map.entries({ limit: 4 }))), entries.slice(0, 4));
+});

@@ -41,6 +41,7 @@ import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import { isDeferred } from '../../core/store/deferred-records.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import { quorumsAfterLoss } from '../client/reread.ts';
+import { type FetchedPage, type PageClient, readDirectPages } from './direct-pages.ts';
 import { type FoundRecord, fetchDeferred } from './fetch-deferred.ts';
 
 /**
@@ -109,7 +110,7 @@ export interface ScannedRecord {
 }
 
 export interface ScanEnvironment {
-  readonly client: Pick<Client, 'get' | 'scan' | 'ring'>;
+  readonly client: Pick<Client, 'get' | 'ring'> & PageClient;
   readonly ring: Ring;
   readonly time: Pick<HostTime, 'wallMs'>;
 }
@@ -464,7 +465,9 @@ class ScanReader {
     if (this.content === 'inline-values' && this.roundCount > 1 && !isNearLimit)
       this.content = 'values';
     const isLow = ({ isComplete, found }: Cursor) => !isComplete && found.length <= lowCount;
-    await inParallel(this.cursors.filter(isLow), PARALLEL_COUNT, (cursor) => this.fill(cursor));
+    const isDirect = this.content === 'inline-values' && this.roundCount === 1;
+    const low = isDirect ? await this.fillDirectly() : this.cursors.filter(isLow);
+    await inParallel(low, PARALLEL_COUNT, (cursor) => this.fill(cursor));
     this.countMax = Math.min(this.pageCountMax, 2 * this.countMax);
     const isSorted = this.cursors.length === 1;
     const taken = this.take();
@@ -472,29 +475,35 @@ class ScanReader {
     return isSorted ? taken : taken.sort((a, b) => (isBefore(a.key, b.key, this.order) ? -1 : 1));
   }
 
+  /** Reads the first pages without coordinators, and returns the cursors that still need one. */
+  private async fillDirectly(): Promise<Cursor[]> {
+    const { client, cursors, settings } = this;
+    const listed = cursors.map(({ partition, from }) => ({ partition, key: from }));
+    const pages = await readDirectPages(client, this.requestOf(cursors[0]!, listed), settings);
+    pages.forEach((page, index) => {
+      if (page !== null) this.add(cursors[index]!, page);
+    });
+    return cursors.filter((_, index) => pages[index] === null);
+  }
+
   private async fill(cursor: Cursor): Promise<void> {
+    const wanted = this.requestOf(cursor, []);
+    this.add(cursor, await retryIfStopped(() => this.client.scan(wanted, this.settings)));
+  }
+
+  private requestOf({ partition, from, to }: Cursor, listed: PageRequest['listed']): PageRequest {
     const { order, countMax, bytesMax, content } = this;
-    const { partition, from, to, found } = cursor;
-    const wanted = {
-      partition,
-      from,
-      to,
-      order,
-      countMax,
-      bytesMax,
-      content,
-      wallMs: 0,
-      listed: [],
-    };
-    const { page, coordinator } = await retryIfStopped(() =>
-      this.client.scan(wanted, this.settings),
-    );
+    return { partition, from, to, order, countMax, bytesMax, content, wallMs: 0, listed };
+  }
+
+  private add(cursor: Cursor, { page, coordinator }: FetchedPage): void {
+    const { partition, found } = cursor;
     const { through, keys, records } = page;
     for (let index = 0; index < keys.length; index++) {
       found.push({ key: keys[index]!, partition, record: records[index]!, coordinator });
     }
     if (through === null) cursor.isComplete = true;
-    else if (order === 'ascending') cursor.from = keyAfter(through);
+    else if (this.order === 'ascending') cursor.from = keyAfter(through);
     else cursor.to = through;
   }
 

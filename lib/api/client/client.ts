@@ -253,6 +253,21 @@ export class Client {
     return this.directFor(settings)?.areResponsive(owners, this.ring.epoch) === true;
   }
 
+  /**
+   * Returns R replica nodes whose own pages a scan may compare, or `null` if it needs a coordinator.
+   * The conditions are those of a direct read.
+   */
+  directReaders(partition: PartitionId, settings: RequestSettings): readonly ActorAddress[] | null {
+    if (!this.mayRecall(partition, settings) || settings.reader !== undefined) return null;
+    if (this.direct!.isObserved || this.requests.tracer !== null) return null;
+    const { n, r } = settings.replication;
+    const { lists, disks } = this.nodes;
+    const readers = lists.of(partition, n).slice(0, r);
+    if (disks !== null && !readers.some((node) => disks.areApart(readers[0]!, node))) return null;
+    const nowMs = this.options.link.nowMs();
+    return readers.every((node) => this.nodes.isResponsive(node, nowMs)) ? readers : null;
+  }
+
   /** Returns the cache reader, or `null` if a read with these settings must go to a node. */
   private directFor({ required, signal, coordinatorId }: RequestSettings): DirectReads | null {
     if (this.nodes.downCount > 0 || this.isClosed) return null;

@@ -40,6 +40,11 @@ export class DirectReads {
     return this.gate.collectedExpiryMs;
   }
 
+  /** True if quorum reads must use coordinators, so that the links' observers see them. */
+  get isObserved(): boolean {
+    return this.gate.isObserved;
+  }
+
   addNode(node: ActorAddress, copies: SharedArrayBuffer): void {
     this.copiesOf[node] = new ReadCache(copies);
   }

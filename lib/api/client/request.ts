@@ -354,6 +354,8 @@ export class GetRequest extends ReadRequest implements ClientGet {
 
 export interface ScanResult {
   readonly page: RecordPage;
+  /** One node's own pages, if the request listed partitions. */
+  readonly pages: readonly (RecordPage | null)[];
   /** The number of items that the page covers without listing them. Only a count has any. */
   readonly count: number;
   /** False if so many of the responding nodes have lost data that the page may be incomplete. */
@@ -384,8 +386,8 @@ export class ScanRequest extends ReadRequest implements ClientScan {
   settle(reply: Reply): void {
     assert(reply.kind === MessageKind.ClientScanReply, 'a scan is answered by its reply');
     if (reply.status === 'read') {
-      const { page, count, isWhole } = reply;
-      this.onDone({ page, count, isWhole, coordinator: this.coordinator });
+      const { page, pages, count, isWhole } = reply;
+      this.onDone({ page, pages, count, isWhole, coordinator: this.coordinator });
     } else {
       this.reject(readError(this, reply.status, reply));
     }

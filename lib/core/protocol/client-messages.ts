@@ -411,6 +411,8 @@ export const clientScan = message('client', 'coordinator', 'data', (from) => ({
 export type ScanStatus = TypeOf<typeof scanStatus>;
 const scanStatus = oneOf('read', 'quorum-unmet', 'unavailable', 'timeout', 'overloaded', 'moved');
 
+const localPages = listOf(optional(recordPage), 1, 8);
+
 /**
  * The reply to {@link ClientScan}, with the merged records of R replica nodes and without deleted
  * keys.
@@ -426,6 +428,8 @@ export const clientScanReply = message('coordinator', 'client', 'data', (from) =
   isWhole: from.read(flag),
   /** The page of records, which is empty unless the status is `read`. */
   page: from.read(recordPage),
+  /** The node's own pages for `listed`. A page that it cannot serve is `null` or missing at the end. */
+  pages: from.read(localPages),
   /** The number of items that the page covers without listing them. Only a count has any. */
   count: from.read(varint),
   load: from.read(nodeLoad),

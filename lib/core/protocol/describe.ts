@@ -191,7 +191,8 @@ function contentOf(message: Message): string {
       return `${idOf(requestId)} ${describePageRequest(wanted)} ${quorum} ${describeMs(timeoutMs)}`;
     }
     case MessageKind.ClientScanReply: {
-      const { requestId, status, received, needed, page, count } = message;
+      const { requestId, status, received, needed, page, pages, count } = message;
+      if (pages.length > 0) return `${idOf(requestId)} ${status} ${pages.length} local pages`;
       return `${idOf(requestId)} ${status} ${received}/${needed} ${describePage(page, count)}`;
     }
     case MessageKind.ReplicaScan:

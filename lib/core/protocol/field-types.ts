@@ -357,8 +357,9 @@ export const pageRequest = structOf((from) => ({
   /** The client's Unix time, which decides what has expired in a count. Other scans pass 0. */
   wallMs: from.read(unixTime),
   /**
-   * Keys that earlier pages have deferred. If there are any, the receiver ignores the range and the
-   * quorum, and returns its own records of these keys.
+   * If this is not empty, the receiver reads only its own store, and the client verifies the result.
+   * For `values`, it returns the records of these keys. Otherwise, it returns a page of each
+   * partition, with the key in place of `from`.
    */
   listed: from.read(recordLocations),
 }));

@@ -88,7 +88,7 @@ export function withoutRecords(message: Message): Message | null {
         ? message
         : clientGetReply({ ...message, status, record: null });
     case MessageKind.ClientScanReply:
-      return clientScanReply({ ...message, status, page: emptyPage });
+      return clientScanReply({ ...message, status, page: emptyPage, pages: [] });
     case MessageKind.ReplicaGetReply:
       return rejectionOfReads(message.requestId, status);
     case MessageKind.ReplicaScanReply:
@@ -153,6 +153,7 @@ export function rejectionOfRequest(
         received: 0,
         isWhole: false,
         page: emptyPage,
+        pages: [],
         count: 0,
         load,
       });

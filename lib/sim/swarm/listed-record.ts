@@ -3,6 +3,7 @@
  * gets, so a scan must either fail or return what a get may return (I3, I8, I19).
  */
 
+import { agreedPage } from '../../api/bucket/direct-pages.ts';
 import { listedRequest } from '../../api/bucket/fetch-deferred.ts';
 import { countRequest, keyAfterPrefix } from '../../api/bucket/scan.ts';
 import type { Client, RequestSettings, ScanResult } from '../../api/client/client.ts';
@@ -10,7 +11,7 @@ import type { ItemLocation } from '../../api/map/item-requests.ts';
 import { type Steps, wait } from '../../api/map/steps.ts';
 import { keyAfter, keyOrders, type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import type { Prng } from '../../core/base/prng.ts';
-import type { PageRequest } from '../../core/protocol/messages.ts';
+import type { PageRequest, RecordPage } from '../../core/protocol/messages.ts';
 import { isDeferred, matchesDeferred } from '../../core/store/deferred-records.ts';
 
 const PAGE_BYTES_MAX = 64 * 1024;
@@ -22,7 +23,7 @@ const PAGE_BYTES_MAX = 64 * 1024;
  * the key without its record, which a listing then reads with a get
  */
 export function* listedRecord(
-  client: Pick<Client, 'startScan'>,
+  client: Pick<Client, 'startScan' | 'directReaders'>,
   { partition, recordKey }: ItemLocation,
   settings: RequestSettings,
   random: Prng,
@@ -40,9 +41,7 @@ export function* listedRecord(
     listed: [],
   };
   while (wanted.from <= recordKey && recordKey < wanted.to) {
-    const { page } = yield* wait<ScanResult>((onDone, onFailed) =>
-      client.startScan(wanted, settings, onDone, onFailed),
-    );
+    const page = yield* readPage(client, wanted, settings);
     const index = page.keys.indexOf(recordKey);
     if (index >= 0) {
       const record = page.records[index]!;
@@ -66,6 +65,27 @@ export function* listedRecord(
         : { ...wanted, to: page.through };
   }
   return null;
+}
+
+/** Reads a page as a range does: directly from the replica nodes if possible. */
+function* readPage(
+  client: Pick<Client, 'startScan' | 'directReaders'>,
+  wanted: PageRequest,
+  settings: RequestSettings,
+): Steps<RecordPage> {
+  const scan = (request: PageRequest, given: RequestSettings) =>
+    wait<ScanResult>((onDone, onFailed) => client.startScan(request, given, onDone, onFailed));
+  const { partition, from: key, content } = wanted;
+  const readers = content === 'values' ? null : client.directReaders(partition, settings);
+  const pages: RecordPage[] = [];
+  for (const reader of readers ?? []) {
+    const result = yield* scan(
+      { ...wanted, listed: [{ partition, key }] },
+      { ...settings, reader },
+    );
+    if (result.coordinator === reader && result.pages[0]) pages.push(result.pages[0]);
+  }
+  return agreedPage(pages, settings.replication.r) ?? (yield* scan(wanted, settings)).page;
 }
 
 /**

@@ -4,6 +4,7 @@
  */
 
 import { keyAfterPrefix } from '../../api/bucket/scan.ts';
+import type { Client } from '../../api/client/client.ts';
 import { Sequencer, type SequencerEnvironment } from '../../api/map/sequencer.ts';
 import { mapPrefix, type PartitionId, type RecordKey } from '../../core/base/address.ts';
 import { sleepOf } from '../../core/base/time.ts';
@@ -23,7 +24,7 @@ const CLOCK_LAG_MS = 120_000;
  */
 export class MapProcess {
   readonly sequencer: Sequencer;
-  readonly client: SequencerEnvironment['client'];
+  readonly client: SequencerEnvironment['client'] & Pick<Client, 'directReaders'>;
   /**
    * One callback for each operation in flight, which abandons the operation if the process crashes.
    */
@@ -70,6 +71,7 @@ export class MapProcess {
           whileAlive(onDone),
           whileAlive(onFailed),
         ),
+      directReaders: (partition, settings) => client.directReaders(partition, settings),
       startScan: (wanted, settings, onDone, onFailed) =>
         client.startScan(wanted, { ...settings, signal }, whileAlive(onDone), whileAlive(onFailed)),
       startRepair: (repair, onDone, onFailed) =>

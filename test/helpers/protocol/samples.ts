@@ -258,6 +258,7 @@ export const samples = {
     isWhole: true,
     status: 'read',
     page,
+    pages: [],
     count: 0,
   }),
   ReplicaScan: messages.replicaScan({

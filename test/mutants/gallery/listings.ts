@@ -129,6 +129,37 @@ export const listingMutants: readonly Mutant[] = [
     seedCountMax: 0,
   },
   {
+    id: 'direct-pages-not-compared',
+    bug: 'a range accepts the page of one replica although another differs',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/bucket/direct-pages.ts',
+        replace: '!isSamePage(pages[0]!, pages[index]!)',
+        by: 'false',
+      },
+    ],
+    test: { file: 'test/sim/listing-digests.test.ts', title: 'direct pages that differ' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'direct-pages-of-wiped-nodes',
+    bug: 'a range accepts the empty pages of nodes that have lost their data',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/request/local-scans.ts',
+        replace: ' || metadata.isBehind(partition)',
+        by: '',
+      },
+    ],
+    test: {
+      file: 'test/sim/listing-digests.test.ts',
+      title: 'direct pages of nodes that have lost',
+    },
+    seedCountMax: 0,
+  },
+  {
     id: 'deleted-range-hides-a-write',
     bug: 'a write does not split a deleted range, so scans of a bucket skip its key',
     checkers: ['I8'],

@@ -404,6 +404,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       received: count,
       isWhole: fc.boolean(),
       page: pageOf(optionalBlob),
+      pages: fc.array(fc.option(pageOf(optionalBlob)), { maxLength: 3 }),
       count,
       load: depth,
     })

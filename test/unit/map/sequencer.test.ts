@@ -101,6 +101,7 @@ class Fixture {
         onDone({
           page: { keys: [], records: [], through: null },
           isWhole: true,
+          pages: [],
           count: 0,
           coordinator: node,
         }),

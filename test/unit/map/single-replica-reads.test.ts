@@ -27,6 +27,7 @@ test('single-replica reads go to the replica nodes of the current ring', async (
       return {
         page: { keys: [], records: [], through: null },
         isWhole: true,
+        pages: [],
         count: 0,
         coordinator: members[0]!.address,
       };
