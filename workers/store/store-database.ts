@@ -44,6 +44,11 @@ export class StoreDatabase {
   /** The state of the background fsync that precedes the next checkpoint. */
   presync: 'none' | 'running' | 'done' = 'none';
   private presyncError: Error | null = null;
+  /**
+   * A second descriptor of SQLite's WAL while the background fsync runs. Linux does not report that
+   * fsync's error again to a descriptor that is opened later.
+   */
+  private errorWitness: number | null = null;
   private areNamesSynced = false;
   private readonly markFile: HighWaterMarkFile;
   private readonly statements: ReturnType<typeof prepareStatements>;
@@ -97,6 +102,7 @@ export class StoreDatabase {
    * call also fsyncs the store's directory.
    */
   syncedTransaction(work: () => void): void {
+    if (this.presyncError !== null) throw syncFailure(this.presyncError);
     const pageCount = this.countLogPages();
     // SQLite executes these pragmas when it compiles them, so they cannot be prepared once.
     this.connection.exec('PRAGMA synchronous=FULL');
@@ -120,7 +126,8 @@ export class StoreDatabase {
   private syncLog(): void {
     const { name } = this.connection;
     try {
-      syncFile(`${name}-wal`);
+      if (this.errorWitness === null) syncFile(`${name}-wal`);
+      else fs.fsyncSync(this.errorWitness);
       if (!this.areNamesSynced) syncDirectory(dirname(name));
     } catch (error) {
       throw syncFailure(error);
@@ -149,9 +156,12 @@ export class StoreDatabase {
    */
   startPresync(): void {
     const descriptor = fs.openSync(`${this.connection.name}-wal`, 'r+');
+    const witness = fs.openSync(`${this.connection.name}-wal`, 'r+');
+    this.errorWitness = witness;
     this.presync = 'running';
     fs.fdatasync(descriptor, (error) => {
-      fs.close(descriptor, () => {});
+      for (const one of [descriptor, witness]) fs.close(one, () => {});
+      this.errorWitness = null;
       this.presyncError ??= error;
       this.presync = 'done';
     });

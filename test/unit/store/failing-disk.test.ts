@@ -1,7 +1,6 @@
 /** A store on a disk that is full, that fails, or from which its files are deleted while it is open. */
 import fs from 'node:fs';
 import path from 'node:path';
-import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { isRingletError } from '../../../lib/core/errors.ts';
@@ -311,7 +310,7 @@ test.serial("a failed background fsync of SQLite's WAL fails the store", async (
     while (store.stats().bufferedCount > 0) {
       store.get(p0, keyOf('0'));
       store.maintain(1);
-      await setImmediate();
+      await new Promise((resolve) => setImmediate(resolve));
     }
   };
   await whileFailing('fdatasync', `${file}-wal`, 'ENOSPC', async () => {
