@@ -331,7 +331,8 @@ export function createReplicaParts(
   const { address: self, config, store, memory = null } = options;
   const { limits, background, partitions: partitionCount } = config;
   const { n: replicationFactor } = config.replication;
-  const readCache = memory === null ? null : new ReadCachePublisher({ self, store, ...memory });
+  const { gate = null, copies = null } = memory ?? {};
+  const readCache = gate && copies && new ReadCachePublisher({ self, store, gate, copies });
   const metadata = new PartitionMetadata({ self, store, ring, partitionCount, loss: options.loss });
   const floor = new DotFloor(self, store);
   const hints = new HintTable({ hints: store.hints, metadata, floor, limits, readCache });
@@ -347,7 +348,6 @@ export function createReplicaParts(
     background,
     clockSkewMsMax: CLOCK_SKEW_MS_MAX,
   });
-  const copies = memory?.copies ?? null;
   const { siblingCountMax } = limits;
   const deletedRanges = new DeletedRanges(store.outlines);
   const records = new OwnRecords({
@@ -359,7 +359,6 @@ export function createReplicaParts(
     deletedRanges,
   });
   const collected = new CollectedRecords();
-  const gate = memory?.gate ?? null;
   const removal = new RecordRemoval({ store, records, hints, metadata, floor, collected, gate });
   const replica = new Replica({
     store,

@@ -15,13 +15,14 @@ import type { CacheEntry, ReadCache } from '../../lib/core/runtime/read-cache.ts
 import type { ReadGate } from '../../lib/core/runtime/read-gate.ts';
 import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
 
-/** The memory that a node shares with all threads: the read gate and its read cache. */
+/** The memory that a node shares with all threads: the read gate and its read cache, if any. */
 export interface NodeMemory {
   readonly gate: ReadGate;
-  readonly copies: ReadCache;
+  readonly copies: ReadCache | null;
 }
 
 interface ReadCachePublisherOptions extends NodeMemory {
+  readonly copies: ReadCache;
   readonly self: ActorAddress;
   readonly store: PartitionStore;
 }

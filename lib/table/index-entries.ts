@@ -172,13 +172,18 @@ export class IndexEntries {
     call: Call,
   ): Promise<void> {
     const record = await this.records.get(location, call);
-    if (record.expiresMs <= hostTime.wallMs) return;
+    if (record.value === null) return;
     // Entries are computed for each index separately, so that a value that one index cannot store
     // is still added to the others.
     const each = indexes.map((index) =>
       this.oldEntryLocationsOf(location, record, [index], indexer),
     );
-    const locations = (await Promise.all(each)).flatMap((own) => [...own.values()]);
+    // An expired item gets its entries too, because this process's clock may be ahead. It must not
+    // fail the backfill, however, since the application can neither see nor delete it.
+    const isLive = record.expiresMs > hostTime.wallMs;
+    const locations = (await Promise.all(each))
+      .flatMap((own) => [...own.values()])
+      .filter((entryLocation) => isLive || fits(entryLocation));
     const added = locations.map((entryLocation) => ({ location: entryLocation, record }));
     try {
       for (const entryLocation of locations) checkFits(entryLocation);

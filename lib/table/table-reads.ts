@@ -26,7 +26,7 @@ export function openTableReads(
       await watches.awaitStart(scan.from, scan.to, callOf('scan', settings));
       let count = 0;
       for await (const found of lists.list({ ...scan, keysOnly, isConsistent }, settings)) {
-        const item = recordAt(found.record, hostTime.wallMs);
+        const item = recordAt(found.record, scan.includesExpired ? 0 : hostTime.wallMs);
         if (item.value === null) continue;
         yield [{ key: found.key, partition: found.partition, item, isKnownToExist: true }];
         if (++count === scan.limit) return;

@@ -34,14 +34,19 @@ function unlessUnavailable<T>(call: Promise<T>): Promise<T | null> {
 }
 
 /** Opens three nodes with a map whose items have a TTL of one hour. */
-async function open({ seed = 1, collectMs = NO_GC_MS, isIndexed = true } = {}) {
+async function open({
+  seed = 1,
+  collectMs = NO_GC_MS,
+  isIndexed = true,
+  readsDirectly = true,
+} = {}) {
   const background = { collectMs };
   const cluster = SimulatedCluster.open({
     seed,
     nodes: 3,
     partitions: 8,
     background,
-    readsDirectly: true,
+    readsDirectly,
   });
   const clock = { skewMs: 0 };
   const { environment, items } = replaceSequencer(cluster, {}, clock);
@@ -143,7 +148,7 @@ for (const skew of ['skewNodes', 'skewAll'] as const) {
   });
 
   test(`${skew}: updates do not see cached items that were garbage-collected early`, async (t) => {
-    const opened = await open({ collectMs: 100 });
+    const opened = await open({ collectMs: 100, readsDirectly: skew === 'skewAll' });
     opened[skew](2 * HOUR_MS);
     await opened.cluster.run(20_000);
     opened[skew](0);
@@ -170,6 +175,18 @@ test('an index that is built while the clock is ahead contains every item afterw
   t.is(await cluster.settle(cluster.map('m', { indexes }).count({ index: 'kind' })), 0);
   skewAll(0);
   t.deepEqual(await compare(t, await get()), []);
+});
+
+test('an index regains the entries that were garbage-collected before their items', async (t) => {
+  for (const seed of [1, 2, 3]) {
+    const { cluster, skewAll, get, compare } = await open({ seed, collectMs: 100 });
+    await compare(t, await get());
+    skewAll(2 * HOUR_MS);
+    await cluster.run(50 * seed);
+    skewAll(0);
+    await cluster.run(1000);
+    t.deepEqual(await compare(t, await get()), []);
+  }
 });
 
 test('a query while the clock is ahead keeps the entry of an item with a shortened TTL', async (t) => {

@@ -194,7 +194,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       supervisor: this.supervisor,
       threadCount,
       onNode: (address, threadIndex) => {
-        const copies = memory?.copies.get(address) ?? null;
+        const copies = memory.copies.get(address) ?? null;
         this.clients.notify({ type: 'node', address, threadIndex, copies });
         void this.disks.begin();
       },

@@ -8,11 +8,14 @@ import { createReadGate, HOST, ReadGate } from '../../core/runtime/read-gate.ts'
 import type { SharedMemory } from './direct-reads.ts';
 
 export class HostReadCaches {
-  /** The shared buffers, or `null` if caching is disabled and every read is a message. */
-  readonly shared: SharedMemory | null;
+  /**
+   * The shared buffers. If caching is disabled, there is only the gate, through which the nodes still
+   * report what they have garbage-collected.
+   */
+  readonly shared: SharedMemory;
   private readonly copies = new Map<ActorAddress, SharedArrayBuffer>();
   private readonly gate: ReadGate;
-  private readonly copyBytes: number;
+  private readonly copyBytes: number | null;
 
   /**
    * @param copyBytes The size of each node's cache, or `null` to disable caching. The operating
@@ -21,12 +24,12 @@ export class HostReadCaches {
   constructor(copyBytes: number | null) {
     const gate = createReadGate();
     this.gate = new ReadGate(gate);
-    this.copyBytes = copyBytes ?? 0;
-    this.shared = copyBytes === null ? null : { gate, copies: this.copies };
+    this.copyBytes = copyBytes;
+    this.shared = { gate, copies: this.copies };
   }
 
   addNode(node: ActorAddress): void {
-    if (this.shared !== null) this.copies.set(node, createReadCache(this.copyBytes));
+    if (this.copyBytes !== null) this.copies.set(node, createReadCache(this.copyBytes));
   }
 
   /**
@@ -60,13 +63,16 @@ export class HostReadCaches {
 
 /**
  * Returns a node's shared-memory read cache and the gate that tells clients whether they may use
- * the caches, or `null` if caching is disabled.
+ * the caches. The cache is `null` if caching is disabled.
  */
 export function memoryOf(
   memory: SharedMemory | null,
   node: ActorAddress,
-): { readonly gate: ReadGate; readonly copies: ReadCache } | null {
-  const copies = memory?.copies.get(node);
-  if (memory === null || copies === undefined) return null;
-  return { gate: new ReadGate(memory.gate), copies: new ReadCache(copies) };
+): { readonly gate: ReadGate; readonly copies: ReadCache | null } | null {
+  if (memory === null) return null;
+  const copies = memory.copies.get(node);
+  return {
+    gate: new ReadGate(memory.gate),
+    copies: copies === undefined ? null : new ReadCache(copies),
+  };
 }

@@ -179,6 +179,7 @@ export class Sequencer {
       onResolved: () => this.indexes.onInDoubtResolved(),
     });
     this.indexes = new ItemIndexes({
+      collectedExpiryMs: () => this.environment.client.collectedExpiryMs ?? 0,
       isSettled: () => this.isSettled,
       requests,
       ring,

@@ -168,7 +168,7 @@ export class World {
    * The clients' access to the shared-memory read cache, or `null` if all reads are sent as
    * messages.
    */
-  private readonly direct: DirectReads | null;
+  private readonly direct: DirectReads;
   private readonly clientHost: WorldClients;
   private readonly events = new DelayQueue<() => void>();
   /** The number of callbacks from {@link at} that have not run yet. */
@@ -235,7 +235,7 @@ export class World {
       onFailure: (failure) => this.failures.push(failure),
     });
     for (const { id } of nodes) this.host.addMachine(id);
-    this.direct = memory.shared && new DirectReads(memory.shared);
+    this.direct = new DirectReads(memory.shared);
     this.clientHost = new WorldClients({
       ...shared,
       count: clients,
@@ -615,8 +615,8 @@ export class World {
    */
   addNode(id: string): ActorAddress {
     const address = this.host.addMachine(id);
-    const copies = this.memory.shared?.copies.get(address);
-    if (copies !== undefined) this.direct?.addNode(address, copies);
+    const copies = this.memory.shared.copies.get(address);
+    if (copies !== undefined) this.direct.addNode(address, copies);
     this.host.start(address);
     this.host.announce(address, 'up');
     return address;

@@ -24,8 +24,8 @@ const synced = { commitNumber: 1, durableNumber: 1 };
 function share() {
   const memory = new HostReadCaches(0);
   for (const owner of owners) memory.addNode(owner);
-  const shared = memory.shared!;
-  const nodes = owners.map((owner) => memoryOf(shared, owner)!.copies);
+  const shared = memory.shared;
+  const nodes = owners.map((owner) => memoryOf(shared, owner)!.copies!);
   const nodeGate = new ReadGate(shared.gate);
   for (const owner of owners) nodeGate.open(owner, EPOCH);
   const direct = new DirectReads(shared);
@@ -108,8 +108,7 @@ test('the host forbids direct reads while links are watched, and forgets nodes t
   t.is(read(1), null);
   memory.forgetNode(owners[2]!);
   t.deepEqual(read(1), [7, 'at 0']);
-  t.is(memoryOf(memory.shared, owners[2]!), null);
-  t.is(new HostReadCaches(null).shared, null);
+  t.is(memoryOf(memory.shared, owners[2]!)!.copies, null);
 });
 
 test('a copy that was overwritten is not found', (t) => {

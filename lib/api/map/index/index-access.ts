@@ -88,6 +88,9 @@ export function openIndexes(
           if (wanted.length > 0) {
             yield* indexes.define(map, wanted, sequencer.withDeadline('map', settings));
           }
+          yield* indexes.invalidateIfCollectedEarly(map, () =>
+            sequencer.withDeadline('map', settings),
+          );
           return indexes.indexesOf(map);
         })(),
       ),

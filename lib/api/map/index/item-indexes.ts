@@ -77,10 +77,14 @@ interface ItemIndexesOptions {
   readonly nextSequenceNumber: (above: number, settings: TimedSettings) => number;
   /** Returns true if no in-doubt writes can exist. */
   readonly isSettled: () => boolean;
+  /** Returns the latest expiry time of any garbage-collected value, rounded up to a minute. */
+  readonly collectedExpiryMs: () => number;
   /** Acquires the lock of a key. The caller must {@link unlock} it. */
   readonly lock: (key: RecordKey, settings: TimedSettings) => Steps<void>;
   readonly unlock: (key: RecordKey) => void;
 }
+
+const MINUTE_MS = 60_000;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -92,6 +96,8 @@ export class ItemIndexes {
   private readonly provisional = new Map<string, readonly number[]>();
   /** The number of calls of {@link onInDoubtResolved}. */
   private resolutionCount = 0;
+  /** The expiry time up to which {@link invalidateIfCollectedEarly} has handled each map. */
+  private readonly handledExpiryMs = new Map<string, number>();
 
   constructor(options: ItemIndexesOptions) {
     this.options = options;
@@ -382,6 +388,18 @@ export class ItemIndexes {
       return;
     if (this.options.isSettled()) yield* this.save(withCompleteIndexes(present, ids), settings);
     else this.provisional.set(map, [...(this.provisional.get(map) ?? []), ...ids]);
+  }
+
+  /**
+   * Requires a backfill if the nodes have garbage-collected values that have not expired yet, because
+   * their clocks were ahead. They may have collected an entry but not its item.
+   */
+  *invalidateIfCollectedEarly(map: string, settingsOf: () => TimedSettings): Steps<void> {
+    const collectedMs = this.options.collectedExpiryMs();
+    const isEarly = collectedMs - MINUTE_MS > this.options.time.wallMs;
+    if (!isEarly || this.handledExpiryMs.get(map) === collectedMs) return;
+    yield* this.markIncomplete(map, settingsOf());
+    this.handledExpiryMs.set(map, collectedMs);
   }
 
   private markIncomplete(map: string, settings: TimedSettings): Steps<void> {
