@@ -344,7 +344,7 @@ export class Node extends NodeParts implements Actor {
       isReading,
       awaited: hasPlan ? this.gossip.awaited : [],
       lacking: hasPlan ? this.fill.partitions : null,
-      blocked: this.fill.blocked,
+      blocked: [...this.fill.blocked, ...this.handover.blocked],
       corrupt: this.trees.corruptData(),
       transfers: this.transfers.list(),
       strays: this.handover.strays,

@@ -24,6 +24,15 @@ export const CORRUPT_COUNT_MAX = 1024;
 const emptyTree = new HashTree();
 
 /**
+ * True for the key of a bucket value, map item or index entry. Recovery treats other records as
+ * absent when they are corrupt.
+ */
+export function isDataKey(key: RecordKey): boolean {
+  const { kind } = publicNames(key);
+  return kind !== 'transaction' && kind !== 'tickets';
+}
+
+/**
  * The Merkle trees of one partition. Most partitions have at most one tree, so short arrays are
  * used instead of a `Map`.
  */
@@ -150,15 +159,9 @@ export class PartitionTrees {
     return this.corruptCount >= CORRUPT_COUNT_MAX || (this.corruptKeys?.has(key) ?? false);
   }
 
-  /**
-   * The key of a corrupt bucket value, map item or index entry, or `null` if none is known. Other
-   * records do not count, because recovery treats them as absent when they are corrupt.
-   */
+  /** The key of a corrupt record with application data, or `null` if none is known. */
   get corruptDataKey(): RecordKey | null {
-    for (const key of this.corruptKeys ?? []) {
-      const { kind } = publicNames(key);
-      if (kind !== 'transaction' && kind !== 'tickets') return key;
-    }
+    for (const key of this.corruptKeys ?? []) if (isDataKey(key)) return key;
     return null;
   }
 

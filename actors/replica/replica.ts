@@ -638,7 +638,10 @@ export class Replica {
     epoch: CollectionEpoch,
     hintFor: ActorAddress | null,
   ): void {
-    const { metadata, hints } = this.options;
+    const { metadata, hints, store } = this.options;
+    // A corrupt record is repaired even if its key now belongs to other nodes. Only then can this
+    // node read its replication factor, and hand it over.
+    if (hintFor !== null && store.outlines.get(partition, key)?.record === CORRUPT) hintFor = null;
     const isGone = hintFor !== null && hints.read(partition, key) === null;
     context.probe.sometimes('replica: a hint was handed over before its repair', isGone);
     if (isGone) return;

@@ -9,9 +9,12 @@
  *
  * Invariants:
  * 1. A record is removed only after each of its replica nodes has confirmed that it has committed
- *    that record or one that includes it.
+ *    that record or one that includes it. The first of them also verifies its value, because a
+ *    stored digest does not prove that the value is intact.
  * 2. A record that has changed since it was offered stays.
  * 3. A leaving node requests its departure only when it stores neither records nor hints.
+ * 4. Corrupt application data is removed only if the partition's first replica node has an intact
+ *    record of the key. Until then, it blocks the end of the ring change.
  */
 import type {
   ActorAddress,
@@ -34,10 +37,11 @@ import {
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { DIGEST_BYTES, writeDigest } from '../../lib/core/store/digest.ts';
-import { digestOfEntry, isDigestOfEntry } from '../../lib/core/store/outline.ts';
+import { digestOfEntry, isDigestOfEntry, sizeOfEntry } from '../../lib/core/store/outline.ts';
 import { CORRUPT, type OutlineSource } from '../../lib/core/store/partition-store.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
+import { isDataKey } from '../replica/partition-trees.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import type { RecordRemoval } from '../replica/record-removal.ts';
 import { OUTLINE_PAGE, RecordWalk } from '../replica/record-walk.ts';
@@ -79,6 +83,8 @@ interface Offer {
   readonly keys: readonly RecordKey[];
   /** The digest of each key's record. */
   readonly digests: Uint8Array;
+  /** True if all the records are corrupt, so that their digests are unknown. */
+  readonly isCorrupt: boolean;
   /** The replica nodes that have not yet reported which records they are missing. */
   readonly unanswered: Map<RequestId, ActorAddress>;
   /**
@@ -104,9 +110,11 @@ const RETRY_MS = 500;
 const READS_PER_KEY = 4;
 /**
  * The number of records that count as one unit of background work when they are offered and removed
- * together. Neither step reads their values.
+ * together. This node reads none of their values.
  */
 const RECORDS_PER_UNIT = 32;
+/** An offer ends once its records reach this size, which bounds what a receiver reads in one turn. */
+const OFFER_BYTES_MAX = 1024 * 1024;
 
 export class PartitionHandover {
   private readonly options: PartitionHandoverOptions;
@@ -130,6 +138,9 @@ export class PartitionHandover {
    * the next one.
    */
   private units = 1;
+  /** The partitions with a corrupt record that no replica node has confirmed. */
+  private readonly unconfirmed = new Set<PartitionId>();
+  private acceptsLoss = false;
   readonly counters: ReleaseCounters = { releasedCount: 0, releaseSentCount: 0 };
 
   constructor(options: PartitionHandoverOptions) {
@@ -146,6 +157,16 @@ export class PartitionHandover {
     return this.options.trees.strayPartitions();
   }
 
+  /** The partitions in {@link strays} with a corrupt record that may be its key's only replica. */
+  get blocked(): PartitionId[] {
+    return this.strays.filter((partition) => this.unconfirmed.has(partition));
+  }
+
+  /** From now on, gives up corrupt records that would block the handover. The simulator uses this. */
+  acceptLoss(): void {
+    this.acceptsLoss = true;
+  }
+
   /**
    * Abandons the batch of keys that is being offered to their replica nodes, because they may now
    * have different ones.
@@ -153,6 +174,7 @@ export class PartitionHandover {
   onRingChanged(): void {
     this.withdrawOffer();
     this.position = null;
+    this.unconfirmed.clear();
   }
 
   private withdrawOffer(): void {
@@ -195,25 +217,30 @@ export class PartitionHandover {
 
   /**
    * Offers the next batch of misplaced records to their replica nodes.
-   * @returns `false` if one of these nodes is down
+   * @returns `false` if the next attempt should wait, because a node is down or records are corrupt
    */
   private makeOffer(
     context: Context,
     { partition, after }: NonNullable<PartitionHandover['position']>,
   ): boolean {
-    const { trees, peers, ring, self, limits } = this.options;
+    const { trees, limits } = this.options;
     const keys: RecordKey[] = [];
     const digests = new Uint8Array(limits.syncCountMax * DIGEST_BYTES);
+    const corruptKeys: RecordKey[] = [];
     let factor: number | null = null;
+    let bytes = 0;
     const countMax = READS_PER_KEY * limits.syncCountMax;
     const last = this.walk.walk(partition, { after, through: null }, countMax, (entry) => {
       const { key, record } = entry;
       if (record === CORRUPT) {
         // If this node may be a replica node of the corrupt record, it keeps the record for repair.
         // The record must be marked as corrupt, or it would count as belonging to other nodes.
-        if (trees.mayOwnCorrupt(partition)) trees.markCorrupt(partition, key);
+        trees.markCorrupt(partition, key);
+        if (trees.mayOwnCorrupt(partition)) return true;
+        const isAbandoned = this.acceptsLoss && this.unconfirmed.has(partition);
+        if (isDataKey(key) && !isAbandoned) corruptKeys.push(key);
         else this.discardCorrupt(context, partition, key);
-        return true;
+        return corruptKeys.length < limits.syncCountMax;
       }
       const replicationFactor = replicationFactorOf(record);
       if (trees.isOwner({ partition, replicationFactor })) return true;
@@ -223,36 +250,59 @@ export class PartitionHandover {
       if (factor !== replicationFactor) return true;
       writeDigest(digests, keys.length * DIGEST_BYTES, digestOfEntry(entry));
       keys.push(key);
-      return keys.length < limits.syncCountMax;
+      bytes += sizeOfEntry(entry);
+      return keys.length < limits.syncCountMax && bytes < OFFER_BYTES_MAX;
     });
     this.units = Math.max(1, keys.length / RECORDS_PER_UNIT);
     const next = last === null ? this.nextPartition(partition) : partition;
     this.position = next === null ? null : { partition: next, after: last };
-    if (factor === null) return true;
+    if (factor !== null) {
+      const offered = digests.slice(0, keys.length * DIGEST_BYTES);
+      return this.sendOffer(context, factor, {
+        partition,
+        keys,
+        digests: offered,
+        isCorrupt: false,
+      });
+    }
+    if (corruptKeys.length === 0) return true;
+    // The replication factor is unreadable, but the first replica node is the same for all factors.
+    const unknown = new Uint8Array(corruptKeys.length * DIGEST_BYTES);
+    this.sendOffer(context, 1, { partition, keys: corruptKeys, digests: unknown, isCorrupt: true });
+    return false;
+  }
+
+  /** @returns `false` if one of the replica nodes is down */
+  private sendOffer(
+    context: Context,
+    factor: number,
+    batch: Pick<Offer, 'partition' | 'keys' | 'digests' | 'isCorrupt'>,
+  ): boolean {
+    const { peers, ring, self, ids, replica } = this.options;
+    const { partition, keys, digests, isCorrupt } = batch;
     const owners = ring.owners(partition, factor).filter((owner) => owner !== self);
     if (owners.some((owner) => peers.isDown(owner))) return false;
-    const { ids, replica } = this.options;
     const unanswered = new Map(owners.map((owner) => [ids.take(), owner]));
-    const offered = digests.slice(0, keys.length * DIGEST_BYTES);
     const deadlineMs = context.nowMs + REPLY_TIMEOUT_MS;
     const rejected = new Set<number>();
-    this.offer = { partition, keys, digests: offered, unanswered, rejected, deadlineMs };
+    this.offer = { ...batch, unanswered, rejected, deadlineMs };
     const epoch = replica.epochOf(partition);
     for (const [requestId, owner] of unanswered) {
-      context.send(owner, transferOffer({ requestId, partition, epoch, keys, digests: offered }));
+      const check = isCorrupt ? 'any' : owner === owners[0] ? 'value' : 'digest';
+      context.send(owner, transferOffer({ requestId, partition, epoch, keys, digests, check }));
     }
     return true;
   }
 
-  /**
-   * Removes a corrupt record whose content is unknown, and asks the partition's first replica node
-   * to run anti-entropy. The new replica nodes were filled before the corruption was found, because
-   * it would otherwise have blocked the ring change (see `actors/ring/partition-fill.ts`).
-   */
   private discardCorrupt(context: Context, partition: PartitionId, key: RecordKey): void {
-    const { removal, ring, self } = this.options;
     context.probe.sometimes('release: a record is damaged', true);
-    if (!removal.release(partition, { key, record: CORRUPT })) return;
+    if (this.options.removal.release(partition, { key, record: CORRUPT }))
+      this.requestSync(context, partition);
+  }
+
+  /** Asks the partition's first replica node to run anti-entropy. */
+  private requestSync(context: Context, partition: PartitionId): void {
+    const { ring, self } = this.options;
     for (const owner of ring.owners(partition, 1)) {
       if (owner !== self) context.send(owner, rangeOwed({ partition }));
     }
@@ -263,7 +313,7 @@ export class PartitionHandover {
   /** Replies to an offer with the keys for which this node does not have the offered record. */
   onTransferOffer(context: Context, source: ActorAddress, message: TransferOffer): void {
     const { replica, ring, self } = this.options;
-    const { requestId, partition, epoch, keys, digests } = message;
+    const { requestId, partition, epoch, keys, digests, check } = message;
     // If the offering node gets no reply, it keeps its records.
     if (!replica.observeEpoch(context, partition, epoch)) return;
     const wanted = new Uint8Array(Math.ceil(keys.length / 8));
@@ -272,8 +322,11 @@ export class PartitionHandover {
       const entry = stored.find(key);
       const isHeld =
         entry?.record instanceof Uint8Array &&
-        isDigestOfEntry(digests, index * DIGEST_BYTES, entry) &&
-        ring.owners(partition, replicationFactorOf(entry.record)).includes(self);
+        (check === 'any' || isDigestOfEntry(digests, index * DIGEST_BYTES, entry)) &&
+        ring.owners(partition, replicationFactorOf(entry.record)).includes(self) &&
+        (check === 'digest' ||
+          entry.complete === undefined ||
+          replica.read(partition, key) !== CORRUPT);
       if (!isHeld) wanted[index >> 3]! |= 1 << (index & 7);
     }
     context.send(
@@ -327,11 +380,18 @@ export class PartitionHandover {
     if (offer.unanswered.size > 0 || this.sent.size > 0) return;
     this.offer = null;
     const { outlines, removal } = this.options;
-    const { partition, keys, digests, rejected } = offer;
+    const { partition, keys, digests, rejected, isCorrupt } = offer;
+    if (isCorrupt && rejected.size > 0) {
+      this.unconfirmed.add(partition);
+      // Another replica node may have the records that the first one lacks.
+      this.requestSync(context, partition);
+    }
     const stored = new StoredKeyCursor(outlines, partition);
     for (const [index, key] of keys.entries()) {
       const entry = stored.find(key);
-      if (rejected.has(index) || entry === null || entry.record === CORRUPT) continue;
+      if (rejected.has(index) || entry === null) continue;
+      if (isCorrupt && entry.record === CORRUPT) this.discardCorrupt(context, partition, key);
+      if (isCorrupt || entry.record === CORRUPT) continue;
       const isSame = isDigestOfEntry(digests, index * DIGEST_BYTES, entry);
       context.probe.sometimes('release: a record changed after it was offered', !isSame);
       if (isSame && removal.release(partition, entry)) this.counters.releasedCount++;

@@ -21,9 +21,12 @@ import type { AllBucketsEnvironment } from '../bucket/scan.ts';
 import type { Client } from '../client/client.ts';
 import { closedError } from '../client/request-errors.ts';
 import { Session } from '../client/session.ts';
+import { restoreIndexEntry } from '../map/index/map-indexes.ts';
 import type { ItemAccess, OwnItems } from '../map/item-access.ts';
+import type { ItemLocation } from '../map/item-requests.ts';
 import { MapAccess } from '../map/map-access.ts';
 import type { MapEnvironment } from '../map/map-environment.ts';
+import { NodeReads } from '../map/node-reads.ts';
 import { openItems } from '../map/open-items.ts';
 import { ClusterNetwork } from './cluster-network.ts';
 import { ClusterNode, type HostThreadStats } from './cluster-node.ts';
@@ -368,9 +371,15 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * await change.done;
    */
   plan(): RingPlan {
-    const { host, config, environment, commits: queue } = this;
-    const { client, time } = environment;
-    return new RingPlan({ queue, host, config, client, time, stats: () => host.stats() });
+    return new RingPlan({ ...this.ringScope, queue: this.commits, stats: () => this.host.stats() });
+  }
+
+  private get ringScope() {
+    const { host, config, items, mapEnvironment } = this;
+    const { client, time } = this.environment;
+    const restoreEntry = (entry: ItemLocation) =>
+      restoreIndexEntry(items, entry, new NodeReads(mapEnvironment).settings);
+    return { host, config, client, time, restoreEntry };
   }
 
   /**
@@ -380,9 +389,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * @example await cluster.transition()?.done;
    */
   transition(): RingTransition | null {
-    const { host, config, environment, lastTransition } = this;
-    const { client, time } = environment;
-    this.lastTransition = RingTransition.underWay({ host, client, config, time }, lastTransition);
+    this.lastTransition = RingTransition.underWay(this.ringScope, this.lastTransition);
     return this.lastTransition;
   }
 

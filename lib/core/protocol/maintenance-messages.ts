@@ -221,6 +221,12 @@ export const rangeOwed = message('any', 'replica', 'data', (from) => ({
 }));
 
 /**
+ * What the receiver of an offer must have for a key: a record with the same stored `digest`, also an
+ * intact `value`, or `any` intact record because the sender's is corrupt.
+ */
+const offerCheck = oneOf('digest', 'value', 'any');
+
+/**
  * Offers a replica node the records that the sender is about to drop, listed by key and digest. The
  * reply is {@link TransferOfferReply}.
  */
@@ -228,6 +234,7 @@ export type TransferOffer = MessageOf<typeof transferOffer>;
 export const transferOffer = message('replica', 'replica', 'data', (from) => ({
   kind: MessageKind.TransferOffer,
   ...namedRecords(from),
+  check: from.read(offerCheck),
 }));
 
 export type TransferOfferReply = MessageOf<typeof transferOfferReply>;

@@ -160,7 +160,7 @@ export interface NodeRingReport {
    * before the node starts to fetch them, and again once it has all of them.
    */
   readonly lacking: readonly PartitionId[] | null;
-  /** The partitions in {@link lacking} that wait for records that are corrupt on other nodes. */
+  /** The partitions that the node cannot finish fetching or handing over, due to corrupt records. */
   readonly blocked: readonly PartitionId[];
   /** One corrupt key for each partition in which this node has corrupt application data. */
   readonly corrupt: readonly { readonly partition: PartitionId; readonly key: RecordKey }[];

@@ -163,6 +163,7 @@ export class RingFaults {
       if (!world.isUp(node)) continue;
       // A real administrator would overwrite lost keys, but that would hide them from the checkers.
       world.node(node).fill.acceptLoss();
+      world.node(node).handover.acceptLoss();
       if (!world.node(node).gossip.hasDeparted) continue;
       log(`nemesis: ${describeAddress(node)} has left the ring`);
       world.retireNode(node);

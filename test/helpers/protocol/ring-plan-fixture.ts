@@ -89,6 +89,7 @@ export class PlannedRing {
     host: this.createHost(),
     config: { zoneLatencyMs: 0, replication, requestTimeoutMs: 1000 },
     time: { nowMs: 0, sleep: () => new Promise<void>(() => {}) },
+    restoreEntry: () => Promise.reject(new Error('The mock ring has no records')),
     client: {
       repair: () => Promise.reject(new Error('The mock ring has no records')),
       changeRing: (changes) => this.answer(changes),

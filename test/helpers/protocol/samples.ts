@@ -223,7 +223,7 @@ export const samples = {
   }),
   ChangeRingReply: messages.changeRingReply({ requestId, status: 'taken', state }),
   RingUpdate: messages.ringUpdate({ ring: encodeRing(ring) }),
-  TransferOffer: messages.transferOffer(named),
+  TransferOffer: messages.transferOffer({ ...named, check: 'value' }),
   TransferOfferReply: messages.transferOfferReply({
     requestId,
     epoch: 4,

@@ -153,6 +153,14 @@ export const ringMutants: readonly Mutant[] = [
     seedCountMax: 0,
   },
   {
+    id: 'handover-trusts-digest',
+    bug: "a node deletes the last intact replica, because the receiver's corrupt one has its digest",
+    checkers: ['test'],
+    changes: [{ file: release, replace: "? 'value' : 'digest'", by: "? 'digest' : 'digest'" }],
+    test: { file: 'test/sim/corrupt-handover.test.ts', title: 'a handover repairs a receiver' },
+    seedCountMax: 0,
+  },
+  {
     id: 'ring-change-drops-corrupt-key',
     bug: 'a ring change completes although a key that must move has no intact replica',
     checkers: ['test'],

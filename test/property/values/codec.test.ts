@@ -338,7 +338,9 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
   CollectReply: fc.record({ requestId, removedCount: fc.nat(1000) }).map(messages.collectReply),
   RangeOwed: fc.record({ partition }).map(messages.rangeOwed),
   RecallEpochs: fc.record({ requestId }).map(messages.recallEpochs),
-  TransferOffer: digestedRecords.map(messages.transferOffer),
+  TransferOffer: fc
+    .tuple(digestedRecords, fc.constantFrom('digest', 'value', 'any'))
+    .map(([named, check]) => messages.transferOffer({ ...named, check })),
   TransferOfferReply: fc
     .record({ requestId, wanted: blob, epoch })
     .map(messages.transferOfferReply),

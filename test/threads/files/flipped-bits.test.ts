@@ -168,6 +168,27 @@ for (const [name, nodes, n, change] of changes) {
   });
 }
 
+test('a replacement restores an index entry that has no intact replica', async (t) => {
+  const fixture = new FollowedCluster(t, { nodes: 1, partitions: 8, durability: 'normal' });
+  const options = { indexes: { kind: 'kind' } };
+  {
+    await using cluster = await fixture.open();
+    await cluster.map('m', options).set(KEY, { kind: 'indexed' });
+    t.is(await cluster.map('m', options).count({ index: 'kind' }), 1);
+  }
+  const file = path.join(fixture.dataDir, 'a.db');
+  const bytes = fs.readFileSync(file);
+  // The entry's key consists of the indexed value and the item's key, and its record follows.
+  for (const match of bytes.toString('latin1').matchAll(/indexed..row\d{4}/gs))
+    bytes[match.index + match[0].length + 12]! ^= 4;
+  fs.writeFileSync(file, bytes);
+  await using cluster = await fixture.open();
+  const count = () => cluster.map('m', options).count({ index: 'kind' });
+  await t.throwsAsync(count, { code: 'RINGLET_RECORD_CORRUPT' });
+  await (await cluster.plan().replace('a', 'z').commit()).done;
+  t.is(await count(), 1);
+});
+
 test('a replacement succeeds if one replica of a key is intact', async (t) => {
   const { fixture } = await corrupted(t, 3, inValue, ['a', 'b']);
   await using cluster = await fixture.open();

@@ -1,21 +1,30 @@
 /**
  * Detects the corruption that blocks a ring change until the application acts: a record that cannot
  * be repaired, or a member whose store is lost. The nodes do the blocking themselves
- * (`actors/ring/partition-fill.ts`), so this file only turns an endless wait into an error.
+ * (`actors/ring/partition-fill.ts`), so this file repairs what it can, and turns an endless wait into
+ * an error.
  */
-import type { PartitionId } from '../../../core/base/address.ts';
+import {
+  INDEXED_PREFIX,
+  isIndexKey,
+  type PartitionId,
+  type RecordKey,
+} from '../../../core/base/address.ts';
 import { isTransient } from '../../../core/base/transient.ts';
 import type { ClusterConfig } from '../../../core/config/cluster-config.ts';
 import { RingletError } from '../../../core/errors.ts';
 import { describeKey } from '../../../core/protocol/describe.ts';
 import type { RingHost } from '../../../core/runtime/host.ts';
 import type { Client } from '../../client/client.ts';
+import type { ItemLocation } from '../../map/item-requests.ts';
 import { nodeNames } from './ring-status.ts';
 
 export interface ObstacleScope {
   readonly host: RingHost;
   readonly client: Pick<Client, 'repair'>;
   readonly config: Pick<ClusterConfig, 'requestTimeoutMs' | 'replication'>;
+  /** Overwrites an index entry that has no intact replica. */
+  readonly restoreEntry: (entry: ItemLocation) => Promise<unknown>;
 }
 
 /**
@@ -70,6 +79,11 @@ export class RingObstacles {
       .flatMap(({ address, corrupt }) => corrupt.map((record) => ({ address, ...record })))
       .find(({ partition }) => blocked.has(partition));
     if (found === undefined || !(await this.repair(found.partition, found.key))) return null;
+    const { partition, key } = found;
+    if (isIndexKey(key) && !key.startsWith(INDEXED_PREFIX)) {
+      await this.scope.restoreEntry({ partition, recordKey: key });
+      return null;
+    }
     const id = nodeNames(host)(found.address);
     return new RingletError(
       'RINGLET_RECORD_CORRUPT',
@@ -84,7 +98,7 @@ export class RingObstacles {
    * Repairs a key now, so that the next check finds it again only if that is impossible.
    * @returns `false` if some replicas could not be compared
    */
-  private async repair(partition: PartitionId, prefix: string): Promise<boolean> {
+  private async repair(partition: PartitionId, prefix: RecordKey): Promise<boolean> {
     const { client, config } = this.scope;
     const { status } = await client.repair({
       partition,

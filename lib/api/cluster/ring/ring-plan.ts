@@ -43,12 +43,13 @@ import {
   prepareNodes,
   proposeChanges,
 } from './ring-commit.ts';
+import type { ObstacleScope } from './ring-obstacles.ts';
 import { previewOf, type RingPreview } from './ring-preview.ts';
 import { nodeNames } from './ring-status.ts';
 import { RingTransition } from './ring-transition.ts';
 
 /** The cluster components that a {@link RingPlan} needs. For internal use. */
-export interface RingPlanScope {
+export interface RingPlanScope extends ObstacleScope {
   /** The commit queue that all plans of the cluster share. */
   readonly queue: CommitQueue;
   readonly host: PlanHost;
@@ -380,9 +381,9 @@ export class RingPlan {
       const advice = 'Change the plan, and check it with preview() before you commit it.';
       throw refused(`the plan is invalid: ${problems.join('; ')}`, advice);
     }
-    const { host, client, config, time } = this.scope;
+    const { host } = this.scope;
     const undo = await prepareNodes(host, resolved.requests, this.joining);
-    const transition = new RingTransition({ host, client, config, time, moves, ...resolved });
+    const transition = new RingTransition({ ...this.scope, moves, ...resolved });
     this.isCommitted = true;
     try {
       await proposeChanges(host, transition, resolved.requests);

@@ -10,7 +10,6 @@ import type { ActorAddress, PartitionId } from '../../../core/base/address.ts';
 import { inspect } from '../../../core/base/console.ts';
 import { rejectRestriction } from '../../../core/base/ignored-arguments.ts';
 import type { StepTiming } from '../../../core/base/time.ts';
-import type { ClusterConfig } from '../../../core/config/cluster-config.ts';
 import { RingletError } from '../../../core/errors.ts';
 import type { ProposedChange } from '../../../core/protocol/messages.ts';
 import type { MembershipState } from '../../../core/ring/membership.ts';
@@ -21,10 +20,9 @@ import {
   membersAfter,
   ringAfter,
 } from '../../../core/ring/ring-change.ts';
-import type { RingHost } from '../../../core/runtime/host.ts';
 import type { TransferAction } from '../../../core/runtime/transfer.ts';
 import type { Client } from '../../client/client.ts';
-import { RingObstacles } from './ring-obstacles.ts';
+import { type ObstacleScope, RingObstacles } from './ring-obstacles.ts';
 import { movesBetween, type RingMove } from './ring-preview.ts';
 import {
   awaitedMembers,
@@ -38,11 +36,9 @@ import {
 import { nodeNames } from './ring-status.ts';
 
 /** The cluster components that a {@link RingTransition} needs. For internal use. */
-interface RingTransitionScope {
-  readonly host: RingHost;
+interface RingTransitionScope extends ObstacleScope {
   readonly client: Pick<Client, 'changeRing' | 'repair'>;
   readonly time: StepTiming;
-  readonly config: Pick<ClusterConfig, 'requestTimeoutMs' | 'replication'>;
   readonly moves: readonly RingMove[];
   /** The ring before the change. */
   readonly before: Ring;
@@ -98,7 +94,7 @@ export class RingTransition {
    * @param last The previous result. It is returned again if the set of changes is the same.
    */
   static underWay(
-    scope: Pick<RingTransitionScope, 'host' | 'client' | 'config' | 'time'>,
+    scope: Omit<RingTransitionScope, 'moves' | 'before'>,
     last: RingTransition | null,
   ): RingTransition | null {
     const { host, config } = scope;

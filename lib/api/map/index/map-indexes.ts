@@ -16,6 +16,7 @@ import {
   recordKey,
 } from '../../../core/base/address.ts';
 import { type Batches, flatten, regroup } from '../../../core/base/batches.ts';
+import { NO_BYTES } from '../../../core/base/bytes.ts';
 import { checkBoolean, noOptions, show } from '../../../core/base/check.ts';
 import type { Codec } from '../../../core/base/codec.ts';
 import type { CursorScope } from '../../../core/base/cursor.ts';
@@ -23,6 +24,7 @@ import { binaryKey } from '../../../core/base/key.ts';
 import { inParallel } from '../../../core/base/parallel.ts';
 import { suggestion } from '../../../core/base/suggestion.ts';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
+import { NO_EXPIRY } from '../../../core/clock/version-set.ts';
 import { checkAborted, indefinite, RingletError } from '../../../core/errors.ts';
 import { type Listing, rangeAfter } from '../../bucket/page.ts';
 import { keyAfterPrefix } from '../../bucket/scan.ts';
@@ -384,6 +386,23 @@ async function backfillIndexes(
     );
     await indexes.endFill(map.name, fill, settings);
   }
+}
+
+/**
+ * Overwrites a corrupt index entry with a live one. This is safe whatever the entry was, because a
+ * query verifies each entry against its item and removes a stale one.
+ */
+export function restoreIndexEntry(
+  items: ItemAccess,
+  entry: ItemLocation,
+  settings: RequestSettings,
+): Promise<number> {
+  return items.set(
+    'repair',
+    entry,
+    { value: NO_BYTES, ttlMs: NO_EXPIRY, expiresMs: NO_EXPIRY },
+    settings,
+  );
 }
 
 /** Deletes the entries of an index that was dropped. */
