@@ -260,12 +260,13 @@ export class BackgroundWriter {
     }
   }
 
-  /** Flushes `recordCount` records of the frozen buffer. */
-  flushUpTo(recordCount: number): void {
+  /** Flushes `recordCount` records of the frozen buffer, and calls `onSlice` after each slice. */
+  flushUpTo(recordCount: number, onSlice?: () => void): void {
     if (recordCount <= 0 || this.frozen === null) return;
     if (!this.mayWrite && !this.fitsOneTransaction) this.log.sync();
     for (let left = recordCount; left > 0 && this.frozen !== null && !this.hitDiskFull; ) {
       left -= this.flushSlice(this.frozen, Math.min(left, BIG_SLICE_COUNT));
+      onSlice?.();
     }
   }
 

@@ -80,7 +80,8 @@ export interface NodeStoreOptions {
    */
   readonly diskPagesMax?: () => number;
   /**
-   * Called at least twice per second during a slow open, so that the caller can extend its timeout.
+   * Called at least twice per second during a slow open or close, so that the caller can extend its
+   * timeout.
    *
    * @default no calls
    */

@@ -79,7 +79,7 @@ interface StoreParts {
   /** The number of WAL rows that are corrupt or missing. */
   readonly damagedCount: number;
   readonly openReport: OpenReport;
-  /** Reports progress while the node reads its startup state, which can take a long time. */
+  /** Reports progress during startup and during the last flush, which can take a long time. */
   readonly reportProgress: () => void;
 }
 
@@ -397,10 +397,10 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
 
   private flushAll(): void {
     const { POSITIVE_INFINITY: all } = Number;
-    this.runWriter(() => this.writer.flushUpTo(all));
+    this.runWriter(() => this.writer.flushUpTo(all, this.reportProgress));
     if (this.isReadOnly || this.log.commitNumber === this.session.meta.writtenNumber) return;
     this.freezeBuffer();
-    this.runWriter(() => this.writer.flushUpTo(all));
+    this.runWriter(() => this.writer.flushUpTo(all, this.reportProgress));
   }
 
   backUp(target: StoreFiles, slicePages: number): StoreBackup {

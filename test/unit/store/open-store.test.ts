@@ -382,3 +382,24 @@ test('a store that reads much while it opens reports progress', (t) => {
   t.is(count, before + 1);
   store.close();
 });
+
+test('a store reports progress while its last flush takes long', (t) => {
+  let count = 0;
+  const file = path.join(temporaryFolder(t), 'a.db');
+  const options = storeOptions(file, { limits: defaultLimits, onProgress: () => count++ });
+  const store = openNodeStore(options);
+  for (const key of 'abc') store.put(partitionId(0), keyOf(key), new Uint8Array(2 ** 20));
+  const before = count;
+  const { now } = performance;
+  let nowMs = performance.now();
+  performance.now = () => {
+    nowMs += 1000;
+    return nowMs;
+  };
+  try {
+    store.close();
+  } finally {
+    performance.now = now;
+  }
+  t.is(count - before, 3);
+});
