@@ -101,7 +101,7 @@ export const quorumMutants: readonly Mutant[] = [
   {
     id: 'repeated-copy-counts-twice',
     bug: 'a node that acknowledges a resent write counts twice toward the quorum',
-    checkers: ['I8', 'I7', 'I1'],
+    checkers: ['test'],
     changes: [
       {
         file: quorum,
@@ -109,27 +109,11 @@ export const quorumMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    // Requests are resent early, while the first replies are still in flight.
-    plan: {
-      nodes: 5,
-      n: 5,
-      r: 3,
-      w: 3,
-      strict: true,
-      lastWriterWins: false,
-      keys: 2,
-      ownQuorumShare: 0,
-      readRepairSample: 0,
-      antiEntropyMs: 5_000,
-      hedgeAfterMs: 500,
-      timeoutMs: 300,
-      downMs: 2_000,
-      faults: ['loss', 'delay'],
-      loss: 0.3,
-      latencyMs: 30,
-      jitterMs: 100,
+    test: {
+      file: 'test/unit/request/put-coordinator.test.ts',
+      title: 'a write and its retransmission counts once',
     },
-    seedCountMax: 300,
+    seedCountMax: 0,
   },
   {
     id: 'refusal-counts-as-copy',

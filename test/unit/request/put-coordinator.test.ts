@@ -192,6 +192,19 @@ test('W counts distinct replicas: a repeated acknowledgement counts once', async
   t.deepEqual([...new Set(replies.map(({ source }) => source))].length, 1);
 });
 
+test('a replica that acknowledges a write and its retransmission counts once', async (t) => {
+  const fixture = new VirtualFixture({ seed: 4, nodes: 3, replication: { n: 3, r: 1, w: 3 } });
+  const { world, bucket } = fixture;
+  // The round trip is longer than the retransmission interval.
+  world.applyNetwork({ type: 'set-default', settings: { latencyMs: 80 } });
+  const request = bucket.put('k', 'v', { timeoutMs: 400 });
+  const coordinator = fixture.lastCoordinator('ClientPut');
+  const unreachable = fixture.nodes.find((node) => node !== coordinator)!;
+  world.applyNetwork({ type: 'block', sources: [coordinator], targets: [unreachable] });
+  await checkError(t, fixture, request, 'RINGLET_TIMEOUT', false);
+  t.true(fixture.sentOf('ReplicaPutReply').length >= 2);
+});
+
 test('duplicated messages change nothing', async (t) => {
   const fixture = new VirtualFixture({ seed: 5, nodes: 3 });
   const { cluster, world, bucket } = fixture;
