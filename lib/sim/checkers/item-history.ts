@@ -98,6 +98,11 @@ export class ItemOperation {
     if (this.sequenceNumber > 0 && this.writes.includes(key) && this.sequenceNumber <= known)
       return true;
     if (this.found === null || this.foundAt(key) >= known) return false;
+    // After a later tombstone was garbage collected, the next process may replay a transaction's
+    // delete with its old sequence number. The item is absent either way.
+    const isAbsent = this.found[this.keys.indexOf(key)]!.writer === -1;
+    if (isAbsent && other.deletes.includes(key) && this.processIndex > other.processIndex)
+      return false;
     if (this.foundAt(key) > 0) return true;
     // This operation found no item. That is not a stale read if the item may have been deleted and
     // garbage collected. The delete may even have happened while this operation was in flight.
