@@ -4,11 +4,12 @@ import type { Output } from './output.ts';
 
 const INTERVAL_MS = 2000;
 
-/** Returns the cluster option that prints a line for each store, and then one every two seconds. */
+/** Returns the cluster option that prints each store's start and end, and a line every two seconds. */
 export function remarkOnMigration(output: Output): Pick<ClusterOptions, 'onMigrationProgress'> {
   let lastMs = 0;
   const onMigrationProgress = ({ node, migratedBytes, totalBytes }: MigrationProgress): void => {
-    if (migratedBytes > 0 && performance.now() < lastMs + INTERVAL_MS) return;
+    const isRunning = migratedBytes > 0 && migratedBytes < totalBytes;
+    if (isRunning && performance.now() < lastMs + INTERVAL_MS) return;
     lastMs = performance.now();
     const size = `${(totalBytes / 2 ** 20).toFixed(1)} MiB`;
     output.remark(

@@ -7,6 +7,7 @@ import { defaultLimits } from '../../../lib/core/config/limits.ts';
 import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { checkSqliteVersion } from '../../../workers/store/store-file.ts';
 import { STORE_FORMAT_VERSION } from '../../../workers/store/store-format.ts';
+import { performance } from '../../../workers/system/host-time.ts';
 import { LogFile } from '../../../workers/wal/log-file.ts';
 import { seedOf } from '../../../workers/wal/write-ahead-log.ts';
 import { needing } from '../../helpers/runner/wanting.ts';
