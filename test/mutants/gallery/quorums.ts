@@ -19,7 +19,7 @@ export const quorumMutants: readonly Mutant[] = [
   {
     id: 'one-copy-short',
     bug: 'a write is acknowledged with only W - 1 replicas',
-    checkers: ['I8', 'I7', 'I1', 'I19', 'I20'],
+    checkers: ['I8', 'I7', 'I1', 'I19', 'I20', 'I22'],
     changes: [
       {
         file: putCore,
@@ -118,7 +118,7 @@ export const quorumMutants: readonly Mutant[] = [
   {
     id: 'refusal-counts-as-copy',
     bug: 'a replica node that rejects a write counts toward the write quorum',
-    checkers: ['I8', 'I7', 'I1', 'I17', 'I19'],
+    checkers: ['I8', 'I7', 'I1', 'I17', 'I19', 'I23'],
     changes: [
       {
         file: putCoordinator,
