@@ -141,7 +141,7 @@ export type CoordinateResult =
         | 'unavailable';
     };
 
-/** What a node stores for a key that a get reads. It is `null` if the node has nothing. */
+/** A node's stored state of the key that a get reads, or `null` if the node has nothing. */
 export type HeldRecord = DigestedRecord | typeof CORRUPT | null;
 
 const DISK_FULL: CoordinateResult = Object.freeze({ status: 'disk-full' });

@@ -80,7 +80,7 @@ export function hashCacheKey(partition: PartitionId, key: RecordKey): number {
   return hashString(key, partition) | 0;
 }
 
-/** What a node caches for a key. */
+/** A key's entry in a node's read cache. */
 export interface CacheEntry {
   /** The record, or `null` if the node has only confirmed its digest. */
   readonly record: Uint8Array | null;

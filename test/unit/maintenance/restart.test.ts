@@ -1,4 +1,4 @@
-/** What a node reads after a restart: the shutdown snapshot, the tree builder and the scrub. */
+/** Tests the reads after a restart: the shutdown snapshot, the tree builder and the scrub. */
 import test from 'ava';
 import { Scrub } from '../../../actors/maintenance/scrub.ts';
 import { nodeAddress, type PartitionId, type RecordKey } from '../../../lib/core/base/address.ts';
