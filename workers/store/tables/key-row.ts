@@ -87,6 +87,16 @@ export function hashOfKey(keyspaceId: KeyspaceId, key: RecordKey): number {
   return ~crc;
 }
 
+/** Up to this size, a loop computes a checksum faster than a call of zlib on a new view. */
+const LOOP_BYTES_MAX = 64;
+
+function checksumOf(bytes: Uint8Array, start: number, end: number, keyHash: number): number {
+  if (end - start > LOOP_BYTES_MAX) return crc32(bytes.subarray(start, end), keyHash >>> 0);
+  let crc = ~keyHash;
+  for (let at = start; at < end; at++) crc = crcTable[(crc ^ bytes[at]!) & 0xff]! ^ (crc >>> 8);
+  return ~crc >>> 0;
+}
+
 const writer = new ByteWriter(4096);
 
 /** Encodes the column `sealed`. The returned bytes are valid until the next call. */
@@ -112,7 +122,7 @@ export function sealRow(
     writer.raw(spaceOf(keyspaceId) === 'records' ? outlineOf(record) : record.subarray(0, 1));
   }
   const sealed = writer.peek();
-  writer.patchUint32(0, crc32(sealed.subarray(LAYOUT), keyHash >>> 0));
+  writer.patchUint32(0, checksumOf(sealed, LAYOUT, sealed.length, keyHash));
   return sealed;
 }
 
@@ -120,7 +130,7 @@ export function sealRow(
 export function entryOf({ key, keyHash, bytes, start, end, valueId }: KeyRow): TableEntry {
   const isIntact =
     end > start + INLINE_RECORD &&
-    uint32At(bytes, start) === crc32(bytes.subarray(start + LAYOUT, end), keyHash >>> 0);
+    uint32At(bytes, start) === checksumOf(bytes, start + LAYOUT, end, keyHash);
   if (!isIntact) return { key, record: CORRUPT };
   if (bytes[start + LAYOUT] === Layout.inline) {
     return { key, record: bytes.subarray(start + INLINE_RECORD, end) };

@@ -3,7 +3,8 @@
  * partition and key. `key-row.ts` describes the rows.
  *
  * better-sqlite3 allocates a `Buffer` for every blob that it returns, which costs ten times as much
- * as reading the row. SQLite therefore concatenates everything that a query returns into one blob.
+ * as reading the row. SQLite therefore concatenates everything that a query returns into one blob,
+ * and returns a single small row as hexadecimal text.
  *
  * Invariant: rows that are out of order, or whose key is not a blob, are never returned. Reading
  * them throws.
@@ -24,7 +25,13 @@ import {
 } from '../../../lib/core/store/keyspace-id.ts';
 import { RowOrderError } from '../store-errors.ts';
 import { hashOfKey, type KeyRow } from './key-row.ts';
-import { blobOf, bytesOf, type LazyStatement, prepareLazily } from './statements.ts';
+import {
+  blobOf,
+  bytesOf,
+  type LazyStatement,
+  prepareLazily,
+  transientBlobOf,
+} from './statements.ts';
 
 /** The names of the key tables in a store's SQLite file. */
 export const tableNames = {
@@ -64,8 +71,8 @@ export class KeyTable {
 
   /** Returns the column `sealed` of a key's row, or `null` if SQLite finds no row. */
   get(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
-    const found = this.statements.get().get(partitionOfKeyspace(keyspaceId), blobOf(key));
-    return found === undefined ? null : bytesOf(found);
+    const found = this.statements.get().get(partitionOfKeyspace(keyspaceId), transientBlobOf(key));
+    return found === undefined ? null : bytesOfRow(found);
   }
 
   /**
@@ -74,9 +81,11 @@ export class KeyTable {
    * @throws {RowOrderError} if that record is missing
    */
   getWithValue(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
-    const found = this.statements.getWithValue().get(partitionOfKeyspace(keyspaceId), blobOf(key));
+    const found = this.statements
+      .getWithValue()
+      .get(partitionOfKeyspace(keyspaceId), transientBlobOf(key));
     if (found === null) throw new RowOrderError();
-    return found === undefined ? null : bytesOf(found);
+    return found === undefined ? null : bytesOfRow(found);
   }
 
   /**
@@ -129,12 +138,18 @@ export class KeyTable {
   }
 
   put(keyspaceId: KeyspaceId, key: RecordKey, valueId: number, sealed: Uint8Array): void {
-    this.statements.put().run(partitionOfKeyspace(keyspaceId), blobOf(key), valueId, sealed);
+    this.statements
+      .put()
+      .run(partitionOfKeyspace(keyspaceId), transientBlobOf(key), valueId, sealed);
   }
 
   remove(keyspaceId: KeyspaceId, key: RecordKey): void {
-    this.statements.remove().run(partitionOfKeyspace(keyspaceId), blobOf(key));
+    this.statements.remove().run(partitionOfKeyspace(keyspaceId), transientBlobOf(key));
   }
+}
+
+function bytesOfRow(found: unknown): Uint8Array {
+  return bytesOf(typeof found === 'string' ? Buffer.from(found, 'hex') : found);
 }
 
 function unpack(keyspaceId: KeyspaceId, page: PackedPage, order: KeyOrder): KeyRow[] {
@@ -181,10 +196,10 @@ function statementsOf(database: Database.Database, table: string) {
   const ofKey = `FROM ${table} WHERE partition = ? AND key = ?`;
   const withValue = 'CAST(sealed || (SELECT record FROM value WHERE id = value_id) AS BLOB)';
   return {
-    get: prepareLazily(database, `SELECT sealed ${ofKey}`, 'pluck'),
+    get: prepareLazily(database, `SELECT hex(sealed) ${ofKey}`, 'pluck'),
     getWithValue: prepareLazily(
       database,
-      `SELECT iif(value_id = 0, sealed, ${withValue}) ${ofKey}`,
+      `SELECT iif(value_id = 0, hex(sealed), ${withValue}) ${ofKey}`,
       'pluck',
     ),
     from: prepareLazily(database, keysSql(table), 'raw'),

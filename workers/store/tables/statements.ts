@@ -24,6 +24,17 @@ export function blobOf(key: string): Buffer {
   return Buffer.from(key, 'latin1');
 }
 
+/** A reusable buffer for each length of a short key. */
+const keyBuffers = Array.from({ length: 64 }, (_, length) => Buffer.allocUnsafe(length));
+
+/** Works like {@link blobOf} without an allocation. The result is valid until the next call. */
+export function transientBlobOf(key: string): Buffer {
+  if (key.length >= keyBuffers.length) return blobOf(key);
+  const blob = keyBuffers[key.length]!;
+  for (let index = 0; index < key.length; index++) blob[index] = key.charCodeAt(index);
+  return blob;
+}
+
 /**
  * Returns the bytes of a blob as a plain `Uint8Array`, whose views are cheaper to create than those
  * of a `Buffer`. A column of a corrupt row can have any other type, and then counts as empty.
