@@ -1,8 +1,10 @@
 /** The phases of the scale benchmark on one map of a cluster. Every read verifies its result. */
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { importPackage } from '../macro/package.ts';
 import { type Figures, measure, measureDuring, measureLoop, untilIdle } from './measure.ts';
 import {
@@ -14,6 +16,16 @@ import {
   type SideSetup,
   Workload,
 } from './workload.ts';
+
+/**
+ * Loads the stores into the operating system's page cache, so that no side pays for having been idle
+ * longer. Another process reads them, because closing a file here would release SQLite's lock.
+ */
+async function cacheFiles(dataDir: string): Promise<void> {
+  const files = fs.readdirSync(dataDir).filter((name) => /\.db(-blocks)?$/.test(name));
+  const script = 'for (const file of process.argv.slice(1)) fs.createReadStream(file).resume()';
+  await promisify(execFile)(process.execPath, ['-e', script, ...files], { cwd: dataDir });
+}
 
 export async function openRingletSide(setup: SideSetup): Promise<Side> {
   const { checkout, dataDir, records, valueBytes, options } = setup;
@@ -57,10 +69,12 @@ export async function openRingletSide(setup: SideSetup): Promise<Side> {
       };
     },
     get: async () => {
+      await cacheFiles(dataDir);
       await measureLoop(workload.scaled(GET_COUNT), IN_FLIGHT, get);
       return measureLoop(workload.scaled(GET_COUNT), IN_FLIGHT, get);
     },
     range: async () => {
+      await cacheFiles(dataDir);
       await measureLoop(workload.scaled(RANGE_COUNT / 2), 4, range);
       return measureLoop(workload.scaled(RANGE_COUNT), 4, range);
     },
