@@ -119,9 +119,9 @@ export interface Limits {
   /**
    * The maximum size in bytes of a node's write buffer, including overwritten records. Each of a
    * node's two log files grows to about this size, however little data the node holds, which adds
-   * up to 640 MiB for five nodes by default. A smaller value makes writes more expensive.
+   * up to 560 MiB for five nodes by default. A smaller value makes writes more expensive.
    *
-   * @default 67108864 (64 MiB)
+   * @default 58720256 (56 MiB)
    */
   readonly bufferBytesMax: number;
   /**
@@ -222,7 +222,7 @@ export const defaultLimits: Limits = Object.freeze({
   linkBacklogBytes: 32 * 1024 * 1024,
   networkHeldCountMax: 100_000,
   bufferCountMax: 262_144,
-  bufferBytesMax: 64 * 1024 * 1024,
+  bufferBytesMax: 56 * 1024 * 1024,
   threadHeapBytesMax: 4 * 1024 * 1024 * 1024,
   maintainCountMax: 64,
   hintCountMax: 1_000_000,
