@@ -11,7 +11,7 @@ import { codeOf } from '../../lib/core/errors.ts';
 import { findRemoteProblem } from '../system/remote-path.ts';
 import { createPrivateDirectory, syncDirectory } from '../system/sync-files.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
-import { companionSuffixes } from '../wal/file-names.ts';
+import { companionSuffixes, pinnedWalSuffix } from '../wal/file-names.ts';
 import { attempt, directoryError } from './directory-error.ts';
 
 export const CLUSTER_FILE = 'cluster.json';
@@ -144,7 +144,7 @@ function checkLinks(directory: string, names: readonly string[]): void {
         'Replace it with a regular file. To keep data elsewhere, link to the whole data directory instead.',
       );
     }
-    if (status.nlink > 1) {
+    if (status.nlink > 1 && !isPinnedWal(file, status)) {
       throw directoryError(
         'RINGLET_DATADIR_LINK',
         file,
@@ -153,6 +153,14 @@ function checkLinks(directory: string, names: readonly string[]): void {
       );
     }
   }
+}
+
+/** Returns true if a file's only links are the two that SQLite's WAL has during a checkpoint. */
+function isPinnedWal(file: string, { nlink, ino }: fs.Stats): boolean {
+  const storePath = file.slice(0, file.lastIndexOf('-wal'));
+  const inodeOf = (suffix: string) =>
+    fs.lstatSync(storePath + suffix, { throwIfNoEntry: false })?.ino;
+  return nlink === 2 && inodeOf('-wal') === ino && inodeOf(pinnedWalSuffix) === ino;
 }
 
 /** Returns the names of all files that a node may have, relative to its directory. */

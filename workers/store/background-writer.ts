@@ -2,9 +2,9 @@
  * The background writer of a store. It flushes the frozen write buffer in slices to the tables,
  * checkpoints SQLite's own WAL, and returns free pages to the file system.
  *
- * Most of this work happens between turns, in {@link BackgroundWriter.work}. If that is too slow,
- * commits do the rest in {@link BackgroundWriter.keepUp}. This backpressure keeps the buffers
- * bounded.
+ * This work happens between turns, in {@link BackgroundWriter.work}, and never waits for an fsync. A
+ * flush is paced by the rate at which the active buffer fills. If it falls too far behind, the node
+ * takes no messages until it has caught up. This backpressure keeps the buffers bounded.
  *
  * Invariants:
  * 1. The frozen buffer's WAL rows are fsynced before its first record is flushed, unless one
@@ -15,6 +15,7 @@
 import { FrozenBuffer, SLICE_BYTES_MAX } from '../wal/frozen-buffer.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import type { WriteBuffer } from '../wal/write-buffer.ts';
+import type { CheckpointRequest } from './checkpointer.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import type { StoreDatabase } from './store-database.ts';
 import { tryWrite } from './store-errors.ts';
@@ -28,16 +29,7 @@ import type { RecordTables } from './tables/record-tables.ts';
  */
 const WAL_PART_MAX = 1 / 16;
 
-/**
- * If no background work runs, a checkpoint is forced when SQLite's WAL exceeds its normal limit by
- * this factor.
- */
-const WAL_HARD_FACTOR = 2;
-
 const WAL_PAGES_MIN = 8;
-
-/** A smaller checkpoint does not justify an additional fsync in the background. */
-const PRESYNC_PAGES_MIN = 128;
 
 /**
  * The number of records that each transaction flushes when the flush cannot wait for later turns:
@@ -63,16 +55,12 @@ const SLICE_COUNT = 256;
  */
 const WRITTEN_AT = 3 / 4;
 
-/**
- * The number of records by which background work keeps a flush ahead of its schedule, so that
- * commits need not flush. Background work runs while the turn's fsyncs are in flight, whereas a
- * commit that flushes delays the fsyncs of the thread's other stores.
- */
-const AHEAD_COUNT = 8 * SLICE_COUNT;
+/** The fraction of the frozen buffer by which a flush may fall behind its schedule. */
+const LAG_FRACTION_MAX = 1 / 16;
 
 /**
  * The factor by which background work slows down while the store is busy. Slowing down is safe,
- * because commits do the remaining flushing ({@link BackgroundWriter.keepUp}) and reads do not
+ * because a flush still keeps to its schedule and reads do not
  * depend on it. At full speed, background work made requests queue up for several seconds.
  */
 const BUSY_FACTOR = 8;
@@ -109,6 +97,7 @@ export class BackgroundWriter {
   checkpointedNumber = 0;
   /** True if the last write was rolled back because the disk is full. */
   hitDiskFull = false;
+  private isCheckpointDue = false;
   /** True if the file has enough free pages to be shrunk. */
   private isShrinkDue = false;
   /**
@@ -170,24 +159,35 @@ export class BackgroundWriter {
   }
 
   /** True if everything that has been flushed is durable. */
-  private get isCheckpointed(): boolean {
+  get isCheckpointed(): boolean {
     return this.checkpointedNumber === this.session.meta.writtenNumber;
   }
 
   /**
-   * Flushes enough of the frozen buffer to finish well before the active buffer is full. It takes
-   * small steps, because requests wait for each one.
+   * Updates the schedule of the flush, so that it finishes well before the active buffer is full.
    *
    * @param used The fraction of the active buffer that is filled.
    */
-  keepUp(used: number): void {
+  pace(used: number): void {
     if (this.frozen === null || (used < WRITTEN_AT && !this.mayWrite)) return;
     this.usedAtStart ??= used;
     const rest = WRITTEN_AT - this.usedAtStart;
     const fraction = used >= WRITTEN_AT ? 1 : (used - this.usedAtStart) / rest;
     this.pacedCount = Math.ceil(fraction * this.frozen.buffer.count);
-    const dueCount = this.pacedCount - this.frozen.writtenCount;
-    if (fraction === 1 || dueCount >= SLICE_COUNT) this.flushUpTo(dueCount);
+  }
+
+  /** The number of records by which the flush is behind its schedule. */
+  get dueCount(): number {
+    return this.frozen === null ? 0 : this.pacedCount - this.frozen.writtenCount;
+  }
+
+  get isFarBehind(): boolean {
+    return this.frozen !== null && this.dueCount > LAG_FRACTION_MAX * this.frozen.buffer.count;
+  }
+
+  /** True while the next step must wait for an fsync. */
+  get isWaiting(): boolean {
+    return !this.mayWrite || this.database.checkpointer.isWaiting;
   }
 
   /**
@@ -197,11 +197,11 @@ export class BackgroundWriter {
    * @returns `true` if more work can be done immediately
    */
   work(recordCountMax: number, useCount: number): boolean {
-    if (!this.mayWrite || this.database.presync === 'running') return false;
+    if (this.isWaiting) return false;
     this.recordUse(useCount);
     if (this.findWork()) this.doPart(recordCountMax);
     this.hasWork = this.findWork();
-    return this.hasWork && this.mayWrite && !this.isBusy;
+    return this.hasWork && !this.isWaiting && (!this.isBusy || this.dueCount > 0);
   }
 
   private recordUse(useCount: number): void {
@@ -216,26 +216,20 @@ export class BackgroundWriter {
   }
 
   private findWork(): boolean {
-    return this.frozen !== null || !this.isCheckpointed || this.isShrinkDue;
+    const { isRunning } = this.database.checkpointer;
+    return this.frozen !== null || isRunning || this.isCheckpointDue || this.isShrinkDue;
   }
 
   private doPart(recordCountMax: number): void {
-    if (this.database.walPages >= this.walPagesMax) this.stepCheckpoint();
+    const { checkpointer } = this.database;
+    if (checkpointer.isRunning) this.tryWrite(() => checkpointer.advance());
+    else if (this.isCheckpointDue) this.tryWrite(() => checkpointer.start(this.checkpointRequest));
     else if (this.frozen !== null) {
       if (this.frozen.sortNext()) return;
-      const isDue = this.frozen.writtenCount < this.pacedCount + AHEAD_COUNT;
-      if (!this.isBusy) this.flushSlice(this.frozen, recordCountMax);
-      else if (isDue || this.takeCredit(recordCountMax)) this.flushSlice(this.frozen, SLICE_COUNT);
-    } else if (!this.isCheckpointed) this.stepCheckpoint();
-    else if (!this.isBusy || this.takeCredit(recordCountMax)) this.shrink();
-  }
-
-  /** Runs a checkpoint. If it is large and requests would wait for it, a background fsync comes first. */
-  private stepCheckpoint(): void {
-    const { presync, walPages } = this.database;
-    if (this.isBusy && presync === 'none' && walPages >= PRESYNC_PAGES_MIN)
-      this.database.startPresync();
-    else this.checkpoint(0);
+      if (this.dueCount > 0) this.flushSlice(this.frozen, SLICE_COUNT);
+      else if (!this.isBusy) this.flushSlice(this.frozen, recordCountMax);
+      else if (this.takeCredit(recordCountMax)) this.flushSlice(this.frozen, SLICE_COUNT);
+    } else if (!this.isBusy || this.takeCredit(recordCountMax)) this.shrink();
   }
 
   /** Adds up the budgets of a busy store's steps, and returns true once they allow a whole slice. */
@@ -250,24 +244,38 @@ export class BackgroundWriter {
   private shrink(): void {
     if (!this.write(() => this.database.dropFreePages())) return;
     this.isShrinkDue = this.database.hasManyFreePages;
-    if (!this.isShrinkDue) this.checkpoint(0);
+    if (!this.isShrinkDue) this.isCheckpointDue = true;
   }
 
   /** Shrinks the file before the store closes, unless that would take long. */
   shrinkOnClose(): void {
     for (let left = LAST_STEP_COUNT; left > 0 && !this.hitDiskFull && this.isShrinkDue; left--) {
-      this.shrink();
+      if (this.prepareBlockingWrite()) this.shrink();
     }
   }
 
-  /** Flushes `recordCount` records of the frozen buffer, and calls `onSlice` after each slice. */
+  /**
+   * Flushes `recordCount` records of the frozen buffer, and calls `onSlice` after each slice. It
+   * blocks the thread for any fsyncs that this needs.
+   */
   flushUpTo(recordCount: number, onSlice?: () => void): void {
     if (recordCount <= 0 || this.frozen === null) return;
     if (!this.mayWrite && !this.fitsOneTransaction) this.log.sync();
     for (let left = recordCount; left > 0 && this.frozen !== null && !this.hitDiskFull; ) {
+      if (!this.prepareBlockingWrite()) return;
       left -= this.flushSlice(this.frozen, Math.min(left, BIG_SLICE_COUNT));
       onSlice?.();
     }
+  }
+
+  /** Completes any checkpoint that is running or overdue. Returns `false` if the disk is full. */
+  private prepareBlockingWrite(): boolean {
+    const { checkpointer } = this.database;
+    return this.tryWrite(() => {
+      checkpointer.finish();
+      if (checkpointer.countNewPages() >= this.walPagesMax)
+        checkpointer.run(this.checkpointRequest);
+    });
   }
 
   private get fitsOneTransaction(): boolean {
@@ -290,6 +298,7 @@ export class BackgroundWriter {
     frozen.advance(slice);
     if (isLast) {
       this.frozen = null;
+      this.isCheckpointDue = true;
       this.isShrinkDue = this.database.hasManyFreePages;
     }
     return slice.length;
@@ -302,11 +311,7 @@ export class BackgroundWriter {
   private write(work: () => void): boolean {
     this.hasWork = true;
     const { meta } = this.session;
-    this.hitDiskFull = !tryWrite(
-      () => this.database.transaction(work),
-      this.database.connection.name,
-    );
-    if (this.hitDiskFull) {
+    if (!this.tryWrite(() => this.database.transaction(work))) {
       // The in-memory metadata must be rolled back with the transaction. Otherwise `writtenNumber`
       // would count an unflushed commit as flushed, and the next probe of the full disk would save
       // that number.
@@ -314,27 +319,26 @@ export class BackgroundWriter {
       this.tables.onRollback();
       return false;
     }
-    this.checkpoint(WAL_HARD_FACTOR * this.walPagesMax);
+    this.isCheckpointDue ||= this.database.checkpointer.countNewPages() >= this.walPagesMax;
     return true;
   }
 
-  /** Runs a checkpoint if any flushed records are not durable yet. */
+  private tryWrite(work: () => void): boolean {
+    this.hitDiskFull = !tryWrite(work, this.database.connection.name);
+    return !this.hitDiskFull;
+  }
+
+  /** Runs a blocking checkpoint if any flushed records are not durable yet. */
   checkpointFlushed(): void {
-    if (!this.isCheckpointed) this.checkpoint(0);
+    if (!this.isCheckpointed)
+      this.tryWrite(() => this.database.checkpointer.run(this.checkpointRequest));
   }
 
-  /**
-   * Returns true if SQLite's WAL must be retained because a continuous backup is copying the
-   * database file. The retained space is limited.
-   */
-  private readonly isFileCopied = (walPages: number): boolean =>
-    this.log.isFileCopied(walPages * PAGE_SIZE);
-
-  /** Checkpoints SQLite's WAL if it has at least `pageCountMin` pages. */
-  private checkpoint(pageCountMin: number): void {
-    this.hitDiskFull = !tryWrite(() => {
-      if (!this.database.checkpoint(pageCountMin, this.isFileCopied)) return;
+  private readonly checkpointRequest: CheckpointRequest = {
+    isHeld: (pageCount) => this.log.isFileCopied(pageCount * PAGE_SIZE),
+    onDurable: () => {
+      this.isCheckpointDue = false;
       this.checkpointedNumber = this.session.meta.writtenNumber;
-    }, this.database.connection.name);
-  }
+    },
+  };
 }

@@ -6,9 +6,7 @@
  * slices:
  *
  * - `put` adds the record to the active buffer, as part of the WAL row of the next commit.
- * - `commit` appends that row to the WAL, and starts an fsync if a request is waiting for it. If
- *   the flush of the frozen buffer has fallen behind, the commit also flushes slices of it
- *   (backpressure).
+ * - `commit` appends that row to the WAL, and starts an fsync if a request is waiting for it.
  * - When the fsync completes, the store calls `onDurable`, which releases the messages that were
  *   waiting for the commit.
  * - A full buffer becomes the frozen buffer. A new buffer replaces it, and the WAL rotates.
@@ -110,6 +108,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   hasUncommitted = false;
   onDurable: PartitionStore['onDurable'] = null;
   isPatient = false;
+  private onWork: (() => void) | null = null;
   /** True if a request is waiting for the next commit to become durable. */
   private isUrgent = false;
 
@@ -221,14 +220,12 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     }
     // The committed records stay in the write buffer for reads, so the size of both buffers must be
     // bounded here.
-    const { bufferCountMax, bufferBytesMax } = options.limits;
-    const { count, walBytes } = this.current;
-    const isFull = count >= bufferCountMax || walBytes >= bufferBytesMax;
     if (options.writesDirectly === true) this.writeDirectly();
-    else if (isFull || this.writer.frozen !== null) this.boundBuffers();
+    else this.boundBuffers();
   }
 
   private onSynced(commitNumber: number): void {
+    if (this.writer.frozen?.writtenCount === 0) this.onWork?.();
     if (!this.waitsForSyncs) return;
     // The high-water mark is written only after the fsync. If it were ahead of the WAL after a
     // power loss, an intact store would appear to have lost commits.
@@ -336,6 +333,21 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
 
   // ---------------------------------------------------------------------------- Background flushes
 
+  workInBackground(onWork: () => void): void {
+    this.onWork = onWork;
+    if (this.options.writesDirectly !== true) this.database.checkpointer.onReady = onWork;
+  }
+
+  get isStalled(): boolean {
+    return !this.isReadOnly && (this.writer.isFarBehind || this.usedFraction >= 1);
+  }
+
+  /** The fraction of the active buffer that is filled. */
+  private get usedFraction(): number {
+    const { bufferCountMax, bufferBytesMax } = this.options.limits;
+    return Math.max(this.current.count / bufferCountMax, this.current.walBytes / bufferBytesMax);
+  }
+
   maintain(recordCountMax: number): boolean {
     this.isStarting = false;
     if (this.isReadOnly && performance.now() >= this.probeMs) {
@@ -346,7 +358,9 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     const hasMore = this.runWriter(() =>
       this.writer.work(recordCountMax, this.getCount + this.commitCount),
     );
-    return hasMore && !this.isReadOnly;
+    if (this.isReadOnly) return false;
+    if (!this.hasUncommitted) this.switchFullBuffer();
+    return (hasMore || this.isStalled) && !this.writer.isWaiting;
   }
 
   /** Runs work of the background writer, and makes the store read-only if the disk is full. */
@@ -359,22 +373,29 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     });
   }
 
-  /**
-   * Keeps memory bounded after a commit: advances the flush, and freezes the active buffer if it is
-   * full.
-   */
+  /** Keeps memory bounded after a commit. */
   private boundBuffers(): void {
-    const { bufferCountMax, bufferBytesMax } = this.options.limits;
-    const { count, walBytes } = this.current;
-    const used = Math.max(count / bufferCountMax, walBytes / bufferBytesMax);
-    this.runWriter(() => this.writer.keepUp(used));
-    if (used < 1 || this.writer.frozen !== null) return;
+    const { writer, usedFraction } = this;
+    writer.pace(usedFraction);
+    // Without a runtime that holds back further writes, the commit itself must catch up.
+    if (this.onWork === null && this.isStalled) {
+      this.runWriter(() => {
+        writer.flushUpTo(writer.dueCount);
+        if (usedFraction >= 1 && writer.frozen === null) writer.checkpointFlushed();
+      });
+    }
+    this.switchFullBuffer();
+  }
+
+  /** Freezes the active buffer if it is full, and the previous one is no longer needed. */
+  private switchFullBuffer(): void {
     // A WAL file can be reused only after a checkpoint has made its flushed records durable.
-    this.runWriter(() => this.writer.checkpointFlushed());
+    if (this.usedFraction < 1 || this.writer.frozen !== null || !this.writer.isCheckpointed) return;
     this.freezeBuffer();
     // The frozen buffer can be flushed only after its WAL rows have been fsynced.
     this.log.requestFsync();
     this.rotateLog();
+    if (!this.writer.isWaiting) this.onWork?.();
   }
 
   private freezeBuffer(): void {
@@ -460,7 +481,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
         this.session.end(this.log.commitNumber);
         // The store runs its own checkpoint first, because that one is recorded in the high-water
         // mark file. The pragma then only truncates SQLite's WAL.
-        this.database.checkpoint(0);
+        this.database.checkpointer.run();
         this.database.connection.pragma('wal_checkpoint(TRUNCATE)');
         this.log.remove();
       }, this.options.path);
@@ -471,7 +492,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     if (this.state === 'closed') return;
     this.state = 'closed';
     this.log.close();
-    this.database.connection.close();
+    this.database.close();
     if (this.isCorrupt) this.session.markFileCorrupt(this.durableNumber);
     this.session.close();
   }

@@ -38,7 +38,7 @@ export interface WalCheckpoint extends SqliteWalId {
 
 /** The sizes of SQLite's WAL header and frame header. Each ends with a cumulative checksum. */
 const HEAD_BYTES = 32;
-const PAGE_HEAD_BYTES = 24;
+export const WAL_FRAME_HEAD_BYTES = 24;
 const CHECKSUM_BYTES = 8;
 
 /** Reads a byte range of an open file, or returns `null` if the file is too short. */
@@ -109,15 +109,15 @@ function isTruncatedWal(read: ReadPart, checkpoint: WalCheckpoint): boolean {
 }
 
 function hasPages(read: ReadPart, pageCount: number, pageSize: number, checksum: LogChecksum) {
-  const size = PAGE_HEAD_BYTES + pageSize;
+  const size = WAL_FRAME_HEAD_BYTES + pageSize;
   for (let index = 0; index < pageCount; index++) {
     const page = read(HEAD_BYTES + index * size, size);
     if (page === null) return false;
     // SQLite's checksum covers the first 8 bytes of the frame header and then the page. It skips
     // the frame's salt, which repeats that of the WAL header.
     checksum.add(page.subarray(0, 8));
-    checksum.add(page.subarray(PAGE_HEAD_BYTES));
-    if (!checksum.isAt(page, PAGE_HEAD_BYTES - CHECKSUM_BYTES)) return false;
+    checksum.add(page.subarray(WAL_FRAME_HEAD_BYTES));
+    if (!checksum.isAt(page, WAL_FRAME_HEAD_BYTES - CHECKSUM_BYTES)) return false;
   }
   return true;
 }

@@ -13,10 +13,11 @@ import { codeOf } from '../../lib/core/errors.ts';
 import type { HighWaterMark } from '../../lib/core/store/opening.ts';
 import { copyChangingFile } from '../system/copy-file.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
-import { blocksSuffix, contentSuffixes, logSuffixes } from '../wal/file-names.ts';
+import { blocksSuffix, contentSuffixes, logSuffixes, pinnedWalSuffix } from '../wal/file-names.ts';
 import { ROW_HEAD_BYTES } from '../wal/log-file.ts';
 import { holdStoreFiles } from '../wal/replication-slots.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
+import { needsPinnedWal } from './pinned-wal.ts';
 import { readPart, type WalCheckpoint } from './sqlite-wal.ts';
 
 /** The maximum number of attempts to copy a store that keeps changing. */
@@ -93,7 +94,8 @@ async function copyOnce(
   const hasMark = (await copyFile(source.markPath, target.markPath)) !== null;
   const sizes = new Map<string, number>();
   for (const suffix of suffixes) {
-    const size = await copyFile(source.storePath + suffix, target.storePath + suffix);
+    const from = suffix === '-wal' && needsPinnedWal(source.storePath) ? pinnedWalSuffix : suffix;
+    const size = await copyFile(source.storePath + from, target.storePath + suffix);
     if (size !== null) sizes.set(suffix, size);
   }
   const isConsistent = stateOf(source.storePath) === state;

@@ -19,6 +19,7 @@ import { renameFile } from '../system/rename-file.ts';
 import { createPrivateFile, syncDirectory, syncFile } from '../system/sync-files.ts';
 import { companionSuffixes } from '../wal/file-names.ts';
 import type { NodeStoreOptions } from './node-store.ts';
+import { restorePinnedWal } from './pinned-wal.ts';
 import { readPart, removeTruncatedWal, type WalCheckpoint } from './sqlite-wal.ts';
 import { CorruptFileError, isCorruption, openingError, sqliteCodeOf } from './store-errors.ts';
 import { createTables, findTableProblem, formatOf, STORE_FORMAT_VERSION } from './store-format.ts';
@@ -38,7 +39,7 @@ export const PAGE_SIZE = 8192;
 const CACHE_KIB = 16 * 1024;
 
 /** The size to which SQLite truncates its WAL after a backup or a large record has made it grow. */
-const WAL_BYTES_KEPT = 16 * 1024 * 1024;
+export const WAL_BYTES_KEPT = 16 * 1024 * 1024;
 
 /**
  * How long to wait for the lock of another connection. Only a thread that is exiting should still
@@ -172,6 +173,7 @@ export function openStoreFile(
   checkHeader(file);
   let database: Database.Database | null = null;
   try {
+    restorePinnedWal(file);
     const lacksPages = removeTruncatedWal(file, checkpoint);
     database = new Database(file, { fileMustExist: true, timeout: BUSY_TIMEOUT_MS });
     // The locking mode must be exclusive before the first access. Only then does SQLite keep its

@@ -129,7 +129,7 @@ export class StoreSession {
       this.claimFile();
       // The checkpoint rewrites the pages that the previous session may have failed to write or
       // fsync.
-      if (isSuspect) this.database.checkpoint(0);
+      if (isSuspect) this.database.checkpointer.run();
       this.hasWritten = true;
     } catch (error) {
       // A failed fsync is normally fatal, because acknowledged data may be lost. A store that was
@@ -158,7 +158,7 @@ export class StoreSession {
       // The directory entries of the store's files must be durable before the high-water mark is.
       // Otherwise a power loss could leave only the mark, and the store would be reported as lost.
       syncDirectory(dirname(this.options.path));
-      this.database.beginLog();
+      this.database.checkpointer.beginWal();
       this.syncMark(commitNumber);
       return;
     }

@@ -64,11 +64,15 @@ export function syncDirectory(directory: string): void {
 }
 
 /**
- * Ignores EINVAL, which means that the file system cannot fsync directories. Any other error may
- * mean lost data.
+ * Returns true for EINVAL, which means that the file system cannot fsync directories. Any other error
+ * may mean lost data.
  */
+export function isUnsupportedSync(error: unknown): boolean {
+  return codeOf(error) === 'EINVAL';
+}
+
 function ignoreUnsupported(error: unknown): void {
-  if (codeOf(error) !== 'EINVAL') throw error;
+  if (!isUnsupportedSync(error)) throw error;
 }
 
 /** Fsyncs the content of a file, if the file exists. */

@@ -8,6 +8,9 @@ export const logSuffixes = ['-log0', '-log1'] as const;
 /** The suffix of the block file, which only stores of format 5 have (`workers/store/legacy/`). */
 export const blocksSuffix = '-blocks';
 
+/** The suffix of a second link to SQLite's WAL during a checkpoint (`workers/store/pinned-wal.ts`). */
+export const pinnedWalSuffix = '-wal-pinned';
+
 /** The suffixes of the files that hold flushed data, in the order in which they must be copied. */
 export const tableSuffixes = ['', '-wal', blocksSuffix] as const;
 
@@ -20,6 +23,7 @@ export const contentSuffixes = [...tableSuffixes, ...logSuffixes] as const;
  */
 export const companionSuffixes = [
   '-wal',
+  pinnedWalSuffix,
   '-shm',
   '-journal',
   blocksSuffix,

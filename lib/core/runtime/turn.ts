@@ -104,6 +104,10 @@ export class TurnRunner {
     assert(!this.cells.has(cell.self), 'address is taken');
     this.cells.set(cell.self, cell);
     cell.store.onDurable = (error) => this.onDurable(cell, error);
+    cell.store.workInBackground?.(() => {
+      cell.hasStoreWork = true;
+      this.environment.onReleased();
+    });
   }
 
   remove(address: ActorAddress): void {
@@ -191,8 +195,9 @@ export class TurnRunner {
   get dueMs(): number {
     let dueMs = Number.POSITIVE_INFINITY;
     if (this.isAwaitingFsync) return dueMs;
-    for (const { state, timers, fsyncDueMs } of this.cells.values()) {
-      if (state === 'running') dueMs = Math.min(dueMs, timers.dueMs, fsyncDueMs);
+    for (const { state, store, timers, fsyncDueMs } of this.cells.values()) {
+      if (state !== 'running') continue;
+      dueMs = Math.min(dueMs, fsyncDueMs, store.isStalled ? dueMs : timers.dueMs);
     }
     return dueMs;
   }
@@ -309,7 +314,8 @@ export class TurnRunner {
   private maintain(cell: NodeCell): void {
     const countMax = Math.floor(this.limits.maintainCountMax * cell.backgroundShare);
     try {
-      cell.hasStoreWork = cell.store.maintain(Math.max(1, countMax));
+      cell.hasStoreWork = false;
+      if (cell.store.maintain(Math.max(1, countMax))) cell.hasStoreWork = true;
     } catch (error) {
       this.fail(cell, error);
     }
@@ -370,8 +376,10 @@ function requestFsync(cell: NodeCell): void {
  * Returns true if the node has not started yet, has a due timer, or has a message that it can
  * handle now.
  */
-function hasInput({ hasStarted, isWaiting, timers, mailbox }: NodeCell, nowMs: number): boolean {
-  return !hasStarted || timers.dueMs <= nowMs || mailbox.next(isWaiting) !== null;
+function hasInput(cell: NodeCell, nowMs: number): boolean {
+  const { hasStarted, isWaiting, timers, mailbox, store } = cell;
+  if (!hasStarted) return true;
+  return (timers.dueMs <= nowMs || mailbox.next(isWaiting) !== null) && store.isStalled !== true;
 }
 
 /**

@@ -176,6 +176,15 @@ export interface PartitionStore extends RecordSpace {
   maintain(recordCountMax: number): boolean;
 
   /**
+   * Lets background work continue without blocking on fsyncs. From now on, the runtime must call
+   * {@link maintain} after each call of `onWork`, and must respect {@link isStalled}.
+   */
+  workInBackground?(onWork: () => void): void;
+
+  /** True while the node must not write, because background work has fallen behind (backpressure). */
+  readonly isStalled?: boolean;
+
+  /**
    * Records that the node may acknowledge commits before they are durable from now on. After a
    * power loss, the store is then treated as possibly missing its last commits.
    *

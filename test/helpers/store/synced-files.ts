@@ -265,9 +265,19 @@ Database.prototype.exec = function (sql) {
   return this;
 };
 
+/** True if the WAL has pages and all were copied, in which case closing fsyncs nothing. */
+function isCheckpointed(database: Database.Database): boolean {
+  if (database.inTransaction) return false;
+  const row = getRow.call(prepare.call(database, 'PRAGMA wal_checkpoint(NOOP)'));
+  const { log, checkpointed } = row as { log: number; checkpointed: number };
+  return log > 0 && log === checkpointed;
+}
+
 /** Closing the last connection checkpoints the WAL into the database and deletes the WAL. */
 Database.prototype.close = function () {
-  const isSynced = this.open && !this.memory && !this.readonly && synchronousOf(this) >= NORMAL;
+  const mayWrite = watched.size > 0 && this.open && !this.memory && !this.readonly;
+  const isSynced = mayWrite && synchronousOf(this) >= NORMAL && !isCheckpointed(this);
+  if (isSynced) syncedByName(`${this.name}-wal`);
   close.call(this);
   for (const files of watched) files.forgetMissing();
   if (isSynced) syncedByName(this.name);

@@ -298,23 +298,31 @@ for (const [title, disappear] of Object.entries(disappearances)) {
   });
 }
 
-test.serial("a failed background fsync of SQLite's WAL fails the store", async (t) => {
-  const { file, open } = createFile(t, {
-    limits: { bufferCountMax: 1000, bufferBytesMax: 2 ** 24 },
+for (const suffix of ['', '-wal']) {
+  const title = `a failed background fsync of a.db${suffix} fails the store, and loses nothing`;
+  test.serial.skipIf(process.platform === 'win32')(title, async (t) => {
+    const { file, open } = createFile(t, {
+      limits: { bufferCountMax: 1000, bufferBytesMax: 2 ** 24 },
+    });
+    const store = open();
+    store.workInBackground!(() => {});
+    for (let index = 0; index < 1000; index++)
+      store.put(p0, keyOf(`${index}`), new Uint8Array(4000));
+    store.commit();
+    await untilDurable(store);
+    const flush = async () => {
+      while (store.stats().bufferedCount > 0) {
+        store.maintain(100);
+        await new Promise((resolve) => setImmediate(resolve));
+      }
+    };
+    await whileFailing('fdatasync', file + suffix, 'ENOSPC', async () => {
+      await t.throwsAsync(flush, { code: 'RINGLET_STORE_FAILED' });
+    });
+    store.discard();
+    t.true(fs.existsSync(`${file}-wal-pinned`));
+    const reopened = open();
+    t.is(reopened.entries(p0, null, 2000).length, 1000);
+    reopened.close();
   });
-  const store = open();
-  for (let index = 0; index < 1000; index++) store.put(p0, keyOf(`${index}`), new Uint8Array(4000));
-  store.commit();
-  await untilDurable(store);
-  const flushWhileBusy = async () => {
-    while (store.stats().bufferedCount > 0) {
-      store.get(p0, keyOf('0'));
-      store.maintain(1);
-      await new Promise((resolve) => setImmediate(resolve));
-    }
-  };
-  await whileFailing('fdatasync', `${file}-wal`, 'ENOSPC', async () => {
-    await t.throwsAsync(flushWhileBusy, { code: 'RINGLET_STORE_FAILED' });
-  });
-  store.discard();
-});
+}

@@ -17,9 +17,9 @@ import type { StoreProgress } from '../../transport/thread-messages.ts';
 import { blocksSuffix } from '../../wal/file-names.ts';
 import { hasLegacyWal, readWal, replay } from '../../wal/wal-replay.ts';
 import { WriteAheadLog } from '../../wal/write-ahead-log.ts';
+import { Checkpointer } from '../checkpointer.ts';
 import { HighWaterMarkFile } from '../high-water-mark.ts';
 import type { NodeStoreOptions } from '../node-store.ts';
-import { StoreDatabase } from '../store-database.ts';
 import {
   CorruptFileError,
   isCorruption,
@@ -88,7 +88,7 @@ function* replaceFile(
   try {
     const { changes, writtenNumber } = recoverLog(options, old, mark);
     yield { migratedBytes: 0, totalBytes };
-    new StoreDatabase(old.database, mark).checkpoint(0);
+    new Checkpointer(old.database, mark).run();
     file.create({ ...old.meta, writtenNumber }, options.diskPagesMax?.());
     for (const steps of [
       file.write(reader.records()),

@@ -1,0 +1,117 @@
+/** Background checkpoints with a power loss or an implicit close at each step. */
+import fs from 'node:fs';
+import path from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import test, { type ExecutionContext } from 'ava';
+import Database from 'better-sqlite3';
+import { checkNodeLinks } from '../../../workers/directory/directory-names.ts';
+import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
+import type { StoreDatabase } from '../../../workers/store/store-database.ts';
+import { churn, createChurnFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
+import { storeOptions, temporaryFolder } from '../../helpers/store/store-fixture.ts';
+import { type FolderImage, SyncedFiles, writeImage } from '../../helpers/store/synced-files.ts';
+
+const posixTest = test.serial.skipIf(process.platform === 'win32');
+
+const databaseOf = (store: NodeStore) => (store as unknown as { database: StoreDatabase }).database;
+
+function openWatched(t: ExecutionContext) {
+  const { file, open } = createChurnFile(t, { durability: 'full' });
+  const files = new SyncedFiles(t, path.dirname(file));
+  const store = open();
+  store.workInBackground!(() => {});
+  t.teardown(() => store.discard());
+  return { file, files, store, open };
+}
+
+/** Writes as a node would, and yields whenever a checkpoint has started an fsync. */
+async function* checkpointSteps(store: NodeStore): AsyncGenerator<void> {
+  const { checkpointer } = databaseOf(store);
+  while (store.commitNumber < 2 * ROUND_COMMITS) {
+    if (!store.isStalled) churn(store, 1, false);
+    store.maintain(1000);
+    if (checkpointer.isWaiting) yield;
+    while (checkpointer.isWaiting) await setImmediate();
+  }
+}
+
+function assertRecovers(t: ExecutionContext, image: FolderImage, commitNumber: number): void {
+  const folder = path.join(temporaryFolder(t), 'image');
+  // The SQLite file is written first, because a pinned WAL must not be older than it.
+  writeImage(new Map([...image].sort(([a], [b]) => a.length - b.length)), folder);
+  const store = openNodeStore(storeOptions(path.join(folder, 'a.db'), { bootId: 'boot-2' }));
+  t.teardown(() => store.discard());
+  t.is(store.openReport.status, 'recovered');
+  t.is(store.commitNumber, commitNumber);
+  t.true(isChurned(store));
+}
+
+posixTest('a power loss at any step of a background checkpoint loses no commit', async (t) => {
+  const { files, store } = openWatched(t);
+  let stepCount = 0;
+  for await (const _ of checkpointSteps(store)) {
+    stepCount++;
+    for (const unsynced of ['nothing', 'a.db', 'a.db-wal']) {
+      assertRecovers(
+        t,
+        files.image((name) => name === unsynced),
+        store.commitNumber,
+      );
+    }
+  }
+  t.true(stepCount > 20);
+});
+
+posixTest(
+  'a power loss after a thread has exited during a checkpoint loses no commit',
+  async (t) => {
+    for (let stepCount = 17; stepCount <= 20; stepCount++) {
+      const { files, store } = openWatched(t);
+      let left = stepCount;
+      for await (const _ of checkpointSteps(store)) if (--left === 0) break;
+      databaseOf(store).connection.close();
+      assertRecovers(t, files.image(), store.commitNumber);
+    }
+  },
+);
+
+posixTest('a pinned WAL is ignored after another program has rebuilt the file', async (t) => {
+  const { file, store, open } = openWatched(t);
+  let left = 19;
+  for await (const _ of checkpointSteps(store)) if (--left === 0) break;
+  databaseOf(store).connection.close();
+  while (fs.statSync(file).mtimeMs <= fs.statSync(`${file}-wal-pinned`).ctimeMs) {
+    new Database(file).exec('CREATE TABLE IF NOT EXISTS own (x); VACUUM').close();
+  }
+  const reopened = open();
+  t.true(isChurned(reopened));
+  t.deepEqual(databaseOf(reopened).connection.prepare('SELECT * FROM own').all(), []);
+  reopened.close();
+});
+
+posixTest('the pinned WAL is the only hard link that a data directory accepts', async (t) => {
+  const { file, store } = openWatched(t);
+  await checkpointSteps(store).next();
+  t.is(fs.statSync(`${file}-wal`).nlink, 2);
+  t.notThrows(() => checkNodeLinks(path.dirname(file), ['a']));
+  fs.linkSync(`${file}-wal`, `${file}-elsewhere`);
+  t.throws(() => checkNodeLinks(path.dirname(file), ['a']), { code: 'RINGLET_DATADIR_LINK' });
+});
+
+posixTest(
+  'a new incarnation and a clean close complete the running checkpoint first',
+  async (t) => {
+    const { file, store, open } = openWatched(t);
+    let count = 0;
+    for await (const _ of checkpointSteps(store)) {
+      if (++count % 3 === 0) store.renewIncarnation(count);
+      if (count === 14) break;
+    }
+    store.close();
+    t.false(fs.existsSync(`${file}-wal-pinned`));
+    const reopened = open();
+    t.is(reopened.incarnation, 12);
+    t.true(isChurned(reopened));
+    reopened.close();
+  },
+);

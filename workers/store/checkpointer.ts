@@ -1,0 +1,221 @@
+/**
+ * Runs the checkpoints of a store. A checkpoint copies SQLite's own WAL (the `-wal` file) into the
+ * database file, and makes all earlier transactions durable.
+ *
+ * SQLite would block the thread for three fsyncs. A background checkpoint therefore disables them,
+ * and runs the same fsyncs in the same order on other threads:
+ *
+ * 1. Pin the WAL (`pinned-wal.ts`), and fsync it.
+ * 2. Let SQLite copy the pages, and fsync the database file.
+ * 3. Restart the WAL with a single page, fsync its new header, and unpin it.
+ *
+ * SQLite itself cannot run on another thread. A second connection needs either a memory-mapped `-shm`
+ * file, with which a failing disk crashes the process, or URI file names for the whole process.
+ *
+ * While another process is copying the database file, a checkpoint only fsyncs the WAL. That is
+ * equally durable, and leaves the file unchanged.
+ *
+ * Invariant: no transaction runs during a background checkpoint. Reads continue.
+ */
+import { dirname } from 'node:path';
+import type Database from 'better-sqlite3';
+import { syncDirectory, syncFile } from '../system/sync-files.ts';
+import { syncFailure } from '../wal/write-ahead-log.ts';
+import { BackgroundFsync } from './background-fsync.ts';
+import type { HighWaterMarkFile } from './high-water-mark.ts';
+import { pinWal, unpinWal } from './pinned-wal.ts';
+import { readSqliteWalId, WAL_FRAME_HEAD_BYTES } from './sqlite-wal.ts';
+import { tryWrite } from './store-errors.ts';
+import { PAGE_SIZE, WAL_BYTES_KEPT } from './store-file.ts';
+
+export interface CheckpointRequest {
+  /** Returns true if a WAL of this size must be retained because another process is copying the file. */
+  isHeld(pageCount: number): boolean;
+  /** Called when all earlier transactions are durable. */
+  onDurable(): void;
+}
+
+/** Each step ends with an fsync, which must complete before the next step. */
+type Steps = Generator<BackgroundFsync, void>;
+
+export class Checkpointer {
+  /** Called when {@link advance} can continue. Without it, all checkpoints block the thread. */
+  onReady: (() => void) | null = null;
+  private readonly connection: Database.Database;
+  private readonly markFile: HighWaterMarkFile;
+  private readonly measureWal: Database.Statement<
+    [],
+    [busy: number, pages: number, copied: number]
+  >;
+  /** The number of WAL pages that the last checkpoint has left, all of which are durable. */
+  private durablePages = 0;
+  private areNamesSynced = false;
+  private running: { readonly steps: Steps; readonly fsync: BackgroundFsync } | null = null;
+  /** These stay open, because closing a descriptor of the database file releases SQLite's lock. */
+  private readonly fsyncs = new Map<string, BackgroundFsync>();
+
+  constructor(connection: Database.Database, markFile: HighWaterMarkFile) {
+    this.connection = connection;
+    this.markFile = markFile;
+    this.measureWal = connection
+      .prepare<[], [number, number, number]>('PRAGMA wal_checkpoint(NOOP)')
+      .raw();
+  }
+
+  get isRunning(): boolean {
+    return this.running !== null;
+  }
+
+  /** True while a background checkpoint is waiting for the disk. */
+  get isWaiting(): boolean {
+    return this.running?.fsync.isPending ?? false;
+  }
+
+  /** Returns the number of pages that were written to the WAL since the last checkpoint. */
+  countNewPages(): number {
+    const [, pageCount, copiedCount] = this.measureWal.get()!;
+    return pageCount - copiedCount - this.durablePages;
+  }
+
+  /** Runs a complete checkpoint, and blocks the thread meanwhile. */
+  run(request?: CheckpointRequest): void {
+    this.finish();
+    if (this.holdWal(request)) this.syncWal();
+    else this.copyPages()();
+    request?.onDurable();
+  }
+
+  /** Starts a background checkpoint, or runs a blocking one if that is not possible. */
+  start(request: CheckpointRequest): void {
+    if (this.onReady !== null && pinWal(this.connection.name)) this.step(this.stepsOf(request));
+    else this.run(request);
+  }
+
+  /** Runs the next step of the background checkpoint. It blocks if {@link isWaiting} is true. */
+  advance(): void {
+    const { steps, fsync } = this.running!;
+    fsync.wait();
+    this.step(steps);
+  }
+
+  /** Completes any background checkpoint, and blocks the thread meanwhile. */
+  finish(): void {
+    while (this.isRunning) this.advance();
+  }
+
+  private step(steps: Steps): void {
+    this.running = null;
+    const { done, value: fsync } = steps.next();
+    if (done) return;
+    this.running = { steps, fsync };
+    fsync.start(() => this.onReady?.());
+  }
+
+  private *stepsOf(request: CheckpointRequest): Steps {
+    const { name } = this.connection;
+    const wal = this.fsyncOf(`${name}-wal`, 'file');
+    const file = this.fsyncOf(name, 'file');
+    yield wal;
+    yield this.fsyncOf(dirname(name), 'directory');
+    request.onDurable();
+    if (this.holdWal(request)) return unpinWal(name);
+
+    const walBytes = (this.measureWal.get()![1] + 1) * (PAGE_SIZE + WAL_FRAME_HEAD_BYTES);
+    let recordDone: () => void;
+    try {
+      recordDone = this.withoutFsync(() => this.copyPages());
+    } catch (error) {
+      // SQLite keeps the WAL of a failed checkpoint, and copies all of its pages again next time.
+      unpinWal(name);
+      throw error;
+    }
+    yield file;
+    recordDone();
+
+    // A restart would shorten such a WAL, and a power loss could then leave only its older pages.
+    if (walBytes > WAL_BYTES_KEPT) {
+      this.withoutFsync(() => this.connection.pragma('wal_checkpoint(TRUNCATE)'));
+      yield wal;
+    }
+    const isWritten = tryWrite(() => this.beginWal(), name);
+    this.durablePages = Number(isWritten);
+    yield wal;
+    unpinWal(name);
+  }
+
+  private fsyncOf(path: string, kind: 'file' | 'directory'): BackgroundFsync {
+    if (!this.fsyncs.has(path)) this.fsyncs.set(path, new BackgroundFsync(path, kind));
+    return this.fsyncs.get(path)!;
+  }
+
+  /** Returns true if the pages must stay in the WAL for now, which the caller then fsyncs. */
+  private holdWal(request: CheckpointRequest | undefined): boolean {
+    const [, pageCount, copiedCount] = this.measureWal.get()!;
+    // SQLite restarts a WAL that is fully checkpointed, so such a WAL cannot be retained.
+    const isHeld = copiedCount < pageCount && request?.isHeld(pageCount) === true;
+    this.durablePages = isHeld ? pageCount : 0;
+    return isHeld;
+  }
+
+  /**
+   * Copies the WAL into the database file, and records that for the next open (`sqlite-wal.ts`).
+   *
+   * @returns a function that records the completion, once the file is durable
+   */
+  private copyPages(): () => void {
+    const id = readSqliteWalId(this.connection.name);
+    const [, pageCount] = this.measureWal.get()!;
+    // On a full disk the previous record stays, which never makes an intact WAL look truncated.
+    const record = (isDone: boolean) => {
+      if (id !== null)
+        tryWrite(() => this.markFile.writeWalCheckpoint({ ...id, pageCount, isDone }));
+    };
+    record(false);
+    const [{ checkpointed }] = this.connection.pragma('wal_checkpoint(PASSIVE)') as [
+      { readonly checkpointed: number },
+    ];
+    return () => record(checkpointed === pageCount);
+  }
+
+  /**
+   * Writes the first page of a new or checkpointed WAL, without an fsync. After a power loss, the
+   * previous pages are then either all valid or all invalid. A checkpointed WAL must be fsynced
+   * before it gets a second page.
+   *
+   * This also speeds up reads: while the WAL is empty, SQLite checks the file size on every read.
+   */
+  beginWal(): void {
+    const { connection } = this;
+    const version = connection.pragma('user_version', { simple: true });
+    // Unlike other statements, this pragma writes its page even if the value does not change.
+    this.withoutFsync(() => connection.exec(`PRAGMA user_version=${version}`));
+  }
+
+  private withoutFsync<T>(work: () => T): T {
+    this.connection.exec('PRAGMA synchronous=OFF');
+    try {
+      return work();
+    } finally {
+      this.connection.exec('PRAGMA synchronous=NORMAL');
+    }
+  }
+
+  /** Makes all transactions durable. It writes no page, so it also works on a full disk. */
+  syncWal(): void {
+    const { name } = this.connection;
+    try {
+      syncFile(`${name}-wal`);
+      if (!this.areNamesSynced) syncDirectory(dirname(name));
+    } catch (error) {
+      throw syncFailure(error);
+    }
+    this.areNamesSynced = true;
+  }
+
+  /** Abandons any background checkpoint. Call this after the connection has closed. */
+  close(): void {
+    this.running = null;
+    for (const fsync of this.fsyncs.values()) fsync.close();
+    this.fsyncs.clear();
+  }
+}
