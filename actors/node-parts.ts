@@ -33,6 +33,7 @@ import { OwnRecords } from './replica/own-records.ts';
 import { PageReader } from './replica/page-reader.ts';
 import { PartitionMetadata } from './replica/partition-metadata.ts';
 import { PeerMonitor } from './replica/peer-monitor.ts';
+import { PendingWrites } from './replica/pending-writes.ts';
 import { RangeTrees } from './replica/range-trees.ts';
 import { type NodeMemory, ReadCachePublisher } from './replica/read-cache-publisher.ts';
 import { RecordCount } from './replica/record-count.ts';
@@ -176,6 +177,7 @@ export class NodeParts {
     this.readRepair = new ReadRepair(replica);
     this.coordinator = new Coordinator({
       self,
+      pending: parts.pending,
       ring,
       replica,
       metadata,
@@ -248,6 +250,7 @@ export class NodeParts {
       onViewChanged: this.onRingChanged,
     });
     this.server = new ReplicaServer({
+      pending: parts.pending,
       ring,
       replica,
       hints,
@@ -333,9 +336,17 @@ export function createReplicaParts(
   const { n: replicationFactor } = config.replication;
   const { gate = null, copies = null } = memory ?? {};
   const readCache = gate && copies && new ReadCachePublisher({ self, store, gate, copies });
-  const metadata = new PartitionMetadata({ self, store, ring, partitionCount, loss: options.loss });
+  const pending = new PendingWrites(store);
+  const metadata = new PartitionMetadata({
+    self,
+    store,
+    pending,
+    ring,
+    partitionCount,
+    loss: options.loss,
+  });
   const floor = new DotFloor(self, store);
-  const hints = new HintTable({ hints: store.hints, metadata, floor, limits, readCache });
+  const hints = new HintTable({ hints: store.hints, pending, metadata, floor, limits, readCache });
   const trees = new RangeTrees({ self, ring, replicationFactor });
   const count = new RecordCount({ store, trees, partitionCount });
   const search = new TombstoneSearch({
@@ -351,6 +362,7 @@ export function createReplicaParts(
   const { siblingCountMax } = limits;
   const deletedRanges = new DeletedRanges(store.outlines);
   const records = new OwnRecords({
+    pending,
     store,
     copies,
     trees,
@@ -373,6 +385,7 @@ export function createReplicaParts(
     clockSkewMsMax: CLOCK_SKEW_MS_MAX,
   });
   return {
+    pending,
     readCache,
     metadata,
     floor,

@@ -28,6 +28,7 @@ import {
 } from '../../lib/core/store/partition-store.ts';
 import type { DotFloor } from './dot-floor.ts';
 import type { PartitionMetadata } from './partition-metadata.ts';
+import type { PendingWrites } from './pending-writes.ts';
 import type { ReadCachePublisher } from './read-cache-publisher.ts';
 
 /** A record and the replica nodes that are missing it. */
@@ -46,6 +47,7 @@ export interface HintEntry {
 interface HintTableOptions {
   readonly hints: RecordSpace;
   readonly metadata: PartitionMetadata;
+  readonly pending: Pick<PendingWrites, 'onChange'>;
   readonly floor: DotFloor;
   readonly limits: Pick<Limits, 'hintCountMax' | 'hintBytesMax'>;
   /** The read cache, which is disabled while any hint exists, or `null` if the node has none. */
@@ -276,6 +278,7 @@ export class HintTable {
     if (this.get(partition, key) !== CORRUPT) return true;
     context.probe.sometimes('hints: one is given up', true);
     if (!this.options.floor.retireIncarnation() || !this.hints.remove(partition, key)) return false;
+    this.options.pending.onChange(key);
     this.account(partition, key, null);
     this.markDropped(partition);
     return true;
@@ -319,6 +322,7 @@ export class HintTable {
   private remove(partition: PartitionId, key: RecordKey, { record, targets }: Hint): boolean {
     if (!this.options.floor.raise(partition, decodeVersionSet(record))) return false;
     if (!this.hints.remove(partition, key)) return false;
+    this.options.pending.onChange(key);
     this.countTargets(targets, -1);
     this.account(partition, key, null);
     return true;
@@ -326,6 +330,7 @@ export class HintTable {
 
   private write(partition: PartitionId, key: RecordKey, stored: Uint8Array): boolean {
     if (!this.hints.put(partition, key, stored)) return false;
+    this.options.pending.onChange(key);
     this.account(partition, key, stored);
     return true;
   }

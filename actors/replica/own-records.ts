@@ -1,7 +1,7 @@
 /**
  * The single write path for a node's own records, as opposed to hints. It keeps all derived state
- * up to date: the read cache, the Merkle trees, the record count, the deleted ranges for scans, and
- * the candidates for tombstone garbage collection.
+ * up to date: the read cache, the pending writes, the Merkle trees, the record count, the deleted
+ * ranges for scans, and the candidates for tombstone garbage collection.
  *
  * Invariant: the node's own records change only here, so all derived state matches the store at the
  * end of each turn.
@@ -14,6 +14,7 @@ import type {
   StoredRecord,
 } from '../../lib/core/store/partition-store.ts';
 import type { DeletedRanges } from './deleted-ranges.ts';
+import type { PendingWrites } from './pending-writes.ts';
 import type { RangeTrees } from './range-trees.ts';
 import type { RecordCount } from './record-count.ts';
 import type { TombstoneSearch } from './tombstone-search.ts';
@@ -22,6 +23,7 @@ interface OwnRecordsOptions {
   readonly store: Pick<PartitionStore, 'put' | 'remove' | 'commitNumber'>;
   /** The shared-memory read cache, or `null` if the node has none. */
   readonly copies: Pick<ReadCache, 'invalidate'> | null;
+  readonly pending: Pick<PendingWrites, 'onChange'>;
   readonly trees: Pick<RangeTrees, 'onChange'>;
   readonly count: Pick<RecordCount, 'onChange'>;
   readonly search: Pick<TombstoneSearch, 'onChange'>;
@@ -49,12 +51,13 @@ export class OwnRecords {
     after: Uint8Array | null,
     complete?: RecordSummary,
   ): boolean {
-    const { store, copies, trees, count, search, deletedRanges } = this.options;
+    const { store, copies, pending, trees, count, search, deletedRanges } = this.options;
     const isDone = after === null ? store.remove(partition, key) : store.put(partition, key, after);
     if (!isDone) return false;
     // The cached record is invalidated now, so that no client reads it after the write is
     // acknowledged.
     if (copies !== null) copies.invalidate(partition, key, store.commitNumber);
+    pending.onChange(key);
     trees.onChange(partition, key, before, after, complete);
     count.onChange(before, after, complete);
     if (after === null) return true;

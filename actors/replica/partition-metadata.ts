@@ -37,6 +37,7 @@ import {
   type PartitionStore,
   type RecordSpace,
 } from '../../lib/core/store/partition-store.ts';
+import type { PendingWrites } from './pending-writes.ts';
 
 /** The reason why a partition needs anti-entropy with its other replica nodes. */
 type SyncReason = 'behind' | 'missed';
@@ -64,6 +65,7 @@ const PRESENT = new Uint8Array([1]);
 interface PartitionMetadataOptions {
   readonly self: ActorAddress;
   readonly store: PartitionStore;
+  readonly pending: Pick<PendingWrites, 'onEpoch'>;
   readonly ring: Pick<RingView, 'firstFactor'>;
   readonly partitionCount: number;
   /** The kind of data loss that the store may have had since it was last open. */
@@ -189,6 +191,7 @@ export class PartitionMetadata {
     if (epoch <= this.epochOf(partition)) return true;
     if (!this.metadata.put(partition, EPOCH, bytesOf(epoch))) return false;
     this.epochs.set(partition, epoch);
+    this.options.pending.onEpoch(partition);
     return true;
   }
 

@@ -29,6 +29,7 @@ import type { HintTable } from '../replica/hint-table.ts';
 import type { MemberProgress } from '../replica/member-progress.ts';
 import type { PageReader } from '../replica/page-reader.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
+import type { PendingWrites } from '../replica/pending-writes.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Gossip } from '../ring/gossip.ts';
 
@@ -41,6 +42,7 @@ const REPLY_BYTES_MAX = 256 * 1024;
 interface ReplicaServerOptions {
   readonly ring: RingView;
   readonly replica: Replica;
+  readonly pending: PendingWrites;
   readonly hints: HintTable;
   readonly metadata: PartitionMetadata;
   readonly pages: PageReader;
@@ -61,7 +63,7 @@ export class ReplicaServer {
   }
 
   onReplicaGet(context: Context, source: ActorAddress, message: ReplicaGet): void {
-    const { ownLoad } = this.options;
+    const { ownLoad, pending } = this.options;
     const { requestId, ringEpoch, questions } = message;
     ownLoad.add(context.nowMs, questions.length * REPLICA_WORK);
     if (this.hasMoved(context, source, ringEpoch)) {
@@ -73,19 +75,25 @@ export class ReplicaServer {
     let answers: ReplicaReadResult[] = [];
     let bytes = 0;
     const bytesMax = context.probe.buggify('node: answer reads one by one') ? 1 : REPLY_BYTES_MAX;
+    let awaited = 0;
     for (const question of questions) {
-      if (bytes >= bytesMax) {
+      const answer = this.read(context, question);
+      const commitNumber = pending.awaitedCommit(question.partition, question.key);
+      // The reply is also split so that no result waits for the fsync of another key.
+      if (bytes >= bytesMax || (commitNumber !== awaited && answers.length > 0)) {
         context.probe.sometimes('node: answers to reads take several messages', true);
-        context.send(source, replicaGetReply({ requestId, status: 'read', load, first, answers }));
+        const reply = replicaGetReply({ requestId, status: 'read', load, first, answers });
+        context.send(source, reply, awaited);
         first += answers.length;
         answers = [];
         bytes = 0;
       }
-      const answer = this.read(context, question);
+      awaited = commitNumber;
       answers.push(answer);
       if (answer.record !== null) bytes += answer.record.length;
     }
-    context.send(source, replicaGetReply({ requestId, status: 'read', load, first, answers }));
+    const reply = replicaGetReply({ requestId, status: 'read', load, first, answers });
+    context.send(source, reply, awaited);
   }
 
   private read(

@@ -9,6 +9,7 @@ import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { MemberProgress } from '../replica/member-progress.ts';
 import type { PageReader } from '../replica/page-reader.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
+import type { PendingWrites } from '../replica/pending-writes.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
 import type { ReadRepair } from './reads/read-repair.ts';
@@ -17,6 +18,7 @@ export interface CoordinatorOptions {
   readonly self: ActorAddress;
   readonly ring: RingView;
   readonly replica: Replica;
+  readonly pending: PendingWrites;
   readonly metadata: PartitionMetadata;
   readonly pages: PageReader;
   readonly readRepair: ReadRepair;

@@ -407,7 +407,7 @@ export class GetCoordinator {
 
   /** Responds to the client. The read then waits for any outstanding replies, for read repair. */
   private finish(context: Context, request: CoordinatedGet, status: GetStatus): void {
-    const { ownLoad, admission } = this.shared;
+    const { ownLoad, admission, pending } = this.shared;
     const { client, message, joined, core, startedMs } = request;
     const record = status === 'found' ? mergedOf(request) : null;
     this.unanswered.remove(request);
@@ -424,10 +424,15 @@ export class GetCoordinator {
       load: ownLoad.report(context.nowMs),
       record,
     });
-    context.send(client, reply);
+    const awaited = pending.awaitedCommit(message.partition, message.key);
+    context.send(client, reply, awaited);
     if (joined !== null) {
       for (const other of joined) {
-        context.send(other.client, clientGetReply({ ...reply, requestId: other.requestId }));
+        context.send(
+          other.client,
+          clientGetReply({ ...reply, requestId: other.requestId }),
+          awaited,
+        );
       }
     }
     admission.onForeground(context.nowMs - startedMs, context.nowMs);

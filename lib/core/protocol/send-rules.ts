@@ -37,3 +37,18 @@ export function isDeferrable(message: Message): boolean {
     kind === MessageKind.DirectPutReply;
   return isReplicaWrite && message.answer === 'late';
 }
+
+/** Returns true if a message belongs to a read, so its recipient must not wait for a larger batch. */
+export function isOfRead(message: Message): boolean {
+  switch (message.kind) {
+    case MessageKind.ClientGet:
+    case MessageKind.ReplicaGet:
+    case MessageKind.ReplicaGetReply:
+      return true;
+    case MessageKind.TracedRequest:
+    case MessageKind.RoutedRequest:
+      return isOfRead(message.request);
+    default:
+      return false;
+  }
+}

@@ -67,8 +67,11 @@ export interface Context {
   /**
    * Queues `message` for `target`. It may be lost, duplicated or reordered, and must not be
    * modified afterward.
+   *
+   * @param commitNumber The last commit that must be durable before the message leaves. By default,
+   * the message waits for everything that the store contains when the handler returns.
    */
-  send(target: ActorAddress, message: Message): void;
+  send(target: ActorAddress, message: Message, commitNumber?: number): void;
   /**
    * Delivers `message` to this actor after `delayMs`. Timers are messages, so they appear in traces
    * and are lost in a crash.

@@ -4,7 +4,8 @@
  *
  * Invariant: a message that the actor sends stays in the outbox until everything that the store
  * contained at that moment is durable. Only messages that guarantee nothing about durability may
- * leave earlier, after the turn's commit.
+ * leave earlier, after the turn's commit. So may the replies to reads, which name the commit that they
+ * depend on.
  */
 import type { ActorAddress } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
@@ -72,11 +73,16 @@ export class NodeCell implements Context {
    * sent.
    */
   readonly outboxCommits: number[] = [];
-  /**
-   * True if a message that a request depends on is waiting in the outbox for an fsync. The thread
-   * runs no turn in the meantime, so incoming messages accumulate into the next batch.
-   */
+  /** The position in the outbox of the running handler's first message. */
+  private handlerStart = 0;
+  /** True if a message that a request depends on is waiting in the outbox for an fsync. */
   awaitsFsync = false;
+  /** The time since which the node has been waiting for its current fsync. */
+  awaitedSinceMs = 0;
+  /** Until this time, the node's disk counts as slow, and no other node waits for its fsyncs. */
+  slowUntilMs = Number.NEGATIVE_INFINITY;
+  /** True if a message of a read has arrived since the mailbox was last empty. */
+  hasRead = false;
   /** The deadline for starting a deferred fsync, which no request is waiting for. */
   fsyncDueMs = Number.POSITIVE_INFINITY;
   /**
@@ -95,21 +101,25 @@ export class NodeCell implements Context {
     this.mailbox = new Mailbox(options.limits);
   }
 
-  send(target: ActorAddress, message: Message): void {
+  send(target: ActorAddress, message: Message, commitNumber = Number.MAX_SAFE_INTEGER): void {
     assert(target !== this.self, 'a node does not send to itself; it schedules');
     this.outboxTargets.push(target);
     this.outboxMessages.push(message);
+    this.outboxCommits.push(commitNumber);
   }
 
   /**
    * Records which commit must be durable before the messages of the handler that just ran are sent.
-   * They depend on everything that the store contains now, but not on later changes in the turn.
+   * At most, they depend on everything that the store contains now, and not on later changes.
    */
   endHandler(): void {
-    const { store, outboxMessages, outboxCommits } = this;
-    if (outboxCommits.length === outboxMessages.length) return;
+    const { store, outboxCommits } = this;
+    if (this.handlerStart === outboxCommits.length) return;
     const commitNumber = store.hasUncommitted ? store.commitNumber + 1 : store.commitNumber;
-    while (outboxCommits.length < outboxMessages.length) outboxCommits.push(commitNumber);
+    for (let index = this.handlerStart; index < outboxCommits.length; index++) {
+      outboxCommits[index] = Math.min(outboxCommits[index]!, commitNumber);
+    }
+    this.handlerStart = outboxCommits.length;
   }
 
   schedule(delayMs: number, message: Message): TimerId {
@@ -132,6 +142,7 @@ export class NodeCell implements Context {
       this.outboxMessages.pop();
       this.outboxCommits.pop();
     }
+    this.handlerStart = heldCount;
     while (this.takenMessages.length > 0) {
       this.takenSources.pop();
       this.takenMessages.pop();

@@ -6,14 +6,16 @@
  * 2. Run the handlers. The messages that they send are buffered in each node's outbox.
  * 3. Commit every store that changed.
  * 4. Send the messages whose commits are durable. The others stay in the outbox until their store's
- *    fsync completes. The fsyncs of all stores run in parallel in the background, and messages that
- *    arrive in the meantime form the next turn's batch. If a commit has no dependent messages, or
- *    only deferred acknowledgments, its fsync is batched with later commits and the next turn does
- *    not wait for it.
+ *    fsync completes. The fsyncs of all stores run in parallel in the background. If a commit has no
+ *    dependent messages, or only deferred acknowledgments, its fsync is batched with later commits.
  * 5. Give each store a time slice for background work.
  *
- * Three kinds of messages do not wait for the turn's fsync:
+ * Larger batches are cheaper, so the next turn waits briefly for these fsyncs while messages
+ * accumulate (the *batch wait*). It never waits for a slow disk, and a node with a read does not wait.
+ *
+ * Four kinds of messages do not wait for the turn's fsync:
  * - Replies that were produced before the turn's first write.
+ * - Replies to reads of keys whose last write is durable.
  * - Requests, which guarantee nothing. These include replica writes, so all replicas fsync in
  *   parallel.
  * - Early acknowledgments, which confirm only that a write is committed (see `maySendBeforeFsync`).
@@ -33,7 +35,7 @@ import {
   rejectionOf,
   withoutRecords,
 } from '../protocol/rejections.ts';
-import { isDeferrable, maySendBeforeFsync } from '../protocol/send-rules.ts';
+import { isDeferrable, isOfRead, maySendBeforeFsync } from '../protocol/send-rules.ts';
 import type { PartitionStore } from '../store/partition-store.ts';
 import type { NodeCell } from './node-cell.ts';
 
@@ -46,10 +48,7 @@ export interface TurnEnvironment {
    * store discarded.
    */
   onCellFailed(cell: NodeCell, error: unknown): void;
-  /**
-   * Called when no node is waiting for an fsync anymore, so the next turn can start, or when
-   * messages were sent between turns.
-   */
+  /** Called when a turn may have new work, or when messages were sent between turns. */
   onReleased(): void;
 }
 
@@ -86,6 +85,16 @@ const FSYNC_DELAY_MS_MAX = 5;
  */
 const CLIENT_FSYNC_DELAY_MS_MAX = 50;
 
+/** The longest batch wait. It covers the fsyncs of a busy local SSD. */
+const BATCH_WAIT_MS_MAX = 2;
+
+/** After an fsync has taken this long, its disk counts as slow for `SLOW_PERIOD_MS`. */
+const SLOW_FSYNC_MS = 20;
+const SLOW_PERIOD_MS = 1000;
+
+/** A node takes no messages while this many wait for its fsync, which bounds its outbox. */
+const HELD_COUNT_MAX = 1024;
+
 export class TurnRunner {
   private readonly environment: TurnEnvironment;
   private readonly limits: TurnLimits;
@@ -94,6 +103,11 @@ export class TurnRunner {
   turnCount = 0;
   /** The total number of messages that turns have handled. */
   messageCount = 0;
+  /** The arrival time of the latest read from a client. */
+  lastReadMs = Number.NEGATIVE_INFINITY;
+  /** The time of the latest turn. */
+  private nowMs = 0;
+  private batchDueMs = 0;
 
   constructor(limits: TurnLimits, environment: TurnEnvironment) {
     this.limits = limits;
@@ -170,6 +184,10 @@ export class TurnRunner {
   ): boolean {
     const cell = this.cells.get(target);
     if (cell === undefined) return false;
+    if (isOfRead(message)) {
+      cell.hasRead = true;
+      if (isClientAddress(source)) this.lastReadMs = nowMs;
+    }
     if (cell.mailbox.offer(source, message, size, nowMs)) return true;
     const rejection = rejectionOf(message, target);
     if (rejection !== null) this.environment.route(target, requesterOf(source, message), rejection);
@@ -180,54 +198,61 @@ export class TurnRunner {
 
   /** Returns true if a turn would have work to do now. */
   hasWork(nowMs: number): boolean {
-    if (this.isAwaitingFsync) return false;
+    const isBatching = this.isBatching(nowMs);
     for (const cell of this.cells.values()) {
-      if (cell.state !== 'running') continue;
-      if (cell.hasStoreWork || cell.fsyncDueMs <= nowMs || hasInput(cell, nowMs)) return true;
+      if (cell.state !== 'running' || (isBatching && !cell.hasRead)) continue;
+      if (cell.fsyncDueMs <= nowMs || hasInput(cell, nowMs)) return true;
+      if (cell.hasStoreWork && !isBatching) return true;
     }
     return false;
   }
 
   /**
-   * The time at which the next timer or deferred fsync of a running node is due. It is Infinity if
-   * there is none, or while a node is waiting for an fsync.
+   * The time at which the batch wait ends, or else at which the next timer or deferred fsync of a
+   * running node is due. It is Infinity if there is none.
    */
   get dueMs(): number {
+    if (this.isBatching(this.nowMs)) return this.batchDueMs;
     let dueMs = Number.POSITIVE_INFINITY;
-    if (this.isAwaitingFsync) return dueMs;
-    for (const { state, store, timers, fsyncDueMs } of this.cells.values()) {
-      if (state !== 'running') continue;
-      dueMs = Math.min(dueMs, fsyncDueMs, store.isStalled ? dueMs : timers.dueMs);
+    for (const cell of this.cells.values()) {
+      if (cell.state !== 'running') continue;
+      dueMs = Math.min(dueMs, cell.fsyncDueMs, isBlocked(cell) ? dueMs : cell.timers.dueMs);
     }
     return dueMs;
   }
 
-  /**
-   * True while a running node's outbox is waiting for an fsync. The next turn starts only after all
-   * such fsyncs complete, because larger batches are cheaper.
-   */
+  /** True while a running node's outbox is waiting for an fsync on a disk that is not slow. */
   get isAwaitingFsync(): boolean {
-    for (const cell of this.cells.values()) {
-      if (cell.awaitsFsync && cell.state === 'running') return true;
+    for (const { awaitsFsync, state, slowUntilMs } of this.cells.values()) {
+      if (awaitsFsync && state === 'running' && slowUntilMs <= this.nowMs) return true;
     }
     return false;
   }
 
+  private isBatching(nowMs: number): boolean {
+    return nowMs < this.batchDueMs && this.isAwaitingFsync;
+  }
+
   /**
-   * Runs one turn for all running nodes that have work, unless a node is waiting for an fsync.
+   * Runs one turn for all running nodes that have work. During the batch wait, only nodes with reads
+   * take part.
    *
    * @param wallMs The host's wall-clock time, to which each node adds its own skew.
    */
   run(nowMs: number, wallMs: number): void {
+    this.nowMs = nowMs;
     const running: NodeCell[] = [];
     for (const cell of this.cells.values()) {
       if (cell.state !== 'running') continue;
       running.push(cell);
+      if (cell.awaitsFsync && nowMs - cell.awaitedSinceMs >= SLOW_FSYNC_MS) {
+        cell.slowUntilMs = nowMs + SLOW_PERIOD_MS;
+      }
       // The outbox may have messages ready to send if the node was paused when its fsync completed.
       if (cell.outboxMessages.length > 0) this.flush(cell);
       if (cell.fsyncDueMs <= nowMs) requestFsync(cell);
     }
-    if (this.isAwaitingFsync) return;
+    const isBatching = this.isBatching(nowMs);
 
     const { turnCountMax } = this.limits;
     const share = Math.floor(turnCountMax / running.length);
@@ -235,8 +260,9 @@ export class TurnRunner {
     const active: NodeCell[] = [];
     let takenCount = 0;
     for (const cell of running) {
-      if (!hasInput(cell, nowMs)) continue;
+      if ((isBatching && !cell.hasRead) || !hasInput(cell, nowMs)) continue;
       active.push(cell);
+      cell.hasStoreWork = true;
       cell.turn++;
       cell.nowMs = nowMs;
       cell.wallMs = wallMs + cell.wallSkewMs;
@@ -254,9 +280,10 @@ export class TurnRunner {
     }
     this.messageCount += takenCount;
     if (takenCount > 0) this.turnCount++;
+    if (isBatching) return;
+    if (active.length > 0) this.batchDueMs = nowMs + BATCH_WAIT_MS_MAX;
     for (const cell of running) {
-      const hasWork = cell.hasStoreWork || active.includes(cell);
-      if (cell.state === 'running' && hasWork) this.maintain(cell);
+      if (cell.state === 'running' && cell.hasStoreWork) this.maintain(cell);
     }
   }
 
@@ -290,6 +317,7 @@ export class TurnRunner {
     const { self, store, outboxTargets, outboxMessages, outboxCommits } = cell;
     const { durableNumber } = store;
     let heldCount = 0;
+    if (!cell.awaitsFsync) cell.awaitedSinceMs = this.nowMs;
     cell.awaitsFsync = false;
     for (let index = 0; index < outboxMessages.length; index++) {
       const target = outboxTargets[index]!;
@@ -325,13 +353,13 @@ export class TurnRunner {
   private onDurable(cell: NodeCell, error: unknown): void {
     if (this.cells.get(cell.self) !== cell) return;
     const { length } = cell.outboxMessages;
-    const wasAwaited = cell.awaitsFsync;
-    this.releaseAfter(() => {
-      if (error !== null) this.fail(cell, error);
-      else if (length > 0 && cell.state === 'running') this.flush(cell);
-    });
-    const hasSentDeferred = !wasAwaited && cell.outboxMessages.length < length;
-    if (hasSentDeferred && !this.isAwaitingFsync) this.environment.onReleased();
+    const wasAwaitingFsync = this.isAwaitingFsync;
+    cell.awaitedSinceMs = this.nowMs;
+    if (error !== null) this.fail(cell, error);
+    else if (length > 0 && cell.state === 'running') this.flush(cell);
+    // During the batch wait, the messages of all nodes leave together when it ends.
+    const hasChanged = wasAwaitingFsync || cell.outboxMessages.length < length;
+    if (hasChanged && !this.isBatching(this.nowMs)) this.environment.onReleased();
   }
 
   /**
@@ -377,9 +405,14 @@ function requestFsync(cell: NodeCell): void {
  * handle now.
  */
 function hasInput(cell: NodeCell, nowMs: number): boolean {
-  const { hasStarted, isWaiting, timers, mailbox, store } = cell;
+  const { hasStarted, isWaiting, timers, mailbox } = cell;
   if (!hasStarted) return true;
-  return (timers.dueMs <= nowMs || mailbox.next(isWaiting) !== null) && store.isStalled !== true;
+  return (timers.dueMs <= nowMs || mailbox.next(isWaiting) !== null) && !isBlocked(cell);
+}
+
+/** Returns true while a node must wait for its own disk to catch up (backpressure). */
+function isBlocked({ store, awaitsFsync, outboxMessages }: NodeCell): boolean {
+  return store.isStalled === true || (awaitsFsync && outboxMessages.length >= HELD_COUNT_MAX);
 }
 
 /**
@@ -423,6 +456,7 @@ function handle(cell: NodeCell, countMax: number): number {
     actor.receive(cell, source, message);
     cell.endHandler();
   }
+  if (count < countMax) cell.hasRead = false;
   actor.endTurn(cell);
   cell.endHandler();
   return count;

@@ -1,0 +1,54 @@
+/**
+ * Tracks the commit that last changed each recently written key. The reply to a read then waits only
+ * for that commit, and not for the fsyncs of other keys.
+ *
+ * Invariant: a key is forgotten only after its last write is durable.
+ */
+import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
+
+/** The number of keys from which a generation is retired, once the one before it is durable. */
+const GENERATION_COUNT = 256;
+
+type Commits = Pick<PartitionStore, 'commitNumber' | 'durableNumber'>;
+
+export class PendingWrites {
+  private readonly store: Commits;
+  private newer = new Map<RecordKey, number>();
+  private older = new Map<RecordKey, number>();
+  /** No commit in the older generation is later than this one. */
+  private olderNumber = 0;
+  /** The last commit of earlier sessions, which may have changed any key. */
+  private readonly startNumber: number;
+  private readonly epochNumbers = new Map<PartitionId, number>();
+
+  constructor(store: Commits) {
+    this.store = store;
+    this.startNumber = store.commitNumber;
+  }
+
+  /** Records that the current turn has changed a key's record or hint. */
+  onChange(key: RecordKey): void {
+    const commitNumber = this.store.commitNumber + 1;
+    if (this.newer.size >= GENERATION_COUNT && this.olderNumber <= this.store.durableNumber) {
+      this.older = this.newer;
+      this.olderNumber = commitNumber;
+      this.newer = new Map();
+    }
+    this.newer.set(key, commitNumber);
+  }
+
+  /** Records that the current turn has raised a partition's tombstone GC epoch. */
+  onEpoch(partition: PartitionId): void {
+    this.epochNumbers.set(partition, this.store.commitNumber + 1);
+  }
+
+  /** Returns the commit that a read of this key must wait for, or 0 if that commit is durable. */
+  awaitedCommit(partition: PartitionId, key: RecordKey): number {
+    const commitNumber = Math.max(
+      this.newer.get(key) ?? this.older.get(key) ?? this.startNumber,
+      this.epochNumbers.get(partition) ?? 0,
+    );
+    return commitNumber > this.store.durableNumber ? commitNumber : 0;
+  }
+}
