@@ -6,10 +6,12 @@
  */
 import fs from 'node:fs';
 import { isUnsupportedSync } from '../system/sync-files.ts';
+import type { Disk } from '../wal/disk.ts';
 import { syncFailure } from '../wal/write-ahead-log.ts';
 
 export class BackgroundFsync {
   isPending = false;
+  private cancel = (): void => {};
   private error: unknown = null;
   private readonly background: number;
   private readonly blocking: number;
@@ -30,11 +32,11 @@ export class BackgroundFsync {
   /** Counts the fsyncs that were started, so that the late result of an earlier one completes no other. */
   private startCount = 0;
 
-  start(onEnd: () => void): void {
+  start(disk: Disk, onEnd: () => void): void {
     const number = ++this.startCount;
     this.isPending = true;
-    const sync = this.kind === 'file' ? fs.fdatasync : fs.fsync;
-    sync(this.background, (error) => {
+    const call = this.kind === 'file' ? 'fdatasync' : 'fsync';
+    this.cancel = disk.sync(this.background, call, (error) => {
       this.recordError(error);
       if (number !== this.startCount || !this.isPending) return;
       this.isPending = false;
@@ -44,6 +46,7 @@ export class BackgroundFsync {
 
   /** Blocks until the pending fsync, if any, is complete. It throws if any fsync has failed. */
   wait(): void {
+    this.cancel();
     try {
       if (this.isPending) fs.fsyncSync(this.blocking);
     } catch (error) {
@@ -58,6 +61,7 @@ export class BackgroundFsync {
   }
 
   close(): void {
+    this.cancel();
     this.isPending = false;
     fs.closeSync(this.background);
     fs.closeSync(this.blocking);

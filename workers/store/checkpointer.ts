@@ -20,6 +20,7 @@
 import { dirname } from 'node:path';
 import type Database from 'better-sqlite3';
 import { syncDirectory, syncFile } from '../system/sync-files.ts';
+import { Disk } from '../wal/disk.ts';
 import { syncFailure } from '../wal/write-ahead-log.ts';
 import { BackgroundFsync } from './background-fsync.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
@@ -42,6 +43,7 @@ export class Checkpointer {
   /** Called when {@link advance} can continue. Without it, all checkpoints block the thread. */
   onReady: (() => void) | null = null;
   private readonly connection: Database.Database;
+  private readonly disk: Disk;
   private readonly markFile: HighWaterMarkFile;
   private readonly measureWal: Database.Statement<
     [],
@@ -54,7 +56,8 @@ export class Checkpointer {
   /** These stay open, because closing a descriptor of the database file releases SQLite's lock. */
   private readonly fsyncs = new Map<string, BackgroundFsync>();
 
-  constructor(connection: Database.Database, markFile: HighWaterMarkFile) {
+  constructor(connection: Database.Database, markFile: HighWaterMarkFile, disk: Disk = new Disk()) {
+    this.disk = disk;
     this.connection = connection;
     this.markFile = markFile;
     this.measureWal = connection
@@ -108,7 +111,7 @@ export class Checkpointer {
     const { done, value: fsync } = steps.next();
     if (done) return;
     this.running = { steps, fsync };
-    fsync.start(() => this.onReady?.());
+    fsync.start(this.disk, () => this.onReady?.());
   }
 
   private *stepsOf(request: CheckpointRequest): Steps {

@@ -9,6 +9,7 @@ import type { MemoryImage } from '../../lib/core/store/memory-store.ts';
 import type { OpenReport, RecordedState } from '../../lib/core/store/opening.ts';
 import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
 import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts';
+import type { Disk } from '../wal/disk.ts';
 import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 
 export interface NodeStoreOptions {
@@ -92,6 +93,12 @@ export interface NodeStoreOptions {
    * @default a scheduler of its own, which fsyncs in the background
    */
   readonly fsyncScheduler?: FsyncScheduler;
+  /**
+   * The disk that runs this store's background fsyncs.
+   *
+   * @default a disk without an injected delay
+   */
+  readonly disk?: Disk;
   /**
    * True if every commit flushes its records to the tables, like a store without a write buffer.
    * This reproduces the paper's comparison, and gives tests a simpler store that must hold the same

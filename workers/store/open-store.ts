@@ -124,10 +124,11 @@ function recoverStore(
     options.clusterId,
     options.nodeId,
     options.fsyncScheduler,
+    options.disk,
   );
   const reportProgress = throttleProgress(options.onProgress);
   try {
-    const database = new StoreDatabase(connection, mark);
+    const database = new StoreDatabase(connection, mark, options.disk);
     const session = new StoreSession(options, database, log, meta, mark);
     const tables = new RecordTables(connection);
     const buffer = new WriteBuffer();

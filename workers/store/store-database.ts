@@ -7,6 +7,7 @@
  */
 import type Database from 'better-sqlite3';
 import { assert } from '../../lib/core/base/assert.ts';
+import type { Disk } from '../wal/disk.ts';
 import { Checkpointer } from './checkpointer.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
 
@@ -22,9 +23,9 @@ export class StoreDatabase {
   readonly checkpointer: Checkpointer;
   private readonly statements: ReturnType<typeof prepareStatements>;
 
-  constructor(connection: Database.Database, markFile: HighWaterMarkFile) {
+  constructor(connection: Database.Database, markFile: HighWaterMarkFile, disk?: Disk) {
     this.connection = connection;
-    this.checkpointer = new Checkpointer(connection, markFile);
+    this.checkpointer = new Checkpointer(connection, markFile, disk);
     this.statements = prepareStatements(connection);
   }
 

@@ -53,6 +53,7 @@ import {
   type ThreadStats,
   type ThreadTask,
 } from '../transport/thread-messages.ts';
+import { Disk } from '../wal/disk.ts';
 import { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 import { MailboxRouter } from './mailbox-router.ts';
 import { stateOf, statsOf } from './node-stats.ts';
@@ -79,6 +80,9 @@ const LIGHT_TURN_COUNT = 16;
 /** The maximum number of consecutive turns before the thread yields to the event loop. */
 const TURN_COUNT_MAX = 4;
 
+/** For this long after a read, more reads are expected, so no fsync may block the thread. */
+const READS_EXPECTED_MS = 1000;
+
 /**
  * The control calls that the host can make, which are all public methods of a thread. They take and
  * return plain data.
@@ -102,6 +106,7 @@ export class NodeThread {
   private readonly migrations = new Map<ActorAddress, Generator<StoreProgress, string | null>>();
   private readonly backups = new StoreBackups();
   private readonly fsyncScheduler = new FsyncScheduler();
+  private readonly disks = new Map<ActorAddress, Disk>();
   /**
    * The timer that resumes message processing if the host fails to do so. It is set while a backup
    * has suspended the thread's turns for its consistent cut.
@@ -185,6 +190,7 @@ export class NodeThread {
       fsyncScheduler: this.fsyncScheduler,
       onProgress: this.reportProgress,
       storeOptions: {
+        disk: this.diskOf(address),
         ...(this.task.config.threads === 0 && { image: this.imageOf(address) }),
         ...this.storeOptionsOf(address),
       },
@@ -227,6 +233,16 @@ export class NodeThread {
   resumeNode(address: ActorAddress): void {
     this.runner.resume(this.cell(address).self);
     this.scheduleTurn();
+  }
+
+  /** Delays each fsync of a node's store, also after the node restarts. A delay of 0 ends that. */
+  slowDisk(address: ActorAddress, delayMs: number): void {
+    this.diskOf(address).setDelay(delayMs);
+  }
+
+  private diskOf(address: ActorAddress): Disk {
+    if (!this.disks.has(address)) this.disks.set(address, new Disk());
+    return this.disks.get(address)!;
   }
 
   /** Skews a node's wall clock by this many milliseconds. */
@@ -330,10 +346,10 @@ export class NodeThread {
       if (!this.isLight) break;
       // The fsync is deferred if another turn can follow immediately, so that one fsync covers both
       // turns.
-      if (runner.isAwaitingFsync || router.arrivalMs === null) this.runSyncs();
+      if (runner.isAwaitingFsync || router.arrivalMs === null) this.runSyncs(nowMs);
       if (router.arrivalMs === null || !this.hasRequests) break;
     }
-    this.runSyncs();
+    this.runSyncs(nowMs);
     this.isTurnScheduled = false;
     if (runner.hasWork(nowMs)) this.scheduleTurn();
     else this.setTimer(nowMs);
@@ -343,8 +359,14 @@ export class NodeThread {
    * Starts the batched fsyncs. If they complete inline, it sends the messages that were waiting for
    * them.
    */
-  private runSyncs(): void {
-    if (this.fsyncScheduler.run(this.isLight)) this.router.flush();
+  private runSyncs(nowMs: number): void {
+    const { runner } = this;
+    const { isAwaitingFsync } = runner;
+    // A deferred fsync could delay any read, and an awaited one only the reads of other callers.
+    const readMs = isAwaitingFsync ? runner.concurrentReadMs : runner.lastReadMs;
+    if (!this.fsyncScheduler.run(this.isLight && nowMs - readMs >= READS_EXPECTED_MS)) return;
+    if (isAwaitingFsync) runner.inlineFsyncEndMs = performance.now();
+    this.router.flush();
   }
 
   /** True if a node of this thread is coordinating a client's request. */
@@ -537,6 +559,7 @@ export class NodeThread {
    */
   stop(): void {
     this.backups.stop();
+    for (const disk of this.disks.values()) disk.setDelay(0);
     if (this.hold !== null) clearTimeout(this.hold);
     if (this.timer !== null) clearTimeout(this.timer);
     // The ports close later, because the response to this call must first be sent, and read by a

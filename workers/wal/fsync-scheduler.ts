@@ -10,9 +10,11 @@
  *
  * A lightly loaded thread therefore batches the fsyncs of its turns. After the turn's messages have
  * been sent, and while other threads handle them, it fsyncs inline if recent fsyncs have been fast.
+ * It does not while reads arrive concurrently with writes, because they would have to wait.
  */
 import fs from 'node:fs';
 import { performance } from '../system/host-time.ts';
+import type { Disk } from './disk.ts';
 
 /** The default limit for how long inline fsyncs may block the thread. */
 const STALL_MS_MAX = 2;
@@ -34,6 +36,7 @@ const COUNTED_MS_MAX = 5;
 const DECAY = 1 / 256;
 
 export interface FsyncRequest {
+  readonly disk: Disk;
   /**
    * Called when the fsync starts. Returns the file descriptors to sync, or none if the request is
    * canceled.
@@ -64,7 +67,7 @@ export class FsyncScheduler {
 
   /** Starts an fsync in the background, or adds it to the batch for the next {@link run}. */
   add(sync: FsyncRequest): void {
-    if (this.isBatching) this.batch.push(sync);
+    if (this.isBatching && !sync.disk.isSlow) this.batch.push(sync);
     else this.syncInBackground(sync);
   }
 
@@ -98,7 +101,7 @@ export class FsyncScheduler {
     } catch (error) {
       problem = error as Error;
     }
-    this.recordDuration(startMs);
+    this.recordDuration(sync.disk, startMs);
     sync.end(problem);
   }
 
@@ -106,7 +109,7 @@ export class FsyncScheduler {
     const descriptors = sync.begin();
     if (descriptors.length === 0) return;
     const syncFrom = (index: number) => {
-      fs.fdatasync(descriptors[index]!, (error) => {
+      sync.disk.sync(descriptors[index]!, 'fdatasync', (error) => {
         if (error === null && index + 1 < descriptors.length) {
           syncFrom(index + 1);
           return;
@@ -117,8 +120,9 @@ export class FsyncScheduler {
     syncFrom(0);
   }
 
-  private recordDuration(startMs: number): void {
-    const tookMs = Math.min(COUNTED_MS_MAX, performance.now() - startMs);
+  private recordDuration(disk: Disk, startMs: number): void {
+    disk.lastMs = performance.now() - startMs;
+    const tookMs = Math.min(COUNTED_MS_MAX, disk.lastMs);
     this.averageMs += (tookMs - this.averageMs) * SMOOTHING_FACTOR;
   }
 }

@@ -12,6 +12,7 @@
  * 2. Each requested fsync starts once and completes once. A failed fsync is never retried, because
  *    the kernel may have discarded the data that it could not write.
  */
+import type { Disk } from './disk.ts';
 import type { FsyncRequest, FsyncScheduler } from './fsync-scheduler.ts';
 
 /** Receives the outcome of each fsync of a WAL. */
@@ -23,6 +24,7 @@ export interface FsyncListener {
 }
 
 export class WalSyncer implements FsyncRequest {
+  readonly disk: Disk;
   private readonly fsyncScheduler: FsyncScheduler;
   private readonly listener: FsyncListener;
   /** The descriptors of the WAL files with commits that no fsync covers yet. */
@@ -37,7 +39,8 @@ export class WalSyncer implements FsyncRequest {
    */
   private onIdle: (() => void) | null = null;
 
-  constructor(fsyncScheduler: FsyncScheduler, listener: FsyncListener) {
+  constructor(fsyncScheduler: FsyncScheduler, disk: Disk, listener: FsyncListener) {
+    this.disk = disk;
     this.fsyncScheduler = fsyncScheduler;
     this.listener = listener;
   }

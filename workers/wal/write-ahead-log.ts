@@ -28,6 +28,7 @@ import { crc32 } from 'node:zlib';
 import { messageOf } from '../../lib/core/errors.ts';
 import { performance } from '../system/host-time.ts';
 import { OpenFiles } from '../system/lost-files.ts';
+import { Disk } from './disk.ts';
 import { contentSuffixes, logSuffixes } from './file-names.ts';
 import { FsyncScheduler } from './fsync-scheduler.ts';
 import { copyRows, LogFile, type LogRecord, ROW_HEAD_BYTES, readRecords } from './log-file.ts';
@@ -102,6 +103,7 @@ export class WriteAheadLog implements FsyncListener {
     clusterId: string,
     nodeId: string,
     fsyncScheduler: FsyncScheduler = new FsyncScheduler(),
+    disk: Disk = new Disk(),
   ) {
     this.storePath = storePath;
     this.nodeId = nodeId;
@@ -109,7 +111,7 @@ export class WriteAheadLog implements FsyncListener {
     const [first, second] = logSuffixes.map((suffix) => new LogFile(storePath + suffix, seed));
     this.files = [first!, second!];
     this.current = this.files[0];
-    this.syncer = new WalSyncer(fsyncScheduler, this);
+    this.syncer = new WalSyncer(fsyncScheduler, disk, this);
   }
 
   /** Handles a completed fsync, and checks that the synced files have not been deleted. */

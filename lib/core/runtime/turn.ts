@@ -89,8 +89,14 @@ const CLIENT_FSYNC_DELAY_MS_MAX = 50;
 const BATCH_WAIT_MS_MAX = 2;
 
 /** After an fsync has taken this long, its disk counts as slow for `SLOW_PERIOD_MS`. */
-const SLOW_FSYNC_MS = 20;
+export const SLOW_FSYNC_MS = 20;
 const SLOW_PERIOD_MS = 1000;
+
+/**
+ * A node's timers are suspended while its own fsync takes longer than this. Nodes often share a disk,
+ * and would otherwise take its stall for the failure of all their peers.
+ */
+const STUCK_FSYNC_MS = 100;
 
 /** A node takes no messages while this many wait for its fsync, which bounds its outbox. */
 const HELD_COUNT_MAX = 1024;
@@ -105,6 +111,10 @@ export class TurnRunner {
   messageCount = 0;
   /** The arrival time of the latest read from a client. */
   lastReadMs = Number.NEGATIVE_INFINITY;
+  /** The arrival time of the latest such read that arrived while a write was waiting for its fsync. */
+  concurrentReadMs = Number.NEGATIVE_INFINITY;
+  /** The time at which the last awaited fsync that blocked the thread ended. The thread sets it. */
+  inlineFsyncEndMs = Number.NEGATIVE_INFINITY;
   /** The time of the latest turn. */
   private nowMs = 0;
   private batchDueMs = 0;
@@ -186,7 +196,7 @@ export class TurnRunner {
     if (cell === undefined) return false;
     if (isOfRead(message)) {
       cell.hasRead = true;
-      if (isClientAddress(source)) this.lastReadMs = nowMs;
+      if (isClientAddress(source)) this.recordRead(nowMs);
     }
     if (cell.mailbox.offer(source, message, size, nowMs)) return true;
     const rejection = rejectionOf(message, target);
@@ -194,6 +204,13 @@ export class TurnRunner {
     const rest = withoutRecords(message);
     if (rest !== null) cell.mailbox.offer(source, rest, messageBytes(rest), nowMs);
     return true;
+  }
+
+  private recordRead(arrivalMs: number): void {
+    if (arrivalMs === this.lastReadMs) return;
+    this.lastReadMs = arrivalMs;
+    if (arrivalMs < this.inlineFsyncEndMs || this.isAwaitingFsync)
+      this.concurrentReadMs = arrivalMs;
   }
 
   /** Returns true if a turn would have work to do now. */
@@ -216,7 +233,11 @@ export class TurnRunner {
     let dueMs = Number.POSITIVE_INFINITY;
     for (const cell of this.cells.values()) {
       if (cell.state !== 'running') continue;
-      dueMs = Math.min(dueMs, cell.fsyncDueMs, isBlocked(cell) ? dueMs : cell.timers.dueMs);
+      dueMs = Math.min(
+        dueMs,
+        cell.fsyncDueMs,
+        isBlocked(cell) ? dueMs : timerDueMs(cell, this.nowMs),
+      );
     }
     return dueMs;
   }
@@ -245,6 +266,7 @@ export class TurnRunner {
     for (const cell of this.cells.values()) {
       if (cell.state !== 'running') continue;
       running.push(cell);
+      cell.awaitedSinceMs = Math.min(cell.awaitedSinceMs, nowMs);
       if (cell.awaitsFsync && nowMs - cell.awaitedSinceMs >= SLOW_FSYNC_MS) {
         cell.slowUntilMs = nowMs + SLOW_PERIOD_MS;
       }
@@ -353,12 +375,12 @@ export class TurnRunner {
   private onDurable(cell: NodeCell, error: unknown): void {
     if (this.cells.get(cell.self) !== cell) return;
     const { length } = cell.outboxMessages;
-    const wasAwaitingFsync = this.isAwaitingFsync;
-    cell.awaitedSinceMs = this.nowMs;
+    // The next turn restarts the wait, because it knows the current time.
+    cell.awaitedSinceMs = Number.POSITIVE_INFINITY;
     if (error !== null) this.fail(cell, error);
     else if (length > 0 && cell.state === 'running') this.flush(cell);
     // During the batch wait, the messages of all nodes leave together when it ends.
-    const hasChanged = wasAwaitingFsync || cell.outboxMessages.length < length;
+    const hasChanged = cell.awaitsFsync || cell.outboxMessages.length < length;
     if (hasChanged && !this.isBatching(this.nowMs)) this.environment.onReleased();
   }
 
@@ -405,9 +427,15 @@ function requestFsync(cell: NodeCell): void {
  * handle now.
  */
 function hasInput(cell: NodeCell, nowMs: number): boolean {
-  const { hasStarted, isWaiting, timers, mailbox } = cell;
+  const { hasStarted, isWaiting, mailbox } = cell;
   if (!hasStarted) return true;
-  return (timers.dueMs <= nowMs || mailbox.next(isWaiting) !== null) && !isBlocked(cell);
+  return (timerDueMs(cell, nowMs) <= nowMs || mailbox.next(isWaiting) !== null) && !isBlocked(cell);
+}
+
+/** Returns the time of a node's next timer, or Infinity while its timers are suspended. */
+function timerDueMs({ timers, awaitsFsync, awaitedSinceMs }: NodeCell, nowMs: number): number {
+  const isStuck = awaitsFsync && nowMs - awaitedSinceMs >= STUCK_FSYNC_MS;
+  return isStuck ? Number.POSITIVE_INFINITY : timers.dueMs;
 }
 
 /** Returns true while a node must wait for its own disk to catch up (backpressure). */
@@ -429,7 +457,7 @@ function handle(cell: NodeCell, countMax: number): number {
   }
   // Timers that this turn schedules do not fire until the next turn.
   const lastTimer = timers.lastId;
-  while (timers.dueMs <= cell.nowMs) {
+  while (timerDueMs(cell, cell.nowMs) <= cell.nowMs) {
     const timer = timers.takeDue(cell.nowMs, lastTimer);
     if (timer === null) break;
     actor.receive(cell, cell.self, timer);

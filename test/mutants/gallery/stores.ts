@@ -354,7 +354,7 @@ export const storeMutants: readonly Mutant[] = [
       {
         file: fsyncScheduler,
         replace: 'let problem: Error | null = null;',
-        by: 'let problem: Error | null = null; sync.end(null); sync = { begin: () => [], end: () => {} };',
+        by: 'let problem: Error | null = null; sync.end(null); sync = { ...sync, end: () => {} };',
       },
     ],
     powerCuts: 'full',

@@ -1,6 +1,7 @@
 /** Which thread syncs the log files of stores, and when. */
 import fs from 'node:fs';
 import path from 'node:path';
+import { Disk } from '../../../workers/wal/disk.ts';
 import { type FsyncRequest, FsyncScheduler } from '../../../workers/wal/fsync-scheduler.ts';
 import test from '../../helpers/runner/serial.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
@@ -9,6 +10,7 @@ import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 class TestSync implements FsyncRequest {
   readonly events: string[] = [];
   readonly ended: Promise<void>;
+  readonly disk = new Disk();
   isWanted = true;
   private readonly descriptor: number;
   private onEnded = () => {};
@@ -111,4 +113,27 @@ test('an error reaches who has asked, and what is no longer wanted is left out',
   syncs.run(true);
   t.deepEqual(failing.events, ['begin', 'failed']);
   t.deepEqual(closed.events, ['begin']);
+});
+
+test('the fsync of a slow disk runs in the background while the others run inline', async (t) => {
+  const syncs = new FsyncScheduler(Number.POSITIVE_INFINITY);
+  const [slow, fast] = [new TestSync(openFile(t)), new TestSync(openFile(t))];
+  slow.disk.setDelay(3_600_000);
+  syncs.isBatching = true;
+  syncs.add(slow);
+  syncs.add(fast);
+  syncs.run(true);
+  t.deepEqual([slow.events, fast.events], [['begin'], ['begin', 'end']]);
+  slow.disk.setDelay(0);
+  await slow.ended;
+});
+
+test('a very slow disk queues its second fsync, which can then be canceled', async (t) => {
+  const [disk, descriptor] = [new Disk(), openFile(t)];
+  disk.lastMs = 200;
+  const ended: string[] = [];
+  disk.sync(descriptor, 'fsync', () => ended.push('first'));
+  disk.sync(descriptor, 'fsync', () => ended.push('canceled'))();
+  await new Promise((resolve) => disk.sync(descriptor, 'fsync', resolve));
+  t.deepEqual(ended, ['first']);
 });
