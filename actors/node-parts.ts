@@ -28,6 +28,7 @@ import { DeletedRanges } from './replica/deleted-ranges.ts';
 import { DotFloor } from './replica/dot-floor.ts';
 import { FailureDetector } from './replica/failure-detector.ts';
 import { HintTable } from './replica/hint-table.ts';
+import { LossDetector } from './replica/loss-detector.ts';
 import { MemberProgress } from './replica/member-progress.ts';
 import { OwnRecords } from './replica/own-records.ts';
 import { PageReader } from './replica/page-reader.ts';
@@ -101,6 +102,7 @@ export class NodeParts {
   /** The ring that this node uses to route its requests. */
   readonly ring: RingView;
   readonly detector: FailureDetector;
+  protected readonly losses: LossDetector;
 
   // The node's records and hints, and their metadata.
   readonly metadata: PartitionMetadata;
@@ -195,6 +197,7 @@ export class NodeParts {
     });
 
     // Build the background tasks.
+    this.losses = new LossDetector({ ring, peers });
     const shared = {
       self,
       partitionCount,
@@ -202,6 +205,7 @@ export class NodeParts {
       ring,
       membership,
       peers,
+      losses: this.losses,
       admission,
       ids,
       limits,

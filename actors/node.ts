@@ -169,6 +169,10 @@ export class Node extends NodeParts implements Actor {
         return this.monitor.onPing(context, source, message);
       case MessageKind.PingReply:
         return this.monitor.onPingReply(context, source, message);
+      case MessageKind.Barrier:
+        return this.losses.onBarrier(context, source, message);
+      case MessageKind.BarrierReply:
+        return this.losses.onBarrierReply(context, source, message);
       case MessageKind.RecallEpochs:
         return this.rejoinCheck.onRecallEpochs(context, source, message);
       case MessageKind.RecallEpochsReply:

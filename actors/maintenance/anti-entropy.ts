@@ -46,7 +46,6 @@ import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { isEqualDigest } from '../../lib/core/store/digest.ts';
 import type { Admission } from '../replica/admission.ts';
-import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import type { RecordSource } from '../replica/record-walk.ts';
@@ -64,7 +63,7 @@ interface AntiEntropyOptions {
   readonly replica: RecordSource & Pick<Replica, 'read' | 'epochOf' | 'observeEpoch'>;
   readonly outlines: RecordSource;
   readonly metadata: Pick<PartitionMetadata, 'nextToSync' | 'finishSync' | 'syncRequestCount'>;
-  readonly peers: Pick<FailureDetector, 'isDown'>;
+  readonly losses: ComparisonParts['losses'];
   /** Anti-entropy skips a partition until its transfer has finished. */
   readonly transfers: { isFilling(partition: PartitionId): boolean };
   readonly trees: RangeTrees;
@@ -176,8 +175,8 @@ export class AntiEntropy {
   constructor(options: AntiEntropyOptions) {
     this.options = options;
     this.keys = new RangeKeys(options);
-    const { replica, trees, transfers, admission, ids, limits } = options;
-    this.parts = { replica, trees, transfers, admission, ids, limits, keys: this.keys };
+    const { replica, trees, transfers, admission, ids, limits, losses } = options;
+    this.parts = { replica, trees, transfers, admission, ids, limits, losses, keys: this.keys };
   }
 
   get counters(): AntiEntropyCounters {
@@ -203,20 +202,13 @@ export class AntiEntropy {
     const { antiEntropyMs } = this.options.background;
     // Jitter keeps nodes that start together from running anti-entropy at the same time.
     this.nextPeriodicMs ??= nowMs + context.random.float() * antiEntropyMs;
-    this.watchPeer(context);
+    this.comparison?.onTime(context);
     this.expireRepairs(context);
     this.advance(context);
     if (this.comparison !== null) return STEP_MS;
     if (this.manualSweeps.length > 0) return READ_MS;
     const periodicMs = Math.max(1, this.nextPeriodicMs - nowMs);
     return this.isIdle ? periodicMs : Math.min(POLL_MS, periodicMs);
-  }
-
-  private watchPeer(context: Context): void {
-    const { comparison } = this;
-    if (comparison === null) return;
-    if (this.options.peers.isDown(comparison.plan.peer)) comparison.fail();
-    else comparison.onTime(context);
   }
 
   // -------------------------------------------------------------------------- responding to peers
@@ -333,16 +325,23 @@ export class AntiEntropy {
         if (!this.endSweep(context, sweep)) return false;
         continue;
       }
-      if (this.options.peers.isDown(peer)) sweep.skipPeer();
+      if (this.options.losses.isDown(peer)) sweep.skipPeer();
       const ranges = sweep.nextRanges();
       if (ranges.length === 0) {
         sweep.goToNextPeer();
         continue;
       }
       const { isThorough } = sweep;
-      const { interval } = sweep.plan;
+      const { interval, request } = sweep.plan;
+      const deadlineMs = request?.deadlineMs ?? null;
       this.sweep = sweep;
-      this.comparison = new RangeComparison(this.parts, { peer, ranges, isThorough, interval });
+      this.comparison = new RangeComparison(this.parts, {
+        peer,
+        ranges,
+        isThorough,
+        interval,
+        deadlineMs,
+      });
       this.counts.syncCount++;
       return true;
     }
@@ -415,14 +414,14 @@ export class AntiEntropy {
 
   /** Returns the next peer in address order that is up and shares a partition with this node. */
   private nextPeer(partitions: readonly PartitionId[]): ActorAddress | null {
-    const { ring, trees, self, peers } = this.options;
+    const { ring, trees, self, losses } = this.options;
     const others = new Set<ActorAddress>();
     for (const partition of partitions) {
       const factor = trees.factorsOf(partition).at(-1)!;
       for (const owner of ring.owners(partition, factor)) others.add(owner);
     }
     const up = [...others]
-      .filter((peer) => peer !== self && !peers.isDown(peer))
+      .filter((peer) => peer !== self && !losses.isDown(peer))
       .sort((a, b) => a - b);
     return up.find((peer) => peer > this.lastPeer) ?? up[0] ?? null;
   }
@@ -456,12 +455,12 @@ export class AntiEntropy {
    * now, or `null`.
    */
   private nextPending(after: PartitionId | null): PartitionId | null {
-    const { metadata, peers, transfers } = this.options;
+    const { metadata, losses, transfers } = this.options;
     let next = metadata.nextToSync(after);
     for (; next !== null; next = metadata.nextToSync(next)) {
       const isWaiting =
         this.blocked.has(next) &&
-        otherOwners(this.options, next).some((owner) => peers.isDown(owner));
+        otherOwners(this.options, next).some((owner) => losses.isDown(owner));
       if (!isWaiting && !transfers.isFilling(next)) return next;
     }
     return null;

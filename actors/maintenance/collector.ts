@@ -76,7 +76,7 @@ import {
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { DIGEST_BYTES } from '../../lib/core/store/digest.ts';
-import type { FailureDetector } from '../replica/failure-detector.ts';
+import type { LossDetector } from '../replica/loss-detector.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
@@ -89,7 +89,7 @@ interface CollectorOptions extends GcParticipantOptions {
   readonly ring: Pick<RingView, 'owners' | 'members' | 'ring'>;
   readonly replica: Pick<Replica, 'observeEpoch'>;
   readonly metadata: Pick<PartitionMetadata, 'epochOf' | 'raiseEpoch' | 'isBehind' | 'requireSync'>;
-  readonly peers: Pick<FailureDetector, 'isDown'>;
+  readonly losses: Pick<LossDetector, 'isDown' | 'detectLoss' | 'detectTimeout'>;
   readonly ids: Pick<RequestIds, 'take'>;
   readonly background: Pick<Background, 'collectMs'>;
 }
@@ -143,19 +143,18 @@ interface GcRound extends Tombstones {
    * - `removing`: members remove the confirmed keys.
    */
   readonly phase: 'clearing' | 'asking' | 'removing';
-  /** The members that have not replied in the current phase. */
-  readonly waiting: Set<ActorAddress>;
-  readonly deadlineMs: number;
-  /** When the request of the current phase was last sent. */
-  sentMs: number;
+  /** The members that have not replied in the current phase, and when each was last asked. */
+  readonly waiting: Map<ActorAddress, number>;
+  /** When the current phase began. */
+  readonly beganMs: number;
   /** A bitmap in which bit i is set while every member that has replied confirms key i. */
   readonly confirmed: Uint8Array;
 }
 
-/** A GC round is aborted if a member has not replied within this time. */
+/** A GC round is aborted if a member has not replied within this time, or longer if it is slow. */
 const REPLY_TIMEOUT_MS = 5000;
-/** The request is resent after this time to members that have not replied. */
-const RESEND_MS = 500;
+/** Loss detection starts after this time, and the request is resent if it was lost. */
+const RESEND_MS = 300;
 /** The tick interval while the collector has work. */
 const WORK_MS = 20;
 
@@ -211,8 +210,8 @@ export class Collector {
 
   /** True if all members are up and use the same ring. */
   private get canCollect(): boolean {
-    const { peers, membership } = this.options;
-    return membership.isSettled && this.others.every((participant) => !peers.isDown(participant));
+    const { losses, membership } = this.options;
+    return membership.isSettled && this.others.every((participant) => !losses.isDown(participant));
   }
 
   /**
@@ -252,9 +251,8 @@ export class Collector {
       keys,
       digests: NO_BYTES,
       phase: 'clearing',
-      waiting: new Set(this.others),
-      deadlineMs: context.nowMs + REPLY_TIMEOUT_MS,
-      sentMs: 0,
+      waiting: new Map(),
+      beganMs: context.nowMs,
       confirmed: NO_BYTES,
     };
     this.broadcast(context, this.round);
@@ -284,9 +282,8 @@ export class Collector {
       keys,
       digests,
       phase: 'asking',
-      waiting: new Set(this.others),
-      deadlineMs: context.nowMs + REPLY_TIMEOUT_MS,
-      sentMs: 0,
+      waiting: new Map(),
+      beganMs: context.nowMs,
       confirmed: new Uint8Array(Math.ceil(keys.length / 8)).fill(0xff),
     };
     this.broadcast(context, this.round);
@@ -294,14 +291,16 @@ export class Collector {
     if (waiting.size === 0) this.removeConfirmed(context, this.round);
   }
 
-  /** Sends the current phase's request to all members that have not replied yet. */
-  private broadcast(context: Context, round: GcRound): void {
+  /** Sends the current phase's request to these members, and waits for their replies. */
+  private broadcast(context: Context, round: GcRound, members = this.others): void {
     const { phase, requestId, partition, epoch, digests, waiting } = round;
     const create = phase === 'removing' ? collect : collectCheck;
     const keys = phase === 'clearing' ? [] : round.keys;
     const message = create({ requestId, partition, epoch, keys, digests });
-    for (const participant of waiting) context.send(participant, message);
-    round.sentMs = context.nowMs;
+    for (const member of members) {
+      context.send(member, message);
+      waiting.set(member, context.nowMs);
+    }
   }
 
   onCollectCheckReply(context: Context, source: ActorAddress, message: CollectCheckReply): void {
@@ -357,10 +356,9 @@ export class Collector {
       this.search.markRemainder();
       this.options.metadata.requireSync(round.partition);
     }
-    const waiting = new Set(keys.length === 0 ? [] : this.others);
-    const deadlineMs = context.nowMs + REPLY_TIMEOUT_MS;
-    this.round = { ...round, keys, digests, phase: 'removing', waiting, deadlineMs };
-    this.broadcast(context, this.round);
+    const waiting = new Map<ActorAddress, number>();
+    this.round = { ...round, keys, digests, phase: 'removing', waiting, beganMs: context.nowMs };
+    if (keys.length > 0) this.broadcast(context, this.round);
     if (waiting.size === 0) this.finishRound(context, this.round);
   }
 
@@ -385,9 +383,17 @@ export class Collector {
       this.fail(context);
       return;
     }
-    const isOverdue = context.nowMs >= this.round.deadlineMs;
+    const { losses } = this.options;
+    const { waiting, beganMs } = this.round;
+    const isOverdue = [...waiting.keys()].some((member) =>
+      losses.detectTimeout(context, member, beganMs, REPLY_TIMEOUT_MS),
+    );
     if (!isOverdue && !context.probe.buggify('collector: give up waiting')) {
-      if (context.nowMs - this.round.sentMs >= RESEND_MS) this.broadcast(context, this.round);
+      for (const [member, sentMs] of waiting) {
+        if (context.nowMs - sentMs < RESEND_MS) continue;
+        if (losses.detectLoss(context, member, sentMs))
+          this.broadcast(context, this.round, [member]);
+      }
       return;
     }
     this.counts.collectTimeoutCount++;

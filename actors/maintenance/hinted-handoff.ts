@@ -15,7 +15,8 @@
  *    and resends the record. No hint is dropped because of its age (see
  *    `actors/maintenance/collector.ts`).
  * 3. Each target may use only part of the deliveries in flight, and has its own backoff after a
- *    rejection or timeout. One target therefore cannot block the others.
+ *    rejection or loss. Overdue deliveries pause their own target, and do not count against the
+ *    shared limits. One target therefore cannot block the others.
  * 4. If the replica nodes of a key have changed, the record goes to the current ones.
  */
 import {
@@ -43,6 +44,7 @@ import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { Hint, HintId, HintTable } from '../replica/hint-table.ts';
+import type { LossDetector } from '../replica/loss-detector.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
@@ -57,6 +59,7 @@ interface HintedHandoffOptions {
   readonly metadata: Pick<PartitionMetadata, 'requireSync'>;
   readonly replica: Pick<Replica, 'merge' | 'epochOf' | 'observeEpoch'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
+  readonly losses: Pick<LossDetector, 'detectLoss'>;
   readonly admission: Pick<Admission, 'admit'>;
   readonly ids: Pick<RequestIds, 'take'>;
   readonly limits: Pick<Limits, 'handoffCountMax'>;
@@ -105,7 +108,8 @@ interface Delivery {
   readonly partition: PartitionId;
   readonly key: RecordKey;
   readonly record: Uint8Array;
-  readonly deadlineMs: number;
+  readonly sentMs: number;
+  isOverdue: boolean;
 }
 
 /**
@@ -117,7 +121,7 @@ interface TargetBackoff {
   readonly retryCount: number;
 }
 
-/** A hint is resent if it is not acknowledged within this time. */
+/** A delivery is overdue after this time. It is repeated only if it turns out to be lost. */
 const REPLY_TIMEOUT_MS = 2000;
 /** A target's backoff doubles with each failure, up to this limit. */
 const BACKOFF_MS_MAX = 8000;
@@ -141,12 +145,15 @@ export class HintedHandoff {
    * others.
    */
   private readonly targetCountMax: number;
-  /** The hints in flight, in order of their deadlines. */
+  /** The hints in flight, oldest first. */
   readonly deliveries = new Map<RequestId, Delivery>();
   /** The `name` of each entry in {@link deliveries}. */
   private readonly deliveryNames = new Set<string>();
   private readonly inFlightCounts = new Uint32Array(NODE_COUNT_MAX);
-  private inFlightBytes = 0;
+  private readonly overdueCounts = new Uint32Array(NODE_COUNT_MAX);
+  /** The number and total size of the deliveries that are not overdue. */
+  private activeCount = 0;
+  private activeBytes = 0;
   private readonly backoffs = new Map<ActorAddress, TargetBackoff>();
   /**
    * Iterates over the hints that the current pass has not read yet. It is `null` between passes.
@@ -180,9 +187,9 @@ export class HintedHandoff {
     this.targetCountMax = Math.ceil(options.limits.handoffCountMax / 2);
   }
 
-  /** True if no hint is in flight or deliverable, and no dropped hint remains to be reported. */
+  /** True if all remaining hints wait for nodes that are down, and all dropped ones are reported. */
   get isIdle(): boolean {
-    if (this.deliveries.size > 0 || this.hints.hasDropped) return false;
+    if (this.activeCount > 0 || this.hints.hasDropped) return false;
     return this.hints.count === 0 || this.isExhausted;
   }
 
@@ -215,7 +222,7 @@ export class HintedHandoff {
   }
 
   /**
-   * Expires overdue deliveries and sends the hints that are deliverable.
+   * Detects lost deliveries and sends the hints that are deliverable.
    * @returns the delay until the next tick, in milliseconds
    */
   tick(context: Context): number {
@@ -224,7 +231,8 @@ export class HintedHandoff {
     this.scan(context);
     this.reportDropped(context);
     if (!this.isIdle) return handoffMs;
-    return this.hints.count === 0 ? Number.POSITIVE_INFINITY : handoffMs * IDLE_FACTOR;
+    const isEmpty = this.hints.count === 0 && this.deliveries.size === 0;
+    return isEmpty ? Number.POSITIVE_INFINITY : handoffMs * IDLE_FACTOR;
   }
 
   // ---------------------------------------------------------------------- scanning the hint table
@@ -332,6 +340,7 @@ export class HintedHandoff {
     const name = `${target},${partition},${key}`;
     if (this.deliveryNames.has(name)) return true;
     if (context.nowMs < (this.backoffs.get(target)?.endMs ?? 0)) return true;
+    if (this.overdueCounts[target]! > 0) return true;
     if (this.inFlightCounts[target]! >= this.targetCountMax) {
       this.skippedCount++;
       return true;
@@ -342,17 +351,20 @@ export class HintedHandoff {
   }
 
   private get hasRoom(): boolean {
-    const { size } = this.deliveries;
-    return size < this.options.limits.handoffCountMax && this.inFlightBytes < IN_FLIGHT_BYTES_MAX;
+    return (
+      this.activeCount < this.options.limits.handoffCountMax &&
+      this.activeBytes < IN_FLIGHT_BYTES_MAX
+    );
   }
 
-  private send(context: Context, offer: Omit<Delivery, 'deadlineMs'>): void {
+  private send(context: Context, offer: Omit<Delivery, 'sentMs' | 'isOverdue'>): void {
     const { name, target, partition, key, record } = offer;
     const requestId = this.tracedHints.tracedId(offer, this.options.ids.take());
-    this.deliveries.set(requestId, { ...offer, deadlineMs: context.nowMs + REPLY_TIMEOUT_MS });
+    this.deliveries.set(requestId, { ...offer, sentMs: context.nowMs, isOverdue: false });
     this.deliveryNames.add(name);
     this.inFlightCounts[target]!++;
-    this.inFlightBytes += record.length;
+    this.activeCount++;
+    this.activeBytes += record.length;
     this.counters.handoffSentCount++;
     this.counters.handoffSentBytes += record.length;
     const epoch = this.options.replica.epochOf(partition);
@@ -370,7 +382,7 @@ export class HintedHandoff {
     this.finish(context, delivery, message);
     // The scan resumes only when at most half of the allowed hints are in flight, so that one turn
     // sends several hints.
-    if (this.deliveries.size <= this.options.limits.handoffCountMax / 2) this.scan(context);
+    if (this.activeCount <= this.options.limits.handoffCountMax / 2) this.scan(context);
   }
 
   private finish(context: Context, delivery: Delivery, reply: ReplicaPutReply): void {
@@ -414,20 +426,35 @@ export class HintedHandoff {
   private expireDeliveries(context: Context): void {
     const isEarly = context.probe.buggify('handoff: send again at once');
     for (const [requestId, delivery] of this.deliveries) {
-      if (!isEarly && context.nowMs < delivery.deadlineMs) return;
+      if (!isEarly) {
+        if (context.nowMs - delivery.sentMs < REPLY_TIMEOUT_MS) return;
+        if (!delivery.isOverdue) this.markOverdue(delivery);
+        if (!this.options.losses.detectLoss(context, delivery.target, delivery.sentMs)) continue;
+      }
       this.forget(requestId, delivery);
       if (isEarly) continue;
-      this.counters.handoffTimeoutCount++;
       context.probe.sometimes('handoff: a target does not answer', true);
       this.backOff(context, delivery.target);
     }
   }
 
-  private forget(requestId: RequestId, { name, target, record }: Delivery): void {
+  private markOverdue(delivery: Delivery): void {
+    delivery.isOverdue = true;
+    this.counters.handoffTimeoutCount++;
+    this.overdueCounts[delivery.target]!++;
+    this.activeCount--;
+    this.activeBytes -= delivery.record.length;
+  }
+
+  private forget(requestId: RequestId, { name, target, record, isOverdue }: Delivery): void {
     this.deliveries.delete(requestId);
     this.deliveryNames.delete(name);
     this.inFlightCounts[target]!--;
-    this.inFlightBytes -= record.length;
+    if (isOverdue) this.overdueCounts[target]!--;
+    else {
+      this.activeCount--;
+      this.activeBytes -= record.length;
+    }
   }
 
   /** Starts a target's next backoff. Failures during a backoff do not extend it. */

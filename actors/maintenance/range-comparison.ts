@@ -1,6 +1,6 @@
 /**
  * The initiator side of a Merkle tree comparison with one other replica node (Dynamo §4.7). The
- * peer is stateless, so every request can be resent. One request is in flight at a time.
+ * peer is stateless, so a lost request can be resent. One request is in flight at a time.
  *
  * 1. The root hashes of all ranges are compared in one request.
  * 2. If the roots of a range differ, its leaves are compared, repeatedly as long as fewer leaves
@@ -36,6 +36,7 @@ import {
   type RangeName,
   type RangeRoot,
   type RangeState,
+  type SyncKeys,
   type SyncKeysReply,
   type SyncLeavesReply,
   type SyncRootsReply,
@@ -44,8 +45,10 @@ import {
   syncRoots,
 } from '../../lib/core/protocol/messages.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
+import { DIGEST_BYTES } from '../../lib/core/store/digest.ts';
 import { allLeaves } from '../../lib/core/store/hash-tree.ts';
 import { type Admission, OUTLINES_PER_UNIT } from '../replica/admission.ts';
+import type { LossDetector } from '../replica/loss-detector.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
@@ -56,6 +59,7 @@ export interface ComparisonParts {
   readonly trees: RangeTrees;
   readonly keys: RangeKeys;
   readonly transfers: { isFilling(partition: PartitionId): boolean };
+  readonly losses: Pick<LossDetector, 'isGone' | 'isDown' | 'detectLoss' | 'detectTimeout'>;
   readonly admission: Pick<Admission, 'admit'>;
   readonly ids: RequestIds;
   readonly limits: Pick<Limits, 'syncCountMax'>;
@@ -70,6 +74,8 @@ interface ComparisonPlan {
   readonly isThorough: boolean;
   /** Only keys in this interval are compared. */
   readonly interval: KeyInterval;
+  /** The deadline of a manual repair, or `null` for a background comparison. */
+  readonly deadlineMs: number | null;
 }
 
 interface LeavesStep {
@@ -106,8 +112,8 @@ interface PendingRequest {
   readonly step: Step;
   /** The last key that the request covers, or `null` for requests about roots or leaves. */
   readonly through: RecordKey | null;
-  readonly firstSentMs: number;
-  sentMs: number;
+  readonly sentMs: number;
+  retryCount: number;
 }
 
 /** The state that is assumed for a range that the peer's reply omits. */
@@ -121,9 +127,13 @@ export const RANGE_COUNT_MAX = 64;
 const ROUND_COUNT_MAX = 8;
 /** Nearly all writes in flight between two replica nodes arrive within this time. */
 const ARRIVAL_MS = 100;
-/** A request without a reply is resent after this time. */
+/** Loss detection starts after this time, and the request is resent if it was lost. */
 const RESEND_MS = 500;
-/** The comparison fails if a request has no reply within this time. */
+const RETRY_COUNT_MAX = 3;
+/**
+ * The comparison fails if the peer is silent for this long, or longer if it is slow. An unreachable
+ * peer must not block the comparisons with others.
+ */
 const TIMEOUT_MS = 2000;
 
 export class RangeComparison {
@@ -227,17 +237,61 @@ export class RangeComparison {
     return Math.min(syncCountMax, scanCost + this.movedCount);
   }
 
-  /** Resends a request that has no reply yet, or fails the comparison after the timeout. */
+  /** Retries a lost request, or fails the comparison if the peer does not respond. */
   onTime(context: Context): void {
     const { request } = this;
-    if (request === null || context.nowMs - request.sentMs < RESEND_MS) return;
-    if (context.nowMs - request.firstSentMs >= TIMEOUT_MS) {
-      context.probe.sometimes('anti-entropy: a peer does not answer', true);
+    const { losses } = this.parts;
+    if (losses.isGone(this.plan.peer)) {
       this.fail();
       return;
     }
-    request.sentMs = context.nowMs;
-    context.send(this.plan.peer, request.message);
+    if (request === null || context.nowMs - request.sentMs < RESEND_MS) return;
+    const isLost = losses.detectLoss(context, this.plan.peer, request.sentMs);
+    if (isLost ? request.retryCount === RETRY_COUNT_MAX : this.hasTimedOut(context, request)) {
+      context.probe.sometimes('anti-entropy: a peer does not answer', true);
+      this.fail();
+    } else if (isLost) this.retry(context, request);
+  }
+
+  private hasTimedOut(context: Context, { sentMs }: PendingRequest): boolean {
+    const { losses } = this.parts;
+    const { peer, deadlineMs } = this.plan;
+    // A manual repair has no later attempt, so it waits for at least half of its remaining time.
+    if (deadlineMs !== null && context.nowMs < (sentMs + deadlineMs) / 2) return false;
+    return losses.isDown(peer) || losses.detectTimeout(context, peer, sentMs, TIMEOUT_MS);
+  }
+
+  /**
+   * Sends a lost request again. If the peer's records have arrived without its reply, the keys are
+   * listed again, because the old list would make the peer resend those records.
+   */
+  private retry(context: Context, request: PendingRequest): void {
+    const { message, step, retryCount } = request;
+    const changedCount =
+      message.kind === MessageKind.SyncKeys ? this.countChanged(context, message) : 0;
+    if (step.type === 'keys' && changedCount > 0) {
+      this.receivedCount += changedCount;
+      this.sendKeys(context, { ...step, foundCount: step.foundCount + changedCount });
+    } else this.send(context, step, message, request.through);
+    this.request!.retryCount = retryCount + 1;
+  }
+
+  /** Counts the local records that were added or changed since a request listed their interval. */
+  private countChanged(context: Context, sent: SyncKeys): number {
+    const digestAt = (digests: Uint8Array, index: number): Uint8Array =>
+      digests.subarray(index * DIGEST_BYTES, (index + 1) * DIGEST_BYTES);
+    const before = new Map(sent.keys.map((key, index) => [key, digestAt(sent.digests, index)]));
+    const { keys, digests } = this.parts.keys.list(
+      context,
+      sent,
+      sent.leaves,
+      sent,
+      sent.isThorough,
+    );
+    return keys.filter((key, index) => {
+      const digest = before.get(key);
+      return digest === undefined || !equalBytes(digest, digestAt(digests, index));
+    }).length;
   }
 
   /** Aborts the comparison and reports all remaining ranges as unsynced. */
@@ -274,7 +328,7 @@ export class RangeComparison {
     through: RecordKey | null,
   ) {
     const { nowMs } = context;
-    this.request = { message, step, through, firstSentMs: nowMs, sentMs: nowMs };
+    this.request = { message, step, through, sentMs: nowMs, retryCount: 0 };
     this.step = null;
     context.send(this.plan.peer, message);
   }

@@ -16,7 +16,7 @@ import type { KeyInterval } from '../../lib/core/base/key-interval.ts';
 import { REPLICATION_FACTOR_MAX } from '../../lib/core/config/replication.ts';
 import type { RangeName } from '../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
-import type { FailureDetector } from '../replica/failure-detector.ts';
+import type { LossDetector } from '../replica/loss-detector.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import { RANGE_COUNT_MAX, type RangeComparison } from './range-comparison.ts';
 
@@ -34,7 +34,7 @@ interface SweepOptions {
   readonly replicationFactor: number;
   readonly ring: Pick<RingView, 'owners' | 'firstFactor'>;
   readonly trees: Pick<RangeTrees, 'firstFactor' | 'factorsOf' | 'factorMax'>;
-  readonly peers: Pick<FailureDetector, 'isDown'>;
+  readonly losses: Pick<LossDetector, 'isDown'>;
 }
 
 export interface SweepPlan {
@@ -104,7 +104,7 @@ export class Sweep {
     const up = new Set<ActorAddress>();
     for (const partition of this.plan.partitions) {
       for (const owner of otherOwners(this.options, partition)) {
-        if (this.options.peers.isDown(owner)) this.waiting.add(partition);
+        if (this.options.losses.isDown(owner)) this.waiting.add(partition);
         else up.add(owner);
       }
     }

@@ -266,6 +266,11 @@ export class FailureDetector {
     return this.health[peer] === DOWN;
   }
 
+  /** True if the host has reported that the peer has stopped. */
+  isStopped(peer: ActorAddress): boolean {
+    return this.hostDownMs[peer] !== NEVER;
+  }
+
   /** True if this node considers the peer down, and the host is certain to know that. */
   isConfirmedDown(peer: ActorAddress, nowMs: number): boolean {
     if (!this.isDown(peer)) return false;

@@ -4,8 +4,8 @@
  * Those nodes usually have them already, so this node offers keys with digests, and sends only the
  * missing records.
  *
- * An offer lists keys of a single range, so they all have the same replica nodes. If an offer times
- * out or a replica node is down, the records stay and are offered again.
+ * An offer lists keys of a single range, so they all have the same replica nodes. If a message is
+ * lost or a replica node is down, the records stay and are offered again.
  *
  * Invariants:
  * 1. A record is removed only after each of its replica nodes has confirmed that it has committed
@@ -41,6 +41,7 @@ import { digestOfEntry, isDigestOfEntry, sizeOfEntry } from '../../lib/core/stor
 import { CORRUPT, type OutlineSource } from '../../lib/core/store/partition-store.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
+import type { LossDetector } from '../replica/loss-detector.ts';
 import { isDataKey } from '../replica/partition-trees.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import type { RecordRemoval } from '../replica/record-removal.ts';
@@ -57,6 +58,7 @@ interface PartitionHandoverOptions {
   readonly removal: Pick<RecordRemoval, 'release'>;
   readonly trees: Pick<RangeTrees, 'strayPartitions' | 'isOwner' | 'mayOwnCorrupt' | 'markCorrupt'>;
   readonly peers: Pick<FailureDetector, 'isDown'>;
+  readonly losses: Pick<LossDetector, 'detectLoss'>;
   readonly admission: Pick<Admission, 'admit'>;
   readonly ids: Pick<RequestIds, 'take'>;
   readonly limits: Pick<Limits, 'syncCountMax'>;
@@ -91,10 +93,11 @@ interface Offer {
    * The indexes of the keys that some replica node did not store. These records are not removed.
    */
   readonly rejected: Set<number>;
-  readonly deadlineMs: number;
+  /** When the offer or the latest of its records was sent. */
+  sentMs: number;
 }
 
-/** The keys are offered again if a replica node has not replied within this time. */
+/** Loss detection starts if a replica node has not replied within this time. */
 const REPLY_TIMEOUT_MS = 2000;
 /**
  * The tick intervals while there are records to hand over, while the handover is paused, and after
@@ -183,14 +186,14 @@ export class PartitionHandover {
   }
 
   /**
-   * Advances the handover. If an offer of keys is in flight, this checks its timeout. Otherwise, it
+   * Advances the handover. If an offer of keys is in flight, this checks for a loss. Otherwise, it
    * offers the next batch of keys to their replica nodes.
    * @returns the delay until the next tick, in milliseconds
    */
   tick(context: Context): number {
     const { offer } = this;
     if (offer !== null) {
-      if (context.nowMs < offer.deadlineMs) return WORK_MS;
+      if (!this.isLost(context, offer)) return WORK_MS;
       context.probe.sometimes('release: an owner does not answer', true);
       this.withdrawOffer();
       return RETRY_MS;
@@ -200,6 +203,16 @@ export class PartitionHandover {
     if (this.isPaused) return PAUSED_POLL_MS;
     if (!this.options.admission.admit('transfer', this.units, context.nowMs)) return WORK_MS;
     return this.makeOffer(context, this.position) ? WORK_MS : RETRY_MS;
+  }
+
+  /** True if one of the replies that an offer still needs will not arrive. */
+  private isLost(context: Context, { unanswered, sentMs }: Offer): boolean {
+    if (context.nowMs - sentMs < REPLY_TIMEOUT_MS) return false;
+    const owners = [
+      ...unanswered.values(),
+      ...Array.from(this.sent.values(), ({ owner }) => owner),
+    ];
+    return owners.some((owner) => this.options.losses.detectLoss(context, owner, sentMs));
   }
 
   private firstPosition(): PartitionHandover['position'] {
@@ -283,9 +296,8 @@ export class PartitionHandover {
     const owners = ring.owners(partition, factor).filter((owner) => owner !== self);
     if (owners.some((owner) => peers.isDown(owner))) return false;
     const unanswered = new Map(owners.map((owner) => [ids.take(), owner]));
-    const deadlineMs = context.nowMs + REPLY_TIMEOUT_MS;
     const rejected = new Set<number>();
-    this.offer = { ...batch, unanswered, rejected, deadlineMs };
+    this.offer = { ...batch, unanswered, rejected, sentMs: context.nowMs };
     const epoch = replica.epochOf(partition);
     for (const [requestId, owner] of unanswered) {
       const check = isCorrupt ? 'any' : owner === owners[0] ? 'value' : 'digest';
@@ -356,6 +368,7 @@ export class PartitionHandover {
       context.probe.sometimes('release: an owner lacks a record', true);
       const requestId = ids.take();
       this.sent.set(requestId, { owner: source, index });
+      offer.sentMs = context.nowMs;
       this.counters.releaseSentCount++;
       const epoch = replica.epochOf(partition);
       const copies = [{ partition, key, epoch, hintFor: null, record }];

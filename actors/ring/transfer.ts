@@ -17,6 +17,8 @@
  * 2. A batch is accepted only if it replies to the latest request for its partition. It continues
  *    where the previous batch ended.
  * 3. Anti-entropy compares a partition only after its transfer has finished or was canceled.
+ * 4. A batch is requested again only if it was lost, however long it takes. Another source would not
+ *    end the ring change sooner, because anti-entropy needs all of them.
  */
 import type {
   ActorAddress,
@@ -44,6 +46,7 @@ import type {
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
+import type { LossDetector } from '../replica/loss-detector.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
 import type { RangeTrees } from '../replica/range-trees.ts';
 import { type RecordSource, RecordWalk } from '../replica/record-walk.ts';
@@ -65,6 +68,7 @@ interface TransfersOptions {
   readonly metadata: Pick<PartitionMetadata, 'isBehind'>;
   readonly trees: Pick<RangeTrees, 'isComplete' | 'factorsOf' | 'markCorrupt'>;
   readonly peers: Pick<FailureDetector, 'healthOf'>;
+  readonly losses: Pick<LossDetector, 'isGone' | 'detectLoss'>;
   readonly admission: Pick<Admission, 'admit' | 'fraction' | 'follow'>;
   readonly ids: Pick<RequestIds, 'take'>;
   readonly limits: Pick<Limits, 'mailboxBytesMax'>;
@@ -97,10 +101,12 @@ interface Transfer {
   state: TransferState;
   source: ActorAddress | null;
   /**
-   * The deadline of the request in flight or, if there is none, the earliest time for the next
-   * request.
+   * The time at which the request in flight is overdue or, if there is none, the earliest time for
+   * the next request.
    */
   dueMs: number;
+  /** When the latest request was sent. */
+  sentMs: number;
   /** The key after which the next batch starts. */
   after: RecordKey | null;
   recordCount: number;
@@ -141,7 +147,7 @@ const BATCH_COUNT_MAX = 4096;
  * need a coordinator, so a transfer must make good progress even when it is fully throttled.
  */
 const RECORDS_PER_UNIT = 64;
-/** The timeout for a batch, which grows by the same amount after each consecutive timeout. */
+/** Loss detection starts after this time, which grows by the same amount with each loss in a row. */
 const REPLY_TIMEOUT_MS = 2000;
 const TIMEOUT_COUNT_MAX = 8;
 const RETRY_MS = 50;
@@ -177,13 +183,16 @@ export class Transfers {
     this.walk = new RecordWalk(options.replica, { bytes: BATCH_BYTES_MAX / 4, countMax: 512 });
   }
 
-  /** True if no batch is in flight or waiting, and none can be requested now. */
+  /** True if no batch is waiting or expected from a node that is up, and none can be requested now. */
   get isIdle(): boolean {
     const transfers = [...this.transfers.values()];
     return (
-      this.reads.size === 0 &&
+      [...this.reads.values()].every(
+        ({ source }) => this.options.peers.healthOf(source!) === 'down',
+      ) &&
       this.batches.length === 0 &&
-      transfers.every((transfer) => this.sourceFor(transfer) === null)
+      (this.reads.size >= READ_COUNT_MAX ||
+        transfers.every((transfer) => this.sourceFor(transfer) === null))
     );
   }
 
@@ -273,8 +282,7 @@ export class Transfers {
   // --------------------------------------------------------------------------- requesting batches
 
   /**
-   * Merges the batches that have arrived, times out unresponsive sources, and requests more
-   * batches.
+   * Merges the batches that have arrived, detects lost ones, and requests more batches.
    * @returns the delay until the next tick, in milliseconds
    */
   tick(context: Context): number {
@@ -282,8 +290,7 @@ export class Transfers {
       this.merge(context, batch);
     }
     for (const [requestId, transfer] of this.reads) {
-      const isDown = this.options.peers.healthOf(transfer.source!) === 'down';
-      if (!isDown && context.nowMs < transfer.dueMs) continue;
+      if (!this.isLost(context, transfer)) continue;
       context.probe.sometimes('transfer: an owner does not answer', true);
       this.reads.delete(requestId);
       transfer.avoided.add(transfer.source!);
@@ -292,6 +299,15 @@ export class Transfers {
     }
     this.advance(context);
     return [...this.transfers.values()].every(hasEnded) ? Number.POSITIVE_INFINITY : WORK_MS;
+  }
+
+  /** True if a transfer's request in flight will get no reply, or its source has been removed. */
+  private isLost(context: Context, transfer: Transfer): boolean {
+    const { losses } = this.options;
+    const source = transfer.source!;
+    if (context.nowMs < transfer.dueMs) return losses.isGone(source);
+    if (!this.sourcesOf(transfer).includes(source)) return true;
+    return losses.detectLoss(context, source, transfer.sentMs);
   }
 
   /** Requests more batches, until {@link READ_COUNT_MAX} are in flight. */
@@ -344,6 +360,7 @@ export class Transfers {
     const { partition, factorMin, factorMax, after, timeoutCount } = transfer;
     transfer.state = 'reading';
     transfer.source = source;
+    transfer.sentMs = context.nowMs;
     transfer.dueMs = context.nowMs + REPLY_TIMEOUT_MS * (1 + timeoutCount);
     const epoch = replica.epochOf(partition);
     const bytesMax = Math.ceil(this.batchBytes(context) / 2 ** timeoutCount);
@@ -511,6 +528,7 @@ function createTransfer(partition: PartitionId, factorMin: number, factorMax: nu
     state: 'waiting',
     source: null,
     dueMs: 0,
+    sentMs: 0,
     after: null,
     recordCount: 0,
     bytes: 0,

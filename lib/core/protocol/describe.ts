@@ -106,6 +106,8 @@ function contentOf(message: Message): string {
     case MessageKind.Ping:
     case MessageKind.PingReply:
       return idOf(message.requestId);
+    case MessageKind.Barrier:
+    case MessageKind.BarrierReply:
     case MessageKind.CoordinatorTimeout:
       return '';
     case MessageKind.BackgroundTimeout:

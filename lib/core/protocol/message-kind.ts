@@ -51,6 +51,8 @@ export const MessageKind = {
   RoutedRequest: 46,
   DirectPut: 47,
   DirectPutReply: 48,
+  Barrier: 49,
+  BarrierReply: 50,
 } as const;
 export type MessageKind = (typeof MessageKind)[keyof typeof MessageKind];
 

@@ -49,6 +49,23 @@ export const pingReply = message('any', 'any', 'control', (from) => ({
 }));
 
 /**
+ * Checks whether an earlier request was lost. Unlike a {@link Ping}, it travels in the data lane, so
+ * it cannot overtake that request. See `actors/replica/loss-detector.ts`.
+ */
+export type Barrier = MessageOf<typeof barrier>;
+export const barrier = message('node', 'node', 'data', (from) => ({
+  kind: MessageKind.Barrier,
+  /** The time on the sender's monotonic clock, which the reply echoes. */
+  sentMs: from.read(varint),
+}));
+
+export type BarrierReply = MessageOf<typeof barrierReply>;
+export const barrierReply = message('node', 'node', 'data', (from) => ({
+  kind: MessageKind.BarrierReply,
+  sentMs: from.read(varint),
+}));
+
+/**
  * The timer message that makes a coordinator check for requests to hedge and requests past their
  * deadline.
  */

@@ -15,6 +15,7 @@ import { readMessage, writeMessage } from '../../../lib/core/protocol/frame.ts';
 import { type Message, MessageKind } from '../../../lib/core/protocol/messages.ts';
 import type { RingView } from '../../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../../lib/core/runtime/actor.ts';
+import { instantLosses } from './instant-losses.ts';
 import type { ReplicaMachine, ReplicaMachineOptions } from './replica-fixture.ts';
 
 export interface Envelope {
@@ -90,6 +91,7 @@ export abstract class Machines<Node extends ReplicaMachine> {
       limits: config.limits,
       background: config.background,
       peers: { isDown: (peer: ActorAddress) => this.down.has(peer) },
+      losses: instantLosses((peer) => this.down.has(peer)),
       admission: this.admission,
       ids,
     };

@@ -211,6 +211,8 @@ export const samples = {
     damagedKeys: [key],
   }),
   RangeOwed: messages.rangeOwed({ partition }),
+  Barrier: messages.barrier({ sentMs: 7 }),
+  BarrierReply: messages.barrierReply({ sentMs: 7 }),
   RecallEpochs: messages.recallEpochs({ requestId }),
   RecallEpochsReply: messages.recallEpochsReply({ requestId, isSure: false, epochs: [0, 7] }),
   GossipDigest: messages.gossipDigest({ epoch: 3, sum: 99 }),

@@ -153,6 +153,30 @@ export const ringMutants: readonly Mutant[] = [
     seedCountMax: 0,
   },
   {
+    id: 'slow-reply-counts-as-lost',
+    bug: 'an overdue background request is retried, so duplicates fill a slow link',
+    checkers: ['test'],
+    changes: [
+      { file: 'actors/replica/loss-detector.ts', replace: 'path.confirmedMs > sentMs', by: 'true' },
+    ],
+    test: { file: 'test/sim/slow-links.test.ts', title: 'low bandwidth: a replacement' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'lost-reply-counts-as-slow',
+    bug: 'a lost background request is never retried',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/replica/loss-detector.ts',
+        replace: 'path.confirmedMs > sentMs',
+        by: 'false',
+      },
+    ],
+    test: { file: 'test/sim/slow-links.test.ts', title: 'a lost batch' },
+    seedCountMax: 0,
+  },
+  {
     id: 'handover-trusts-digest',
     bug: "a node deletes the last intact replica, because the receiver's corrupt one has its digest",
     checkers: ['test'],

@@ -337,6 +337,8 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
   Collect: digestedRecords.map(messages.collect),
   CollectReply: fc.record({ requestId, removedCount: fc.nat(1000) }).map(messages.collectReply),
   RangeOwed: fc.record({ partition }).map(messages.rangeOwed),
+  Barrier: fc.record({ sentMs: fc.maxSafeNat() }).map(messages.barrier),
+  BarrierReply: fc.record({ sentMs: fc.maxSafeNat() }).map(messages.barrierReply),
   RecallEpochs: fc.record({ requestId }).map(messages.recallEpochs),
   TransferOffer: fc
     .tuple(digestedRecords, fc.constantFrom('digest', 'value', 'any'))

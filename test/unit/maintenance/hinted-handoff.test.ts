@@ -117,6 +117,7 @@ class Rig extends ReplicaMachine {
           return !this.isFull;
         },
       },
+      losses: { detectLoss: () => true },
       peers: { isDown: (peer) => this.down.has(peer) },
       admission: { admit: () => this.admittedCount-- > 0 },
       ids: this.ids,

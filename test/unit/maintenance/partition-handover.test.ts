@@ -30,6 +30,7 @@ test('a stray that is found damaged is left to the scrub if the node may own it'
     },
     removal: { release: () => t.fail('its owners may have nothing else') },
     trees,
+    losses: { detectLoss: () => true },
     peers: { isDown: () => false },
     admission: { admit: () => true },
     ids: new RequestIds(),

@@ -148,6 +148,8 @@ const lines: [Message, string][] = [
   [samples.Collect, 'Collect #17 p5 1 keys, epoch 4'],
   [samples.CollectReply, 'CollectReply #17 removed 1'],
   [samples.RangeOwed, 'RangeOwed p5'],
+  [samples.Barrier, 'Barrier'],
+  [samples.BarrierReply, 'BarrierReply'],
   [samples.RecallEpochs, 'RecallEpochs #17'],
   [samples.RecallEpochsReply, 'RecallEpochsReply #17 unsure'],
   [samples.GossipDigest, 'GossipDigest ring 3'],
