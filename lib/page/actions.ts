@@ -12,7 +12,9 @@ import type { LinkSettings } from '../simulator.ts';
  */
 export interface ActionTarget {
   readonly nodeIds: readonly string[];
-  node(id: string): Readonly<Record<NodeMethod, () => unknown>>;
+  node(
+    id: string,
+  ): Readonly<Record<NodeMethod, () => unknown>> & { slowDisk(delayMs: number): unknown };
   readonly network: {
     partition(groups: readonly (readonly string[])[]): Promise<void>;
     block(from: readonly string[], to: readonly string[]): Promise<void>;
@@ -33,11 +35,12 @@ interface Plan {
 type NodeMethod = 'kill' | 'restart' | 'wipe' | 'pause' | 'resume';
 
 interface ActionKind {
-  code(ids: readonly string[], settings: Partial<LinkSettings>): string;
+  code(ids: readonly string[], settings: Partial<LinkSettings>, delayMs: number): string;
   run(
     target: ActionTarget,
     ids: readonly string[],
     settings: Partial<LinkSettings>,
+    delayMs: number,
   ): Promise<unknown>;
 }
 
@@ -47,6 +50,8 @@ const kinds = {
   wipe: onEachNode('wipe'),
   pause: onEachNode('pause'),
   resume: onEachNode('resume'),
+  slowDisk: diskDelay(),
+  resetDisk: diskDelay(0),
   /** Partitions the given nodes from all other nodes. */
   isolate: {
     code: (ids) => `await cluster.network.partition([${listOf(ids)}]);`,
@@ -95,11 +100,13 @@ export interface Action {
   readonly nodes: readonly string[];
   /** The link settings of a `slow` action. */
   readonly settings?: Partial<LinkSettings>;
+  /** The fsync delay of a `slowDisk` action. */
+  readonly delayMs?: number;
 }
 
 /** Returns the application code that is equivalent to an action. */
-export function codeOf({ type, nodes, settings = {} }: Action): string {
-  return kinds[type].code(nodes, settings);
+export function codeOf({ type, nodes, settings = {}, delayMs = 0 }: Action): string {
+  return kinds[type].code(nodes, settings, delayMs);
 }
 
 /**
@@ -110,15 +117,21 @@ export function codeOf({ type, nodes, settings = {} }: Action): string {
  */
 export async function runAction(
   target: ActionTarget,
-  { type, nodes, settings = {} }: Action,
+  { type, nodes, settings = {}, delayMs = 0 }: Action,
 ): Promise<void> {
-  await kinds[type].run(target, nodes, settings);
+  await kinds[type].run(target, nodes, settings, delayMs);
 }
 
 export function isAction(value: unknown): value is Action {
-  const { type, nodes, settings = {} } = Object(value) as Partial<Record<keyof Action, unknown>>;
+  const {
+    type,
+    nodes,
+    settings = {},
+    delayMs,
+  } = Object(value) as Partial<Record<keyof Action, unknown>>;
   const isList = Array.isArray(nodes) && nodes.every((id) => typeof id === 'string');
   const isKnown = typeof type === 'string' && Object.hasOwn(kinds, type);
+  if (type === 'slowDisk' && typeof delayMs !== 'number') return false;
   return isList && isKnown && typeof settings === 'object' && settings !== null;
 }
 
@@ -127,6 +140,17 @@ function onEachNode(method: NodeMethod): ActionKind {
     code: (ids) => ids.map((id) => `await cluster.node('${id}').${method}();`).join('\n'),
     async run(target, ids) {
       for (const id of ids) await target.node(id)[method]();
+    },
+  };
+}
+
+/** @param fixedMs The delay to set instead of the action's own. */
+function diskDelay(fixedMs?: number): ActionKind {
+  return {
+    code: (ids, _, delayMs) =>
+      ids.map((id) => `await cluster.node('${id}').slowDisk(${fixedMs ?? delayMs});`).join('\n'),
+    async run(target, ids, _, delayMs) {
+      for (const id of ids) await target.node(id).slowDisk(fixedMs ?? delayMs);
     },
   };
 }

@@ -43,7 +43,7 @@ export interface WatchedCluster<Thread extends WatchedThread> {
   readonly events: Pick<ClusterEvents, 'on'>;
   readonly network: Pick<ClusterNetwork, 'counters'>;
   readonly nodeIds: readonly string[];
-  node(id: string): { readonly isUp: boolean };
+  node(id: string): { readonly isUp: boolean; diskDelayMs(): number | Promise<number> };
   ring(): {
     readonly owners: readonly (readonly string[])[];
     readonly members?: readonly Pick<ClusterRingMember, 'id' | 'status'>[];
@@ -92,6 +92,11 @@ export class ClusterWatch<Thread extends WatchedThread> {
     const threads = await cluster.stats();
     const families = await cluster.metricFamilies(threads);
     const disks = await cluster.disks?.();
+    const diskDelays = new Map(
+      await Promise.all(
+        cluster.nodeIds.map(async (id) => [id, await cluster.node(id).diskDelayMs()] as const),
+      ),
+    );
     const atMs = this.time.nowMs;
     const stats = new Map(threads.flatMap(({ nodes }) => nodes.map((node) => [node.id, node])));
     // Nodes are listed in the order of `nodeIds`. The threads' statistics would give an unstable
@@ -106,9 +111,11 @@ export class ClusterWatch<Thread extends WatchedThread> {
     const nodes = cluster.nodeIds.map((id): NodeView => {
       const status = statuses.get(id);
       const change = status === 'joining' || status === 'leaving' ? status : undefined;
+      const diskDelayMs = diskDelays.get(id) ?? 0;
       return {
         ...this.viewNode(id, stats.get(id), atMs),
         isCutOff: isCutOff(id, runningIds, links),
+        ...(diskDelayMs > 0 && { diskDelayMs }),
         change,
       };
     });

@@ -75,6 +75,8 @@ export interface NodeView {
   readonly state: 'running' | 'paused' | 'down';
   /** True if the node is running but partitioned from a majority of the other running nodes. */
   readonly isCutOff: boolean;
+  /** The injected delay of the node's fsyncs. Missing if there is none. */
+  readonly diskDelayMs?: number;
   /** The rate at which the node handles messages. */
   readonly messagesPerSecond: number;
   /** The number of messages in the node's mailbox. */

@@ -171,11 +171,16 @@ export class SimulatedNode {
 
   /**
    * Adds an average of `syncMs` milliseconds to each fsync of the node. Pass 0 to remove the delay.
-   * It has an effect only with `durability: 'full'`.
+   * It survives restarts, and has an effect only with `durability: 'full'`.
    */
   slowDisk(syncMs: number): void {
     checkNumber('syncMs', syncMs, 0, CLOCK_MS_MAX);
     this.act((world) => world.slowDisk(this.address, syncMs));
+  }
+
+  /** Returns the delay in milliseconds that {@link slowDisk} has set, or 0 if there is none. */
+  diskDelayMs(): number {
+    return this.world.diskDelayMs(this.address);
   }
 
   /** Simulates a full disk, so that the node cannot write. Pass `false` to free the space again. */

@@ -76,13 +76,19 @@ test.serial('an invalid timeline is rejected without changing the cluster', asyn
   const check = async (...at: string[]) => {
     const events = (await readTimeline({ at }))!;
     checkTimes(events, 10);
-    await checkEvents(events, replTargetOf(cluster, { kind: 'bucket', name: 'usertable' }));
+    await checkEvents(
+      events,
+      replTargetOf(cluster, { kind: 'bucket', name: 'usertable' }),
+      'memory',
+    );
   };
   await check('1 join f', '2 weight f 2', '3 partition a,f|b', '4 kill f', '5 remove f');
   for (const [message, ...at] of [
     [/^--at "1 kil b": .*no command `kil`.*kill/, '1 kil b'],
     [/no command `get`/, '1 get key'],
     [/Usage: kill NODE/, '1 kill'],
+    [/Invalid delay "soon"/, '1 slow-disk b soon'],
+    [/has no disks to slow down/, '1 slow-disk b 200ms'],
     [/the run ends at 10 s/, '10 heal'],
     [/no node "f" at that time/, '2 join f', '1 kill f'],
     [/no node "x"/, '1 partition a|x'],
@@ -98,4 +104,12 @@ test.serial('an invalid timeline is rejected without changing the cluster', asyn
   }
   t.deepEqual(cluster.nodeIds, ['a', 'b', 'c', 'd']);
   t.is(cluster.transition(), null);
+});
+
+test.serial('recovery resets the disks that a timeline leaves slow', async (t) => {
+  const events = ['0s slow-disk a 20ms', '0s slow-disk b 20ms', '0s slow-disk a 0'];
+  t.like(await bench(['--duration', '1'], events), {
+    status: 0,
+    timeline: { recovery: ['slow-disk b 0'], loss: { lostWrites: 0 } },
+  });
 });

@@ -117,3 +117,16 @@ test.serial('`use` changes the prompt, even while nodes are down', async (t) => 
   t.deepEqual(await run('use carts'), ['bucket carts']);
   t.regex((await run('use teas'))[0]!, /^map teas \(assumed to be a map.*`use bucket teas`/);
 });
+
+test.serial('`status` shows a slow disk until it is reset, even if its node is down', async (t) => {
+  const { repl, run } = await open(t, 3, { kind: 'map', name: 'users' });
+  t.deepEqual(repl.complete('slow-disk ')[0], ['a ', 'b ', 'c ']);
+  await run('slow-disk b 0.2s');
+  await run('kill b');
+  for (const delay of ['-1', 'soon', '11s', 'Infinity']) {
+    await t.throwsAsync(run(`slow-disk b ${delay}`), { message: /^Invalid delay/ });
+  }
+  t.is((await run('status'))[3], 'Slow disk on b: +200 ms per fsync');
+  await run('slow-disk b 0');
+  t.is((await run('status'))[3], HEALTHY);
+});

@@ -61,6 +61,8 @@ export interface HostedNode {
   life: number;
   /** The injected skew of the node's wall clock, in milliseconds. */
   skewMs: number;
+  /** The injected delay of the node's fsyncs, in milliseconds. */
+  diskDelayMs: number;
   /** True if the store's last session ended with a disk error, so its file must be checked. */
   isSuspect: boolean;
   /**
@@ -156,6 +158,7 @@ export class HostedNodes {
       state: 'down',
       life: 0,
       skewMs: 0,
+      diskDelayMs: 0,
       isSuspect: false,
       startingLife: -1,
       lastState: null,

@@ -137,6 +137,8 @@ export class NodeSupervisor {
     const disk = diskOf(
       latest.ring.members.find((one) => one.address === address) ?? { rack: null },
     );
+    // A delay of 0 is also sent, because the thread may remember an earlier node with this address.
+    if (phase.current === 'open') threads.notify(thread, [], 'slowDisk', address, node.diskDelayMs);
     const started = thread.control.call('startNode', {
       ...store,
       corruption,
@@ -263,6 +265,16 @@ export class NodeSupervisor {
     const { threads, nodes } = this.options;
     const thread = threads.get(nodes.get(address).threadIndex);
     if (thread !== undefined) await threads.notify(thread, [], method, address);
+  }
+
+  /** Delays the fsyncs of a node, whether or not the node or its thread is running. */
+  async slowDisk(address: ActorAddress, delayMs: number): Promise<void> {
+    const { threads, nodes } = this.options;
+    const node = nodes.get(address);
+    if (node.diskDelayMs === 0 && delayMs === 0) return;
+    node.diskDelayMs = delayMs;
+    const thread = threads.get(node.threadIndex);
+    if (thread !== undefined) await threads.notify(thread, [], 'slowDisk', address, delayMs);
   }
 
   /**

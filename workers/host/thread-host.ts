@@ -17,7 +17,7 @@
  * Invariants:
  * 1. When a thread exits, its nodes are reported as down everywhere before their callers'
  *    deadlines, and they are restarted with the thread.
- * 2. Link faults, observers and clock skews are reapplied to a thread that restarts.
+ * 2. Link faults, observers, clock skews and slow disks are reapplied to a thread that restarts.
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { HostReadCaches } from '../../lib/api/client/host-read-caches.ts';
@@ -406,6 +406,16 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     await this.threads.notify(thread, [], 'skewClock', address, skewMs);
   }
 
+  async slowDisk(address: ActorAddress, delayMs: number): Promise<void> {
+    this.phase.checkNotClosed();
+    await this.supervisor.slowDisk(address, delayMs);
+  }
+
+  async diskDelayMs(address: ActorAddress): Promise<number> {
+    this.phase.checkNotClosed();
+    return this.hosted.find(address)?.diskDelayMs ?? 0;
+  }
+
   readonly listRecords: ClusterHost<unknown>['listRecords'] = async (address, ...page) => {
     await this.clients.drainWrites();
     return this.supervisor.threadOf(address).control.call('listRecords', address, ...page);
@@ -649,6 +659,8 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   }
 
   private async stopAll(): Promise<void> {
+    // Injected delays must not prolong the shutdown.
+    for (const address of this.hosted.addresses) void this.supervisor.slowDisk(address, 0);
     this.endWatch();
     this.ring.callListeners();
     this.clients.close();

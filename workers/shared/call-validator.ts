@@ -6,6 +6,8 @@
 
 import { type ActorAddress, ADDRESS_MAX } from '../../lib/core/base/address.ts';
 import { MalformedError } from '../../lib/core/base/bytes.ts';
+import { isNumber } from '../../lib/core/base/check.ts';
+import { DISK_DELAY_MS_MAX } from '../../lib/core/config/disk-delay.ts';
 import { resolveCommand } from '../../lib/core/network/resolve-command.ts';
 import { FrameReader } from '../../lib/core/protocol/frame.ts';
 import {
@@ -56,6 +58,8 @@ const parameterSchemas = {
   pauseNode: tuple(node),
   resumeNode: tuple(node),
   skewClock: tuple(node, skewMs),
+  slowDisk: tuple(node, (value) => isNumber(value, 0, DISK_DELAY_MS_MAX)),
+  diskDelayMs: tuple(node),
   applyNetwork: tuple((value) => typeof value === 'object' && value !== null),
   networkCounters: tuple(),
   networkFaults: tuple(),

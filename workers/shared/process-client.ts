@@ -206,6 +206,8 @@ export class ProcessClient implements CurrentHost {
   readonly pauseNode = this.forward('pauseNode');
   readonly resumeNode = this.forward('resumeNode');
   readonly skewClock = this.forward('skewClock');
+  readonly slowDisk = this.forward('slowDisk');
+  readonly diskDelayMs = this.forward('diskDelayMs');
   readonly applyNetwork = this.forward('applyNetwork');
   readonly networkCounters = this.forward('networkCounters');
   readonly networkFaults = this.forward('networkFaults');

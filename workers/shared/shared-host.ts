@@ -40,6 +40,7 @@ const readOnlyMethods: ReadonlySet<AsyncMethod> = new Set([
   'networkFaults',
   'stats',
   'diskReport',
+  'diskDelayMs',
   'listRecords',
   'readRecord',
   'readHint',
@@ -108,6 +109,8 @@ export class SharedHost implements HostHandle {
   readonly pauseNode = this.withFailover('pauseNode');
   readonly resumeNode = this.withFailover('resumeNode');
   readonly skewClock = this.withFailover('skewClock');
+  readonly slowDisk = this.withFailover('slowDisk');
+  readonly diskDelayMs = this.withFailover('diskDelayMs');
   readonly applyNetwork = this.withFailover('applyNetwork');
   readonly networkCounters = this.withFailover('networkCounters');
   readonly networkFaults = this.withFailover('networkFaults');

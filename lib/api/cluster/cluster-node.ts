@@ -4,6 +4,8 @@ import type { ActorAddress } from '../../core/base/address.ts';
 import { invalidOption } from '../../core/base/check.ts';
 import { inspect } from '../../core/base/console.ts';
 import { rejectRestriction } from '../../core/base/ignored-arguments.ts';
+import { checkDiskDelay } from '../../core/config/disk-delay.ts';
+import type { Durability } from '../../core/config/durability.ts';
 import type { ClusterHost } from '../../core/runtime/host.ts';
 
 /** The part of a thread's statistics that holds the statistics of its nodes. */
@@ -21,6 +23,7 @@ export class ClusterNode<NodeStats> {
   /** The node's id. */
   readonly id: string;
   private readonly address: ActorAddress;
+  private readonly durability: Durability;
   private readonly host: ClusterHost<readonly HostThreadStats<NodeStats>[]>;
 
   /** For internal use. Get an instance from `cluster.node(id)`. */
@@ -28,10 +31,12 @@ export class ClusterNode<NodeStats> {
     id: string,
     address: ActorAddress,
     host: ClusterHost<readonly HostThreadStats<NodeStats>[]>,
+    durability: Durability,
   ) {
     this.id = id;
     this.address = address;
     this.host = host;
+    this.durability = durability;
   }
 
   /**
@@ -107,6 +112,25 @@ export class ClusterNode<NodeStats> {
       throw invalidOption('skewMs', skewMs, 'a finite number of milliseconds');
     }
     await this.host.skewClock(this.address, skewMs);
+  }
+
+  /**
+   * Simulates a slow disk by delaying the node's fsyncs. The delay lasts until the next call, even
+   * if the node is down or restarts. With `durability: 'normal'`, writes do not wait for fsyncs, so
+   * it slows down only flushes and checkpoints.
+   *
+   * @param delayMs The time to add to each fsync, up to 10,000 ms. Pass 0 to remove the delay.
+   * @throws {RingletError} RINGLET_OPTION_INVALID, or RINGLET_FAULT_SPEC with
+   * `durability: 'memory'`.
+   */
+  async slowDisk(delayMs: number): Promise<void> {
+    checkDiskDelay(delayMs, this.durability);
+    await this.host.slowDisk(this.address, delayMs);
+  }
+
+  /** Returns the delay in milliseconds that {@link slowDisk} has set, or 0 if there is none. */
+  async diskDelayMs(): Promise<number> {
+    return this.host.diskDelayMs(this.address);
   }
 
   /** Returns the node's gauges and its counters since it started, or `null` while it is down. */

@@ -292,7 +292,8 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * @example await cluster.node('b').kill();
    */
   node(id: string): ClusterNode<NodeStats> {
-    return new ClusterNode(id, this.names.addressOf(id, 'RINGLET_NODE_UNKNOWN'), this.host);
+    const address = this.names.addressOf(id, 'RINGLET_NODE_UNKNOWN');
+    return new ClusterNode(id, address, this.host, this.config.durability);
   }
 
   /**

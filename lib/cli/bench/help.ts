@@ -36,7 +36,7 @@ in flight are limited to --clients only if that flag is given.
 
 --at and --timeline inject faults at times that count from the end of the
 warm-up. An event is one of these commands of "ringlet start":
-  nodes        kill, restart, wipe, freeze, thaw
+  nodes        kill, restart, wipe, freeze, thaw, slow-disk
   network      partition, link, heal
   ring         join, leave, replace, remove, weight, rack, plan, commit, pause,
                resume, cancel

@@ -94,6 +94,8 @@ export interface ReplTarget {
     wipe(): Promise<void>;
     pause(): Promise<void>;
     resume(): Promise<void>;
+    slowDisk(delayMs: number): Promise<void>;
+    diskDelayMs(): Promise<number>;
     stats(): Promise<object | null>;
   };
   plan(): RingPlan;

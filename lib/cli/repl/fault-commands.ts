@@ -1,11 +1,11 @@
 /**
- * The REPL commands for fault injection, which kill nodes, partition the network and degrade links.
+ * The REPL commands for fault injection, which kill nodes, slow down disks and disrupt the network.
  */
 import { done, type ReplCommand, type ReplCommands, type ReplTarget } from './command.ts';
-import { parseGroups } from './parse.ts';
+import { parseDiskDelay, parseGroups } from './parse.ts';
 import { parseSettings } from './settings.ts';
 
-/** Creates the commands `kill`, `restart`, `wipe`, `partition`, `heal` and `link`. */
+/** Creates the commands `kill`, `restart`, `wipe`, `slow-disk`, `partition`, `heal` and `link`. */
 export function faultCommands({ network, node }: ReplTarget): ReplCommands {
   const nodeCommand = (
     about: string,
@@ -25,6 +25,19 @@ export function faultCommands({ network, node }: ReplTarget): ReplCommands {
     wipe: nodeCommand('kill a node and delete its files, as in a disk failure', 'wiped', (id) =>
       node(id).wipe(),
     ),
+    'slow-disk': {
+      usage: 'NODE DELAY',
+      about: 'delay each fsync of a node, such as by 200ms; 0 removes the delay',
+      async run(id, delay) {
+        const delayMs = parseDiskDelay(delay!);
+        await node(id!).slowDisk(delayMs);
+        const text =
+          delayMs === 0
+            ? `The disk of ${id} runs at normal speed.`
+            : `Each fsync of ${id} now takes ${delayMs} ms longer. Use \`slow-disk ${id} 0\` to reset it.`;
+        return { text: [text], result: { id, delayMs } };
+      },
+    },
     partition: {
       usage: 'a,b|c,d',
       about: 'partition the network into groups of nodes that cannot reach each other',

@@ -1,5 +1,9 @@
 /** Splits a REPL input line into a command and its arguments, according to the command's usage. */
+
+import { shorten } from '../../core/base/check.ts';
 import { suggestion } from '../../core/base/suggestion.ts';
+import { DISK_DELAY_MS_MAX } from '../../core/config/disk-delay.ts';
+import { parseDurationMs } from '../../terminal/duration.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { type ReplCommands, usageError } from './command.ts';
 
@@ -63,6 +67,18 @@ export function parseGroups(text: string): string[][] {
     );
   }
   return groups;
+}
+
+/**
+ * Parses the delay of `slow-disk` into milliseconds, which are also the unit of a plain number.
+ * @throws {InputError} if the text is not a duration, or exceeds the limit
+ */
+export function parseDiskDelay(text: string): number {
+  const delayMs = parseDurationMs(text, 'ms');
+  if (delayMs <= DISK_DELAY_MS_MAX) return delayMs;
+  throw new InputError(
+    `Invalid delay ${JSON.stringify(shorten(text))}. Use a duration of at most ${DISK_DELAY_MS_MAX / 1000}s, such as 200ms, or 0 to remove the delay.`,
+  );
 }
 
 /**

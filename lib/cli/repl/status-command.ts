@@ -22,6 +22,11 @@ interface PendingHints {
   readonly count: number;
 }
 
+interface SlowDisk {
+  readonly id: string;
+  readonly delayMs: number;
+}
+
 interface RingChangeStatus extends RingProgress {
   readonly changes: readonly { readonly type: string; readonly node: string | null }[];
 }
@@ -29,15 +34,17 @@ interface RingChangeStatus extends RingProgress {
 export function statusCommand(target: ReplTarget): ReplCommand {
   return {
     about:
-      'show which nodes are running, down or frozen, and any network partitions, link faults, pending hints and ring changes',
+      'show which nodes are running, down or frozen, and any slow disks, network partitions, link faults, pending hints and ring changes',
     async run() {
-      const [{ nodes, hints }, links, faults, ringChange] = await Promise.all([
+      const [{ nodes, hints }, links, faults, ringChange, slowDisks] = await Promise.all([
         readNodes(target),
         target.network.counters(),
         target.network.faults(),
         readRingChange(target),
+        readSlowDisks(target),
       ]);
       const findings = [
+        ...slowDisks.map(({ id, delayMs }) => `Slow disk on ${id}: +${delayMs} ms per fsync`),
         ...formatFaults(faults),
         ...formatHints(hints),
         ...formatChange(ringChange),
@@ -56,7 +63,10 @@ export function statusCommand(target: ReplTarget): ReplCommand {
           ? [`Since startup, ${plural(lossyCount, 'link')} dropped messages.`]
           : []),
       ];
-      return { text, result: { nodes, links, faults, hints, ringChange, zones, zoneLatencyMs } };
+      return {
+        text,
+        result: { nodes, links, faults, hints, ringChange, zones, zoneLatencyMs, slowDisks },
+      };
     },
   };
 }
@@ -82,6 +92,13 @@ export async function readNodes(
       .map(({ id, hintCount }) => ({ holder, target: id, count: hintCount })),
   );
   return { nodes, hints };
+}
+
+async function readSlowDisks({ nodeIds, node }: ReplTarget): Promise<SlowDisk[]> {
+  const disks = await Promise.all(
+    nodeIds.map(async (id) => ({ id, delayMs: await node(id).diskDelayMs() })),
+  );
+  return disks.filter(({ delayMs }) => delayMs > 0);
 }
 
 async function readRingChange(target: ReplTarget): Promise<RingChangeStatus | null> {

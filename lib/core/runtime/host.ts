@@ -263,6 +263,8 @@ export interface ClusterHost<Stats> extends RingHost {
   pauseNode(address: ActorAddress): Promise<void>;
   resumeNode(address: ActorAddress): Promise<void>;
   skewClock(address: ActorAddress, skewMs: number): Promise<void>;
+  slowDisk(address: ActorAddress, delayMs: number): Promise<void>;
+  diskDelayMs(address: ActorAddress): Promise<number>;
   isUp(address: ActorAddress): boolean;
   applyNetwork(command: NetworkCommand): Promise<void>;
   networkCounters(): Promise<LinkCounters[]>;

@@ -2,6 +2,7 @@
  * The action bar of the web UI: buttons that act on the selected nodes, their links or the ring,
  * with a preview of the equivalent code.
  */
+import { DISK_DELAY_MS_MAX } from '../../core/config/disk-delay.ts';
 import { type Action, type ActionType, codeOf } from '../actions.ts';
 import type { ClusterView, NodeView } from '../view.ts';
 import { html, setAttribute, setText } from './dom.ts';
@@ -69,6 +70,25 @@ const groups: readonly { readonly name: string; readonly buttons: readonly Butto
         label: 'Resume',
         title: 'Resume the selected paused nodes',
         of: inState('paused'),
+        countMin: 1,
+      },
+    ],
+  },
+  {
+    name: 'Disk',
+    buttons: [
+      {
+        type: 'resetDisk',
+        label: 'Reset',
+        title: 'Restore the normal disk speed of the selected nodes',
+        of: (chosen) => idsOf(chosen.filter(({ diskDelayMs }) => diskDelayMs !== undefined)),
+        countMin: 1,
+      },
+      {
+        type: 'slowDisk',
+        label: 'Slow down',
+        title: 'Add the given delay to each fsync of the selected nodes',
+        of: idsOf,
         countMin: 1,
       },
     ],
@@ -153,6 +173,7 @@ export function createActionBar(
   const code = html('code', { id: 'code' });
   const problem = html('p', { role: 'alert' });
   const waiting = html('p', { role: 'status' });
+  const diskDelay = numberField('ms', 'Delay per fsync', { value: 200, max: DISK_DELAY_MS_MAX });
   const latency = numberField('ms', 'Latency per message', { value: 100, max: 60_000 });
   const loss = numberField('% loss', 'Percentage of messages to drop', { value: 0, max: 100 });
 
@@ -169,6 +190,7 @@ export function createActionBar(
     const nodesNow = () => of(chosen, all, coming);
     const actionNow = (): Action => {
       const nodes = nodesNow();
+      if (type === 'slowDisk') return { type, nodes, delayMs: diskDelay.read() };
       if (type !== 'slow') return { type, nodes };
       return { type, nodes, settings: { latencyMs: latency.read(), loss: loss.read() / 100 } };
     };
@@ -204,6 +226,7 @@ export function createActionBar(
           { class: 'buttons', role: 'group', 'aria-label': name },
           html('span', { class: 'group' }, name),
           ...buttons.map(({ button }) => button),
+          ...(name === 'Disk' ? [diskDelay.label] : []),
           ...(name === 'Links' ? [latency.label, loss.label] : []),
         ),
       ),

@@ -80,9 +80,10 @@ function createTile(id: string, index: number, choose: SelectNodes) {
 const symbols = { running: '', paused: '‖', down: '×' } as const;
 
 /** Returns the status notes for a node's tile. An idle node has none. */
-function notesOn({ hintCount, transfers, waitingCount, change }: NodeView): string[] {
+function notesOn({ hintCount, transfers, waitingCount, change, diskDelayMs }: NodeView): string[] {
   return [
     ...(change === undefined ? [] : [change]),
+    ...(diskDelayMs === undefined ? [] : [`slow disk (+${diskDelayMs} ms)`]),
     ...(transfers.length === 0 ? [] : [`receiving ${plural(transfers.length, 'partition')}`]),
     ...(waitingCount < WAITING_COUNT_MIN ? [] : [`${formatCount(waitingCount)} messages queued`]),
     ...(hintCount === 0 ? [] : [plural(hintCount, 'hint')]),

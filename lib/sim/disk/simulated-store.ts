@@ -80,7 +80,7 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
   private readonly files: DiskFiles;
   private readonly file: DiskFile;
   private readonly failures: PlannedFailure;
-  private readonly startSync: StartSync | null;
+  private startSync: StartSync | null;
   private meta: SessionMeta;
   private state: 'open' | 'failed' | 'closed' = 'open';
   private isReadOnly = false;
@@ -290,6 +290,13 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
     if (failure === 'sync-error') throw this.fail(storeFailed('sync'));
     if (this.meta.durability === 'full') this.file.sync();
     this.writeMark();
+  }
+
+  /** Makes later commits wait for an asynchronous fsync, if they were durable immediately so far. */
+  useAsyncFsync(startSync: StartSync | null): void {
+    if (this.startSync !== null) return;
+    this.syncedNumber = this.file.commitNumber;
+    this.startSync = startSync;
   }
 
   requestSync(): void {

@@ -165,10 +165,7 @@ export class DiskFaults {
     });
   }
 
-  /**
-   * Slows down the fsyncs of a random node. If fsyncs were instantaneous, the node is crashed,
-   * because the delay then applies only after a restart.
-   */
+  /** Slows down the fsyncs of a random node. */
   slowDisk(): void {
     const { plan } = this.scope;
     const node = this.scope.pickUp();
@@ -176,7 +173,6 @@ export class DiskFaults {
     const syncMs = 5 + this.scope.random.int(300);
     this.scope.recordFault('slow-disk', `${describeAddress(node)}, ${syncMs} ms per fsync`);
     this.scope.world.slowDisk(node, syncMs);
-    if (plan.syncMs === 0) this.scope.world.crash(node, 'its disk was replaced');
     this.scope.schedule(this.scope.durationMs(), () => this.scope.world.slowDisk(node, 0));
   }
 }

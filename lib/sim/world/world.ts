@@ -58,7 +58,7 @@ import { type NodeCell, silentProbe } from '../../core/runtime/node-cell.ts';
 import type { OpenReport } from '../../core/store/opening.ts';
 import type { StoredRecord } from '../../core/store/partition-store.ts';
 import type { SimulatedDisk } from '../disk/disk.ts';
-import type { SimulatedStore } from '../disk/simulated-store.ts';
+import { type SimulatedStore, SimulatedWalStore } from '../disk/simulated-store.ts';
 import type { DiskWatch } from './disk-watch.ts';
 import { Fingerprint } from './fingerprint.ts';
 import { withForbiddenGlobals } from './forbidden-globals.ts';
@@ -704,10 +704,18 @@ export class World {
 
   /**
    * Adds an average of `syncMs` milliseconds to each fsync of a node. Pass 0 to remove the delay.
-   * If fsyncs took no time before, the delay applies only after the node's next start.
+   * The setting survives restarts.
    */
   slowDisk(node: ActorAddress, syncMs: number): void {
-    this.host.machine(node).slowSyncMs = syncMs;
+    const machine = this.host.machine(node);
+    machine.slowSyncMs = syncMs;
+    const store = this.isUp(node) ? this.cell(node).store : null;
+    if (store instanceof SimulatedWalStore) store.useAsyncFsync(machine.startSync);
+  }
+
+  /** Returns the delay in milliseconds that {@link slowDisk} has set, or 0 if there is none. */
+  diskDelayMs(node: ActorAddress): number {
+    return this.host.machine(node).slowSyncMs;
   }
 
   /**

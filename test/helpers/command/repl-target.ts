@@ -49,6 +49,8 @@ export function createTarget({
     isUp: id !== 'b',
     pause: async () => {},
     resume: async () => {},
+    slowDisk: async () => {},
+    diskDelayMs: async () => 0,
     stats: async () => (id === 'b' ? null : statsOf(id)),
   });
   return {

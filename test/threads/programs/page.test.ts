@@ -9,7 +9,7 @@ import { needing } from '../../helpers/runner/wanting.ts';
 
 const cluster = await Cluster.open({
   threads: 1,
-  durability: 'memory',
+  durability: 'normal',
   // Nodes notice soon whom they do not hear any more.
   background: { probeMs: 50, idleProbeMs: 100, downMs: 300 },
 });
@@ -215,7 +215,7 @@ testWithBrowser('a person breaks the cluster by keyboard and mouse, and mends it
   await click('[data-node=c]');
   // All of its code can be seen on a laptop.
   await browser.resize({ width: 1366, height: 768 });
-  const loss = `document.querySelector('.number:last-of-type input')`;
+  const loss = `document.querySelector('[aria-label=Links] .number:last-of-type input')`;
   await browser.evaluate(`${loss}.value = 25`);
   await browser.evaluate(`document.querySelector('[data-action=slow]').focus()`);
   await browser.evaluate(`${loss}.value = 0`);
@@ -224,6 +224,11 @@ testWithBrowser('a person breaks the cluster by keyboard and mouse, and mends it
   await click('[data-action=slow]');
   await browser.until(`${count('.link.poor')} === 4`);
   await click('[data-action=heal]');
+  const isSlow = `document.querySelector('.tile[data-node=c]').textContent.includes('slow disk (+200 ms)')`;
+  await click('[data-action=slowDisk]');
+  await browser.until(isSlow);
+  await click('[data-action=resetDisk]');
+  await browser.until(`!${isSlow}`);
   await click('[data-action=wipe]');
   await browser.until(count('.tile.down[data-node=c]'));
   await click('[data-action=restart]');

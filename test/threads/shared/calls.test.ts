@@ -91,6 +91,9 @@ test('a process without nodes does what the one with the nodes can do', async (t
   await cluster.node('b').restart();
   t.true(cluster.node('b').isUp);
   t.deepEqual(events, ['down b', 'up b']);
+  await cluster.node('b').slowDisk(20);
+  t.is(await cluster.node('b').diskDelayMs(), 20);
+  await cluster.node('b').slowDisk(0);
   await cluster.network.partition([['a'], ['b', 'c']]);
   await cluster.network.heal();
   t.is((await cluster.stats()).length, 1);

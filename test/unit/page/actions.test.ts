@@ -27,7 +27,7 @@ function recordCalls(log: string[]): ActionTarget {
   });
   return {
     nodeIds: ['a', 'b', 'n-27'],
-    node: (id) => notes(`${id} `, 'kill', 'restart', 'wipe', 'pause', 'resume'),
+    node: (id) => notes(`${id} `, 'kill', 'restart', 'wipe', 'pause', 'resume', 'slowDisk'),
     network: {
       ...notes('', 'partition', 'block', 'unblock', 'heal'),
       link: (from, to) => notes(`${from} ${to} `, 'set'),
@@ -42,6 +42,8 @@ const types: readonly ActionType[] = [
   'wipe',
   'pause',
   'resume',
+  'slowDisk',
+  'resetDisk',
   'isolate',
   'block',
   'unblock',
@@ -59,7 +61,12 @@ const AsyncFunction = (async () => {}).constructor as new (
 
 test('the code of an action makes the same calls', async (t) => {
   for (const type of types) {
-    const action = { type, nodes: ['a', 'n-27'], settings: { latencyMs: 50, loss: 0.1 } };
+    const action = {
+      type,
+      nodes: ['a', 'n-27'],
+      settings: { latencyMs: 50, loss: 0.1 },
+      delayMs: 200,
+    };
     const [done, copied]: [string[], string[]] = [[], []];
     await runAction(recordCalls(done), action);
     await new AsyncFunction('cluster', codeOf(action))(recordCalls(copied));
@@ -79,6 +86,7 @@ test('only actions are taken for actions', (t) => {
     { type: 'kill', nodes: 'a' },
     { type: 'kill', nodes: [1] },
     { type: 'slow', nodes: ['a'], settings: 5 },
+    { type: 'slowDisk', nodes: ['a'] },
   ]) {
     t.false(isAction(value), JSON.stringify(value));
   }

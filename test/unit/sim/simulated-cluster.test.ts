@@ -368,6 +368,24 @@ test('syncs take the time that they are given', async (t) => {
   t.true(cluster.nowMs - startMs > 20 * 100);
 });
 
+test('a slow disk applies without a restart if fsyncs took no time before', async (t) => {
+  const { cluster, put } = open({ nodes: 1, syncMs: 0 });
+  const node = cluster.node('a');
+  const meanWriteMs = async () => {
+    const startMs = cluster.nowMs;
+    for (let count = 0; count < 10; count++) await put(`k${count}`, 'v', 1);
+    return (cluster.nowMs - startMs) / 10;
+  };
+  t.true((await meanWriteMs()) < 5);
+  node.slowDisk(100);
+  t.true((await meanWriteMs()) > 30);
+  node.restart();
+  t.is(node.diskDelayMs(), 100);
+  t.true((await meanWriteMs()) > 30);
+  node.slowDisk(0);
+  t.true((await meanWriteMs()) < 5);
+});
+
 test('a full disk refuses writes until there is space', async (t) => {
   const { cluster, put, get } = open({ nodes: 1 });
   await put('k', 'v', 1);

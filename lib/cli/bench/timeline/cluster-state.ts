@@ -2,7 +2,7 @@
  * Tracks the effects of a timeline's commands on a cluster. It is used to check a timeline before the
  * run, and to find the faults that remain after the run.
  */
-import type { ParsedCommand } from '../../repl/parse.ts';
+import { type ParsedCommand, parseDiskDelay } from '../../repl/parse.ts';
 
 export class ClusterState {
   /** The nodes that later commands may name. A node that is leaving still counts. */
@@ -11,6 +11,7 @@ export class ClusterState {
   readonly departing = new Set<string>();
   readonly down = new Set<string>();
   readonly frozen = new Set<string>();
+  readonly slowDisks = new Set<string>();
   hasNetworkFaults = false;
   hasRingChange = false;
   isRingChangePaused = false;
@@ -26,6 +27,7 @@ export class ClusterState {
       this.nodeIds.add(added);
       this.departing.delete(added);
       this.down.delete(added);
+      this.slowDisks.delete(added);
     }
     const name = actionOf(command);
     if (['kill', 'wipe', 'restart', 'thaw'].includes(name)) this.frozen.delete(id);
@@ -34,6 +36,8 @@ export class ClusterState {
     if (name === 'kill' || name === 'wipe') this.down.add(id);
     else if (name === 'restart') this.down.delete(id);
     else if (name === 'freeze') this.frozen.add(id);
+    else if (name === 'slow-disk' && parseDiskDelay(command.words[1]!) > 0) this.slowDisks.add(id);
+    else if (name === 'slow-disk') this.slowDisks.delete(id);
     else if (name === 'partition' || name === 'link') this.hasNetworkFaults = true;
     else if (name === 'heal') this.hasNetworkFaults = false;
     else if (name === 'pause') this.isRingChangePaused = true;

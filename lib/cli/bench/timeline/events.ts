@@ -25,7 +25,7 @@ interface TimelineArguments {
 
 /** The REPL commands that a timeline accepts. The others only read state or need a user. */
 const COMMAND_NAMES: readonly string[] = [
-  ...['kill', 'restart', 'wipe', 'freeze', 'thaw', 'partition', 'link', 'heal'],
+  ...['kill', 'restart', 'wipe', 'freeze', 'thaw', 'slow-disk', 'partition', 'link', 'heal'],
   ...['join', 'leave', 'replace', 'remove', 'weight', 'rack', 'plan', 'commit'],
   ...['pause', 'resume', 'cancel', 'repair', 'backup'],
 ];

@@ -33,6 +33,7 @@ export function recoveryCommandsOf(cluster: Cluster, state: ClusterState): strin
   const isNeeded = (id: string) => members.some((m) => m.id === id && m.status !== 'removed');
   return [
     ...(state.hasNetworkFaults ? ['heal'] : []),
+    ...ids.filter((id) => state.slowDisks.has(id)).map((id) => `slow-disk ${id} 0`),
     ...ids.filter((id) => state.frozen.has(id) && cluster.node(id).isUp).map((id) => `thaw ${id}`),
     ...ids.filter((id) => !cluster.node(id).isUp && isNeeded(id)).map((id) => `restart ${id}`),
     ...(state.isRingChangePaused && cluster.transition() !== null ? ['resume'] : []),

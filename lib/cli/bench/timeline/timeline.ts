@@ -72,7 +72,7 @@ export function runTimeline(
   return withCluster(clusterOptionsOf(given), terminal, async (cluster) => {
     const { config } = cluster;
     const target = replTargetOf(cluster, { kind: plan.api, name: plan.workload.table });
-    await checkEvents(events, target);
+    await checkEvents(events, target, config.durability);
     const player = new Player(events);
     const series = new Series(durationSeconds, (point) =>
       printRow(seriesRow(point, { events: player.reports, durationSeconds }), output),

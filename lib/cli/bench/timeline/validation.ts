@@ -3,10 +3,12 @@
 import { resolveCommand } from '../../../../workers/internal.ts';
 import type { ActorAddress } from '../../../core/base/address.ts';
 import { shorten } from '../../../core/base/check.ts';
+import { checkDiskDelay } from '../../../core/config/disk-delay.ts';
+import type { Durability } from '../../../core/config/durability.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { checkLocalPath } from '../../../terminal/local-paths.ts';
 import type { ReplTarget } from '../../repl/command.ts';
-import { parseGroups } from '../../repl/parse.ts';
+import { parseDiskDelay, parseGroups } from '../../repl/parse.ts';
 import { createRepl } from '../../repl/repl.ts';
 import { parseSettings } from '../../repl/settings.ts';
 import { actionOf, ClusterState, isRingChange } from './cluster-state.ts';
@@ -25,6 +27,7 @@ export function checkTimes(events: readonly TimelineEvent[], durationSeconds: nu
 export async function checkEvents(
   events: readonly TimelineEvent[],
   target: ReplTarget,
+  durability: Durability,
 ): Promise<void> {
   const state = new ClusterState(target.nodeIds);
   // While a plan is open, the REPL validates ring changes without starting them.
@@ -35,6 +38,7 @@ export async function checkEvents(
       checkNodes(event, state);
       checkOrder(event, state);
       if (event.name === 'backup') checkLocalPath(event.words[0]!);
+      if (event.name === 'slow-disk') checkDiskDelay(parseDiskDelay(event.words[1]!), durability);
       checkNetworkFault(event, [...state.nodeIds]);
       // The planner sees the cluster as it is now, so it would reject removing a node that an
       // earlier event kills, or adding a node again after it has left.
