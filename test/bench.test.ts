@@ -17,6 +17,7 @@ import { checkGoals, remarksOnRows, summarize } from '../bench/harness/standard.
 import { hasClients, hasPackages } from '../bench/peers/presence.ts';
 import { findProgram } from '../bench/peers/servers.ts';
 import { drawReport } from '../bench/report.ts';
+import { phases as resiliencePhases } from '../bench/resilience/phases.ts';
 import { phases as scalePhases } from '../bench/scale/workload.ts';
 import { fullSize, stores } from '../bench/ycsb/catalog.ts';
 import { comparisonSection } from '../bench/ycsb/section.ts';
@@ -610,3 +611,25 @@ test.serial('the scale benchmark runs every phase', async (t) => {
   t.true(result.phases.size.Ringlet.diskPerReplicaByte > 1);
   t.true(result.phases.join.Ringlet.p99Ms > 0);
 });
+
+test.serial(
+  'the resilience benchmark runs every phase, and reuses its data for a chart',
+  async (t) => {
+    t.timeout(300_000);
+    const data = path.join(folder, 'loaded');
+    const small = [
+      ...['--records', '300', '--scale', '0.01', '--runs', '1', '--data', data, '--json'],
+      ...['--options', '{"limits":{"bufferBytesMax":262144}}'],
+    ];
+    const [map, bucket] = JSON.parse(await run('resilience/main.ts', ...small)).sides;
+    t.deepEqual(Object.keys(map.phases), Object.keys(resiliencePhases));
+    t.deepEqual([map.goals.length, bucket.goals.length], [12, 10]);
+    t.true(map.phases.slow.checkpointSeconds > 0 && bucket.phases.slow.p99Ms > 0);
+
+    const loaded = fs.readdirSync(data);
+    const chart = path.join(folder, 'faults.svg');
+    await run('resilience/main.ts', ...small, '--chart', chart);
+    t.regex(fs.readFileSync(chart, 'utf8'), />slow disk.*>kill<.*>restart<.*>join</s);
+    t.deepEqual(fs.readdirSync(data), loaded);
+  },
+);

@@ -2,64 +2,41 @@
  * `npm run bench -- scale`: measures a cluster whose data does not fit in its caches. Each side has
  * its own process, and all sides finish a phase before the next phase starts.
  */
-import { type ChildProcess, execFileSync } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { Argument, Command, InvalidArgumentError } from 'commander';
+import { Argument, Command } from 'commander';
 import { ExitStatus } from '../../lib/terminal/exit.ts';
-import { integer, JSON_DESCRIPTION } from '../../lib/terminal/options.ts';
 import { createOutput, formatTable } from '../../lib/terminal/output.ts';
 import { labels } from '../cost/sides.ts';
 import { ask, closeChildren, startChild } from '../harness/children.ts';
-import { addCheckout, positive, readArguments } from '../harness/command.ts';
+import { readArguments } from '../harness/command.ts';
 import { formatFigure } from '../harness/measurement.ts';
-import { OWN_CHECKOUT } from '../macro/package.ts';
+import { addSizeOptions, listPhases, prepareCheckouts, type SizeArguments } from './arguments.ts';
 import type { Figures } from './measure.ts';
 import { type Phase, phases, type SideSetup } from './workload.ts';
 
-interface ScaleArguments extends Omit<SideSetup, 'checkout' | 'dataDir'> {
-  readonly checkout?: readonly string[];
+interface ScaleArguments extends SizeArguments {
   readonly sqlite: boolean;
-  readonly build: boolean;
   readonly keep?: boolean;
   readonly profile?: string;
-  readonly json?: boolean;
 }
 
 const phaseNames = Object.keys(phases) as Phase[];
 
 const help = `
-Phases (load and open always run; open loops send 500 gets and 500 sets per second):
-${Object.entries(phases)
-  .map(([name, text]) => `  ${name.padEnd(8)} ${text}`)
-  .join('\n')}
+Phases (load and open always run; the open loop sends 500 gets and 500 sets per second):
+${listPhases(phases)}
 
 Examples:
   npm run bench -- scale --checkout ../before
   npm run bench -- scale get range size --records 4000000 --value-bytes 100
   npm run bench -- scale size --options '{"nodes":1}'`;
 
-function parseOptions(text: string): object {
-  try {
-    const options: unknown = JSON.parse(text);
-    if (options instanceof Object && !Array.isArray(options)) return options;
-  } catch {
-    // Invalid JSON gets the same message as other values.
-  }
-  throw new InvalidArgumentError('Expected a JSON object.');
-}
-
 async function startSides(given: ScaleArguments, root: string): Promise<Map<string, ChildProcess>> {
-  const isBuilt = given.scale === 1;
-  if (isBuilt && given.build) execFileSync(process.execPath, ['build.js'], { cwd: OWN_CHECKOUT });
-  const checkouts = new Map<string, SideSetup['checkout']>(
-    given.sqlite ? [[labels.sqlite, null]] : [],
-  );
-  for (const directory of given.checkout ?? []) {
-    checkouts.set(directory, { directory: path.resolve(directory), isBuilt: true });
-  }
-  checkouts.set(labels.own, { directory: OWN_CHECKOUT, isBuilt });
+  const checkouts: [string, SideSetup['checkout']][] = [...prepareCheckouts(given)];
+  if (given.sqlite) checkouts.unshift([labels.sqlite, null]);
   const sides = new Map<string, ChildProcess>();
   for (const [label, checkout] of checkouts) {
     const setup: SideSetup = { ...given, checkout, dataDir: path.join(root, `side-${sides.size}`) };
@@ -93,24 +70,12 @@ function formatPhase(phase: Phase, bySide: Readonly<Record<string, Figures>>): s
   ]);
 }
 
-const command = new Command('npm run bench -- scale')
+const command = addSizeOptions(new Command('npm run bench -- scale'))
   .description('Measure a cluster whose data does not fit in its caches.')
   .addArgument(new Argument('[phases...]', 'the phases to run (default: all)').choices(phaseNames))
-  .option('--records <count>', 'number of records', integer(1, 2 ** 31), 400_000)
-  .option('--value-bytes <count>', 'size of each value', integer(1, 2 ** 20), 1000)
-  .option('--options <json>', 'options for Cluster.open', parseOptions, {})
-  .option('--checkout <dir>', 'add a built checkout as a side (repeatable)', addCheckout)
   .option('--no-sqlite', 'do not measure plain SQLite')
-  .option('--no-build', 'measure the existing build of this checkout')
   .option('--keep', 'keep the data directories, and print their location')
   .option('--profile <dir>', 'write a CPU profile of each thread of this checkout')
-  .option(
-    '--scale <fraction>',
-    'shorten the phases to this fraction, as a smoke test',
-    positive(1),
-    1,
-  )
-  .option('--json', JSON_DESCRIPTION)
   .addHelpText('after', help);
 const given = readArguments<ScaleArguments>(command);
 const wanted = command.args.length === 0 ? phaseNames : ['load', 'open', ...command.args];

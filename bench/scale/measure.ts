@@ -9,8 +9,13 @@ import { timerClock } from '../harness/timer-clock.ts';
 
 export type Figures = Readonly<Record<string, number>>;
 
+export type OnLatency = (latencyMs: number, hasFailed: boolean) => void;
+
 /** The rate of the open loop that runs during faults. */
-const OPEN_LOOP_PER_SECOND = 1000;
+export const OPEN_LOOP_PER_SECOND = 1000;
+
+/** The time by which a timer of Node.js can be late on an idle thread. */
+const TIMER_RESOLUTION_MS = 1;
 
 /** A process counts as idle while it reads and writes less than this. */
 const IDLE_MB_PER_SECOND = 5;
@@ -57,22 +62,33 @@ export async function measureLoop(
   };
 }
 
-/** Runs an open loop until `event` has finished, and returns its latencies and the total cost. */
+/**
+ * Runs an open loop until `event` has finished, and returns its latencies and the total cost.
+ *
+ * A latency counts from the operation's actual start, but at the latest from 1 ms after its scheduled
+ * start. It thus excludes the timer's inaccuracy, and includes the stalls of this thread.
+ */
 export async function measureDuring(
   event: () => Promise<unknown>,
   perform: Perform,
+  onLatency?: OnLatency,
 ): Promise<Figures> {
   const latencies = new Latencies();
   let [next, isOver] = [0, false];
   const used = await measure(() =>
     Promise.all([
-      runOperations<number>({
+      runOperations<{ readonly index: number; readonly startMs: number }>({
         clock: timerClock,
         clients: OPEN_LOOP_COUNT_MAX,
         targetPerSecond: OPEN_LOOP_PER_SECOND,
-        next: () => (isOver ? null : next++),
-        perform: async (operation) => perform(operation),
-        finish: (_, latencyMs, error) => latencies.record('all', latencyMs, error),
+        next: () => (isOver ? null : { index: next++, startMs: performance.now() }),
+        perform: async ({ index }) => perform(index),
+        finish: ({ startMs }, sinceScheduledMs, error) => {
+          const sinceStartMs = performance.now() - startMs;
+          const latencyMs = Math.max(sinceStartMs, sinceScheduledMs - TIMER_RESOLUTION_MS);
+          latencies.record('all', latencyMs, error);
+          onLatency?.(latencyMs, error !== null);
+        },
       }),
       event().finally(() => {
         isOver = true;

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { importPackage } from '../macro/package.ts';
 import { type Figures, measure, measureDuring, measureLoop, untilIdle } from './measure.ts';
@@ -48,7 +47,6 @@ export async function openRingletSide(setup: SideSetup): Promise<Side> {
     for await (const [key] of map.entries({ gte, limit: RANGE_LENGTH })) keys.push(key);
     assert.equal(keys[0], gte);
   };
-  const wait = (ms: number) => sleep(workload.scaled(ms));
   const settle = () => untilIdle(workload.scaled(1000));
   // Background work must end before another side is measured.
   const settled = (phase: Promise<Figures>) => phase.finally(settle);
@@ -90,23 +88,6 @@ export async function openRingletSide(setup: SideSetup): Promise<Side> {
         diskPerReplicaByte: diskBytes / (cluster.config.replication.n * records * valueBytes),
         peakRssMB: (process.resourceUsage().maxRSS * 1024) / 1e6,
       };
-    },
-    cold: async () => {
-      await cluster.close();
-      await reopen();
-      return settled(during(() => wait(10_000)));
-    },
-    steady: () => during(() => wait(15_000)),
-    down: () => {
-      const node = cluster.node('b');
-      return settled(
-        during(() => node.kill().then(() => wait(8000))).finally(() => node.restart()),
-      );
-    },
-    restart: async () => {
-      const node = cluster.node('b');
-      await during(() => node.kill().then(() => wait(8000)));
-      return settled(during(() => node.restart().then(() => wait(10_000))));
     },
     join: () => settled(during(async () => (await cluster.plan().join('joined').commit()).done)),
     close: () => cluster.close(),

@@ -12,10 +12,6 @@ export const phases = {
   count: 'count all items',
   update: 'overwrite random keys, once for each record on average',
   size: 'measure the open data directory and the peak memory so far',
-  cold: 'run an open loop for 10 s after reopening',
-  steady: 'run an open loop for 15 s',
-  down: 'run an open loop for 8 s after killing a node, and then restart it',
-  restart: 'run an open loop for 10 s after restarting a node',
   join: 'run an open loop while a node joins',
 } as const;
 
@@ -24,9 +20,14 @@ export type Phase = keyof typeof phases;
 /** A store under test. It omits the phases that do not apply to it. */
 export type Side = Partial<Record<Phase, () => Promise<Figures>>> & { close(): Promise<void> };
 
+export interface Checkout {
+  readonly directory: string;
+  readonly isBuilt: boolean;
+}
+
 export interface SideSetup {
   /** The checkout to measure, or `null` for plain SQLite. */
-  readonly checkout: { readonly directory: string; readonly isBuilt: boolean } | null;
+  readonly checkout: Checkout | null;
   readonly dataDir: string;
   readonly records: number;
   readonly valueBytes: number;

@@ -7,7 +7,7 @@ import { colorOf } from '../../lib/cli/charts/line-chart.ts';
 import { type Markup, markup } from '../../lib/cli/charts/markup.ts';
 import { createScale, drawTicks, type Scale } from '../../lib/cli/charts/scale.ts';
 
-interface ChartEvent {
+export interface ChartEvent {
   readonly atSeconds: number;
   readonly command: string;
 }
@@ -27,6 +27,8 @@ const HEIGHT = 530;
 const LEFT = 70;
 const RIGHT = 730;
 const LEGEND_ENTRY_WIDTH = 110;
+const LABEL_CHARACTER_WIDTH = 8;
+const LABEL_ROW_HEIGHT = 16;
 
 const panels: readonly Panel[] = [
   {
@@ -60,6 +62,7 @@ export function drawTimeline(
     unit: '',
     stepCount: 8,
   });
+  const rows = labelRowsOf(events, x);
   return markup`<svg xmlns="http://www.w3.org/2000/svg" class="chart" role="img" width="${WIDTH}" height="${HEIGHT}"
   viewBox="0 0 ${WIDTH} ${HEIGHT}" color="#24292f" fill="currentColor" font-family="system-ui, sans-serif" font-size="13">
 <title>${title}</title>
@@ -71,7 +74,7 @@ polyline { fill: none; stroke-width: 2 }
 </style>
 <rect class="chart-page" width="${WIDTH}" height="${HEIGHT}" fill="#ffffff"/>
 <text x="${LEFT}" y="30" font-size="16" font-weight="600">${title}</text>
-${panels.map((panel) => [drawPanel(panel, points, x), events.map((event) => drawEvent(event, panel, x))])}
+${panels.map((panel) => [drawPanel(panel, points, x), events.map((event, index) => drawEvent(event, rows[index]!, panel, x))])}
 <text x="${(LEFT + RIGHT) / 2}" y="${HEIGHT - 12}" text-anchor="middle">Seconds after the warm-up</text>
 </svg>
 `.text;
@@ -105,9 +108,25 @@ function drawPanel(panel: Panel, points: readonly SeriesPoint[], x: Scale): Mark
 ${drawTicks(x, top, bottom)}${levels}${curves}`;
 }
 
-function drawEvent({ atSeconds, command }: ChartEvent, { top, bottom }: Panel, x: Scale): Markup {
+/** Assigns the label of each event to the first row in which it overlaps no earlier label. */
+function labelRowsOf(events: readonly ChartEvent[], x: Scale): number[] {
+  const rowEnds: number[] = [];
+  return events.map(({ atSeconds, command }) => {
+    const left = Number(x.at(atSeconds));
+    const row = [...rowEnds, left].findIndex((end) => end <= left);
+    rowEnds[row] = left + (command.length + 1) * LABEL_CHARACTER_WIDTH;
+    return row;
+  });
+}
+
+function drawEvent(
+  { atSeconds, command }: ChartEvent,
+  row: number,
+  { top, bottom }: Panel,
+  x: Scale,
+): Markup {
   const at = x.at(atSeconds);
-  const label = markup`<text x="${at}" dx="5" y="${top + 14}" font-weight="600">${command}</text>\n`;
+  const label = markup`<text x="${at}" dx="5" y="${top + 14 + row * LABEL_ROW_HEIGHT}" font-weight="600">${command}</text>\n`;
   return markup`<line class="event" x1="${at}" x2="${at}" y1="${top}" y2="${bottom}"/>
 ${top === panels[0]!.top ? label : ''}`;
 }

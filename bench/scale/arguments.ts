@@ -1,0 +1,60 @@
+/** The command-line options that the scale and resilience benchmarks share. */
+import { execFileSync } from 'node:child_process';
+import path from 'node:path';
+import { type Command, InvalidArgumentError } from 'commander';
+import { integer, JSON_DESCRIPTION } from '../../lib/terminal/options.ts';
+import { labels } from '../cost/sides.ts';
+import { addCheckout, positive } from '../harness/command.ts';
+import { OWN_CHECKOUT } from '../macro/package.ts';
+import type { Checkout, SideSetup } from './workload.ts';
+
+export interface SizeArguments extends Omit<SideSetup, 'checkout' | 'dataDir'> {
+  readonly checkout?: readonly string[];
+  readonly build: boolean;
+  readonly json?: boolean;
+}
+
+export function addSizeOptions(command: Command): Command {
+  return command
+    .option('--records <count>', 'number of records', integer(1, 2 ** 31), 400_000)
+    .option('--value-bytes <count>', 'size of each value', integer(1, 2 ** 20), 1000)
+    .option('--options <json>', 'options for Cluster.open', parseOptions, {})
+    .option('--checkout <dir>', 'add a built checkout as a side (repeatable)', addCheckout)
+    .option('--no-build', 'measure the existing build of this checkout')
+    .option(
+      '--scale <fraction>',
+      'shorten the phases to this fraction, as a smoke test',
+      positive(1),
+      1,
+    )
+    .option('--json', JSON_DESCRIPTION);
+}
+
+function parseOptions(text: string): object {
+  try {
+    const options: unknown = JSON.parse(text);
+    if (options instanceof Object && !Array.isArray(options)) return options;
+  } catch {
+    // Invalid JSON gets the same message as other values.
+  }
+  throw new InvalidArgumentError('Expected a JSON object.');
+}
+
+/** Builds this checkout if necessary, and returns all checkouts by label, with this one last. */
+export function prepareCheckouts(given: SizeArguments): Map<string, Checkout> {
+  const isBuilt = given.scale === 1;
+  if (isBuilt && given.build) execFileSync(process.execPath, ['build.js'], { cwd: OWN_CHECKOUT });
+  const checkouts = new Map<string, Checkout>();
+  for (const directory of given.checkout ?? []) {
+    checkouts.set(directory, { directory: path.resolve(directory), isBuilt: true });
+  }
+  checkouts.set(labels.own, { directory: OWN_CHECKOUT, isBuilt });
+  return checkouts;
+}
+
+/** Returns a line of help for each phase. */
+export function listPhases(phases: Readonly<Record<string, string>>): string {
+  return Object.entries(phases)
+    .map(([name, text]) => `  ${name.padEnd(8)} ${text}`)
+    .join('\n');
+}
