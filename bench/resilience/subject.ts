@@ -39,6 +39,7 @@ export async function openSubject(setup: SessionSetup): Promise<Subject> {
     const value = found instanceof Uint8Array ? found : found?.siblings[0];
     assert.equal(value?.length, valueBytes, `A read of ${key} did not return its value.`);
   };
+  const settle = () => untilIdle(workload.scaled(500));
   return {
     setup,
     cluster,
@@ -48,12 +49,12 @@ export async function openSubject(setup: SessionSetup): Promise<Subject> {
     async load(count) {
       const load = { first: 0, count, inFlight: IN_FLIGHT };
       await generateLoad(load, (index) => set(workload.keyAt(index)));
-      await this.settle();
+      await settle();
       await cluster.close();
     },
     during: (event, onLatency) =>
       measureDuring(event, (index) => (index % 2 === 0 ? get : set)(workload.drawKey()), onLatency),
     wait: (ms) => sleep(workload.scaled(ms)),
-    settle: () => untilIdle(workload.scaled(500)),
+    settle,
   };
 }
