@@ -59,10 +59,15 @@ export class ChangeWriter {
    * Stores a single write and publishes it. If its outcome is unknown, it is completed in the
    * background.
    *
+   * @param published The changes that the write combines, in order.
    * @returns The write's sequence number. A higher number means that the item already had a write
    * with that number, so this one had no effect and was not published.
    */
-  *store(written: WrittenItem, settings: TimedSettings): Steps<number> {
+  *store(
+    written: WrittenItem,
+    settings: TimedSettings,
+    published: readonly WrittenItem[] = [written],
+  ): Steps<number> {
     const { location, write } = written;
     if (
       write.expiresMs !== NO_EXPIRY &&
@@ -73,11 +78,11 @@ export class ChangeWriter {
     if (write.value === null) this.removals.add(location);
     try {
       const newest = yield* this.options.requests.store(location, write, settings);
-      if (newest === write.sequenceNumber) this.options.changes.publish(written);
+      if (newest === write.sequenceNumber) this.publish(published);
       return newest;
     } catch (error) {
       if (isRingletError(error) && !error.definite) {
-        const complete = (settings: TimedSettings) => this.complete(written, settings);
+        const complete = (settings: TimedSettings) => this.complete(written, published, settings);
         this.options.unfinished.completeLater({ location, complete });
       }
       throw error;
@@ -87,17 +92,30 @@ export class ChangeWriter {
   }
 
   /** Completes a write whose outcome is unknown, and publishes it. */
-  private *complete(written: WrittenItem, settings: TimedSettings): Steps<void> {
+  private *complete(
+    written: WrittenItem,
+    published: readonly WrittenItem[],
+    settings: TimedSettings,
+  ): Steps<void> {
     const { location, write } = written;
     yield* this.options.requests.store(location, write, settings);
-    this.options.changes.publish(written);
+    this.publish(published);
   }
 
-  /** Commits several writes as one transaction, and publishes them once all are stored. */
+  private publish(published: readonly WrittenItem[]): void {
+    for (const written of published) this.options.changes.publish(written);
+  }
+
+  /**
+   * Commits several writes as one transaction, and publishes them once all are stored.
+   *
+   * @param published The changes that the writes combine, in order.
+   */
   *storeAtomically(
     sequenceNumber: number,
     writes: readonly (LocatedWrite & WrittenItem)[],
     settings: TimedSettings,
+    published: readonly WrittenItem[] = writes,
   ): Steps<void> {
     const expiringKeys: RecordKey[] = [];
     for (const { location, write } of writes) {
@@ -118,7 +136,7 @@ export class ChangeWriter {
     };
     const transaction = new Transaction(this.options.requests, intent, () => {
       this.options.appliedIntents.add(record, writes);
-      for (const written of writes) this.options.changes.publish(written);
+      this.publish(published);
     });
     const complete = (settings: TimedSettings) =>
       this.applyTransaction(transaction, record, settings);

@@ -5,7 +5,7 @@
 import { NO_EXPIRY } from '../../core/clock/version-set.ts';
 import type { Expiry } from './expiry.ts';
 import type { Indexer } from './index/item-indexes.ts';
-import type { Item } from './item.ts';
+import { type Item, type ItemWrite, removalWith } from './item.ts';
 
 /** The new value and expiry that a change gives an item. */
 export interface NewValue extends Expiry {
@@ -36,3 +36,14 @@ export type Decision = readonly (NewValue | null)[];
  * the caller gets the error.
  */
 export type Decide = (items: readonly Item[]) => Decision | Promise<Decision>;
+
+/** Returns the write that stores a new value. A value that has already expired becomes a delete. */
+export function writeOf(
+  { value, ttlMs, expiresMs }: NewValue,
+  sequenceNumber: number,
+  wallMs: number,
+): ItemWrite {
+  const expiryMs = Math.min(expiresMs, wallMs + ttlMs);
+  if (value === null || expiryMs <= wallMs) return removalWith(sequenceNumber, wallMs);
+  return { sequenceNumber, value, expiresMs: Math.ceil(expiryMs) };
+}

@@ -39,6 +39,7 @@ interface LinearizableReadsOptions {
     location: ItemLocation,
     decide: Decide,
     settings: TimedSettings,
+    skipsQueue: boolean,
   ) => Steps<unknown>;
 }
 
@@ -94,7 +95,7 @@ export class LinearizableReads {
     }
     const onResult = ({ record, isWhole, isAgreed }: GetResult) => {
       if (!isWhole) continueWith(this.readAfterLoss(location, timed), caller);
-      else if (!isAgreed) continueWith(this.readLocked(location, timed), caller);
+      else if (!isAgreed) continueWith(this.readLocked(location, timed, true), caller);
       else this.deliver(record, caller);
     };
     client.startGet(partition, recordKey, 'quorum', timed, onResult, caller.onFailed);
@@ -142,14 +143,23 @@ export class LinearizableReads {
     return yield* this.readLocked(location, settings);
   }
 
-  /** Reads an item with a change that writes nothing, which first completes any earlier write. */
-  private *readLocked(location: ItemLocation, settings: TimedSettings): Steps<Item> {
+  /**
+   * Reads an item with a change that writes nothing, which first completes any earlier write.
+   *
+   * @param skipsQueue True to wait only for the holder of the lock. Reads that found different
+   * replicas do so. They cannot starve the waiting changes, because replicas agree without writes.
+   */
+  private *readLocked(
+    location: ItemLocation,
+    settings: TimedSettings,
+    skipsQueue = false,
+  ): Steps<Item> {
     let item!: Item;
     const decide = ([present]: readonly Item[]) => {
       item = present!;
       return [null];
     };
-    yield* this.options.change(location, decide, settings);
+    yield* this.options.change(location, decide, settings, skipsQueue);
     return item;
   }
 }

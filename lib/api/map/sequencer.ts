@@ -6,7 +6,8 @@
  * it. Only one process at a time holds the lock of the data directory, so the nodes need no
  * consensus protocol. A change has these steps:
  *
- * 1. Lock the keys in memory. Changes of the same key wait in a queue, and run one at a time.
+ * 1. Lock the keys in memory. Changes of the same key wait in a queue. Those that have waited
+ *    together are applied in order and share one write (`combining/change-combiner.ts`).
  * 2. Complete any earlier write of these keys whose outcome is unknown (`unfinished-changes.ts`).
  * 3. For {@link Sequencer.change}, read the items from the cache or from a majority, and let the
  *    caller decide on their new values. {@link Sequencer.set} writes unconditionally, and normally
@@ -48,27 +49,20 @@ import { closedError, TIMEOUT_ADVICE } from '../client/request-errors.ts';
 import { AppliedIntents } from './applied-intents.ts';
 import type { CacheSupport } from './cache-support.ts';
 import { ChangeWriter } from './change-writer.ts';
+import { ChangeCombiner } from './combining/change-combiner.ts';
 import { InDoubtWrites } from './in-doubt-writes.ts';
 import { type Indexer, ItemIndexes } from './index/item-indexes.ts';
 import { indexerOf } from './index/value-indexer.ts';
 import { IntentRecords } from './intent-records.ts';
-import {
-  type FoundItem,
-  type Item,
-  type ItemWrite,
-  itemAt,
-  NO_ITEM,
-  removalWith,
-  writeAsItem,
-} from './item.ts';
-import type { Decide, Decision, NewValue } from './item-change.ts';
+import { type FoundItem, type Item, itemAt, NO_ITEM, removalWith, writeAsItem } from './item.ts';
+import { type Decide, type Decision, type NewValue, writeOf } from './item-change.ts';
 import { type ItemLocation, ItemRequests, type TimedSettings } from './item-requests.ts';
 import { LatestWrites } from './latest-writes.ts';
 import { LinearizableReads } from './linearizable-reads.ts';
 import { majorityOf } from './quorum.ts';
 import { Recovery } from './recovery.ts';
 import { SequenceNumbers } from './sequence-numbers.ts';
-import { all, type Steps, wait } from './steps.ts';
+import { all, awaited, type Steps, wait } from './steps.ts';
 import { UnfinishedChanges } from './unfinished-changes.ts';
 import { ChangeFeed, type WrittenItem } from './watch/change-feed.ts';
 
@@ -86,6 +80,8 @@ export interface SequencerEnvironment {
   readonly ring: Ring;
   readonly replication: Replication;
   readonly limits: Pick<Limits, 'clientHeldBytesMax' | 'keyBytesMax'>;
+  /** Lets the simulator count the writes that store several changes. */
+  readonly onCombinedWrite?: (itemCount: number) => void;
 }
 
 type DecidedWrite = WrittenItem & Pick<NewValue, 'indexer'>;
@@ -115,6 +111,7 @@ export class Sequencer {
    */
   readonly unfinished: UnfinishedChanges;
   private readonly writer: ChangeWriter;
+  private readonly combiner: ChangeCombiner;
   private readonly latest: LatestWrites;
   private readonly inDoubtWrites: InDoubtWrites;
   private readonly recovery: Recovery;
@@ -189,6 +186,21 @@ export class Sequencer {
       lock: (key, settings) => this.waitForLocks([key], settings),
       unlock: (key) => this.queue.release([key]),
     });
+    this.combiner = new ChangeCombiner({
+      time,
+      requests,
+      queue: this.queue,
+      writer: this.writer,
+      latest: this.latest,
+      indexes: this.indexes,
+      changes: this.changes,
+      unfinished: this.unfinished,
+      sequenceNumbers: this.sequenceNumbers,
+      bytesIndexer: this.bytesIndexer,
+      current: (location, settings) => this.current(location, settings),
+      nextSequenceNumber,
+      onCombinedWrite: environment.onCombinedWrite,
+    });
     this.recovery = new Recovery({
       time,
       requests,
@@ -207,7 +219,7 @@ export class Sequencer {
       inDoubtWrites: this.inDoubtWrites,
       recovery: this.recovery,
       withDeadline: (settings) => this.withDeadline('get', settings),
-      change: (location, decide, settings) => this.changeByDeadline([location], decide, settings),
+      change: (location, ...request) => this.changeByDeadline([location], ...request),
     });
   }
 
@@ -238,8 +250,19 @@ export class Sequencer {
     const { recordKey } = location;
     const keys = [recordKey];
     // 1. Lock the key. The first change of a process also waits for recovery.
-    const called = this.withDeadline(operation, settings);
-    const timed = this.tryLock(keys) ? called : yield* this.lock(keys, called, next.value?.length);
+    let timed = this.withDeadline(operation, settings);
+    if (!this.tryLock(keys)) {
+      timed = yield* this.awaitRecovery(timed);
+      const request = {
+        locations: [location],
+        keys,
+        action: next,
+        settings: timed,
+        skipsQueue: false,
+      };
+      const combined = yield* this.combiner.lockOrApply(request);
+      if (combined !== null) return combined[0]!;
+    }
     try {
       // 2. Complete an earlier write to the key whose outcome is unknown.
       if (this.unfinished.size > 0) yield* this.unfinished.finishFirst(recordKey, timed);
@@ -256,7 +279,7 @@ export class Sequencer {
       for (let above = found?.sequenceNumber ?? 0; ; ) {
         // 4. Assign a sequence number greater than all earlier ones, which makes this the newest
         //    write.
-        const write = this.writeOf(next, this.nextSequenceNumber(above, timed));
+        const write = writeOf(next, this.nextSequenceNumber(above, timed), seenMs);
         // 5. Store the write on a majority.
         const cleanups =
           indexed && (yield* this.addEntries([{ location, write, before: found, ...next }], timed));
@@ -294,9 +317,16 @@ export class Sequencer {
     locations: readonly ItemLocation[],
     decide: Decide,
     settings: TimedSettings,
+    skipsQueue = false,
   ): Steps<readonly number[]> {
     const keys = mapList(locations, ({ recordKey }) => recordKey);
-    const timed = this.tryLock(keys) ? settings : yield* this.lock(keys, settings);
+    let timed = settings;
+    if (!this.tryLock(keys)) {
+      timed = yield* this.awaitRecovery(settings);
+      const request = { locations, keys, action: decide, settings: timed, skipsQueue };
+      const combined = yield* this.combiner.lockOrApply(request);
+      if (combined !== null) return combined;
+    }
     try {
       const cached = keys.length === 1 ? this.latest.take(keys[0]!) : null;
       const found =
@@ -357,9 +387,10 @@ export class Sequencer {
     for (let index = 0; index < decision.length; index++) {
       const next = decision[index]!;
       if (next === null) continue;
-      const write = this.writeOf(
+      const write = writeOf(
         next,
         writes[0]?.write.sequenceNumber ?? this.nextSequenceNumber(above, settings),
+        this.environment.time.wallMs,
       );
       const before = found[index]!;
       writes.push({
@@ -536,28 +567,24 @@ export class Sequencer {
     return !this.isClosed && this.recovery.isDone && this.queue.tryAcquire(keys);
   }
 
-  /**
-   * Waits for recovery, and then locks the keys. The caller must release the locks.
-   *
-   * @param bytes The size of the value that the caller holds in memory while it waits.
-   */
-  private *lock(
-    keys: readonly RecordKey[],
-    settings: TimedSettings,
-    bytes = 0,
-  ): Steps<TimedSettings> {
-    if (this.isClosed) throw closedError(settings.caller);
-    const timed = this.recovery.isDone ? settings : yield* this.recovery.complete(settings);
-    if (!this.queue.tryAcquire(keys)) yield* this.waitForLocks(keys, timed, bytes);
+  /** Waits for recovery, and then locks the keys. The caller must release the locks. */
+  private *lock(keys: readonly RecordKey[], settings: TimedSettings): Steps<TimedSettings> {
+    const timed = yield* this.awaitRecovery(settings);
+    if (!this.queue.tryAcquire(keys)) yield* this.waitForLocks(keys, timed);
     return timed;
+  }
+
+  /** Waits until changes may start, and returns the settings with which the caller continues. */
+  private *awaitRecovery(settings: TimedSettings): Steps<TimedSettings> {
+    if (this.isClosed) throw closedError(settings.caller);
+    return this.recovery.isDone ? settings : yield* this.recovery.complete(settings);
   }
 
   private waitForLocks(
     keys: readonly RecordKey[],
     { caller: operation, endMs, signal }: TimedSettings,
-    bytes = 0,
   ): Steps<void> {
-    const caller = { operation, endMs, signal, bytes };
+    const caller = { operation, endMs, signal };
     return wait<void>((begin, reject) => this.queue.acquire(keys, caller, begin, reject));
   }
 
@@ -665,13 +692,6 @@ export class Sequencer {
     return this.sequenceNumbers.take(above);
   }
 
-  private writeOf({ value, ttlMs, expiresMs }: NewValue, sequenceNumber: number): ItemWrite {
-    const { wallMs } = this.environment.time;
-    const expiryMs = Math.min(expiresMs, wallMs + ttlMs);
-    if (value === null || expiryMs <= wallMs) return removalWith(sequenceNumber, wallMs);
-    return { sequenceNumber, value, expiresMs: Math.ceil(expiryMs) };
-  }
-
   /** Returns the settings for a background request, which uses majority quorums. */
   backgroundSettings(timeoutMs: number): TimedSettings {
     const { client, replication } = this.environment;
@@ -679,10 +699,6 @@ export class Sequencer {
     const settings = { replication: quorums, timeoutMs, signal: null, required: EMPTY_VECTOR };
     return this.withDeadline('maps', settings);
   }
-}
-
-function awaited<Result>(promise: Promise<Result>): Steps<Result> {
-  return wait<Result>((onDone, onFailed) => promise.then(onDone, onFailed));
 }
 
 function rejection(

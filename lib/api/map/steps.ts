@@ -127,3 +127,56 @@ export function* all<Result>(procedures: readonly Steps<Result>[]): Steps<Result
     }
   });
 }
+
+/** Suspends a coroutine until a promise is settled. */
+export function awaited<Result>(promise: Promise<Result>): Steps<Result> {
+  return wait<Result>((onDone, onFailed) => promise.then(onDone, onFailed));
+}
+
+/** A coroutine that starts immediately. One other coroutine can wait for it later. */
+export class Task<Result> {
+  private outcome: { readonly result: Result } | { readonly error: unknown } | null = null;
+  private onWoken: (() => void) | null = null;
+
+  constructor(steps: Steps<Result>) {
+    run(
+      steps,
+      (result) => this.end({ result }),
+      (error) => this.end({ error }),
+    );
+  }
+
+  get isDone(): boolean {
+    return this.outcome !== null;
+  }
+
+  /** The result of a task that is done. It throws the task's error if the task has failed. */
+  get result(): Result {
+    if ('error' in this.outcome!) throw this.outcome.error;
+    return this.outcome!.result;
+  }
+
+  /** Waits until the task is done, and returns its {@link result}. */
+  *join(): Steps<Result> {
+    while (!this.isDone) yield* this.waitUntilWoken();
+    return this.result;
+  }
+
+  /** Waits until the running task finishes or {@link wake} is called. */
+  waitUntilWoken(): Steps<void> {
+    return wait((onDone) => {
+      this.onWoken = onDone;
+    });
+  }
+
+  wake(): void {
+    const { onWoken } = this;
+    this.onWoken = null;
+    onWoken?.();
+  }
+
+  private end(outcome: Task<Result>['outcome']): void {
+    this.outcome = outcome;
+    this.wake();
+  }
+}

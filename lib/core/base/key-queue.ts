@@ -3,7 +3,8 @@
  * of one thread on the same keys.
  *
  * Invariants:
- * 1. A key is granted to its callers in the order in which they requested it.
+ * 1. A key is granted to its callers in the order in which they requested it, except for those with
+ *    {@link Caller.skipsQueue}.
  * 2. A caller that needs several keys joins all their wait lists atomically, so deadlock is
  *    impossible.
  * 3. A waiting caller has not done anything yet, so an error that ends the wait is definite.
@@ -29,6 +30,8 @@ export interface Caller {
   readonly signal?: AbortSignal | null;
   /** The memory in bytes that the request holds, which counts toward `bytesMax`. @default 0 */
   readonly bytes?: number;
+  /** True to wait at the front of the queue. The caller must need only one key. @default false */
+  readonly skipsQueue?: boolean;
 }
 
 /**
@@ -203,6 +206,37 @@ export class KeyQueue {
   }
 
   /**
+   * Lets the holder of `keys` take over the waiters that could start if it released them, and then
+   * the waiters behind those. Neither callback of such a waiter is called. The holder does the
+   * waiter's work, and must release the waiter's keys too.
+   *
+   * @param accept Returns true to take over a waiter, after which the holder has `keyCount` keys.
+   * Waiters are offered in an order in which they could have run.
+   */
+  absorb(keys: readonly string[], accept: (caller: Caller, keyCount: number) => boolean): void {
+    const unchecked = keys.map((key) => this.waitLists.get(key)!);
+    const owned = new Set(unchecked);
+    let keyCount = keys.length;
+    // The loop also visits the wait lists that it appends.
+    for (const { first } of unchecked) {
+      if (first === null || !isNextIn(owned, first.waiter)) continue;
+      const { waiter } = first;
+      if (!accept(waiter.caller, keyCount + waiter.held.length)) continue;
+      keyCount += waiter.held.length;
+      this.endWait(waiter);
+      for (const entry of waiter.entries) {
+        this.dequeue(entry);
+        unchecked.push(entry.waitList);
+      }
+      for (const key of waiter.held) {
+        const waitList = this.waitLists.get(key)!;
+        owned.add(waitList);
+        unchecked.push(waitList);
+      }
+    }
+  }
+
+  /**
    * Runs `work` while holding the keys. It starts synchronously if none of them is locked.
    *
    * @param isFailure Returns true if an error of `work` counts as a failure for
@@ -295,10 +329,14 @@ export class KeyQueue {
       waitList = { ...UNCONTENDED };
       this.waitLists.set(key, waitList);
     }
-    const entry: WaitListEntry = { waiter, waitList, before: waitList.last, after: null };
-    if (waitList.last === null) waitList.first = entry;
-    else waitList.last.after = entry;
-    waitList.last = entry;
+    const isFirst = waiter.caller.skipsQueue === true;
+    const before = isFirst ? null : waitList.last;
+    const after = isFirst ? waitList.first : null;
+    const entry: WaitListEntry = { waiter, waitList, before, after };
+    if (before === null) waitList.first = entry;
+    else before.after = entry;
+    if (after === null) waitList.last = entry;
+    else after.before = entry;
     return entry;
   }
 
@@ -410,4 +448,12 @@ export class KeyQueue {
       advice: 'Await earlier requests before you start more, then retry.',
     });
   }
+}
+
+/** True if a waiter waits only in the given lists, and is the first in each of them. */
+function isNextIn(waitLists: ReadonlySet<WaitList>, { entries }: Waiter): boolean {
+  for (const { before, waitList } of entries) {
+    if (before !== null || !waitLists.has(waitList)) return false;
+  }
+  return true;
 }

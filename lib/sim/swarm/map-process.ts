@@ -35,7 +35,7 @@ export class MapProcess {
   watchChecker: WatchChecker | null = null;
   private readonly aborter = new AbortController();
 
-  constructor({ world, plan }: Pick<SharedRun, 'world' | 'plan'>) {
+  constructor({ world, plan, sometimes }: Pick<SharedRun, 'world' | 'plan' | 'sometimes'>) {
     const client = world.clients[0]!;
     const whileAlive =
       <Given extends unknown[]>(task: (...given: Given) => void) =>
@@ -91,6 +91,10 @@ export class MapProcess {
       ring: world.ring,
       replication: world.config.replication,
       limits: world.config.limits,
+      onCombinedWrite: (itemCount) => {
+        sometimes('maps: changes of one item share a write', itemCount === 1);
+        sometimes('maps: changes of several items share a transaction', itemCount > 1);
+      },
     });
   }
 

@@ -84,6 +84,8 @@ export const requiredSometimes: readonly string[] = [
   'liveness: a core served keys while others were dead',
   'maps: a change is in doubt',
   'maps: a scan is checked',
+  'maps: changes of one item share a write',
+  'maps: changes of several items share a transaction',
   'node: a direct write meets a ring change',
   'node: starts from a shutdown snapshot',
   'read repair: a hint was behind',

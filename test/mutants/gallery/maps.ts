@@ -80,7 +80,7 @@ export const mapMutants: readonly Mutant[] = [
     changes: [
       {
         file: writer,
-        replace: 'write, settings);\n    this.options.changes.publish(written);',
+        replace: 'write, settings);\n    this.publish(published);',
         by: 'write, settings);',
       },
     ],
@@ -95,11 +95,11 @@ export const mapMutants: readonly Mutant[] = [
       {
         file: writer,
         replace: 'const newest = yield* this.options.requests.store(location, write, settings);',
-        by: 'this.options.changes.publish(written);\n      const newest = yield* this.options.requests.store(location, write, settings);',
+        by: 'this.publish(published);\n      const newest = yield* this.options.requests.store(location, write, settings);',
       },
       {
         file: writer,
-        replace: 'if (newest === write.sequenceNumber) this.options.changes.publish(written);',
+        replace: 'if (newest === write.sequenceNumber) this.publish(published);',
         by: '',
       },
     ],

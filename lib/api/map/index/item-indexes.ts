@@ -68,6 +68,13 @@ export interface IndexBackfill {
   readonly unknownCount: number;
 }
 
+/** The index entries of an item after and before a write. `null` means that they are unknown. */
+export interface EntryChange {
+  readonly map: IndexedMap;
+  readonly entries: ItemEntries | null;
+  readonly oldEntries: ItemEntries | null;
+}
+
 interface ItemIndexesOptions {
   readonly requests: ItemRequests;
   readonly ring: Ring;
@@ -146,10 +153,32 @@ export class ItemIndexes {
     indexer: Indexer,
     settings: TimedSettings,
   ): Steps<() => void> {
+    const change = yield* this.compare(map, before, write, indexer);
+    return yield* this.store(change, location, before, write, settings);
+  }
+
+  /** The first step of {@link add}, which computes the entries and writes nothing. */
+  *compare(
+    map: IndexedMap,
+    before: FoundItem | null,
+    write: ItemWrite,
+    indexer: Indexer,
+  ): Steps<EntryChange> {
     const entries = yield* this.read(map, write.value, indexer);
     // If the item's old value cannot be decoded, its index entries remain until a query finds and
     // removes them.
     const oldEntries = yield* this.readOld(map, before, indexer);
+    return { map, entries, oldEntries };
+  }
+
+  /** The second step of {@link add}, which stores the new entries. */
+  *store(
+    { map, entries, oldEntries }: EntryChange,
+    location: ItemLocation,
+    before: FoundItem | null,
+    write: ItemWrite,
+    settings: TimedSettings,
+  ): Steps<() => void> {
     if (entries === null) yield* this.markIncomplete(map.name, settings);
     const isLonger = before === null || write.expiresMs > before.expiresMs;
     const isUnindexed = entries?.every(({ length }) => length === 0) === true;
