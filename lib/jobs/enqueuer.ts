@@ -203,20 +203,24 @@ export class Enqueuer<Task> {
       return resolve(await jobs.add(draft.id, job));
     }
     const settlers: (() => void)[] = [];
+    const ids = [...new Set(batch.map(({ draft }) => draft.id))];
     await source.transaction(
-      batch.map(({ draft }) => [jobs, draft.id] as const),
-      (present) =>
-        batch.map(({ draft, job, resolve, reject }, index) => {
+      ids.map((id) => [jobs, id] as const),
+      (stored) => {
+        const byId = new Map(ids.map((id, index) => [id, stored[index]]));
+        for (const [index, { draft, job, resolve, reject }] of batch.entries()) {
           try {
-            const merged = this.merge(draft, job, present[index]);
-            settlers[index] = () => resolve(merged !== present[index]);
-            return merged;
+            const present = byId.get(draft.id);
+            const merged = this.merge(draft, job, present);
+            settlers[index] = () => resolve(merged !== present);
+            byId.set(draft.id, merged);
           } catch (error) {
             // Only this job is rejected. The other jobs of the batch are still added.
             settlers[index] = () => reject(error);
-            return present[index];
           }
-        }),
+        }
+        return [...byId.values()];
+      },
     );
     for (const settle of settlers) settle();
   }
@@ -266,23 +270,49 @@ export class Enqueuer<Task> {
   }
 }
 
-/** Splits pending jobs into batches that each fit into one transaction and contain no id twice. */
+interface Batch<Task> {
+  readonly additions: PendingAdd<Task>[];
+  /** The size of the largest job with each id. Only one job per id is stored. */
+  readonly sizes: Map<string, number>;
+  byteCount: number;
+}
+
+/**
+ * Splits pending jobs into batches that each fit into one transaction. Jobs with the same id share a
+ * batch if possible, so that no worker can claim a job that the same burst replaces.
+ */
 function batchesOf<Task>(
   additions: readonly PendingAdd<Task>[],
   countMax: number,
 ): PendingAdd<Task>[][] {
-  const batches: PendingAdd<Task>[][] = [];
-  const ids = new Set<string>();
-  let byteCount = Number.POSITIVE_INFINITY;
+  const batches: Batch<Task>[] = [];
+  const byId = new Map<string, Batch<Task>>();
   for (const addition of additions) {
-    byteCount += addition.byteCount;
-    if (ids.size === countMax || byteCount > BYTES_MAX || ids.has(addition.draft.id)) {
-      batches.push([]);
-      ids.clear();
-      byteCount = addition.byteCount;
+    const { id } = addition.draft;
+    let batch = byId.get(id) ?? batches.at(-1);
+    if (batch !== undefined && !hasRoom(batch, addition, countMax)) batch = batches.at(-1);
+    if (batch === undefined || !hasRoom(batch, addition, countMax)) {
+      batch = { additions: [], sizes: new Map(), byteCount: 0 };
+      batches.push(batch);
     }
-    batches.at(-1)!.push(addition);
-    ids.add(addition.draft.id);
+    const oldSize = batch.sizes.get(id) ?? 0;
+    const size = Math.max(oldSize, addition.byteCount);
+    batch.additions.push(addition);
+    batch.sizes.set(id, size);
+    batch.byteCount += size - oldSize;
+    byId.set(id, batch);
   }
-  return batches;
+  return batches.map((batch) => batch.additions);
+}
+
+function hasRoom<Task>(
+  { sizes, byteCount }: Batch<Task>,
+  addition: PendingAdd<Task>,
+  countMax: number,
+): boolean {
+  const size = sizes.get(addition.draft.id);
+  if (size === undefined)
+    return sizes.size < countMax && byteCount + addition.byteCount <= BYTES_MAX;
+  // A full batch leaves room for its jobs to be replaced by larger ones.
+  return sizes.size === 1 || byteCount - size + addition.byteCount <= 2 * BYTES_MAX;
 }

@@ -148,3 +148,13 @@ test('a batch keeps its order if a write times out and is completed later', asyn
   await jobs.run(2000);
   t.deepEqual(jobs.begun, ['first', 'second']);
 });
+
+test('a burst of replacements runs each job once, with its last task', async (t) => {
+  const jobs = new SimulatedJobs<number>();
+  jobs.work((task) => task);
+  await jobs.run(1000);
+  const add = (task: number) => jobs.queue.add(task, { id: `job ${task % 2}`, replace: true });
+  await jobs.settle(Promise.all(range(600).map(add)));
+  await jobs.run(1000);
+  t.deepEqual(jobs.begun, [598, 599]);
+});
