@@ -1,6 +1,6 @@
 /**
  * The binary formats of the calls in `item-messages.ts`. After a change to this file, raise
- * `PROTOCOL` in `workers/shared/host-messages.ts`.
+ * `PROTOCOL` in `workers/system/release.ts`.
  *
  * Invariant: whatever a client sends is validated here. The sequencer trusts its input, so an
  * invalid request could crash the host process.
@@ -103,6 +103,7 @@ export function methodFormats(partitionCount: number): MethodFormats {
     startCache: [boolean, nothing],
     decide: [itemsToDecide, list(optionalValue)],
     readIndexed: [packed(), packed(either(oneOf(null), listOf(listOf(text))))],
+    decideChain: [chainToDecide, list(optionalValue)],
   };
 }
 
@@ -259,6 +260,16 @@ const itemsToDecide: MethodFormats['decide'][0] = {
     items.write(writer, value.items);
   },
   read: (reader) => ({ callbacks: reader.varint(), items: items.read(reader) }),
+};
+
+const callbackIds = list(varint);
+
+const chainToDecide: MethodFormats['decideChain'][0] = {
+  write(writer, value) {
+    callbackIds.write(writer, value.callbacks);
+    item.write(writer, value.item);
+  },
+  read: (reader) => ({ callbacks: callbackIds.read(reader), item: item.read(reader) }),
 };
 
 /** A TTL or an expiry time. A write that cannot be encoded would block its key permanently. */

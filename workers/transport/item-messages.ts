@@ -152,6 +152,14 @@ export interface ClientMethods {
     readonly callbacks: number;
     readonly items: readonly Item[];
   }): Promise<SentDecision>;
+  /**
+   * Computes the new values for consecutive changes of one item, each from the result of the one
+   * before. It returns a value for at least the first change.
+   */
+  decideChain(request: {
+    readonly callbacks: readonly number[];
+    readonly item: Item;
+  }): Promise<SentDecision>;
   /** Extracts the index entries from a value, using one of the request's indexer functions. */
   readIndexed(request: {
     readonly callbacks: number;

@@ -43,11 +43,13 @@ import {
 import { loadService } from './load-service.ts';
 import type { MessageLink } from './message-link.ts';
 import type { AbandonReason, CallWait } from './pending-calls.ts';
+import { RemoteDecisions } from './remote-decisions.ts';
 
 export class ItemServer {
   private readonly items: OwnItems;
   private readonly link: ItemLink;
   private readonly calls: CallPort<ServerMethods, ClientMethods>;
+  private readonly decisions: RemoteDecisions;
   private readonly watches = new Map<number, ChangeSource>();
   private readonly ephemeralItems = new Map<string, ItemLocation>();
   private stampFile: StampWriter | null = null;
@@ -82,11 +84,13 @@ export class ItemServer {
       createStampFile: async () => this.createStampFile(),
       startCache: async (isFileOpen) => this.startCache(isFileOpen),
     });
+    this.decisions = new RemoteDecisions(this.calls);
     port.on('message', (batch: unknown) => {
       try {
         checkValid(isBytes(batch), 'batch');
         this.cache?.clearIfCollectedEarly(hostTime.wallMs);
         this.link.receive(batch as Uint8Array, this.receive);
+        this.decisions.endChains();
       } catch {
         port.close();
       }
@@ -186,6 +190,7 @@ export class ItemServer {
     const { operation, locations, body } = request;
     const next = this.newValueOf(body, request, settings);
     this.cache?.onWrite(locations[0]!);
+    this.decisions.endChainsOf(request);
     return this.items.set(operation, locations[0]!, next, settings);
   }
 
@@ -195,6 +200,7 @@ export class ItemServer {
       location,
       next: this.newValueOf(next[index]!, request, settings),
     }));
+    this.decisions.endChainsOf(request);
     return this.items.setMany(writes, settings, firstIndex);
   }
 
@@ -202,17 +208,18 @@ export class ItemServer {
     request: ItemRequest<Proposal | null>,
     settings: RequestSettings,
   ): Promise<readonly number[]> {
-    const { operation, locations, callbacks, body: proposal } = request;
+    const { operation, locations } = request;
     if (optimisticOperations.has(operation)) this.cache?.onRequest(locations[0]!);
     const endMs = hostTime.nowMs + settings.timeoutMs;
     const decisionOf = (sent: SentDecision): Decision => {
       checkValid(sent.length === locations.length, 'number of values');
       return sent.map((next) => next && this.newValueOf(next, request, settings));
     };
+    const change = this.decisions.add(request);
+    const waitOf = () => callbackWait(operation, endMs - hostTime.nowMs, settings.signal);
     const decide: Decide = (items: readonly Item[]) => {
-      if (proposal !== null && isBasedOn(proposal, items[0]!)) return decisionOf([proposal.next]);
-      const wait = callbackWait(operation, endMs - hostTime.nowMs, settings.signal);
-      return this.calls.call('decide', { callbacks, items }, wait).then(decisionOf);
+      const sent = this.decisions.decide(change, items, waitOf);
+      return 'then' in sent ? sent.then(decisionOf) : decisionOf(sent);
     };
     return this.items.change(operation, locations, decide, settings);
   }
@@ -272,10 +279,6 @@ export class ItemServer {
       return this.calls.call('readIndexed', { callbacks, indexer, value, indexes }, wait);
     };
   }
-}
-
-function isBasedOn({ ticket, hadValue }: Proposal, item: Item): boolean {
-  return ticket === item.ticket && hadValue === (item.value !== null);
 }
 
 /** Returns the timeout and errors for the sequencer's call to one of the client's callbacks. */

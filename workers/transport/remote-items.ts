@@ -6,7 +6,7 @@
  *
  * The callback of a change runs here. For a cached item, it runs first, and its result is sent as a
  * conditional write. Otherwise, or if another write came first, the sequencer locks the items and
- * calls back. A change therefore never needs a third attempt, however contended its key is.
+ * calls back. A change therefore never starves, however contended its key is.
  *
  * Invariant: a call that has failed with a definite error is never executed later.
  */
@@ -39,7 +39,7 @@ import {
 } from './item-messages.ts';
 import type { MessageLink } from './message-link.ts';
 import type { AbandonReason, CallWait } from './pending-calls.ts';
-import { RequestCallbacks } from './request-callbacks.ts';
+import { decideChain, RequestCallbacks } from './request-callbacks.ts';
 import type { RequestLatencies } from './request-latencies.ts';
 
 interface RemoteItemsOptions {
@@ -124,6 +124,10 @@ export class RemoteItems implements ItemAccess {
     this.link = new ItemLink(options.port, options.partitionCount);
     this.calls = new CallPort<ClientMethods, ServerMethods>(this.link, {
       decide: ({ callbacks, items }) => this.callbacksOf(callbacks).decide(items),
+      decideChain: async ({ callbacks: [first, ...others], item }) => {
+        const followers = others.map((id) => this.callbacks.get(id));
+        return decideChain(this.callbacksOf(first!), followers, item);
+      },
       readIndexed: async ({ callbacks, indexer, value, indexes }) =>
         this.callbacksOf(callbacks).indexers[indexer]!(value, indexes),
     });

@@ -5,7 +5,15 @@
 import type { Indexer } from '../../lib/api/map/index/item-indexes.ts';
 import type { Item } from '../../lib/api/map/item.ts';
 import type { Decide, Decision, NewValue } from '../../lib/api/map/item-change.ts';
+import { copyBytes } from '../../lib/core/base/bytes.ts';
+import { hostTime } from '../system/host-time.ts';
 import type { Proposal, SentDecision, SentValue } from './item-messages.ts';
+
+/** The limits on the duration of one {@link decideChain}, and on the total size of its values. */
+const CHAIN_MS_MAX = 5;
+const CHAIN_BYTES_MAX = 1024 * 1024;
+
+const NOT_PREDICTABLE = new Error('The version and expiry time of the item are not known yet');
 
 export class RequestCallbacks {
   private readonly callback: Decide | null;
@@ -39,18 +47,25 @@ export class RequestCallbacks {
     };
   }
 
-  /**
-   * Runs the synchronous callback of a change on a cached item. If the callback throws, the proposal
-   * leaves the item unchanged.
-   */
+  /** Runs the callback of a change on a cached item. */
   propose(item: Item): Proposal {
+    return { ticket: item.ticket, hadValue: item.value !== null, next: this.decideOne(item) };
+  }
+
+  /**
+   * Runs the synchronous callback of a change of one item. If the callback throws, the result leaves
+   * the item unchanged. The sequencer must have discarded the result of any earlier run.
+   */
+  decideOne(item: Item): SentValue | null {
+    this.mayWrite = false;
+    this.thrown = null;
     let next: NewValue | null = null;
     try {
       next = (this.callback!([item]) as Decision)[0]!;
     } catch (error) {
       this.thrown = { error };
     }
-    return { ticket: item.ticket, hadValue: item.value !== null, next: next && this.send(next) };
+    return next && this.send(next);
   }
 
   /**
@@ -68,5 +83,57 @@ export class RequestCallbacks {
       this.thrown = { error };
       return items.map(() => null);
     }
+  }
+}
+
+/**
+ * Runs the callbacks of consecutive changes of one item, each on the result of the one before.
+ *
+ * @param followers The callbacks after the first. An abandoned request is `undefined`.
+ * @returns The new values of the first change, and of as many followers as could be decided.
+ */
+export function decideChain(
+  first: RequestCallbacks,
+  followers: readonly (RequestCallbacks | undefined)[],
+  item: Item,
+): SentDecision {
+  const endMs = hostTime.nowMs + CHAIN_MS_MAX;
+  const values: (SentValue | null)[] = [];
+  let { value } = item;
+  let bytes = 0;
+  for (const callbacks of [first, ...followers]) {
+    if (callbacks === undefined) break;
+    // A codec may pass the bytes to a callback that mutates them.
+    const own = value && copyBytes(value);
+    const next = callbacks.decideOne(
+      callbacks === first ? { ...item, value: own } : new PredictedItem(own),
+    );
+    if (callbacks.thrown?.error === NOT_PREDICTABLE) break;
+    values.push(next);
+    if (next !== null) value = next.value;
+    bytes += value?.length ?? 0;
+    if (bytes >= CHAIN_BYTES_MAX || hostTime.nowMs >= endMs) break;
+  }
+  return values;
+}
+
+/**
+ * An item of which only the value is known, because the sequencer assigns the rest. Changes with
+ * `ifVersion` or `withEntry` read the rest before any code of the application runs, which ends the
+ * chain.
+ */
+class PredictedItem implements Item {
+  readonly value: Uint8Array | null;
+
+  constructor(value: Uint8Array | null) {
+    this.value = value;
+  }
+
+  get ticket(): number {
+    throw NOT_PREDICTABLE;
+  }
+
+  get expiresMs(): number {
+    throw NOT_PREDICTABLE;
   }
 }

@@ -1,0 +1,71 @@
+/** Tests how the callbacks of a remote client's concurrent changes of one key share round trips. */
+import test from 'ava';
+import type { Item } from '../../../lib/api/map/item.ts';
+import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
+import { connectToItems, locationOf, settings } from '../../helpers/shared/item-connection.ts';
+
+/**
+ * Sends 100 concurrent updates of a one-byte counter, and returns their results.
+ *
+ * @param interfere Returns what another writer adds to the counter before the update with this index.
+ */
+async function updateAll(
+  change: (item: Item, index: number) => number,
+  interfere: (index: number) => number = () => 0,
+) {
+  let [count, ticket] = [0, 0];
+  let last = Promise.resolve([0]);
+  const { items, batches, port } = connectToItems({
+    change(_operation, _locations, decide) {
+      last = last.then(async () => {
+        count += interfere(ticket);
+        const [next] = await decide([
+          { ticket, value: Uint8Array.of(count), expiresMs: NO_EXPIRY },
+        ]);
+        count = next?.value?.[0] ?? count;
+        return [++ticket];
+      });
+      return last;
+    },
+  });
+  const update = async (index: number) => {
+    let result = 0;
+    const decide = ([item]: readonly Item[]) => {
+      result = change(item!, index);
+      return [{ value: Uint8Array.of(result), ttlMs: NO_EXPIRY, expiresMs: NO_EXPIRY }];
+    };
+    await items.change('update', [locationOf('k')], decide, settings);
+    return result;
+  };
+  const results = await Promise.all(indexes.map((index) => update(index).catch(() => -1)));
+  port.close();
+  return { results, count, messageCount: batches.length };
+}
+
+const indexes = Array.from({ length: 100 }, (_, index) => index);
+
+test('concurrent updates share round trips, and a callback that throws fails alone', async (t) => {
+  const { results, messageCount } = await updateAll(({ value }, index) => {
+    const count = ++value![0]!;
+    if (index === 5) throw new Error('thrown');
+    return count;
+  });
+  t.deepEqual(results, [1, 2, 3, 4, 5, -1, ...indexes.slice(6)]);
+  t.true(messageCount < indexes.length);
+});
+
+test('a predicted value is discarded if another writer came in between', async (t) => {
+  const { results, count } = await updateAll(
+    ({ value }) => value![0]! + 1,
+    (index) => (index === 5 ? 50 : 0),
+  );
+  t.deepEqual(
+    results,
+    indexes.map((index) => index + (index < 5 ? 1 : 51)),
+  );
+  t.is(count, 150);
+});
+
+test('a callback that needs the version receives the real one', async (t) => {
+  t.deepEqual((await updateAll(({ ticket }) => ticket)).results, indexes);
+});
