@@ -18,11 +18,7 @@ import {
   entryKeyOf,
   type SecondaryIndex,
 } from '../../../lib/serve/dynamo/tables/secondary-index.ts';
-import {
-  changeItems,
-  nameOfItem,
-  STRONGLY_CONSISTENT,
-} from '../../../lib/serve/dynamo/tables/table-items.ts';
+import { changeItems, STRONGLY_CONSISTENT } from '../../../lib/serve/dynamo/tables/table-items.ts';
 import type { TableRecord, TableSettings } from '../../../lib/serve/dynamo/tables/table-record.ts';
 import type { Item } from '../../../lib/serve/dynamo/values/attribute-value.ts';
 import { askUntil, WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';
@@ -272,26 +268,23 @@ test('a transaction that could not begin holds up nothing', async (t) => {
   t.deepEqual(await indexedOnce(catalog, 'plain', 'ann'), ['ann']);
 });
 
-test('a transaction has its items to itself, also in a table that got a stream while it waited', async (t) => {
+test('the change log has the order of the writes, even if one overtakes another', async (t) => {
   const { catalog, hooks } = openCatalogue();
-  await catalog.create('first', { ...settings, stream });
-  await catalog.create('second', settings);
-  const tables = await Promise.all([catalog.table('first'), catalog.table('second')]);
+  await catalog.create('overtaken', { ...settings, stream });
+  const { items, log } = await catalog.table('overtaken');
   const key = primaryKeyOf('ann');
-  const changes = tables.map(({ items }) => ({ items, key, decide: () => itemOf('ann') }));
-  const { changeQueue: changing } = tables[0].items.environment;
-  const [first, second] = tables.map(({ items }) => nameOfItem(items, key)) as [string, string];
-  t.true(changing.tryAcquire([first]));
-  const transaction = changeItems(changes);
-  await catalog.update('second', (record) => ({ ...record, stream }));
-  const wereFree: boolean[] = [];
-  hooks.before = (name) => {
-    if (name === '') wereFree.push(changing.tryAcquire([second]));
-  };
-  changing.release([first]);
-  await transaction;
-  t.deepEqual(wereFree, [false]);
-  t.deepEqual(await tables[1].items.get(key, STRONGLY_CONSISTENT), itemOf('ann'));
+  const versions = ['a', 'b', 'c', 'late'].map((S) => ({ ...itemOf('ann'), team: { S } }));
+  const held = holdOne((name) => name === '');
+  hooks.before = held.hook;
+  const late = items.put(key, versions[3]);
+  await held.reached;
+  await Promise.all(versions.slice(0, 3).map((item) => items.put(key, item)));
+  held.free.resolve();
+  await late;
+  const logged = [];
+  for await (const { after } of log.read(0, 10)) logged.push(after);
+  t.deepEqual(logged, versions);
+  t.deepEqual(await items.get(key, STRONGLY_CONSISTENT), versions[3]);
 });
 
 test('a table keeps settings that change while it is emptied', async (t) => {

@@ -172,7 +172,7 @@ test('a change in doubt holds up its stream until a read has found out, and no l
   };
   const cluster = openSmallCluster();
   const log = new ChangeLog({ get } as never, new Sequence(cluster));
-  const begin = () => cluster.settle(log.begin());
+  const begin = () => cluster.settle(log.begin('item'));
   const [refused, doubtful, stored] = [await begin(), await begin(), await begin()];
   log.end(stored, null);
   log.end(refused, new RingletError('RINGLET_OVERLOADED', 'no room', { definite: true }));

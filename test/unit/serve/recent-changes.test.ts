@@ -14,3 +14,13 @@ test('an index still misses what a read of its table has learned', (t) => {
   };
   t.deepEqual(['', '', 'byState', 'byState'].map(read), [1, 0, 1, 0]);
 });
+
+test('a stale read does not return a version whose write is still in flight', (t) => {
+  const changes = new RecentChanges(() => 60_000);
+  const key = { partition: Buffer.from('ann'), sort: null };
+  const lag = new ReplicationLag(60_000, ({ before }) => before !== undefined);
+  const ends = [changes.record(key, undefined, null), changes.record(key, {}, null)];
+  t.is(changes.read(lag).size, 0);
+  for (const end of ends) end(true);
+  t.is(changes.read(lag).size, 1);
+});

@@ -39,11 +39,30 @@ export interface PendingChange {
   readonly map: ClusterMap<Change>;
   readonly key: ItemKey;
   readonly number: number;
+  readonly item: ChangingItem;
+}
+
+/** An item that has changes in flight. */
+interface ChangingItem {
+  readonly name: string;
+  changeCount: number;
+  /** The highest sequence number of a change that has been applied to the item. */
+  lastNumber: number;
+}
+
+/**
+ * Records that a change is being applied to its locked item. Returns false if a change with a higher
+ * sequence number came first, in which case this one must start again with a new entry.
+ */
+export function claimOrder({ item, number }: PendingChange): boolean {
+  item.lastNumber = Math.max(item.lastNumber, number);
+  return item.lastNumber === number;
 }
 
 export class ChangeLog {
   private readonly map: ClusterMap<Change>;
   private readonly sequence: Sequence;
+  private readonly items = new Map<string, ChangingItem>();
   private readonly pending = new Set<number>();
   /**
    * The sequence numbers of pending changes whose write failed, but may have been applied anyway.
@@ -57,21 +76,25 @@ export class ChangeLog {
   }
 
   /**
-   * Allocates the log entry for a change. The caller must call {@link end}, and must serialize
-   * changes of the same item.
+   * Allocates the log entry for a change of the named item. The caller must call {@link claimOrder}
+   * in its transaction, and {@link end} afterwards.
    */
-  async begin(): Promise<PendingChange> {
+  async begin(name: string): Promise<PendingChange> {
     await this.sequence.ready();
     const number = this.sequence.next();
     this.pending.add(number);
-    return { map: this.map, key: keyOf(number), number };
+    const item = this.items.get(name) ?? { name, changeCount: 0, lastNumber: 0 };
+    item.changeCount++;
+    this.items.set(name, item);
+    return { map: this.map, key: keyOf(number), number, item };
   }
 
   /**
    * Records the outcome of a change.
    * @param error The error of the write, or `null` if it succeeded.
    */
-  end({ number }: PendingChange, error: unknown): void {
+  end({ number, item }: PendingChange, error: unknown): void {
+    if (--item.changeCount === 0) this.items.delete(item.name);
     if (isRingletError(error) && !error.definite) this.inDoubt.add(number);
     else this.pending.delete(number);
   }

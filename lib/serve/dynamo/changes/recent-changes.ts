@@ -55,6 +55,10 @@ const PRUNE_INTERVAL_COUNT = 1000;
 export class RecentChanges {
   private readonly lagMs: () => number;
   private changes: RecentChange[] = [];
+  /** The last change of each item until it succeeds. A failed one may still be in flight. */
+  private readonly inFlight = new Map<string, RecentChange>();
+  /** The changes whose previous version may not be durable. Reads ignore them. */
+  private readonly unconfirmed = new WeakSet<RecentChange>();
 
   /**
    * @param lagMs Returns the longest lag that a read may have. The value can change at any time.
@@ -70,17 +74,31 @@ export class RecentChanges {
   get isOn(): boolean {
     if (this.lagMs() > 0) return true;
     if (this.changes.length > 0) this.changes = [];
+    if (this.inFlight.size > 0) this.inFlight.clear();
     return false;
   }
 
   /**
    * Records a change of an item.
    * @param before The item immediately before the change.
+   * @returns A function to call when the write has ended. If the item had another write in flight,
+   * `before` is known to be durable only once this one has succeeded.
    */
-  record(key: PrimaryKey, before: Item | undefined, writer: Sender | null): void {
+  record(
+    key: PrimaryKey,
+    before: Item | undefined,
+    writer: Sender | null,
+  ): (isStored: boolean) => void {
     const name = nameOfKey(key);
-    this.changes.push({ name, before, timeMs: hostTime.wallMs, writer, visibleTo: new Set() });
-    if (this.changes.length % PRUNE_INTERVAL_COUNT === 0) this.prune();
+    const change = { name, before, timeMs: hostTime.wallMs, writer, visibleTo: new Set<string>() };
+    if (this.inFlight.has(name)) this.unconfirmed.add(change);
+    this.inFlight.set(name, change);
+    if (this.changes.push(change) % PRUNE_INTERVAL_COUNT === 0) this.prune();
+    return (isStored) => {
+      if (!isStored) return;
+      this.unconfirmed.delete(change);
+      if (this.inFlight.get(name) === change) this.inFlight.delete(name);
+    };
   }
 
   /**
@@ -93,7 +111,7 @@ export class RecentChanges {
     const missed = new Map<string, RecentChange>();
     const known = new Set<string>();
     for (const change of this.changes.toReversed()) {
-      if (known.has(change.name)) continue;
+      if (known.has(change.name) || this.unconfirmed.has(change)) continue;
       if (lag.misses(change)) missed.set(change.name, change);
       else known.add(change.name);
     }

@@ -9,7 +9,6 @@
 import { randomUUID } from 'node:crypto';
 import { hostTime } from '../../../../workers/system/host-time.ts';
 import { FailureStreak } from '../../../core/base/failure-streak.ts';
-import { KeyQueue } from '../../../core/base/key-queue.ts';
 import { inParallel, inBatches as partsOfList } from '../../../core/base/parallel.ts';
 import { type ClusterMap, isRingletError } from '../../../index.ts';
 import { ClientTokens } from '../changes/client-tokens.ts';
@@ -115,7 +114,6 @@ export class Catalog {
     this.cluster = cluster;
     this.environment = {
       cluster,
-      changeQueue: new KeyQueue({ time: hostTime }),
       sequence: new Sequence(cluster),
       lagMs: () => this.lag('readMs'),
       expiryLagMs: () => this.lag('expiryMs'),

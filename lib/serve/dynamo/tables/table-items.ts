@@ -3,10 +3,9 @@
  * single map write. Other writes are map transactions, which also append to the change log if the
  * table has a stream.
  */
-import type { KeyQueue } from '../../../core/base/key-queue.ts';
 import type { ClusterMap, IndexOptions, IndexQuery, ItemOf, ListOptions } from '../../../index.ts';
 import type { Sender } from '../../sender.ts';
-import { type ChangeLog, changeOf, type PendingChange } from '../changes/change-log.ts';
+import { type ChangeLog, changeOf, claimOrder, type PendingChange } from '../changes/change-log.ts';
 import type { ExtraWrite } from '../changes/client-tokens.ts';
 import { RecentChanges, type ReplicationLag } from '../changes/recent-changes.ts';
 import type { Item } from '../values/attribute-value.ts';
@@ -18,11 +17,6 @@ import { nameOfKey, type PrimaryKey } from './key-schema.ts';
 /** The objects that all tables of a cluster share. */
 export interface TableEnvironment {
   readonly cluster: DynamoCluster;
-  /**
-   * The per-item queue that runs writes one at a time if they also append to a change log. Its keys
-   * come from {@link nameOfItem}.
-   */
-  readonly changeQueue: KeyQueue;
   /** Returns the time in milliseconds until a change is visible to all reads. */
   readonly lagMs: () => number;
 }
@@ -175,12 +169,12 @@ export class TableItems {
   }
 
   /** Registers an in-flight change for {@link changeItems}, and allocates its log entry. */
-  async beginChange(): Promise<StartedChange> {
+  async beginChange(key: PrimaryKey): Promise<StartedChange> {
     const { log } = this;
     this.beginWrite(log);
     if (log === null) return { entry: null, end: () => this.endWrite(log) };
     try {
-      const entry = await log.begin();
+      const entry = await log.begin(nameOfKey(key));
       const end = (error: unknown) => {
         this.endWrite(log);
         log.end(entry, error);
@@ -190,10 +184,6 @@ export class TableItems {
       this.endWrite(log);
       throw error;
     }
-  }
-
-  get isLogged(): boolean {
-    return this.log !== null;
   }
 
   /** Lists the items of a partition key in the order of their sort keys. */
@@ -256,42 +246,32 @@ export async function changeItems(
   changes: readonly ItemChange[],
   options: ChangeOptions = {},
 ): Promise<void> {
-  const { changeQueue } = changes[0]!.items.environment;
   let isWritten = false;
-  // The loop retries if the change log of one of the tables was enabled while this write waited in
-  // the per-item queue.
-  while (!isWritten) {
-    // Writes to a table with a change log go through a per-item queue, so that the log has them in
-    // the order in which they were applied. Writes to tables without a log skip the queue, because
-    // the cluster already serializes them.
-    const logged = changes.filter(({ items }) => items.isLogged);
-    const names = logged.map(({ items, key }) => nameOfItem(items, key));
-    const write = () => writeChanges(changes, logged, options);
-    isWritten = await (names.length === 0
-      ? write()
-      : changeQueue.run(names, { operation: 'change' }, write));
-  }
+  while (!isWritten) isWritten = await writeChanges(changes, options);
 }
+
+const OUT_OF_ORDER = new Error('A change with a later log entry was applied to the item first');
 
 /**
  * Writes the changes and their change log entries in one transaction.
- * @param logged The changes whose items the caller has locked in the per-item queue. Only these
- * changes may be logged.
- * @returns `false` if nothing was written, because a change outside `logged` now needs a log entry
+ * @returns `false` if nothing was written, because the log would have had an item's changes in the
+ * wrong order
  */
 async function writeChanges(
   changes: readonly ItemChange[],
-  logged: readonly ItemChange[],
   { others = [], check = () => {} }: ChangeOptions,
 ): Promise<boolean> {
   const { cluster } = changes[0]!.items.environment;
   const started: StartedChange[] = [];
   let failure: unknown = null;
+  const recorded: ((isStored: boolean) => void)[] = [];
   try {
-    for (const change of changes) {
-      if (change.items.isLogged && !logged.includes(change)) return false;
-      started.push(await change.items.beginChange());
-    }
+    // All entries are allocated together, so that a stream of smaller writes cannot keep overtaking.
+    const results = await Promise.allSettled(
+      changes.map(({ items, key }) => items.beginChange(key)),
+    );
+    for (const result of results) if (result.status === 'fulfilled') started.push(result.value);
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
     const entries = started.flatMap(({ entry }) => entry ?? []);
     const mapItems = [
       ...changes.map(mapItemOf),
@@ -299,11 +279,15 @@ async function writeChanges(
       ...others.map(({ item }) => item),
     ];
     await cluster.transaction(mapItems, (values) => {
+      // If the callback runs again, the result of its earlier run was discarded.
+      for (const end of recorded.splice(0)) end(false);
+      if (!entries.every(claimOrder)) throw OUT_OF_ORDER;
       const before = values.slice(0, changes.length) as (Item | undefined)[];
       const after = changes.map(({ decide }, index) => decide(before[index]));
       check();
       for (const [index, { items, key, sender = null }] of changes.entries()) {
-        if (items.recentChanges.isOn) items.recentChanges.record(key, before[index], sender);
+        if (items.recentChanges.isOn)
+          recorded.push(items.recentChanges.record(key, before[index], sender));
       }
       const logs = changes.flatMap(({ isExpiry = false }, index) =>
         started[index]!.entry === null
@@ -315,9 +299,11 @@ async function writeChanges(
     return true;
   } catch (error) {
     failure = error;
+    if (error === OUT_OF_ORDER) return false;
     throw error;
   } finally {
     for (const { end } of started) end(failure);
+    for (const end of recorded) end(failure === null);
   }
 }
 
