@@ -79,7 +79,7 @@ export interface SequencerEnvironment {
   readonly time: StepTime;
   readonly ring: Ring;
   readonly replication: Replication;
-  readonly limits: Pick<Limits, 'clientHeldBytesMax' | 'keyBytesMax'>;
+  readonly limits: Pick<Limits, 'clientHeldBytesMax' | 'keyBytesMax' | 'watchBytesMax'>;
   /** Lets the simulator count the writes that store several changes. */
   readonly onCombinedWrite?: (itemCount: number) => void;
 }
@@ -199,6 +199,7 @@ export class Sequencer {
       bytesIndexer: this.bytesIndexer,
       current: (location, settings) => this.current(location, settings),
       nextSequenceNumber,
+      watchBytesMax: limits.watchBytesMax,
       onCombinedWrite: environment.onCombinedWrite,
     });
     this.recovery = new Recovery({

@@ -40,7 +40,9 @@ export class WatchChecker {
   ): void => {
     const last = this.delivered.get(recordKey);
     if (last === undefined || !this.isIntact(partition)) {
-      this.delivered.set(recordKey, { sequenceNumbers: new Set([item.ticket]), item });
+      // Earlier numbers are kept, because combined changes are all delivered before any completes.
+      const sequenceNumbers = (last?.sequenceNumbers ?? new Set<number>()).add(item.ticket);
+      this.delivered.set(recordKey, { sequenceNumbers, item });
       return;
     }
     const name = describeKey(recordKey);

@@ -3,6 +3,7 @@ import { type Mutant, threeCopies } from '../mutant.ts';
 
 const unfinished = 'lib/api/map/unfinished-changes.ts';
 const writer = 'lib/api/map/change-writer.ts';
+const combined = 'lib/api/map/combining/combined-write.ts';
 const indexes = 'lib/api/map/index/item-indexes.ts';
 const inDoubtWrites = 'lib/api/map/in-doubt-writes.ts';
 const requests = 'lib/api/map/item-requests.ts';
@@ -39,7 +40,68 @@ const slow = {
   timeoutMs: 2_000,
 };
 
+/** A plan in which changes queue up behind each other, and power losses discard writes in flight. */
+const contended = {
+  ...slow,
+  faults: ['delay', 'power-loss'] as const,
+  operationsPerSecond: 1_000,
+  sessions: 1,
+  mapSessions: 16,
+  durationMs: 2_000,
+};
+
 export const mapMutants: readonly Mutant[] = [
+  {
+    id: 'combined-write-is-acknowledged-early',
+    bug: 'combined changes are acknowledged before their write is durable',
+    checkers: ['I19', 'I20'],
+    changes: [
+      {
+        file: combined,
+        replace: '    try {\n      if (!(yield* this.store',
+        by: '    for (const decided of changes) if (decided.writes.length > 0) report(decided);\n    try {\n      if (!(yield* this.store',
+      },
+      // Without a watch, only the loss of an acknowledged write can reveal the bug.
+      {
+        file: 'lib/sim/swarm/map-sessions.ts',
+        replace: 'UNWATCHED_RUNS = 3',
+        by: 'UNWATCHED_RUNS = 1',
+      },
+    ],
+    plan: contended,
+    seedCountMax: 100,
+  },
+  {
+    id: 'batch-reports-an-unstored-value',
+    bug: 'a read or a failed condition in a batch returns a value that a power loss can still undo',
+    checkers: ['I19', 'I20'],
+    changes: [
+      {
+        file: combined,
+        replace: ' && !change.request.keys.some((key) => this.items.has(key))',
+        by: '',
+      },
+    ],
+    plan: contended,
+    seedCountMax: 100,
+  },
+  {
+    id: 'combined-write-is-cached-early',
+    bug: 'reads find the value of a combined write in the cache before it is durable',
+    checkers: ['test'],
+    changes: [
+      {
+        file: combined,
+        replace: '      const newest = yield*',
+        by: '      latest.put(last.location.recordKey, last.write);\n      const newest = yield*',
+      },
+    ],
+    test: {
+      file: 'test/sim/map-hot-keys.test.ts',
+      title: 'a read does not return a combined write',
+    },
+    seedCountMax: 0,
+  },
   {
     id: 'write-in-doubt-is-forgotten',
     bug: 'the next change of an item starts without completing an in-doubt write to it',

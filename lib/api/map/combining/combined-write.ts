@@ -16,6 +16,7 @@ import type { LatestWrites } from '../latest-writes.ts';
 import type { SequenceNumbers } from '../sequence-numbers.ts';
 import { all, type Steps } from '../steps.ts';
 import type { WrittenItem } from '../watch/change-feed.ts';
+import { CHANGE_BYTES } from '../watch/change-queue.ts';
 import type { WaitingChange } from './waiting-change.ts';
 
 export interface CombinedWriteOptions {
@@ -23,6 +24,7 @@ export interface CombinedWriteOptions {
   readonly latest: LatestWrites;
   readonly indexes: ItemIndexes;
   readonly sequenceNumbers: SequenceNumbers;
+  readonly watchBytesMax: number;
   /** Called before a write of several changes is sent, with the number of its items. */
   readonly onCombinedWrite?: ((itemCount: number) => void) | undefined;
 }
@@ -63,7 +65,9 @@ export class CombinedWrite {
   }
 
   hasRoomFor(decided: DecidedChange): boolean {
-    return this.isEmpty || this.bytes + bytesOf(decided) <= COMBINED_BYTES_MAX;
+    // A watch receives all changes at once, with their old values, and must have room for them.
+    const bytesMax = Math.min(COMBINED_BYTES_MAX, this.options.watchBytesMax / 8);
+    return this.isEmpty || this.bytes + bytesOf(decided) <= bytesMax;
   }
 
   /** Adds a change. If it writes nothing and saw only durable values, it is reported at once. */
@@ -162,5 +166,5 @@ function report({ change, sequenceNumbers, error }: DecidedChange): void {
 }
 
 function bytesOf({ writes }: DecidedChange): number {
-  return writes.reduce((sum, { write }) => sum + (write.value?.length ?? 0), 0);
+  return writes.reduce((sum, { write }) => sum + CHANGE_BYTES + (write.value?.length ?? 0), 0);
 }

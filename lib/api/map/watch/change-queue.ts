@@ -10,7 +10,7 @@ import { RingletError } from '../../../core/errors.ts';
 import type { StoredChange } from './change-feed.ts';
 
 /** The estimated memory of a change, excluding its key and values. */
-const CHANGE_BYTES = 200;
+export const CHANGE_BYTES = 200;
 
 interface ChangeQueueOptions {
   readonly bytesMax: number;
