@@ -18,6 +18,7 @@ import type { PartitionStore } from '../lib/core/store/partition-store.ts';
 import { AntiEntropy } from './maintenance/anti-entropy.ts';
 import { BackgroundTasks } from './maintenance/background-tasks.ts';
 import { Collector } from './maintenance/collector.ts';
+import { DeferredSteps } from './maintenance/deferred-steps.ts';
 import { HintedHandoff } from './maintenance/hinted-handoff.ts';
 import { PollTimer } from './maintenance/poll-timer.ts';
 import { RejoinCheck } from './maintenance/rejoin-check.ts';
@@ -125,6 +126,7 @@ export class NodeParts {
   protected readonly antiEntropy: AntiEntropy;
   protected readonly scrub: Scrub;
   protected readonly collector: Collector;
+  readonly steps = new DeferredSteps();
   protected readonly tasks: BackgroundTasks;
   protected readonly pollTimer: PollTimer;
 
@@ -227,14 +229,17 @@ export class NodeParts {
     const { corruptOnPeers } = this.antiEntropy;
     this.fill = new PartitionFill({ ...shared, corruptOnPeers, transfers: this.transfers });
     this.rejoinCheck = new RejoinCheck(shared);
-    this.tasks = new BackgroundTasks({
-      handoff: this.handoff,
-      sync: this.antiEntropy,
-      scrub: this.scrub,
-      collect: this.collector,
-      release: this.handover,
-      transfer: this.transfers,
-    });
+    this.tasks = new BackgroundTasks(
+      {
+        handoff: this.handoff,
+        sync: this.antiEntropy,
+        scrub: this.scrub,
+        collect: this.collector,
+        release: this.handover,
+        transfer: this.transfers,
+      },
+      this.steps,
+    );
     this.pollTimer = new PollTimer(background);
 
     // Build the components that handle messages from other members.

@@ -146,7 +146,9 @@ export class Node extends NodeParts implements Actor {
           return this.handoff.onReplicaPutReply(context, source, message);
         }
         if (this.handover.sent.has(message.requestId)) {
-          return this.handover.onReplicaPutReply(context, source, message);
+          return this.steps.add(context, () =>
+            this.handover.onReplicaPutReply(context, source, message),
+          );
         }
         return this.coordinator.puts.onReplicaPutReply(context, source, message);
       case MessageKind.ReplicaScanReply:
@@ -186,11 +188,17 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.ChangeRing:
         return this.gossip.onChangeRing(context, source, message);
       case MessageKind.TransferOffer:
-        return this.handover.onTransferOffer(context, source, message);
+        return this.steps.add(context, () =>
+          this.handover.onTransferOffer(context, source, message),
+        );
       case MessageKind.TransferOfferReply:
-        return this.handover.onTransferOfferReply(context, source, message);
+        return this.steps.add(context, () =>
+          this.handover.onTransferOfferReply(context, source, message),
+        );
       case MessageKind.TransferRead:
-        return this.transfers.onTransferRead(context, source, message);
+        return this.steps.add(context, () =>
+          this.transfers.onTransferRead(context, source, message),
+        );
       case MessageKind.TransferReadReply:
         if (!this.transfers.onTransferReadReply(context, source, message)) return;
         return this.tasks.wake(context, 'transfer');
@@ -206,11 +214,15 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.SyncLeaves:
         return this.antiEntropy.onSyncLeaves(context, source, message);
       case MessageKind.SyncLeavesReply:
-        return this.antiEntropy.onSyncLeavesReply(context, source, message);
+        return this.steps.add(context, () =>
+          this.antiEntropy.onSyncLeavesReply(context, source, message),
+        );
       case MessageKind.SyncKeys:
-        return this.antiEntropy.onSyncKeys(context, source, message);
+        return this.steps.add(context, () => this.antiEntropy.onSyncKeys(context, source, message));
       case MessageKind.SyncKeysReply:
-        return this.antiEntropy.onSyncKeysReply(context, source, message);
+        return this.steps.add(context, () =>
+          this.antiEntropy.onSyncKeysReply(context, source, message),
+        );
       case MessageKind.RepairRange:
         return this.antiEntropy.repair(context, source, message);
       case MessageKind.RangeOwed:

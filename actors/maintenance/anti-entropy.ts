@@ -521,10 +521,11 @@ export class AntiEntropy {
     const { admission, trees } = this.options;
     const partition = sweep.plan.partitions[0]!;
     const count = trees.isComplete(partition) ? trees.countOf(partition) : READ_COUNT_MAX;
-    const cost = Math.max(1, Math.min(count, READ_COUNT_MAX));
+    const countMax = context.sliceOf(READ_COUNT_MAX);
+    const cost = Math.max(1, Math.min(count, countMax));
     if (!admission.admit('anti-entropy', cost, context.nowMs)) return false;
     const onCorrupt = (key: RecordKey) => sweep.addCorruptKey(key);
-    const last = this.keys.findCorruption(context, partition, unread, READ_COUNT_MAX, onCorrupt);
+    const last = this.keys.findCorruption(context, partition, unread, countMax, onCorrupt);
     sweep.unread = last === null ? null : { after: last, through: unread.through };
     return last === null;
   }

@@ -4,10 +4,12 @@
  * {@link BackgroundTasks.poll} wakes it when it has work. All tasks pause while the node waits for
  * its rejoin check.
  *
- * Invariant: after the start, each task either has exactly one timer or is asleep.
+ * Invariant: after the start, each task either has exactly one timer, waits for its time slice, or
+ * is asleep.
  */
 import { type BackgroundTask, backgroundTimeout } from '../../lib/core/protocol/messages.ts';
 import type { Context, TimerId } from '../../lib/core/runtime/actor.ts';
+import type { DeferredSteps } from './deferred-steps.ts';
 
 /** A component of a node that does background work when its timer fires. */
 interface BackgroundPart {
@@ -41,15 +43,18 @@ export class BackgroundTasks {
    * wakes a task at that time, or earlier if the task has new work.
    */
   private readonly sleepers = new Map<PausableTask, number>();
+  private readonly deferred = new Set<PausableTask>();
+  private readonly steps: DeferredSteps;
 
-  constructor(parts: Readonly<Record<PausableTask, BackgroundPart>>) {
+  constructor(parts: Readonly<Record<PausableTask, BackgroundPart>>, steps: DeferredSteps) {
+    this.steps = steps;
     this.parts = parts;
     this.names = Object.keys(parts) as PausableTask[];
   }
 
   /** True if no task currently has work. */
   get isIdle(): boolean {
-    return this.names.every((task) => this.parts[task].isIdle);
+    return this.steps.isEmpty && this.names.every((task) => this.parts[task].isIdle);
   }
 
   start(context: Context): void {
@@ -68,6 +73,13 @@ export class BackgroundTasks {
 
   onTimeout(context: Context, task: PausableTask): void {
     this.timers.delete(task);
+    if (context.isWaiting) return this.run(context, task);
+    this.deferred.add(task);
+    this.steps.add(context, () => this.run(context, task));
+  }
+
+  private run(context: Context, task: PausableTask): void {
+    this.deferred.delete(task);
     const part = this.parts[task];
     const delayMs = context.isWaiting ? 0 : part.tick(context);
     if (context.isWaiting || this.canSleep(part, delayMs)) {
@@ -77,6 +89,7 @@ export class BackgroundTasks {
 
   /** Runs a task immediately, instead of waiting for the next poll or for its timer. */
   wake(context: Context, task: PausableTask): void {
+    if (this.deferred.has(task)) return;
     const timer = this.timers.get(task);
     if (timer !== undefined) context.cancel(timer);
     this.setTimer(context, task, 0);

@@ -240,7 +240,7 @@ export class HintedHandoff {
   private scan(context: Context): void {
     if (context.probe.buggify('handoff: not now')) return;
     const { skippedCount } = this;
-    for (let left = SCAN_COUNT_MAX; left > 0; left--) {
+    for (let left = context.sliceOf(SCAN_COUNT_MAX); left > 0; left--) {
       if (this.skippedCount - skippedCount >= SKIP_COUNT_MAX) return;
       const name = this.next ?? this.nextHintId();
       if (name === null) {
@@ -341,7 +341,7 @@ export class HintedHandoff {
     if (this.deliveryNames.has(name)) return true;
     if (context.nowMs < (this.backoffs.get(target)?.endMs ?? 0)) return true;
     if (this.overdueCounts[target]! > 0) return true;
-    if (this.inFlightCounts[target]! >= this.targetCountMax) {
+    if (this.inFlightCounts[target]! >= context.sliceOf(this.targetCountMax)) {
       this.skippedCount++;
       return true;
     }

@@ -212,7 +212,7 @@ export class RangeComparison {
         continue;
       }
       if (this.step.type === 'leaves' && context.nowMs < this.step.dueMs) return;
-      const cost = this.step.type === 'keys' ? this.keysCost : 1;
+      const cost = this.step.type === 'keys' ? context.sliceOf(this.keysCost) : 1;
       if (!this.parts.admission.admit('anti-entropy', cost, context.nowMs)) {
         context.probe.sometimes('anti-entropy: waits for requests', true);
         return;

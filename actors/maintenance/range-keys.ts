@@ -96,7 +96,7 @@ export class RangeKeys {
   ): KeyList {
     const { partition } = range;
     const isTiny = context.probe.buggify('anti-entropy: name one key at a time');
-    const countMax = isTiny ? 1 : this.options.limits.syncCountMax;
+    const countMax = isTiny ? 1 : context.sliceOf(this.options.limits.syncCountMax);
     const keys: RecordKey[] = [];
     const digests = new Uint8Array(countMax * DIGEST_BYTES);
     const damagedKeys: RecordKey[] = [];
@@ -129,7 +129,9 @@ export class RangeKeys {
   compare(context: Context, requester: ActorAddress, message: SyncKeys): KeyDiff {
     const { partition, leaves, keys, digests } = message;
     const isTiny = context.probe.buggify('anti-entropy: compare one key at a time');
-    const countMax = isTiny ? 1 : READS_PER_KEY * this.options.limits.syncCountMax;
+    const fullCount = READS_PER_KEY * this.options.limits.syncCountMax;
+    // The limit is twice that of a list, so that it rarely cuts the requester's interval short.
+    const countMax = isTiny ? 1 : Math.min(fullCount, context.sliceOf(2 * fullCount));
     const wanted: RecordKey[] = [];
     let [index, sentCount, sentBytes] = [0, 0, 0];
     const walk = message.isThorough ? this.walk : this.outlineWalk;

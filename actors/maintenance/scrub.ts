@@ -169,7 +169,9 @@ export class Scrub {
     if (this.phase.type === 'new') this.start(context, stepCount);
     if (!this.isReading && nowMs >= this.dueMs) this.beginBurst(context);
     if (this.isIdle) return Math.max(1, this.dueMs - nowMs);
-    const countMax = context.probe.buggify('scrub: slices of one record') ? 1 : stepCount;
+    const countMax = context.probe.buggify('scrub: slices of one record')
+      ? 1
+      : context.sliceOf(stepCount);
     const cost = this.builder.isIdle
       ? countMax
       : (countMax * OUTLINES_PER_READ) / OUTLINES_PER_UNIT;

@@ -193,7 +193,7 @@ export class PartitionHandover {
   tick(context: Context): number {
     const { offer } = this;
     if (offer !== null) {
-      if (!this.isLost(context, offer)) return WORK_MS;
+      if (!this.isLost(context, offer)) return context.sliceOf(WORK_MS);
       context.probe.sometimes('release: an owner does not answer', true);
       this.withdrawOffer();
       return RETRY_MS;
@@ -202,7 +202,7 @@ export class PartitionHandover {
     if (this.position === null) return Number.POSITIVE_INFINITY;
     if (this.isPaused) return PAUSED_POLL_MS;
     if (!this.options.admission.admit('transfer', this.units, context.nowMs)) return WORK_MS;
-    return this.makeOffer(context, this.position) ? WORK_MS : RETRY_MS;
+    return this.makeOffer(context, this.position) ? context.sliceOf(WORK_MS) : RETRY_MS;
   }
 
   /** True if one of the replies that an offer still needs will not arrive. */
@@ -242,7 +242,8 @@ export class PartitionHandover {
     const corruptKeys: RecordKey[] = [];
     let factor: number | null = null;
     let bytes = 0;
-    const countMax = READS_PER_KEY * limits.syncCountMax;
+    const keyCountMax = context.sliceOf(limits.syncCountMax);
+    const countMax = READS_PER_KEY * keyCountMax;
     const last = this.walk.walk(partition, { after, through: null }, countMax, (entry) => {
       const { key, record } = entry;
       if (record === CORRUPT) {
@@ -264,7 +265,7 @@ export class PartitionHandover {
       writeDigest(digests, keys.length * DIGEST_BYTES, digestOfEntry(entry));
       keys.push(key);
       bytes += sizeOfEntry(entry);
-      return keys.length < limits.syncCountMax && bytes < OFFER_BYTES_MAX;
+      return keys.length < keyCountMax && bytes < OFFER_BYTES_MAX;
     });
     this.units = Math.max(1, keys.length / RECORDS_PER_UNIT);
     const next = last === null ? this.nextPartition(partition) : partition;

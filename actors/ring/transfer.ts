@@ -12,7 +12,7 @@
  * are small.
  *
  * Invariants:
- * 1. At most {@link READ_COUNT_MAX} batches are in flight and as many wait to be merged, each of
+ * 1. At most {@link READ_COUNT_MAX} batches are in flight and twice as many wait to be merged, each of
  *    about {@link BATCH_BYTES_MAX}.
  * 2. A batch is accepted only if it replies to the latest request for its partition. It continues
  *    where the previous batch ended.
@@ -288,6 +288,7 @@ export class Transfers {
   tick(context: Context): number {
     for (let batch = this.batches.shift(); batch !== undefined; batch = this.batches.shift()) {
       this.merge(context, batch);
+      if (context.isContended && this.batches.length > 0) return 0;
     }
     for (const [requestId, transfer] of this.reads) {
       if (!this.isLost(context, transfer)) continue;
@@ -312,7 +313,7 @@ export class Transfers {
 
   /** Requests more batches, until {@link READ_COUNT_MAX} are in flight. */
   private advance(context: Context): void {
-    if (this.reads.size >= READ_COUNT_MAX) return;
+    if (this.reads.size >= READ_COUNT_MAX || this.batches.length > READ_COUNT_MAX) return;
     for (const transfer of this.transfers.values()) {
       if (transfer.state !== 'waiting' || context.nowMs < transfer.dueMs) continue;
       const source = this.sourceFor(transfer);
@@ -375,11 +376,14 @@ export class Transfers {
   private batchBytes(context: Context): number {
     const { admission, limits } = this.options;
     const bytes = Math.max(BATCH_BYTES_MIN, BATCH_BYTES_MAX * admission.fraction(context.nowMs));
-    return Math.floor(Math.min(bytes, limits.mailboxBytesMax * MAILBOX_FRACTION));
+    return Math.floor(
+      Math.min(bytes, context.sliceOf(BATCH_BYTES_MAX), limits.mailboxBytesMax * MAILBOX_FRACTION),
+    );
   }
 
-  private batchCount({ nowMs }: Context): number {
-    const fraction = this.options.admission.fraction(nowMs);
+  private batchCount(context: Context): number {
+    if (context.isContended) return context.sliceOf(4 * BATCH_COUNT_MIN);
+    const fraction = this.options.admission.fraction(context.nowMs);
     return Math.max(BATCH_COUNT_MIN, Math.floor(BATCH_COUNT_MAX * fraction));
   }
 

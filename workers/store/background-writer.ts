@@ -12,6 +12,9 @@
  *    tables and lose the rest.
  * 2. `checkpointedNumber` is never ahead of what is durable in the tables.
  */
+import type { Backlog } from '../../lib/core/store/partition-store.ts';
+import { performance } from '../system/host-time.ts';
+import type { Disk } from '../wal/disk.ts';
 import { FrozenBuffer, SLICE_BYTES_MAX } from '../wal/frozen-buffer.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import type { WriteBuffer } from '../wal/write-buffer.ts';
@@ -29,6 +32,12 @@ import type { RecordTables } from './tables/record-tables.ts';
  */
 const WAL_PART_MAX = 1 / 16;
 
+/**
+ * While requests compete with a flush that is on schedule, checkpoints are this many times smaller.
+ * If it is overdue on a slow disk, they are this many times larger.
+ */
+const WAL_FACTOR = 4;
+
 const WAL_PAGES_MIN = 8;
 
 /**
@@ -44,10 +53,11 @@ const BIG_SLICE_COUNT = 4096;
 const LAST_STEP_COUNT = 256;
 
 /**
- * The number of records that a busy store flushes in one transaction. Smaller transactions write the
- * pages that they share more often, and larger ones make requests wait longer.
+ * The bounds for the number of records in a slice that is sized by time. Smaller transactions write
+ * the pages that they share more often.
  */
-const SLICE_COUNT = 256;
+const SLICE_COUNT_MIN = 16;
+const SLICE_COUNT_MAX = 512;
 
 /**
  * The flush of the frozen buffer must be complete when the active buffer is filled to this
@@ -58,22 +68,8 @@ const WRITTEN_AT = 3 / 4;
 /** The fraction of the frozen buffer by which a flush may fall behind its schedule. */
 const LAG_FRACTION_MAX = 1 / 16;
 
-/**
- * The factor by which background work slows down while the store is busy. Slowing down is safe,
- * because a flush still keeps to its schedule and reads do not
- * depend on it. At full speed, background work made requests queue up for several seconds.
- */
-const BUSY_FACTOR = 8;
-
-/**
- * The increment of the store's activity score (`busyCount`). Each call of
- * {@link BackgroundWriter.work} adds it if there were gets or commits since the last call, and
- * otherwise subtracts 1. The store counts as busy from a score of `BUSY_MIN`. `BUSY_MAX` caps the
- * score.
- */
-const BUSY_STEP = 4;
-const BUSY_MIN = 32;
-const BUSY_MAX = 40;
+/** The fraction of the frozen buffer from which such a lag is overdue. */
+const OVERDUE_FRACTION = 1 / 128;
 
 /** The components of a store that the background writer uses. */
 interface WriterParts {
@@ -83,7 +79,7 @@ interface WriterParts {
   readonly session: StoreSession;
 }
 
-type WriterOptions = Pick<NodeStoreOptions, 'limits'>;
+type WriterOptions = Pick<NodeStoreOptions, 'limits' | 'disk'>;
 
 export class BackgroundWriter {
   /** The frozen write buffer that is being flushed, or `null` if there is none. */
@@ -100,17 +96,11 @@ export class BackgroundWriter {
   private isCheckpointDue = false;
   /** True if the file has enough free pages to be shrunk. */
   private isShrinkDue = false;
-  /**
-   * The number of records that background work has been allowed to write, but has not written yet.
-   */
-  private creditCount = 0;
-  /**
-   * A score that rises while the store is used between calls of {@link work}, and falls while it is
-   * idle.
-   */
-  private busyCount = 0;
-  /** The session's total of gets and commits at the last call of {@link work}. */
-  private seenUseCount = 0;
+  /** A moving average of the time that it takes to flush one record. */
+  private recordMs = 0.02;
+  /** True if the flush was overdue at any time since the last checkpoint. */
+  private wasOverdue = false;
+  private readonly disk: Disk | undefined;
   /**
    * The starting point for pacing the flush: how full the active write buffer was, as a fraction,
    * when the flush could begin. It is `null` until then.
@@ -126,6 +116,7 @@ export class BackgroundWriter {
 
   constructor({ log, database, tables, session }: WriterParts, options: WriterOptions) {
     this.log = log;
+    this.disk = options.disk;
     this.database = database;
     this.tables = tables;
     this.session = session;
@@ -190,29 +181,24 @@ export class BackgroundWriter {
     return !this.mayWrite || this.database.checkpointer.isWaiting;
   }
 
+  get backlog(): Backlog {
+    if (!this.hasWork || this.isWaiting) return 'none';
+    const { frozen, dueCount } = this;
+    if (frozen !== null && dueCount > OVERDUE_FRACTION * frozen.buffer.count) return 'overdue';
+    const hasCheckpoint = this.isCheckpointDue || this.database.checkpointer.isRunning;
+    return dueCount > 0 || hasCheckpoint ? 'due' : 'optional';
+  }
+
   /**
-   * Does one step of background work between turns.
+   * Does one step of background work between turns. See `PartitionStore.maintain`.
    *
-   * @param useCount The session's total of gets and commits.
    * @returns `true` if more work can be done immediately
    */
-  work(recordCountMax: number, useCount: number): boolean {
+  work(recordCountMax: number, sliceMs?: number): boolean {
     if (this.isWaiting) return false;
-    this.recordUse(useCount);
-    if (this.findWork()) this.doPart(recordCountMax);
+    if (this.findWork()) this.doPart(recordCountMax, sliceMs);
     this.hasWork = this.findWork();
-    return this.hasWork && !this.isWaiting && (!this.isBusy || this.dueCount > 0);
-  }
-
-  private recordUse(useCount: number): void {
-    const change = useCount === this.seenUseCount ? -1 : BUSY_STEP;
-    this.busyCount = Math.max(0, Math.min(BUSY_MAX, this.busyCount + change));
-    this.seenUseCount = useCount;
-  }
-
-  /** True if the store has had gets or commits in most recent turns. */
-  private get isBusy(): boolean {
-    return this.busyCount >= BUSY_MIN;
+    return this.hasWork && !this.isWaiting;
   }
 
   private findWork(): boolean {
@@ -220,24 +206,39 @@ export class BackgroundWriter {
     return this.frozen !== null || isRunning || this.isCheckpointDue || this.isShrinkDue;
   }
 
-  private doPart(recordCountMax: number): void {
+  private doPart(recordCountMax: number, sliceMs: number | undefined): void {
     const { checkpointer } = this.database;
     if (checkpointer.isRunning) this.tryWrite(() => checkpointer.advance());
     else if (this.isCheckpointDue) this.tryWrite(() => checkpointer.start(this.checkpointRequest));
     else if (this.frozen !== null) {
       if (this.frozen.sortNext()) return;
-      if (this.dueCount > 0) this.flushSlice(this.frozen, SLICE_COUNT);
-      else if (!this.isBusy) this.flushSlice(this.frozen, recordCountMax);
-      else if (this.takeCredit(recordCountMax)) this.flushSlice(this.frozen, SLICE_COUNT);
-    } else if (!this.isBusy || this.takeCredit(recordCountMax)) this.shrink();
+      this.wasOverdue ||= this.backlog === 'overdue';
+      if (sliceMs !== undefined) this.flushFor(this.frozen, sliceMs);
+      else this.flushSlice(this.frozen, this.dueCount > 0 ? SLICE_COUNT_MAX : recordCountMax);
+      this.checkWalSize(sliceMs);
+    } else {
+      this.shrink();
+      this.checkWalSize(sliceMs);
+    }
   }
 
-  /** Adds up the budgets of a busy store's steps, and returns true once they allow a whole slice. */
-  private takeCredit(recordCountMax: number): boolean {
-    this.creditCount += recordCountMax / BUSY_FACTOR;
-    if (this.creditCount < SLICE_COUNT) return false;
-    this.creditCount = 0;
-    return true;
+  /** Flushes as many records as are expected to fit in a time slice. */
+  private flushFor(frozen: FrozenBuffer, sliceMs: number): void {
+    const fittingCount = Math.floor(sliceMs / this.recordMs);
+    const startMs = performance.now();
+    const count = this.flushSlice(
+      frozen,
+      Math.max(SLICE_COUNT_MIN, Math.min(SLICE_COUNT_MAX, fittingCount)),
+    );
+    if (count > 0) this.recordMs += ((performance.now() - startMs) / count - this.recordMs) / 8;
+  }
+
+  private checkWalSize(sliceMs: number | undefined): void {
+    let pagesMax = this.walPagesMax;
+    if (this.wasOverdue && this.disk?.isVerySlow) pagesMax *= WAL_FACTOR;
+    if (!this.wasOverdue && sliceMs !== undefined) pagesMax /= WAL_FACTOR;
+    const pageCount = this.database.checkpointer.countNewPages();
+    this.isCheckpointDue ||= pageCount >= Math.max(WAL_PAGES_MIN, pagesMax);
   }
 
   /** Takes one step to return free pages to the file system. */
@@ -319,7 +320,6 @@ export class BackgroundWriter {
       this.tables.onRollback();
       return false;
     }
-    this.isCheckpointDue ||= this.database.checkpointer.countNewPages() >= this.walPagesMax;
     return true;
   }
 
@@ -338,6 +338,7 @@ export class BackgroundWriter {
     isHeld: (pageCount) => this.log.isFileCopied(pageCount * PAGE_SIZE),
     onDurable: () => {
       this.isCheckpointDue = false;
+      this.wasOverdue = false;
       this.checkpointedNumber = this.session.meta.writtenNumber;
     },
   };

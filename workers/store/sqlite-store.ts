@@ -40,6 +40,7 @@ import {
 } from '../../lib/core/store/layers.ts';
 import type { OpenReport } from '../../lib/core/store/opening.ts';
 import {
+  type Backlog,
   CORRUPT,
   type OutlineEntry,
   type PartitionStore,
@@ -334,8 +335,15 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   // ---------------------------------------------------------------------------- Background flushes
 
   workInBackground(onWork: () => void): void {
+    this.isStarting = false;
     this.onWork = onWork;
     if (this.options.writesDirectly !== true) this.database.checkpointer.onReady = onWork;
+  }
+
+  get backlog(): Backlog {
+    if (this.isReadOnly) return performance.now() >= this.probeMs ? 'due' : 'none';
+    const { backlog } = this.writer;
+    return backlog !== 'none' && this.isStalled ? 'overdue' : backlog;
   }
 
   get isStalled(): boolean {
@@ -348,16 +356,14 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     return Math.max(this.current.count / bufferCountMax, this.current.walBytes / bufferBytesMax);
   }
 
-  maintain(recordCountMax: number): boolean {
+  maintain(recordCountMax: number, sliceMs?: number): boolean {
     this.isStarting = false;
     if (this.isReadOnly && performance.now() >= this.probeMs) {
       this.attempt('write to', () => this.startWriting());
     }
     if (this.isReadOnly) return false;
     if (!this.writer.hasWork) return false;
-    const hasMore = this.runWriter(() =>
-      this.writer.work(recordCountMax, this.getCount + this.commitCount),
-    );
+    const hasMore = this.runWriter(() => this.writer.work(recordCountMax, sliceMs));
     if (this.isReadOnly) return false;
     if (!this.hasUncommitted) this.switchFullBuffer();
     return (hasMore || this.isStalled) && !this.writer.isWaiting;

@@ -21,6 +21,7 @@ import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import { messageBytes } from '../../lib/core/protocol/frame.ts';
 import { memberStatus } from '../../lib/core/protocol/messages.ts';
 import { RingCache } from '../../lib/core/ring/ring-cache.ts';
+import { BackgroundSlices } from '../../lib/core/runtime/background-slices.ts';
 import type { ListedSpace, NodeRingReport, ReplicaPage } from '../../lib/core/runtime/host.ts';
 import { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import type { TransferAction } from '../../lib/core/runtime/transfer.ts';
@@ -95,6 +96,7 @@ export class NodeThread {
   private readonly ringNotifier: RingNotifier;
   private readonly rings = new RingCache();
   protected readonly runner: TurnRunner;
+  private readonly slices: BackgroundSlices;
   private readonly router: MailboxRouter;
   private readonly random: Prng;
   /**
@@ -115,6 +117,8 @@ export class NodeThread {
   private isTurnScheduled = false;
   /** True if the last turn handled at most {@link LIGHT_TURN_COUNT} messages. */
   private isLight = true;
+  /** True if background work was waiting for a slice after the last turn. */
+  private hasBacklog = false;
   private timer: HostTimer | null = null;
   private timerDueMs = Number.POSITIVE_INFINITY;
 
@@ -140,7 +144,9 @@ export class NodeThread {
       // released need a turn even if no node has input.
       onReleased: this.scheduleTurn,
       onCellFailed: this.onCellFailed,
+      hasSlices: true,
     });
+    this.slices = new BackgroundSlices(this.runner, () => performance.now());
     this.router.attachMailboxes(this.runner);
     this.verdicts = new VerdictCollector(this.router.network);
     this.ringNotifier = new RingNotifier((address, state, isAtRest) =>
@@ -343,6 +349,9 @@ export class NodeThread {
       // only while the simulated network is in use. If it is bypassed, it has no observers.
       if (!router.network.canBypass) this.verdicts.send(this.notifyVerdicts);
       this.isLight = runner.messageCount - messageCount <= LIGHT_TURN_COUNT;
+      if (this.hasBacklog && runner.messageCount > messageCount) {
+        runner.budget.onTurn(performance.now() - nowMs);
+      }
       if (!this.isLight) break;
       // The fsync is deferred if another turn can follow immediately, so that one fsync covers both
       // turns.
@@ -350,10 +359,22 @@ export class NodeThread {
       if (router.arrivalMs === null || !this.hasRequests) break;
     }
     this.runSyncs(nowMs);
+    const sliceDueMs = this.runSlice(nowMs);
     this.isTurnScheduled = false;
-    if (runner.hasWork(nowMs)) this.scheduleTurn();
-    else this.setTimer(nowMs);
+    if (sliceDueMs <= nowMs || runner.hasWork(nowMs)) this.scheduleTurn();
+    else this.setTimer(nowMs, sliceDueMs);
   };
+
+  /** Runs a slice of background work if one is due, and returns the time of the next. */
+  private runSlice(nowMs: number): number {
+    const { slices, router } = this;
+    this.hasBacklog = this.runner.budget.isContended(nowMs) && Number.isFinite(slices.dueMs);
+    if (!this.hasBacklog) return Number.POSITIVE_INFINITY;
+    slices.run(hostTime.wallMs);
+    router.flush();
+    if (!router.network.canBypass) this.verdicts.send(this.notifyVerdicts);
+    return slices.dueMs;
+  }
 
   /**
    * Starts the batched fsyncs. If they complete inline, it sends the messages that were waiting for
@@ -375,8 +396,8 @@ export class NodeThread {
     return false;
   }
 
-  private setTimer(nowMs: number): void {
-    const dueMs = Math.min(this.runner.dueMs, this.router.dueMs);
+  private setTimer(nowMs: number, sliceDueMs: number): void {
+    const dueMs = Math.min(this.runner.dueMs, this.router.dueMs, sliceDueMs);
     if (this.timer !== null) {
       if (this.timerDueMs <= dueMs && this.timerDueMs > nowMs) return;
       clearTimeout(this.timer);

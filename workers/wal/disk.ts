@@ -28,6 +28,10 @@ export class Disk {
     return this.delayMs > 0 || this.lastMs >= SLOW_FSYNC_MS;
   }
 
+  get isVerySlow(): boolean {
+    return this.lastMs >= VERY_SLOW_MS;
+  }
+
   /** Adds a delay to each background fsync from now on. Lowering it ends the delays in progress. */
   setDelay(delayMs: number): void {
     const isLower = delayMs < this.delayMs;
@@ -60,7 +64,7 @@ export class Disk {
   }
 
   private get mayStart(): boolean {
-    return this.runningCount === 0 || this.lastMs < VERY_SLOW_MS;
+    return this.runningCount === 0 || !this.isVerySlow;
   }
 
   private afterDelay(action: () => void): void {

@@ -52,3 +52,15 @@ export function isOfRead(message: Message): boolean {
       return false;
   }
 }
+
+/** Returns true if a message starts work that a client's request is waiting for. */
+export function isForeground({ kind }: Message): boolean {
+  return (
+    kind === MessageKind.DirectPut ||
+    kind === MessageKind.ClientGet ||
+    kind === MessageKind.ClientPut ||
+    kind === MessageKind.ClientScan ||
+    kind === MessageKind.ReplicaGet ||
+    kind === MessageKind.RoutedRequest
+  );
+}

@@ -64,6 +64,10 @@ export interface Context {
    * most 1. The actor sets it.
    */
   backgroundShare: number;
+  /** True while requests compete for the thread, so long background steps must wait for their slices. */
+  readonly isContended: boolean;
+  /** Returns the part of a batch of this size that a background step can handle in its time slice. */
+  sliceOf(size: number): number;
   /**
    * Queues `message` for `target`. It may be lost, duplicated or reordered, and must not be
    * modified afterward.
@@ -95,6 +99,8 @@ export interface Actor {
    * commit.
    */
   endTurn(context: Context): void;
+  /** The background steps that wait for a time slice. The runtime runs each like a message's handler. */
+  readonly steps?: { readonly isEmpty: boolean; runNext(): void };
   /** The number of client requests that this node has not replied to yet. */
   readonly queueDepth: number;
 }

@@ -11,7 +11,7 @@ import type { ActorAddress } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
 import type { Prng } from '../base/prng.ts';
 import type { Message } from '../protocol/messages.ts';
-import type { PartitionStore } from '../store/partition-store.ts';
+import type { Backlog, PartitionStore } from '../store/partition-store.ts';
 import type { Actor, Context, Probe, TimerId } from './actor.ts';
 import { Mailbox, type MailboxLimits } from './mailbox.ts';
 import { Timers } from './timers.ts';
@@ -25,6 +25,9 @@ import { Timers } from './timers.ts';
  * - `stopped`: The node and its store have shut down, on request or after a failure.
  */
 export type CellState = 'running' | 'paused' | 'stopped';
+
+/** A node takes no messages while this many wait for its fsync, which bounds its outbox. */
+const HELD_COUNT_MAX = 1024;
 
 interface CellOptions {
   readonly address: ActorAddress;
@@ -60,6 +63,11 @@ export class NodeCell implements Context {
   hasStarted = false;
   isWaiting = false;
   backgroundShare = 1;
+  isContended = false;
+  /** The factor for {@link sliceOf}. */
+  sliceScale = 1;
+  /** The thread's count of background slices when this node last had one. */
+  sliceNumber = 0;
   /**
    * True if the store has background work left, so that it also gets a time slice in the next turn.
    */
@@ -99,6 +107,26 @@ export class NodeCell implements Context {
     this.random = options.random;
     this.probe = options.probe ?? silentProbe;
     this.mailbox = new Mailbox(options.limits);
+  }
+
+  /** True while the node must wait for its own disk to catch up (backpressure). */
+  get isBlocked(): boolean {
+    const isOutboxFull = this.awaitsFsync && this.outboxMessages.length >= HELD_COUNT_MAX;
+    return isOutboxFull || this.store.isStalled === true;
+  }
+
+  /** True if one of the actor's deferred background steps can run now. */
+  get hasStep(): boolean {
+    if (this.actor.steps?.isEmpty !== false) return false;
+    return this.state === 'running' && !this.isWaiting && !this.isBlocked;
+  }
+
+  get backlog(): Backlog {
+    return this.state === 'running' ? (this.store.backlog ?? 'none') : 'none';
+  }
+
+  sliceOf(size: number): number {
+    return Math.ceil(size * this.sliceScale);
   }
 
   send(target: ActorAddress, message: Message, commitNumber = Number.MAX_SAFE_INTEGER): void {

@@ -8,7 +8,8 @@
  * 4. Send the messages whose commits are durable. The others stay in the outbox until their store's
  *    fsync completes. The fsyncs of all stores run in parallel in the background. If a commit has no
  *    dependent messages, or only deferred acknowledgments, its fsync is batched with later commits.
- * 5. Give each store a time slice for background work.
+ * 5. Let each store do a step of background work. While requests compete for the thread, all
+ *    background work runs between the turns instead (`background-slices.ts`).
  *
  * Larger batches are cheaper, so the next turn waits briefly for these fsyncs while messages
  * accumulate (the *batch wait*). It never waits for a slow disk, and a node with a read does not wait.
@@ -35,8 +36,14 @@ import {
   rejectionOf,
   withoutRecords,
 } from '../protocol/rejections.ts';
-import { isDeferrable, isOfRead, maySendBeforeFsync } from '../protocol/send-rules.ts';
+import {
+  isDeferrable,
+  isForeground,
+  isOfRead,
+  maySendBeforeFsync,
+} from '../protocol/send-rules.ts';
 import type { PartitionStore } from '../store/partition-store.ts';
+import { BackgroundBudget } from './background-budget.ts';
 import type { NodeCell } from './node-cell.ts';
 
 /** The callbacks of the thread or simulator that runs the turns. */
@@ -50,6 +57,8 @@ export interface TurnEnvironment {
   onCellFailed(cell: NodeCell, error: unknown): void;
   /** Called when a turn may have new work, or when messages were sent between turns. */
   onReleased(): void;
+  /** True if the environment runs background slices. Work takes no time in the simulator. */
+  readonly hasSlices?: boolean;
 }
 
 export interface TurnLimits {
@@ -98,13 +107,11 @@ const SLOW_PERIOD_MS = 1000;
  */
 const STUCK_FSYNC_MS = 100;
 
-/** A node takes no messages while this many wait for its fsync, which bounds its outbox. */
-const HELD_COUNT_MAX = 1024;
-
 export class TurnRunner {
   private readonly environment: TurnEnvironment;
   private readonly limits: TurnLimits;
   private readonly cells = new Map<ActorAddress, NodeCell>();
+  readonly budget = new BackgroundBudget();
   /** The number of turns that handled at least one message. */
   turnCount = 0;
   /** The total number of messages that turns have handled. */
@@ -194,6 +201,7 @@ export class TurnRunner {
   ): boolean {
     const cell = this.cells.get(target);
     if (cell === undefined) return false;
+    if (this.environment.hasSlices && isForeground(message)) this.budget.requestMs = nowMs;
     if (isOfRead(message)) {
       cell.hasRead = true;
       if (isClientAddress(source)) this.recordRead(nowMs);
@@ -216,10 +224,11 @@ export class TurnRunner {
   /** Returns true if a turn would have work to do now. */
   hasWork(nowMs: number): boolean {
     const isBatching = this.isBatching(nowMs);
+    const hasTime = !isBatching && !this.budget.isContended(nowMs);
     for (const cell of this.cells.values()) {
       if (cell.state !== 'running' || (isBatching && !cell.hasRead)) continue;
       if (cell.fsyncDueMs <= nowMs || hasInput(cell, nowMs)) return true;
-      if (cell.hasStoreWork && !isBatching) return true;
+      if (hasTime && (cell.hasStoreWork || cell.hasStep)) return true;
     }
     return false;
   }
@@ -236,7 +245,7 @@ export class TurnRunner {
       dueMs = Math.min(
         dueMs,
         cell.fsyncDueMs,
-        isBlocked(cell) ? dueMs : timerDueMs(cell, this.nowMs),
+        cell.isBlocked ? dueMs : timerDueMs(cell, this.nowMs),
       );
     }
     return dueMs;
@@ -284,10 +293,7 @@ export class TurnRunner {
     for (const cell of running) {
       if ((isBatching && !cell.hasRead) || !hasInput(cell, nowMs)) continue;
       active.push(cell);
-      cell.hasStoreWork = true;
-      cell.turn++;
-      cell.nowMs = nowMs;
-      cell.wallMs = wallMs + cell.wallSkewMs;
+      this.beginTurn(cell, nowMs, wallMs);
       try {
         takenCount += handle(cell, countMax);
       } catch (error) {
@@ -304,9 +310,35 @@ export class TurnRunner {
     if (takenCount > 0) this.turnCount++;
     if (isBatching) return;
     if (active.length > 0) this.batchDueMs = nowMs + BATCH_WAIT_MS_MAX;
+    if (this.budget.isContended(nowMs)) return;
     for (const cell of running) {
+      if (cell.hasStep && !active.includes(cell)) this.runStep(cell, nowMs, wallMs);
       if (cell.state === 'running' && cell.hasStoreWork) this.maintain(cell);
     }
+  }
+
+  private beginTurn(cell: NodeCell, nowMs: number, wallMs: number): void {
+    cell.turn++;
+    cell.nowMs = nowMs;
+    cell.wallMs = wallMs + cell.wallSkewMs;
+    cell.hasStoreWork = true;
+    cell.isContended = this.budget.isContended(nowMs);
+    cell.sliceScale = cell.isContended ? this.budget.scale : 1;
+  }
+
+  /** Runs a turn in which one node takes its next deferred background step. */
+  runStep(cell: NodeCell, nowMs: number, wallMs: number): void {
+    this.beginTurn(cell, nowMs, wallMs);
+    try {
+      cell.actor.steps!.runNext();
+      cell.actor.endTurn(cell);
+      cell.endHandler();
+      cell.store.commit();
+    } catch (error) {
+      this.fail(cell, error);
+      return;
+    }
+    this.flush(cell);
   }
 
   private commit(cell: NodeCell): void {
@@ -361,11 +393,11 @@ export class TurnRunner {
   }
 
   /** Runs one time slice of the store's background work. */
-  private maintain(cell: NodeCell): void {
+  maintain(cell: NodeCell, sliceMs?: number): void {
     const countMax = Math.floor(this.limits.maintainCountMax * cell.backgroundShare);
     try {
       cell.hasStoreWork = false;
-      if (cell.store.maintain(Math.max(1, countMax))) cell.hasStoreWork = true;
+      if (cell.store.maintain(Math.max(1, countMax), sliceMs)) cell.hasStoreWork = true;
     } catch (error) {
       this.fail(cell, error);
     }
@@ -429,18 +461,13 @@ function requestFsync(cell: NodeCell): void {
 function hasInput(cell: NodeCell, nowMs: number): boolean {
   const { hasStarted, isWaiting, mailbox } = cell;
   if (!hasStarted) return true;
-  return (timerDueMs(cell, nowMs) <= nowMs || mailbox.next(isWaiting) !== null) && !isBlocked(cell);
+  return (timerDueMs(cell, nowMs) <= nowMs || mailbox.next(isWaiting) !== null) && !cell.isBlocked;
 }
 
 /** Returns the time of a node's next timer, or Infinity while its timers are suspended. */
 function timerDueMs({ timers, awaitsFsync, awaitedSinceMs }: NodeCell, nowMs: number): number {
   const isStuck = awaitsFsync && nowMs - awaitedSinceMs >= STUCK_FSYNC_MS;
   return isStuck ? Number.POSITIVE_INFINITY : timers.dueMs;
-}
-
-/** Returns true while a node must wait for its own disk to catch up (backpressure). */
-function isBlocked({ store, awaitsFsync, outboxMessages }: NodeCell): boolean {
-  return store.isStalled === true || (awaitsFsync && outboxMessages.length >= HELD_COUNT_MAX);
 }
 
 /**
@@ -453,6 +480,10 @@ function handle(cell: NodeCell, countMax: number): number {
   if (!cell.hasStarted) {
     cell.hasStarted = true;
     actor.start(cell);
+    cell.endHandler();
+  }
+  while (!cell.isContended && cell.hasStep) {
+    actor.steps!.runNext();
     cell.endHandler();
   }
   // Timers that this turn schedules do not fire until the next turn.

@@ -124,6 +124,9 @@ export interface RecordSpace {
   nextPartition(after: PartitionId | null): PartitionId | null;
 }
 
+/** The urgency of the background work that a store can do now, without waiting for its disk. */
+export type Backlog = 'none' | 'optional' | 'due' | 'overdue';
+
 /**
  * A node's store. Its own methods access the table of replicas, and it has two more tables for
  * hints and metadata. All three are committed atomically.
@@ -171,9 +174,12 @@ export interface PartitionStore extends RecordSpace {
    * Does a bounded amount of background work: it flushes about `recordCountMax` buffered records to
    * sorted storage, truncates the write-ahead log and runs checkpoints.
    *
+   * @param sliceMs If given, the store sizes the work to take about this long instead.
    * @returns `true` if more work remains
    */
-  maintain(recordCountMax: number): boolean;
+  maintain(recordCountMax: number, sliceMs?: number): boolean;
+
+  readonly backlog?: Backlog;
 
   /**
    * Lets background work continue without blocking on fsyncs. From now on, the runtime must call

@@ -131,6 +131,8 @@ export class ReplicaMachine {
       turn: 1,
       isWaiting: false,
       backgroundShare: 1,
+      isContended: false,
+      sliceOf: (size) => size,
       schedule: refuse,
       cancel: refuse,
     };

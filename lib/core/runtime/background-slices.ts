@@ -1,0 +1,87 @@
+/**
+ * Chooses the background work that a contended thread does between its turns, within the thread's
+ * budget (`background-budget.ts`). The kinds of work have this order:
+ *
+ * 1. Overdue flushes, which ignore the budget because their nodes would soon stall.
+ * 2. Flushes and checkpoints that are due, and the nodes' own steps, such as transfers and repairs.
+ * 3. The stores' optional work, such as flushing ahead of schedule.
+ *
+ * Invariant: the nodes take turns within each kind, so none of them is starved.
+ */
+import type { BackgroundBudget } from './background-budget.ts';
+import type { NodeCell } from './node-cell.ts';
+
+/** Optional work is charged this many times its duration, because it also competes for the disk. */
+const OPTIONAL_WEIGHT = 16;
+
+/** The operations of the turn runner that slices use. */
+export interface SliceRunner {
+  readonly budget: BackgroundBudget;
+  all(): Iterable<NodeCell>;
+  hasWork(nowMs: number): boolean;
+  maintain(cell: NodeCell, sliceMs: number): void;
+  runStep(cell: NodeCell, nowMs: number, wallMs: number): void;
+}
+
+export class BackgroundSlices {
+  private readonly runner: SliceRunner;
+  private readonly now: () => number;
+  private sliceCount = 0;
+
+  /** @param now Reads the clock of the turns, which must advance while work runs. */
+  constructor(runner: SliceRunner, now: () => number) {
+    this.runner = runner;
+    this.now = now;
+  }
+
+  /** The time at which the next slice may run, or Infinity if there is no work. */
+  get dueMs(): number {
+    let dueMs = Number.POSITIVE_INFINITY;
+    for (const cell of this.runner.all()) {
+      if (cell.backlog === 'overdue') return 0;
+      if (cell.backlog !== 'none' || cell.hasStep) dueMs = this.runner.budget.readyMs;
+    }
+    return dueMs;
+  }
+
+  /** Runs the next slice, unless the budget is used up or messages are waiting. */
+  run(wallMs: number): void {
+    const { runner } = this;
+    const { budget } = runner;
+    const startMs = this.now();
+    const isStarved = budget.isStarved(startMs);
+    if (startMs < this.dueMs || (!isStarved && runner.hasWork(startMs))) return;
+    const cells = [...runner.all()].sort((a, b) => a.sliceNumber - b.sliceNumber);
+    const overdue = cells.filter(({ backlog }) => backlog === 'overdue');
+    for (const cell of isStarved ? overdue : overdue.slice(0, 1)) this.maintain(cell);
+    // Overdue flushes are not charged, so the other work continues under a sustained write load.
+    if (overdue.length > 0) budget.charge(startMs, this.now(), 0);
+    if (startMs < budget.readyMs) return;
+
+    const otherMs = this.now();
+    const due = cells.find(({ backlog, hasStep }) => backlog === 'due' || hasStep);
+    const cell = due ?? cells.find(({ backlog }) => backlog === 'optional');
+    if (cell === undefined) return;
+    if (cell.backlog === 'due' || due === undefined) this.maintain(cell);
+    if (cell.hasStep) this.runSteps(cell, wallMs);
+    budget.charge(otherMs, this.now(), due === undefined ? OPTIONAL_WEIGHT : 1);
+  }
+
+  private maintain(cell: NodeCell): void {
+    cell.sliceNumber = ++this.sliceCount;
+    this.runner.maintain(cell, this.runner.budget.sliceMs);
+  }
+
+  /** Runs a node's steps until one of them has taken a considerable part of the slice. */
+  private runSteps(cell: NodeCell, wallMs: number): void {
+    const { budget } = this.runner;
+    const startMs = this.now();
+    let nowMs = startMs;
+    cell.sliceNumber = ++this.sliceCount;
+    while (cell.hasStep && nowMs - startMs < budget.sliceMs / 4) {
+      this.runner.runStep(cell, nowMs, wallMs);
+      nowMs = this.now();
+    }
+    budget.adapt(nowMs - startMs);
+  }
+}
