@@ -24,7 +24,7 @@ import Database from 'better-sqlite3';
 import { codeOf, isRingletError, type RingletError } from '../../lib/core/errors.ts';
 import { isCorruption, sqliteCodeOf } from '../store/store-errors.ts';
 import { clearTimeout, setTimeout } from '../system/host-time.ts';
-import { type FileIdentity, hasOpen } from '../system/processes.ts';
+import { descriptorsOf, type FileIdentity, hasOpen } from '../system/processes.ts';
 import { createPrivateFile } from '../system/sync-files.ts';
 import { attempt, directoryError } from './directory-error.ts';
 import { LOCK_FILE } from './directory-names.ts';
@@ -121,6 +121,7 @@ class RenewedLock implements HeldDirectory {
   private database: Database.Database;
   private identity: FileIdentity;
   private isLost = false;
+  private descriptor: string | undefined;
   private readonly directoryId: FileIdentity;
   private timer = setTimeout(() => this.check(), CHECK_MS).unref();
 
@@ -160,7 +161,24 @@ class RenewedLock implements HeldDirectory {
   private checkFile(): void {
     const present = fs.statSync(this.file, { bigint: true, throwIfNoEntry: false });
     if (present?.ino !== this.identity.ino) this.replace();
-    else if (!isLocked(this.identity)) this.lockAgain();
+    else if (!this.hasDescriptorLock() && !isLocked(this.identity)) this.lockAgain();
+  }
+
+  /**
+   * True if Linux lists the lock for the file's descriptor. This avoids reading `/proc/locks`, which
+   * blocks the application's thread for about 10 ms.
+   */
+  private hasDescriptorLock(): boolean {
+    if (process.platform !== 'linux') return false;
+    const hasLock = (descriptor: string) =>
+      lockersOf(this.identity, `/proc/self/fdinfo/${descriptor}`).length > 0;
+    try {
+      if (this.descriptor !== undefined && hasLock(this.descriptor)) return true;
+      this.descriptor = descriptorsOf(process.pid, this.identity)?.find(hasLock);
+    } catch {
+      this.descriptor = undefined;
+    }
+    return this.descriptor !== undefined;
   }
 
   /** Creates and locks a new lock file after the old one was deleted or replaced. */
@@ -422,12 +440,12 @@ function holderOf(identity: FileIdentity): number | null {
 }
 
 /**
- * Returns the pids that hold a lock on a file with this inode number. @throws if `/proc/locks`
+ * Returns the pids that hold a lock on a file with this inode number. @throws if the list of locks
  * cannot be read
  */
-function lockersOf({ ino }: FileIdentity): number[] {
+function lockersOf({ ino }: FileIdentity, list = '/proc/locks'): number[] {
   const pattern = new RegExp(` WRITE (\\d+) \\S+:${ino} ${RESERVED_BYTE} `, 'g');
-  const locks = fs.readFileSync('/proc/locks', 'utf8');
+  const locks = fs.readFileSync(list, 'utf8');
   return [...locks.matchAll(pattern)].map((match) => Number(match[1]));
 }
 

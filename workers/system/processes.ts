@@ -161,7 +161,13 @@ export interface FileIdentity {
  * Returns whether a process has the file open, or `null` if the system does not reveal that, as for
  * another user's process.
  */
-export function hasOpen(pid: number, { dev, ino }: FileIdentity): boolean | null {
+export function hasOpen(pid: number, file: FileIdentity): boolean | null {
+  const descriptors = descriptorsOf(pid, file);
+  return descriptors === null ? null : descriptors.length > 0;
+}
+
+/** Lists a process's descriptors of a file, or returns `null` if the system does not reveal them. */
+export function descriptorsOf(pid: number, { dev, ino }: FileIdentity): string[] | null {
   if (isWindows()) return null;
   const isOwn = pid === process.pid;
   const directory =
@@ -172,7 +178,7 @@ export function hasOpen(pid: number, { dev, ino }: FileIdentity): boolean | null
   } catch {
     return null;
   }
-  return names.some((name) => {
+  return names.filter((name) => {
     try {
       const status = isOwn
         ? fs.fstatSync(Number(name), { bigint: true })
