@@ -226,7 +226,7 @@ export class Collector {
     if (!this.canCollect || !this.search.advance(context)) return collectMs;
     const found = this.search.takeKeys();
     if (found !== null) this.sendPrecheck(context, found);
-    return Math.min(WORK_MS, collectMs);
+    return Math.min(context.sliceOf(WORK_MS), collectMs);
   }
 
   // ---------------------------------------------------------------------------- leading a GC round

@@ -205,7 +205,7 @@ export class TombstoneSearch {
     const { scan } = this;
     if (scan === null) return false;
     if (!scan.isComplete) {
-      const cost = SLICE_COUNT / OUTLINES_PER_UNIT;
+      const cost = context.sliceOf(SLICE_COUNT) / OUTLINES_PER_UNIT;
       if (!this.options.admission.admit('collection', cost, context.nowMs)) return true;
       this.scanSlice(context, scan);
     }
@@ -280,7 +280,8 @@ export class TombstoneSearch {
   private scanSlice(context: Context, scan: PartitionScan): void {
     const { outlines, limits } = this.options;
     const expiredMs = this.expiredByAllMs(context);
-    const entries = outlines.entries(scan.partition, scan.after, SLICE_COUNT);
+    const countMax = context.sliceOf(SLICE_COUNT);
+    const entries = outlines.entries(scan.partition, scan.after, countMax);
     for (const { key, record } of entries) {
       if (this.isFull(scan)) return;
       scan.after = key;
@@ -295,7 +296,7 @@ export class TombstoneSearch {
       scan.keys.push(key);
       scan.keysLength += key.length;
     }
-    scan.isComplete = entries.length < SLICE_COUNT;
+    scan.isComplete = entries.length < countMax;
   }
 
   private isFull({ keys, keysLength }: PartitionScan): boolean {

@@ -67,7 +67,8 @@ export class FsyncScheduler {
 
   /** Starts an fsync in the background, or adds it to the batch for the next {@link run}. */
   add(sync: FsyncRequest): void {
-    if (this.isBatching && !sync.disk.isSlow) this.batch.push(sync);
+    const isTooSlow = sync.disk.isSlow && Number.isFinite(this.stallMsMax);
+    if (this.isBatching && !isTooSlow) this.batch.push(sync);
     else this.syncInBackground(sync);
   }
 

@@ -697,3 +697,55 @@ test('a killed node sends nothing when its sync ends', (t) => {
   node.endSync(1);
   t.false(isSent(rig));
 });
+
+/** Creates a node whose fsync is in flight since time 0, and a second node on the same thread. */
+function createStalledThread() {
+  const rig = createRig();
+  const slow = addLaggingNode(rig, a);
+  const other = rig.add(b, silent);
+  rig.runner.deliver(client, a, numbered(1), 1, 0);
+  rig.runner.run(0, 0);
+  const runWith = (target: ActorAddress, message: Message, nowMs: number) => {
+    rig.runner.deliver(client, target, message, 1, nowMs);
+    rig.runner.run(nowMs, 0);
+  };
+  return { rig, slow, other, runWith };
+}
+
+test("a node waits at most 2 ms for another node's fsync, and not at all for a slow disk", (t) => {
+  const { rig, other, runWith } = createStalledThread();
+  runWith(b, numbered(1), 1);
+  t.is(other.received.length, 0);
+  t.is(rig.runner.dueMs, 2);
+  rig.runner.run(2, 0);
+  t.is(other.received.length, 1);
+  for (const nowMs of [20, 20.1]) runWith(b, numbered(1), nowMs);
+  t.is(other.received.length, 3);
+  t.false(isSent(rig));
+});
+
+test('a read does not wait for the next batch', (t) => {
+  const { rig, other, runWith } = createStalledThread();
+  runWith(b, samples.ClientGet, 0.1);
+  t.is(other.received.length, 1);
+  t.is(rig.runner.concurrentReadMs, 0.1);
+});
+
+test('backpressure: a node with a hung disk stops taking messages', (t) => {
+  const { rig, slow, runWith } = createStalledThread();
+  for (let nowMs = 20; nowMs < 1100; nowMs++) runWith(a, numbered(1), nowMs);
+  t.is(slow.cell.outboxMessages.length, 1024);
+  t.false(rig.runner.hasWork(1100));
+  slow.endSync(1024);
+  t.true(rig.runner.hasWork(1100));
+});
+
+test("a node's timers are suspended while its own fsync is stuck", (t) => {
+  const { rig, slow } = createStalledThread();
+  slow.cell.schedule(500, numbered(0));
+  rig.runner.run(500, 0);
+  t.is(slow.cell.timers.dueMs, 500);
+  t.is(rig.runner.dueMs, Number.POSITIVE_INFINITY);
+  slow.endSync(1);
+  t.true(rig.runner.hasWork(500));
+});

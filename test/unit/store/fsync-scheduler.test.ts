@@ -116,7 +116,7 @@ test('an error reaches who has asked, and what is no longer wanted is left out',
 });
 
 test('the fsync of a slow disk runs in the background while the others run inline', async (t) => {
-  const syncs = new FsyncScheduler(Number.POSITIVE_INFINITY);
+  const syncs = new FsyncScheduler();
   const [slow, fast] = [new TestSync(openFile(t)), new TestSync(openFile(t))];
   slow.disk.setDelay(3_600_000);
   syncs.isBatching = true;

@@ -112,7 +112,7 @@ test('removed records leave the file when the buffer is written to it', (t) => {
   database.close();
 });
 
-test('a full buffer is written at the pace of the puts, and at once when there are none', async (t) => {
+test('a flush is due at the pace of the puts, and can finish ahead of that schedule', async (t) => {
   const bufferCountMax = 8000;
   const limits = { bufferCountMax, bufferBytesMax: 2 ** 26 };
   const { open } = createFile(t, { limits });
@@ -123,7 +123,7 @@ test('a full buffer is written at the pace of the puts, and at once when there a
       store.put(partitionId(putCount % 7), keyOf(`key ${putCount++}`), bytesOf('value'));
       if (putCount % 10 > 0) continue;
       store.commit();
-      store.maintain(defaultLimits.maintainCountMax);
+      while (store.backlog === 'due' || store.backlog === 'overdue') store.maintain(1, 1);
     }
   };
   putUpTo(bufferCountMax);
@@ -137,8 +137,7 @@ test('a full buffer is written at the pace of the puts, and at once when there a
   await untilDurable(store);
   putUpTo(2.1 * bufferCountMax);
   t.is(store.stats().bufferedCount, 1.1 * bufferCountMax);
-  // The first calls without a commit do little: there may be another one soon.
-  for (let calls = 0; calls < 10; calls++) store.maintain(defaultLimits.maintainCountMax);
+  t.is(store.backlog, 'optional');
   while (store.maintain(defaultLimits.maintainCountMax));
   t.true(store.stats().bufferedCount <= 0.1 * bufferCountMax);
   store.discard();
