@@ -30,12 +30,7 @@ import { assert } from '../base/assert.ts';
 import { isRingletError } from '../errors.ts';
 import { messageBytes } from '../protocol/frame.ts';
 import { type Message, requesterOf } from '../protocol/messages.ts';
-import {
-  diskFullReplyOf,
-  queueTimeoutMs,
-  rejectionOf,
-  withoutRecords,
-} from '../protocol/rejections.ts';
+import { diskFullReplyOf, rejectionOf, withoutRecords } from '../protocol/rejections.ts';
 import {
   isDeferrable,
   isForeground,
@@ -45,6 +40,7 @@ import {
 import type { PartitionStore } from '../store/partition-store.ts';
 import { BackgroundBudget } from './background-budget.ts';
 import type { NodeCell } from './node-cell.ts';
+import { handle, hasInput, timerDueMs } from './node-input.ts';
 
 /** The callbacks of the thread or simulator that runs the turns. */
 export interface TurnEnvironment {
@@ -76,12 +72,6 @@ export interface TurnLimits {
 const NODE_BATCH_MIN = 32;
 
 /**
- * The queueing time below which a message's timeout is not checked. Almost all messages are
- * dequeued sooner.
- */
-const LATE_MS_MIN = 1;
-
-/**
  * The maximum delay of the fsync for a commit that no request is waiting for. Later commits share
  * that fsync.
  */
@@ -100,12 +90,6 @@ const BATCH_WAIT_MS_MAX = 2;
 /** After an fsync has taken this long, its disk counts as slow for `SLOW_PERIOD_MS`. */
 export const SLOW_FSYNC_MS = 20;
 const SLOW_PERIOD_MS = 1000;
-
-/**
- * A node's timers are suspended while its own fsync takes longer than this. Nodes often share a disk,
- * and would otherwise take its stall for the failure of all their peers.
- */
-const STUCK_FSYNC_MS = 100;
 
 export class TurnRunner {
   private readonly environment: TurnEnvironment;
@@ -452,71 +436,4 @@ function fsyncDelayOf({ outboxTargets }: NodeCell): number {
 function requestFsync(cell: NodeCell): void {
   cell.fsyncDueMs = Number.POSITIVE_INFINITY;
   cell.store.requestSync();
-}
-
-/**
- * Returns true if the node has not started yet, has a due timer, or has a message that it can
- * handle now.
- */
-function hasInput(cell: NodeCell, nowMs: number): boolean {
-  const { hasStarted, isWaiting, mailbox } = cell;
-  if (!hasStarted) return true;
-  return (timerDueMs(cell, nowMs) <= nowMs || mailbox.next(isWaiting) !== null) && !cell.isBlocked;
-}
-
-/** Returns the time of a node's next timer, or Infinity while its timers are suspended. */
-function timerDueMs({ timers, awaitsFsync, awaitedSinceMs }: NodeCell, nowMs: number): number {
-  const isStuck = awaitsFsync && nowMs - awaitedSinceMs >= STUCK_FSYNC_MS;
-  return isStuck ? Number.POSITIVE_INFINITY : timers.dueMs;
-}
-
-/**
- * Starts the node if necessary, and then handles its due timers and at most `countMax` messages.
- *
- * @returns the number of messages dequeued
- */
-function handle(cell: NodeCell, countMax: number): number {
-  const { actor, mailbox, timers } = cell;
-  if (!cell.hasStarted) {
-    cell.hasStarted = true;
-    actor.start(cell);
-    cell.endHandler();
-  }
-  while (!cell.isContended && cell.hasStep) {
-    actor.steps!.runNext();
-    cell.endHandler();
-  }
-  // Timers that this turn schedules do not fire until the next turn.
-  const lastTimer = timers.lastId;
-  while (timerDueMs(cell, cell.nowMs) <= cell.nowMs) {
-    const timer = timers.takeDue(cell.nowMs, lastTimer);
-    if (timer === null) break;
-    actor.receive(cell, cell.self, timer);
-    cell.endHandler();
-  }
-  let count = 0;
-  for (; count < countMax; count++) {
-    const lane = mailbox.next(cell.isWaiting);
-    if (lane === null) break;
-    const message = lane.shift();
-    const source = lane.takenSource;
-    const waitedMs = cell.nowMs - lane.takenArrivalMs;
-    mailbox.takenCount++;
-    mailbox.waitedMs += waitedMs;
-    if (waitedMs >= LATE_MS_MIN && waitedMs >= queueTimeoutMs(message)) {
-      mailbox.expiredCount++;
-      const rejection = rejectionOf(message, cell.self);
-      if (rejection !== null) cell.send(requesterOf(source, message), rejection);
-      cell.endHandler();
-      continue;
-    }
-    cell.takenSources.push(source);
-    cell.takenMessages.push(message);
-    actor.receive(cell, source, message);
-    cell.endHandler();
-  }
-  if (count < countMax) cell.hasRead = false;
-  actor.endTurn(cell);
-  cell.endHandler();
-  return count;
 }
