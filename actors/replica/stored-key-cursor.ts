@@ -27,13 +27,20 @@ export class StoredKeyCursor {
     this.previous = after;
   }
 
+  /** Sizes the first page for keys that are probably consecutive in the store. */
+  expect(keyCount: number): this {
+    this.pageCount = Math.max(PAGE_COUNT_MIN, Math.min(PAGE_COUNT_MAX, keyCount));
+    return this;
+  }
+
   /** Returns the outline of a key, which must be greater than the key of the previous call. */
   find(key: RecordKey): OutlineEntry | null {
     // A page from the start of the partition might have to skip many recently removed records.
-    if (!this.seek(key) && this.previous !== null) this.readPage();
+    const isFirst = this.previous === null;
+    if (!this.seek(key) && !isFirst) this.readPage();
     this.previous = key;
     if (this.seek(key)) return this.page[this.index]?.key === key ? this.page[this.index]! : null;
-    this.pageCount = PAGE_COUNT_MIN;
+    if (!isFirst) this.pageCount = PAGE_COUNT_MIN;
     return this.outlines.get(this.partition, key);
   }
 

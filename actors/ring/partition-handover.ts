@@ -330,7 +330,7 @@ export class PartitionHandover {
     // If the offering node gets no reply, it keeps its records.
     if (!replica.observeEpoch(context, partition, epoch)) return;
     const wanted = new Uint8Array(Math.ceil(keys.length / 8));
-    const stored = new StoredKeyCursor(this.options.outlines, partition);
+    const stored = new StoredKeyCursor(this.options.outlines, partition).expect(keys.length);
     for (const [index, key] of keys.entries()) {
       const entry = stored.find(key);
       const isHeld =
@@ -400,7 +400,7 @@ export class PartitionHandover {
       // Another replica node may have the records that the first one lacks.
       this.requestSync(context, partition);
     }
-    const stored = new StoredKeyCursor(outlines, partition);
+    const stored = new StoredKeyCursor(outlines, partition).expect(keys.length);
     for (const [index, key] of keys.entries()) {
       const entry = stored.find(key);
       if (rejected.has(index) || entry === null) continue;

@@ -188,7 +188,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   remove(keyspaceId: KeyspaceId, key: RecordKey): boolean {
     assert(this.state === 'open', 'a failed or closed store removes nothing');
     if (this.isReadOnly) return false;
-    if (!this.has(keyspaceId, key)) return true;
+    if (!this.mayHave(keyspaceId, key)) return true;
     this.current.put(keyspaceId, key, REMOVAL);
     this.hasUncommitted = true;
     if (!this.isPatient) this.isUrgent = true;
@@ -298,10 +298,10 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     );
   }
 
-  private has(keyspaceId: KeyspaceId, key: RecordKey): boolean {
+  private mayHave(keyspaceId: KeyspaceId, key: RecordKey): boolean {
     const buffered = this.getBuffered(keyspaceId, key);
     if (buffered !== null) return !isRemoval(buffered);
-    return this.attempt('read', () => this.tables.getOutline(keyspaceId, key) !== null);
+    return this.attempt('read', () => this.tables.mayHave(keyspaceId, key));
   }
 
   entries(keyspaceId: KeyspaceId, ...page: PageBounds): StoreEntry[] {

@@ -130,6 +130,11 @@ export class RecordTables implements Layer {
     });
   }
 
+  /** Returns false if a key is certainly absent. It reads only the manifest. */
+  mayHave(keyspaceId: KeyspaceId, key: RecordKey): boolean {
+    return this.segmentsOf(keyspaceId).mayHave(key, hashOfKey(keyspaceId, key));
+  }
+
   /** Verifies that a key for which SQLite has found no row is not hidden by corruption. */
   private confirmAbsent(keyspaceId: KeyspaceId, key: RecordKey, keyHash: number): null {
     const segments = this.segmentsOf(keyspaceId);
