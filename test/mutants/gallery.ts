@@ -9,6 +9,7 @@ import { antiEntropyMutants } from './gallery/anti-entropy.ts';
 import { deleteMutants } from './gallery/deletes.ts';
 import { directWriteMutants } from './gallery/direct-writes.ts';
 import { diskMutants } from './gallery/disks.ts';
+import { fsyncMutants } from './gallery/fsyncs.ts';
 import { hintMutants } from './gallery/hints.ts';
 import { jobMutants } from './gallery/jobs.ts';
 import { listingMutants } from './gallery/listings.ts';
@@ -23,6 +24,7 @@ import type { Mutant } from './mutant.ts';
 export const gallery: readonly Mutant[] = [
   ...versionMutants,
   ...storeMutants,
+  ...fsyncMutants,
   ...quorumMutants,
   ...requestMutants,
   ...hintMutants,

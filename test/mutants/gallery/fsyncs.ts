@@ -1,0 +1,77 @@
+/** Mutants that send a reply before the fsync that it depends on. */
+import type { Mutant } from '../mutant.ts';
+
+const pendingFsyncs = 'test/sim/pending-fsyncs.test.ts';
+
+export const fsyncMutants: readonly Mutant[] = [
+  {
+    id: 'coordinator-ignores-pending-write',
+    bug: 'a coordinator returns a record that it has not fsynced',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/request/reads/get-coordinator.ts',
+        replace: 'pending.awaitedCommit(message.partition, message.key)',
+        by: '0',
+      },
+    ],
+    test: { file: pendingFsyncs, title: 'pending write on the coordinator' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'replica-ignores-pending-write',
+    bug: 'a replica returns a record that it has not fsynced',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/request/replica-server.ts',
+        replace: 'pending.awaitedCommit(question.partition, question.key)',
+        by: '0',
+      },
+    ],
+    test: { file: pendingFsyncs, title: 'pending write on another replica' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'read-ignores-pending-hint',
+    bug: 'a fallback node returns a hint that it has not fsynced',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/replica/hint-table.ts',
+        replace: 'this.options.pending.onChange(key);\n    this.account(partition, key, stored);',
+        by: 'this.account(partition, key, stored);',
+      },
+    ],
+    test: { file: pendingFsyncs, title: 'pending hint' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'pending-write-forgotten-early',
+    bug: 'a node forgets a pending write before its fsync, so a read returns it',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'actors/replica/pending-writes.ts',
+        replace: ' && this.olderNumber <= this.store.durableNumber',
+        by: '',
+      },
+    ],
+    test: { file: pendingFsyncs, title: 'a pending write is remembered' },
+    seedCountMax: 0,
+  },
+  {
+    id: 'acknowledged-with-earlier-fsync',
+    bug: 'an fsync releases the acknowledgments of commits that were made after it began',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/core/runtime/turn.ts',
+        replace: 'const { length } = cell.outboxMessages;',
+        by: 'const { length } = cell.outboxCommits.fill(0);',
+      },
+    ],
+    test: { file: pendingFsyncs, title: 'an fsync releases only' },
+    seedCountMax: 0,
+  },
+];
