@@ -43,7 +43,9 @@ function readPages(
   { ring, metadata, pages, counters }: RequestServices,
   { wanted, ringEpoch, replicationFactor }: ClientScan,
 ): (RecordPage | null)[] {
-  if (ringEpoch !== ring.current.settled.epoch) return [];
+  const isSameRing = ringEpoch === ring.current.settled.epoch;
+  context.probe.sometimes('node: a range reads its pages directly', isSameRing);
+  if (!isSameRing) return [];
   const found: (RecordPage | null)[] = [];
   let bytes = 0;
   for (const { partition, key: from } of wanted.listed) {

@@ -4,6 +4,7 @@ import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import { MessageKind } from '../../lib/core/protocol/messages.ts';
 import type { StoredRecord } from '../../lib/core/store/partition-store.ts';
+import { openOnDisks } from '../helpers/cluster/on-disks.ts';
 import { VirtualFixture } from '../helpers/cluster/virtual-fixture.ts';
 import { listOf } from '../helpers/runner/list-of.ts';
 import { seed } from '../helpers/runner/seed.ts';
@@ -266,3 +267,62 @@ test('direct pages of nodes that have lost their data do not count', async (t) =
   }
   t.deepEqual(await cluster.settle(listOf(map.entries({ limit: 4 }))), entries.slice(0, 4));
 });
+
+test('a client with an outdated ring gets no direct pages', async (t) => {
+  const { fixture, cluster, map, entries } = await open(100, true);
+  const { world, nodes } = fixture;
+  const client = world.clients[0]!;
+  // The client has chosen the nodes just before the ring changes.
+  client.directReaders = () => nodes.slice(0, 2);
+  const member = { address: world.addNode('d'), id: 'd', weight: 1, rack: null };
+  world.node(nodes[0]!).gossip.add(world.cell(nodes[0]!), 1, { type: 'join', member });
+  world.runUntil(world.nowMs + 10_000);
+  t.true(client.ring.epoch < world.node(nodes[0]!).ring.ring.epoch);
+  fixture.forget();
+  t.deepEqual(await cluster.settle(listOf(map.entries({ limit: 4 }))), entries.slice(0, 4));
+  t.false(
+    fixture.sent.some(
+      ({ message }) => message.kind === MessageKind.ClientScanReply && message.pages.length > 0,
+    ),
+  );
+});
+
+test('on two disks, a range reads direct pages only from replicas on both', async (t) => {
+  const fixture = openOnDisks('xyx', { partitions: 8, readsDirectly: true });
+  const { cluster, world, bucket, nodes } = fixture;
+  const range = async (r: number) => {
+    fixture.forget();
+    const [entry] = await fixture.settle(listOf(bucket.entries({ limit: 1, r })));
+    const isDirect = fixture.sent.some(
+      ({ message }) => message.kind === MessageKind.ClientScanReply && message.pages.length > 0,
+    );
+    return [entry?.[1].value, isDirect];
+  };
+  await fixture.putEverywhere('k', 'old');
+  t.deepEqual(await range(2), ['old', true]);
+  t.deepEqual(await range(1), ['old', false]);
+  const excluded = [nodes[0]!, nodes[2]!];
+  for (const node of excluded) world.crash(node);
+  await cluster.run(100);
+  await fixture.settle(bucket.set('k', 'new'));
+  t.deepEqual(await range(2), ['new', false]);
+  for (const node of excluded) world.restart(node);
+  t.is((await range(2))[0], 'new');
+});
+
+for (const content of ['inline-values', 'values'] as const) {
+  test(`a batched request for ${content} shares one timeout with its fallback`, async (t) => {
+    const { fixture } = await openOverwritten(VALUE_LENGTH, true);
+    const { world, bucket, nodes } = fixture;
+    const client = world.clients[0]!;
+    const startScan = client.startScan.bind(client);
+    client.startScan = (wanted, ...rest) => {
+      startScan(wanted, ...rest);
+      if (wanted.content === content) for (const node of nodes) world.pause(node);
+    };
+    const beganMs = world.nowMs;
+    const error = await fixture.errorOf(listOf(bucket.entries({ limit: 4, timeoutMs: 1000 })));
+    t.is(error.code, 'RINGLET_TIMEOUT');
+    t.true(world.nowMs - beganMs <= 1100);
+  });
+}

@@ -43,6 +43,7 @@ import type { Client, RequestSettings } from '../client/client.ts';
 import { quorumsAfterLoss } from '../client/reread.ts';
 import { type FetchedPage, type PageClient, readDirectPages } from './direct-pages.ts';
 import { type FoundRecord, fetchDeferred } from './fetch-deferred.ts';
+import { TimeoutBudget } from './timeout-budget.ts';
 
 /**
  * The options of a bucket scan, such as `bucket.entries()`. Keys are compared by their bytes, and
@@ -112,7 +113,7 @@ export interface ScannedRecord {
 export interface ScanEnvironment {
   readonly client: Pick<Client, 'get' | 'ring'> & PageClient;
   readonly ring: Ring;
-  readonly time: Pick<HostTime, 'wallMs'>;
+  readonly time: Pick<HostTime, 'nowMs' | 'wallMs'>;
 }
 
 /** The environment of a scan across all buckets, which may have different replication factors. */
@@ -338,7 +339,7 @@ function nextBatch(
 function* liveRecords(
   batch: readonly FoundRecord[],
   progress: { leftCount: number },
-  time: ScanEnvironment['time'],
+  time: Pick<HostTime, 'wallMs'>,
   signal: AbortSignal | null,
 ): Iterable<ScannedRecord> {
   for (const found of batch) {
@@ -415,6 +416,7 @@ export async function retryIfStopped<Result>(begin: () => Promise<Result>): Prom
 /** Fetches pages from all partitions concurrently, and merges them in key order. */
 class ScanReader {
   private readonly client: ScanEnvironment['client'];
+  private readonly time: ScanEnvironment['time'];
   private readonly order: KeyOrder;
   private content: PageContent;
   private readonly settings: RequestSettings;
@@ -425,9 +427,10 @@ class ScanReader {
   private readonly pageCountMax: number;
   private readonly bytesMax: number;
 
-  constructor({ client, ring }: ScanEnvironment, scan: Scan, settings: RequestSettings) {
+  constructor({ client, ring, time }: ScanEnvironment, scan: Scan, settings: RequestSettings) {
     const { to, order, limit, keysOnly, isHomeOnly = false } = scan;
     this.client = client;
+    this.time = time;
     this.order = order;
     this.settings = settings;
     const partitions = partitionStarts(ring, scan);
@@ -466,8 +469,10 @@ class ScanReader {
       this.content = 'values';
     const isLow = ({ isComplete, found }: Cursor) => !isComplete && found.length <= lowCount;
     const isDirect = this.content === 'inline-values' && this.roundCount === 1;
-    const low = isDirect ? await this.fillDirectly() : this.cursors.filter(isLow);
-    await inParallel(low, PARALLEL_COUNT, (cursor) => this.fill(cursor));
+    const budget = new TimeoutBudget(this.time, this.settings);
+    const low = isDirect ? await this.fillDirectly(budget.first) : this.cursors.filter(isLow);
+    const settings = isDirect ? budget.rest() : this.settings;
+    await inParallel(low, PARALLEL_COUNT, (cursor) => this.fill(cursor, settings));
     this.countMax = Math.min(this.pageCountMax, 2 * this.countMax);
     const isSorted = this.cursors.length === 1;
     const taken = this.take();
@@ -476,8 +481,8 @@ class ScanReader {
   }
 
   /** Reads the first pages without coordinators, and returns the cursors that still need one. */
-  private async fillDirectly(): Promise<Cursor[]> {
-    const { client, cursors, settings } = this;
+  private async fillDirectly(settings: RequestSettings): Promise<Cursor[]> {
+    const { client, cursors } = this;
     const listed = cursors.map(({ partition, from }) => ({ partition, key: from }));
     const pages = await readDirectPages(client, this.requestOf(cursors[0]!, listed), settings);
     pages.forEach((page, index) => {
@@ -486,9 +491,9 @@ class ScanReader {
     return cursors.filter((_, index) => pages[index] === null);
   }
 
-  private async fill(cursor: Cursor): Promise<void> {
+  private async fill(cursor: Cursor, settings: RequestSettings): Promise<void> {
     const wanted = this.requestOf(cursor, []);
-    this.add(cursor, await retryIfStopped(() => this.client.scan(wanted, this.settings)));
+    this.add(cursor, await retryIfStopped(() => this.client.scan(wanted, settings)));
   }
 
   private requestOf({ partition, from, to }: Cursor, listed: PageRequest['listed']): PageRequest {
@@ -534,11 +539,11 @@ class ScanReader {
    * record of a key that turns out to be deleted becomes `null`.
    */
   async fetchOmitted(batch: readonly FoundRecord[]): Promise<void> {
-    await fetchDeferred(this.client, batch, this.settings);
+    const budget = new TimeoutBudget(this.time, this.settings);
+    await fetchDeferred(this.client, batch, budget.first);
+    const settings = budget.rest();
     await inParallel(batch.filter(isOmitted), batch.length, async (found) => {
-      found.record = await retryIfStopped(() =>
-        readListedRecord(this.client, found, this.settings),
-      );
+      found.record = await retryIfStopped(() => readListedRecord(this.client, found, settings));
     });
   }
 }

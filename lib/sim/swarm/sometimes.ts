@@ -87,6 +87,7 @@ export const requiredSometimes: readonly string[] = [
   'maps: changes of one item share a write',
   'maps: changes of several items share a transaction',
   'node: a direct write meets a ring change',
+  'node: a range reads its pages directly',
   'node: starts from a shutdown snapshot',
   'read repair: a hint was behind',
   'read repair: a replica was behind',

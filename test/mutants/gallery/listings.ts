@@ -143,6 +143,16 @@ export const listingMutants: readonly Mutant[] = [
     seedCountMax: 0,
   },
   {
+    id: 'direct-pages-of-another-ring',
+    bug: 'a node returns direct pages to a client that uses another ring',
+    checkers: ['test'],
+    changes: [
+      { file: 'actors/request/local-scans.ts', replace: 'if (!isSameRing) return [];', by: '' },
+    ],
+    test: { file: 'test/sim/listing-digests.test.ts', title: 'an outdated ring' },
+    seedCountMax: 0,
+  },
+  {
     id: 'direct-pages-of-wiped-nodes',
     bug: 'a range accepts the empty pages of nodes that have lost their data',
     checkers: ['test'],

@@ -231,7 +231,7 @@ export class ItemWatches {
     const scan = { ...scanOf(open, false), home, isHomeOnly: true };
     // The scan lists every item that was live when the watch started. If such an item has expired
     // since, its expiry is reported afterward as a change.
-    const time = { wallMs: sinceMs };
+    const time = { nowMs: 0, wallMs: sinceMs };
     const environment = { ...this.environment, ...this.readerFor(open, home), time };
     for await (const { key, partition, record } of scanItems(environment, scan, settings)) {
       const item = itemAt(findItem(record, true), sinceMs);
@@ -296,7 +296,7 @@ export class ItemWatches {
     const { settings, sinceMs, queue } = open;
     const { time } = this.environment;
     const failures = new FailureStreak(time, 'Reading the expiry times of watched items');
-    const environment = { ...this.environment, time: { wallMs: sinceMs } };
+    const environment = { ...this.environment, time: { nowMs: 0, wallMs: sinceMs } };
     const { name } = splitRecordKey(open.from);
     while (!queue.hasEnded) {
       const range: Range = { from: open.from, to: open.to, partition: open.partition };
