@@ -19,9 +19,8 @@ export async function chartTimeline(subject: Subject): Promise<string> {
   const series = new Series(Number.POSITIVE_INFINITY, () => {});
   const events: ChartEvent[] = [];
   const steps: Readonly<Record<string, () => Promise<unknown>>> = {
-    [`slow disk (${DISK_DELAY_MS} ms)`]: () =>
-      node.slowDisk(DISK_DELAY_MS).then(() => observeFlush(subject)),
-    'normal disk': () => node.slowDisk(0).then(() => wait(STEP_MS)),
+    'slow disk': () => node.slowDisk(DISK_DELAY_MS).then(() => observeFlush(subject)),
+    normal: () => node.slowDisk(0).then(() => wait(STEP_MS)),
     kill: () => node.kill().then(() => wait(STEP_MS)),
     restart: () => node.restart().then(() => wait(STEP_MS)),
     join: async () => (await cluster.plan().join('joined').commit()).done,
