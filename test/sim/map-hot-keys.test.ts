@@ -37,7 +37,9 @@ async function open<T = number>(options: MapOptions<T> = {}, watchBytesMax = 2 *
     });
     return 0 as never;
   };
-  const client = Object.assign(Object.create(own.client), { startPut });
+  // Reads may use the sequencer's cache, as in a healthy cluster on threads.
+  const recall: ClusterEnvironment['client']['recall'] = (...[, , onDone]) => onDone(true);
+  const client = Object.assign(Object.create(own.client), { startPut, recall });
   const time = Object.create(own.time, { nowMs: { get: () => own.time.nowMs + state.blockedMs } });
   const items = openItems({ ...own, client, time, limits: { ...own.limits, watchBytesMax } });
   const map = new ClusterMap<T>('m', options, { ...own, items });

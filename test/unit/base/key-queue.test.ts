@@ -208,3 +208,22 @@ test(`seed ${seed}: whatever callers do, each ends, and no two have a key at the
   t.is(openCount, 0);
   t.true(queue.isIdle);
 });
+
+test('a holder absorbs waiters in order, up to one that also waits for another holder', (t) => {
+  const queue = new KeyQueue({ time: { nowMs: 0, sleep: () => Promise.resolve() } });
+  const started: string[] = [];
+  const acquire = (operation: string, keys: string, skipsQueue = false) =>
+    queue.acquire(
+      [...keys],
+      { operation, skipsQueue },
+      () => started.push(operation),
+      () => t.fail(),
+    );
+  for (const keys of ['a', 'x', 'ab', 'bc', 'ax', 'ad']) acquire(keys, keys);
+  acquire('read', 'a', true);
+  const absorbed: string[] = [];
+  queue.absorb(['a'], ({ operation }, keyCount) => absorbed.push(`${operation} ${keyCount}`) > 0);
+  t.deepEqual(absorbed, ['read 1', 'ab 2', 'bc 3']);
+  queue.release([...'abcx']);
+  t.deepEqual(started, ['a', 'x', 'ax']);
+});
