@@ -1,5 +1,6 @@
 /** Tests that concurrent changes of a key share writes, and that each keeps its own outcome. */
 import test from 'ava';
+import type { Client } from '../../lib/api/client/client.ts';
 import type { ClusterEnvironment } from '../../lib/api/cluster/cluster.ts';
 import { ClusterMap, handleOf } from '../../lib/api/map/cluster-map.ts';
 import { openItems } from '../../lib/api/map/open-items.ts';
@@ -38,7 +39,7 @@ async function open<T = number>(options: MapOptions<T> = {}, watchBytesMax = 2 *
     return 0 as never;
   };
   // Reads may use the sequencer's cache, as in a healthy cluster on threads.
-  const recall: ClusterEnvironment['client']['recall'] = (...[, , onDone]) => onDone(true);
+  const recall: Client['recall'] = (...[, , onDone]) => onDone(true);
   const client = Object.assign(Object.create(own.client), { startPut, recall });
   const time = Object.create(own.time, { nowMs: { get: () => own.time.nowMs + state.blockedMs } });
   const items = openItems({ ...own, client, time, limits: { ...own.limits, watchBytesMax } });
