@@ -13,8 +13,8 @@ const ROUND_COUNT_MAX = 20;
 class StoppedThread extends NodeThread {
   hasStopped = false;
 
-  override stop(): void {
-    super.stop();
+  override async stop(): Promise<void> {
+    await super.stop();
     this.hasStopped = true;
   }
 }

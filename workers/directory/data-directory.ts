@@ -15,6 +15,7 @@ import { checkHeader, hasCompanion, setAside } from '../store/store-file.ts';
 import { readBootId } from '../system/boot-id.ts';
 import { renameFile } from '../system/rename-file.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
+import { runBlocking } from '../wal/disk-steps.ts';
 import { type BackupDirectory, createBackupDirectory } from './backup-directory.ts';
 import { ClusterDirectories, type HeldCluster } from './cluster-directories.ts';
 import { asCopy, type ClusterMembers, type ClusterShape, newCluster } from './cluster-file.ts';
@@ -186,7 +187,7 @@ export function removeFiles(directory: string, nodeId: string): void {
 export function setAsideFiles(directory: string, nodeId: string): void {
   const { storePath, markPath } = storeFilesIn(directory, nodeId);
   if (!fs.existsSync(storePath) && !hasCompanion(storePath)) return;
-  const target = setAside(storePath, 'removed');
+  const target = runBlocking(setAside(storePath, 'removed'));
   // The high-water mark belongs to the old store file. Next to a new store, it would report lost
   // commits.
   if (fs.existsSync(markPath)) renameFile(markPath, `${target}.mark`);

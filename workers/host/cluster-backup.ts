@@ -25,6 +25,7 @@ import type { Control } from '../transport/control.ts';
 import type { BackupProgress } from '../transport/thread-messages.ts';
 import type { HostPhase } from './host-state.ts';
 import type { ThreadFleet } from './thread-fleet.ts';
+import { hostTime } from '../system/host-time.ts';
 
 /** The maximum number of attempts to pause all threads at the same time. */
 const CUT_ATTEMPTS = 10;
@@ -73,6 +74,7 @@ interface BackupNode {
   /** A counter that changes whenever the node starts or stops. */
   readonly life: number;
   readonly isUp: boolean;
+  readonly isStarting: boolean;
 }
 
 /** The last commit of each store, and the membership, at the consistent cut. */
@@ -82,6 +84,9 @@ interface BackupCut {
 }
 
 /** A function that makes control calls to one thread about the nodes that run on it. */
+/** The interval at which a backup checks whether the nodes have finished starting. */
+const START_POLL_MS = 10;
+
 type ThreadCall = (control: Control<ThreadApi>, nodes: readonly BackupNode[]) => Promise<void>;
 
 export interface BackupHost {
@@ -112,8 +117,13 @@ export async function backUpCluster(
   if (typeof name !== 'string') {
     throw invalidOption('backup target', name, 'the path of a directory', 'RINGLET_DATADIR_NAME');
   }
-  checkAborted('backup()', given.signal);
-  host.phase.checkNotClosed();
+  for (;;) {
+    checkAborted('backup()', given.signal);
+    host.phase.checkNotClosed();
+    // A starting node counts as down, but its files must not be copied like those of a closed store.
+    if (!host.nodes().some(({ isStarting }) => isStarting)) break;
+    await hostTime.sleep(START_POLL_MS);
+  }
   const copy = host.directory.createBackupDirectory(name);
   const backup = new ClusterBackup(host, copy, given);
   try {
@@ -154,6 +164,8 @@ class ClusterBackup {
     });
     const { directories } = this.host.directory;
     const stopped = this.nodes.filter(({ id, isUp }) => !isUp && directories.isReadable(id));
+    // The store of a node that was just killed may still be closing.
+    if (stopped.length > 0) await this.host.callAll('awaitStores');
     this.closedCopies = stopped.map(({ id }) =>
       copyClosedStore(this.host.directory.filesOf(id), this.copy.filesOf(id)),
     );

@@ -54,7 +54,7 @@ export class InlineThread implements ThreadRunner {
     this.outcome.reject(reason);
     const thread = await this.running;
     if (thread === null || this.hasEnded) return;
-    for (const node of this.threadOf.keys()) thread.killNode(nodeAddress(node));
-    thread.stop();
+    for (const node of this.threadOf.keys()) void thread.killNode(nodeAddress(node), true);
+    await thread.stop();
   }
 }

@@ -17,6 +17,7 @@ import { diskOf } from '../../lib/core/ring/disks.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import type { LostStore } from '../../lib/core/runtime/host.ts';
 import { setTimeout } from '../system/host-time.ts';
+import { canceledStartError } from '../transport/control.ts';
 import type { NodeTask, Peers, StoreSettings, ThreadNotice } from '../transport/thread-messages.ts';
 import { DiskRetries } from './disk-retries.ts';
 import { canHaveAllWrites, isDiskError, isStoreLoss, type StartedNode } from './first-start.ts';
@@ -147,11 +148,13 @@ export class NodeSupervisor {
       down: this.downNodes.filter((other) => other !== address),
       isBehind: disk !== null && redundancy.mustCatchUp(disk),
       isFounding: phase.current === 'opening' && directory.isNew,
+      mayBlock:
+        phase.current === 'opening' || !nodes.onThread(threadIndex).some((one) => this.isUp(one)),
       life,
       memory,
     });
     if (node.skewMs !== 0) threads.notify(thread, [], 'skewClock', address, node.skewMs);
-    const { open, state, ring } = await started;
+    const { open, state, ring } = await started.finally(() => phase.checkNotClosed());
     this.checkLife(node, life);
     node.lastState = state;
     // While the cluster is opening, the latest commits of all nodes are saved later, in a single
@@ -227,11 +230,7 @@ export class NodeSupervisor {
 
   private checkLife(node: HostedNode, life: number): void {
     this.options.phase.checkNotClosed();
-    if (node.life === life) return;
-    throw new RingletError('RINGLET_NODE_STOPPED', 'The node was stopped while it was starting', {
-      advice:
-        'Check `cluster.events.recent` for the reason, and restart the node if you still need it.',
-    });
+    if (node.life !== life) throw canceledStartError();
   }
 
   /** Stops a node immediately, as a crash would. The node is not restarted automatically. */

@@ -361,8 +361,10 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
 
   async killNode(address: ActorAddress): Promise<void> {
     this.phase.checkNotClosed();
-    if (this.hosted.get(address).state === 'killed') return;
-    await this.supervisor.kill(address, 'killed');
+    // The files of a node that was just killed may still be open.
+    if (this.hosted.get(address).state === 'killed')
+      await this.supervisor.notifyThread('killNode', address);
+    else await this.supervisor.kill(address, 'killed');
   }
 
   async restartNode(address: ActorAddress): Promise<void> {
@@ -376,12 +378,15 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     const { directory } = this.options;
     // The loop repeats if the node was restarted concurrently, because it would keep running on
     // deleted files.
+    let life: number;
     do {
-      await this.killNode(address);
+      const killed = this.killNode(address);
+      life = node.life;
+      await killed;
       await this.supervisor.notifyThread('forgetNode', address);
       this.phase.checkNotClosed();
       await directory.directories.recreateDirectoryOf(node.id);
-    } while (node.state !== 'killed');
+    } while (node.life !== life);
     this.phase.checkNotClosed();
     directory.removeFiles(node.id);
     await directory.directories.saved();
@@ -401,9 +406,9 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   async skewClock(address: ActorAddress, skewMs: number): Promise<void> {
     this.phase.checkNotClosed();
     this.hosted.get(address).skewMs = skewMs;
-    if (!this.isUp(address)) return;
-    const thread = this.supervisor.threadOf(address);
-    await this.threads.notify(thread, [], 'skewClock', address, skewMs);
+    // A node that is down also gets the call, because it may be starting.
+    const thread = this.threads.get(this.hosted.get(address).threadIndex);
+    if (thread !== undefined) await this.threads.notify(thread, [], 'skewClock', address, skewMs);
   }
 
   async slowDisk(address: ActorAddress, delayMs: number): Promise<void> {
@@ -595,12 +600,13 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       directory: this.options.directory,
       phase: this.phase,
       nodes: () =>
-        this.hosted.entries.map(([address, { id, threadIndex, life, state }]) => ({
+        this.hosted.entries.map(([address, { id, threadIndex, life, startingLife, state }]) => ({
           address,
           id,
           threadIndex,
           life,
           isUp: state === 'up',
+isStarting: state !== 'up' && startingLife === life,
         })),
       controlOf: (threadIndex) => this.threads.get(threadIndex)?.control ?? null,
       callAll: (name, ...parameters) => this.callAll(name, ...parameters),

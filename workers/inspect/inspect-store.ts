@@ -26,6 +26,7 @@ import { checkPages } from '../store/store-file.ts';
 import { formatOf, STORE_FORMAT_VERSION } from '../store/store-format.ts';
 import { readTables } from '../store/tables/read-tables.ts';
 import { RecordTables, type TableChange } from '../store/tables/record-tables.ts';
+import { runBlocking } from '../wal/disk-steps.ts';
 import { replay, type WalContent } from '../wal/wal-replay.ts';
 import type { WalRow } from '../wal/write-ahead-log.ts';
 
@@ -112,7 +113,9 @@ export async function readContent(
 ): Promise<StoreContent> {
   checkPages(database);
   const buffer = new ObjectBuffer();
-  const { lastNumber: lastSeq, ...journal } = replay(journalRows, writtenNumber, buffer);
+  const { lastNumber: lastSeq, ...journal } = runBlocking(
+    replay(journalRows, writtenNumber, buffer),
+  );
   const versions = new VersionTally();
   const isCurrent = formatOf(database) === STORE_FORMAT_VERSION;
   const flushed = isCurrent

@@ -50,6 +50,7 @@ import { copyStore, type StoreCopy } from '../store/store-copy.ts';
 import { CorruptFileError, isCorruption } from '../store/store-errors.ts';
 import { checkHeader, hasCompanion, openStoreFile, type StoreMeta } from '../store/store-file.ts';
 import { readBootId } from '../system/boot-id.ts';
+import { runBlocking } from '../wal/disk-steps.ts';
 import { readWal } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { readContent, type StoreContent } from './inspect-store.ts';
@@ -275,7 +276,7 @@ async function inspectStore(
     try {
       const log = new WriteAheadLog(copy.file, meta.clusterId, meta.nodeId);
       const mark = copy.markOf(meta.incarnation);
-      const journal = readWal(database, log, meta, mark, readBootId());
+      const journal = runBlocking(readWal(database, log, meta, mark, readBootId()));
       const content = await readContent(database, meta.writtenNumber, journal, signal);
       const session = sessionOf(meta, content);
       const foreign = checkForeignFile(meta, survey, node);

@@ -112,7 +112,7 @@ export class BackgroundWriter {
   private readonly database: StoreDatabase;
   private readonly tables: RecordTables;
   private readonly session: StoreSession;
-  private readonly walPagesMax: number;
+  readonly walPagesMax: number;
 
   constructor({ log, database, tables, session }: WriterParts, options: WriterOptions) {
     this.log = log;

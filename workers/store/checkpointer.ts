@@ -19,8 +19,13 @@
  */
 import { dirname } from 'node:path';
 import type Database from 'better-sqlite3';
-import { syncDirectory, syncFile } from '../system/sync-files.ts';
 import { Disk } from '../wal/disk.ts';
+import {
+  type DiskSteps,
+  runBlocking,
+  syncDirectorySteps,
+  syncFileSteps,
+} from '../wal/disk-steps.ts';
 import { syncFailure } from '../wal/write-ahead-log.ts';
 import { BackgroundFsync } from './background-fsync.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
@@ -39,6 +44,8 @@ export interface CheckpointRequest {
 /** Each step ends with an fsync, which must complete before the next step. */
 type Steps = Generator<BackgroundFsync, void>;
 
+const UNCONDITIONAL: CheckpointRequest = { isHeld: () => false, onDurable: () => {} };
+
 export class Checkpointer {
   /** Called when {@link advance} can continue. Without it, all checkpoints block the thread. */
   onReady: (() => void) | null = null;
@@ -52,6 +59,8 @@ export class Checkpointer {
   /** The number of WAL pages that the last checkpoint has left, all of which are durable. */
   private durablePages = 0;
   private areNamesSynced = false;
+  /** True if the connection is about to close, so that the WAL need not be restarted. */
+  private isClosing = false;
   private running: { readonly steps: Steps; readonly fsync: BackgroundFsync } | null = null;
   /** These stay open, because closing a descriptor of the database file releases SQLite's lock. */
   private readonly fsyncs = new Map<string, BackgroundFsync>();
@@ -83,7 +92,7 @@ export class Checkpointer {
   /** Runs a complete checkpoint, and blocks the thread meanwhile. */
   run(request?: CheckpointRequest): void {
     this.finish();
-    if (this.holdWal(request)) this.syncWal();
+    if (this.holdWal(request)) runBlocking(this.syncWal());
     else this.copyPages()();
     request?.onDurable();
   }
@@ -104,6 +113,42 @@ export class Checkpointer {
   /** Completes any background checkpoint, and blocks the thread meanwhile. */
   finish(): void {
     while (this.isRunning) this.advance();
+  }
+
+  /** Runs a complete checkpoint of a store that does no background work yet. */
+  *runSteps(): DiskSteps {
+    yield { runBlocking: () => this.run(), runInBackground: () => this.runInBackground() };
+  }
+
+  /** Completes all checkpoints, so that SQLite need not fsync when the connection closes. */
+  *prepareClose(): DiskSteps {
+    this.isClosing = true;
+    yield { runBlocking: () => this.finish(), runInBackground: () => this.runInBackground() };
+  }
+
+  private async runInBackground(): Promise<void> {
+    await this.finishInBackground();
+    if (!this.hasUncopiedPages) return;
+    if (pinWal(this.connection.name)) this.step(this.stepsOf(UNCONDITIONAL));
+    else this.run();
+    await this.finishInBackground();
+  }
+
+  private async finishInBackground(): Promise<void> {
+    while (this.isRunning) {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      const { onReady } = this;
+      this.onReady = resolve;
+      if (this.isWaiting) await promise;
+      this.onReady = onReady;
+      this.advance();
+    }
+  }
+
+  /** False if the WAL is empty or checkpointed, in which case the next transaction restarts it. */
+  get hasUncopiedPages(): boolean {
+    const [, pageCount, copiedCount] = this.measureWal.get()!;
+    return copiedCount < pageCount;
   }
 
   private step(steps: Steps): void {
@@ -134,6 +179,7 @@ export class Checkpointer {
     }
     yield file;
     recordDone();
+    if (this.isClosing) return unpinWal(name);
 
     // A restart would shorten such a WAL, and a power loss could then leave only its older pages.
     if (walBytes > WAL_BYTES_KEPT) {
@@ -194,7 +240,7 @@ export class Checkpointer {
     this.withoutFsync(() => connection.exec(`PRAGMA user_version=${version}`));
   }
 
-  private withoutFsync<T>(work: () => T): T {
+  withoutFsync<T>(work: () => T): T {
     this.connection.exec('PRAGMA synchronous=OFF');
     try {
       return work();
@@ -204,11 +250,11 @@ export class Checkpointer {
   }
 
   /** Makes all transactions durable. It writes no page, so it also works on a full disk. */
-  syncWal(): void {
+  *syncWal(): DiskSteps {
     const { name } = this.connection;
     try {
-      syncFile(`${name}-wal`);
-      if (!this.areNamesSynced) syncDirectory(dirname(name));
+      yield* syncFileSteps(`${name}-wal`);
+      if (!this.areNamesSynced) yield* syncDirectorySteps(dirname(name));
     } catch (error) {
       throw syncFailure(error);
     }

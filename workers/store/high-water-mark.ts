@@ -16,7 +16,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { crc32 } from 'node:zlib';
 import type { HighWaterMark } from '../../lib/core/store/opening.ts';
-import { openPrivateFile, syncDirectory } from '../system/sync-files.ts';
+import { openPrivateFile } from '../system/sync-files.ts';
+import { type DiskSteps, runBlocking, syncDirectorySteps, syncSteps } from '../wal/disk-steps.ts';
 import type { WalCheckpoint } from './sqlite-wal.ts';
 
 const SLOT_SIZE = 32;
@@ -131,14 +132,14 @@ export class HighWaterMarkFile {
    *
    * @param present The store file's current incarnation.
    */
-  announce(incarnation: number, present: number): void {
+  *announce(incarnation: number, present: number): DiskSteps {
     if (incarnation === present || this.written === null) return;
     if (this.written.incarnation === incarnation) return;
     // An earlier change of incarnation may have been interrupted. In that case its mark is the one
     // to overwrite, because only the other slot still matches the store file.
     if (this.isRenewalPending(present) && this.written === this.stored) this.writeCount++;
     this.write({ commitNumber: this.written.commitNumber, incarnation });
-    this.sync();
+    yield* this.syncSteps();
   }
 
   private readSecondSlot() {
@@ -222,8 +223,12 @@ export class HighWaterMarkFile {
   }
 
   sync(): void {
-    fs.fsyncSync(this.file);
-    if (this.unsyncedDirectory !== null) syncDirectory(this.unsyncedDirectory);
+    runBlocking(this.syncSteps());
+  }
+
+  *syncSteps(): DiskSteps {
+    yield* syncSteps(this.file, 'fsync');
+    if (this.unsyncedDirectory !== null) yield* syncDirectorySteps(this.unsyncedDirectory);
     this.unsyncedDirectory = null;
   }
 

@@ -10,6 +10,7 @@ import type { OpenReport, RecordedState } from '../../lib/core/store/opening.ts'
 import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
 import type { BackupProgress, StoreFiles } from '../transport/thread-messages.ts';
 import type { Disk } from '../wal/disk.ts';
+import type { DiskSteps } from '../wal/disk-steps.ts';
 import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 
 export interface NodeStoreOptions {
@@ -130,6 +131,10 @@ export interface RunningBackup {
 
 export interface NodeStore extends PartitionStore {
   readonly openReport: OpenReport;
+  /** Returns the procedure of `discard`, which stops the store and closes its files. */
+  discardSteps(): DiskSteps;
+  /** The driver with which `discard` runs that procedure. By default, it blocks the thread. */
+  runDiscard?: (steps: DiskSteps) => void;
   /**
    * Starts an online backup into new files, copying `slicePages` pages at a time. Only one backup
    * may run at a time. Returns `null` for an in-memory store.

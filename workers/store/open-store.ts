@@ -16,6 +16,7 @@ import {
   type OpenReport,
 } from '../../lib/core/store/opening.ts';
 import { performance } from '../system/host-time.ts';
+import { type DiskSteps, runBlocking } from '../wal/disk-steps.ts';
 import { readWal, replay } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { WriteBuffer } from '../wal/write-buffer.ts';
@@ -47,6 +48,11 @@ export type { NodeStore, NodeStoreOptions };
 /** The minimum interval between progress reports while a store is being opened. */
 const PROGRESS_MS = 100;
 
+/** Runs {@link openStoreSteps}, and blocks the thread meanwhile. */
+export function openNodeStore(options: NodeStoreOptions): NodeStore {
+  return runBlocking(openStoreSteps(options), throttleProgress(options.onProgress));
+}
+
 /**
  * Opens or creates a node's store. A store in an older format is migrated first.
  *
@@ -54,7 +60,7 @@ const PROGRESS_MS = 100;
  * RINGLET_FORMAT_NEWER, RINGLET_DISK_FULL (only if the store had to be created or migrated),
  * RINGLET_STORE_FAILED, or RINGLET_OPTION_INVALID for an in-memory store whose file exists
  */
-export function openNodeStore(options: NodeStoreOptions): NodeStore {
+export function* openStoreSteps(options: NodeStoreOptions): DiskSteps<NodeStore> {
   if (options.durability === 'memory') {
     if (fs.existsSync(options.path)) {
       throw new RingletError(
@@ -67,7 +73,11 @@ export function openNodeStore(options: NodeStoreOptions): NodeStore {
     const status = (image?.incarnation ?? null) === null ? 'created' : 'recovered';
     const store = openMemoryStore({ incarnation: options.createIncarnation(), image });
     const openReport = { status, detail: '' } as const;
-    return Object.assign(store, { openReport, backUp: () => null });
+    // biome-ignore lint/correctness/useYield: an in-memory store has no disk to wait for.
+    function* discardSteps(): DiskSteps {
+      store.discard();
+    }
+    return Object.assign(store, { openReport, backUp: () => null, discardSteps });
   }
   checkSqliteVersion(sqliteVersion());
   const corruption = options.corruption ?? migrateNow(options);
@@ -76,15 +86,19 @@ export function openNodeStore(options: NodeStoreOptions): NodeStore {
     mark = new HighWaterMarkFile(options.markPath ?? `${options.path}.mark`);
     const found =
       corruption === null
-        ? openOrCreate(options, mark)
-        : replaceCorrupt(options, mark.stored, corruption);
+        ? yield* openOrCreate(options, mark)
+        : yield* replaceCorrupt(options, mark.stored, corruption);
     try {
-      return recoverStore(options, found, mark);
+      return yield* recoverStore(options, found, mark);
     } catch (error) {
       // Some corruption appears only when the WAL is replayed or flushed.
       const cause = isRingletError(error) ? error.cause : error;
       if (found.report !== null || !isCorruption(cause)) throw error;
-      return recoverStore(options, replaceCorrupt(options, mark.stored, messageOf(cause)), mark);
+      return yield* recoverStore(
+        options,
+        yield* replaceCorrupt(options, mark.stored, messageOf(cause)),
+        mark,
+      );
     }
   } catch (error) {
     mark?.close();
@@ -113,11 +127,11 @@ interface FoundFile {
  * Replays the WAL, checks the last session for data loss and starts a new session. Closes the file
  * on failure.
  */
-function recoverStore(
+function* recoverStore(
   options: NodeStoreOptions,
   { file, report }: FoundFile,
   mark: HighWaterMarkFile,
-): NodeStore {
+): DiskSteps<NodeStore> {
   const { database: connection, meta } = file;
   const log = new WriteAheadLog(
     options.path,
@@ -127,20 +141,19 @@ function recoverStore(
     options.disk,
   );
   const reportProgress = throttleProgress(options.onProgress);
+  let database: StoreDatabase | null = null;
   try {
-    const database = new StoreDatabase(connection, mark, options.disk);
+    database = new StoreDatabase(connection, mark, options.disk);
     const session = new StoreSession(options, database, log, meta, mark);
     const tables = new RecordTables(connection);
     const buffer = new WriteBuffer();
-    const rows = readWal(connection, log, meta, session.mark, options.bootId);
-    const { lastNumber, damagedCount } = replay(rows, meta.writtenNumber, buffer, () => {
-      buffer.endRow();
-      reportProgress();
-    });
+    const rows = yield* readWal(connection, log, meta, session.mark, options.bootId);
+    const { lastNumber, damagedCount } = yield* replay(rows, meta.writtenNumber, buffer, () =>
+      buffer.endRow(),
+    );
     // The high-water mark file records the corruption that an earlier session found. If that file
     // is missing, as after `ringlet recover`, all rows are checked instead.
-    if (report === null && mark.stored === null)
-      for (const _ of readTables(tables)) reportProgress();
+    if (report === null && mark.stored === null) for (const _ of readTables(tables)) yield;
     const openReport =
       report ?? checkLastSession(options, meta, session.mark, { lastNumber, damagedCount });
     removeBlockFile(options.path);
@@ -156,16 +169,19 @@ function recoverStore(
       openReport,
       reportProgress,
     };
-    return new SqliteStore(parts, options);
+    const store = new SqliteStore(parts, options);
+    yield* store.begin();
+    return store;
   } catch (error) {
     log.close();
-    connection.close();
+    if (database === null) connection.close();
+    else yield* database.close();
     throw error;
   }
 }
 
 /** Returns a function that calls `onProgress` at most once per {@link PROGRESS_MS}. */
-function throttleProgress(onProgress = () => {}): () => void {
+export function throttleProgress(onProgress = () => {}): () => void {
   let lastMs = performance.now();
   return () => {
     const nowMs = performance.now();
@@ -176,13 +192,13 @@ function throttleProgress(onProgress = () => {}): () => void {
 }
 
 /** Opens the store file, or creates an empty one if it is missing or corrupt. */
-function openOrCreate(
+function* openOrCreate(
   options: NodeStoreOptions,
   { stored: mark, corruptFileState, walCheckpoint }: HighWaterMarkFile,
-): FoundFile {
+): DiskSteps<FoundFile> {
   if (fs.existsSync(options.path)) {
     if (corruptFileState !== 0 && corruptFileState === fileStateOf(options.path))
-      return replaceCorrupt(
+      return yield* replaceCorrupt(
         options,
         mark,
         'the file was found to be corrupt when it was last open',
@@ -191,15 +207,15 @@ function openOrCreate(
       return { file: openOwnFile(options, walCheckpoint), report: null };
     } catch (error) {
       if (!(error instanceof CorruptFileError)) throw error;
-      return replaceCorrupt(options, mark, error.message);
+      return yield* replaceCorrupt(options, mark, error.message);
     }
   }
   const hasLeftoverFiles = hasCompanion(options.path);
   const { note = null } = options;
   const report = classifyMissingStore(mark, hasLeftoverFiles, note);
   checkLossIsRecoverable(report, mark ?? note, options.hasPeers ?? true, quote(options.path));
-  if (hasLeftoverFiles) setAside(options.path);
-  return { file: createOwnFile(options), report };
+  if (hasLeftoverFiles) yield* setAside(options.path);
+  return { file: yield* createOwnFile(options), report };
 }
 
 /**
@@ -208,19 +224,19 @@ function openOrCreate(
  *
  * @param problem A description of the corruption.
  */
-function replaceCorrupt(
+function* replaceCorrupt(
   options: NodeStoreOptions,
   mark: HighWaterMark | null,
   problem: string,
-): FoundFile {
+): DiskSteps<FoundFile> {
   const found: OpenReport = { status: 'quarantined', detail: problem };
   checkLossIsRecoverable(found, mark, options.hasPeers ?? true, quote(options.path));
-  const detail = `${problem}; the file was renamed to ${quote(setAside(options.path))}`;
-  return { file: createOwnFile(options), report: { status: 'quarantined', detail } };
+  const detail = `${problem}; the file was renamed to ${quote(yield* setAside(options.path))}`;
+  return { file: yield* createOwnFile(options), report: { status: 'quarantined', detail } };
 }
 
-function createOwnFile(options: NodeStoreOptions): OpenStoreFile {
-  createStoreFile(options.path, {
+function* createOwnFile(options: NodeStoreOptions): DiskSteps<OpenStoreFile> {
+  yield* createStoreFile(options.path, {
     clusterId: options.clusterId,
     nodeId: options.nodeId,
     incarnation: options.createIncarnation(),

@@ -42,5 +42,6 @@ export function restorePinnedWal(storePath: string): void {
   // The WAL may have been restarted, and its new header must be durable before it grows.
   syncFile(storePath + pinnedWalSuffix);
   if (needsPinnedWal(storePath)) renameFile(storePath + pinnedWalSuffix, `${storePath}-wal`);
-  else unpinWal(storePath);
+  // A rename does nothing if both names refer to the same empty file.
+  unpinWal(storePath);
 }

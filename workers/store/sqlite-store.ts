@@ -50,13 +50,20 @@ import {
 } from '../../lib/core/store/partition-store.ts';
 import { performance } from '../system/host-time.ts';
 import type { StoreFiles } from '../transport/thread-messages.ts';
+import { type DiskSteps, runBlocking } from '../wal/disk-steps.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import { WriteBuffer } from '../wal/write-buffer.ts';
 import { BackgroundWriter } from './background-writer.ts';
 import type { NodeStore, NodeStoreOptions } from './node-store.ts';
 import { StoreBackup } from './store-backup.ts';
 import type { StoreDatabase } from './store-database.ts';
-import { diskFullError, isCorruption, storeError, tryWrite } from './store-errors.ts';
+import {
+  diskFullError,
+  isCorruption,
+  storeError,
+  tryWrite,
+  tryWriteSteps,
+} from './store-errors.ts';
 import { PAGE_SIZE } from './store-file.ts';
 import type { StoreSession } from './store-session.ts';
 import type { RecordTables } from './tables/record-tables.ts';
@@ -66,6 +73,9 @@ import type { RecordTables } from './tables/record-tables.ts';
  * wait for the disk, and blocks reads meanwhile.
  */
 const PROBE_INTERVAL_MS = 200;
+
+/** The number of records that one step flushes while the store opens. */
+const OPENING_SLICE_COUNT = 64;
 
 /** The components of a store after its WAL has been replayed. */
 interface StoreParts {
@@ -109,6 +119,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   hasUncommitted = false;
   onDurable: PartitionStore['onDurable'] = null;
   isPatient = false;
+  runDiscard: (steps: DiskSteps) => void = runBlocking;
   private onWork: (() => void) | null = null;
   /** True if a request is waiting for the next commit to become durable. */
   private isUrgent = false;
@@ -147,11 +158,6 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
       onSynced: (commitNumber) => this.onSynced(commitNumber),
       onFailed: (error) => this.onSyncFailed(error),
     };
-    this.startWriting();
-    if (!this.isReadOnly) this.boundBuffers();
-    // Flushing everything discards the WAL with its corrupt rows, so the next open does not report
-    // them again.
-    if (parts.damagedCount > 0 && !this.isReadOnly) this.flushAll();
   }
 
   get incarnation(): number {
@@ -254,7 +260,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     if (this.session.meta.durability !== 'full') return true;
     if (this.isReadOnly) return false;
     return this.attempt('write to', () =>
-      tryWrite(() => this.session.allowLoss(), this.options.path),
+      tryWrite(() => runBlocking(this.session.allowLoss()), this.options.path),
     );
   }
 
@@ -263,7 +269,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
       throw diskFullError(this.options.path);
     }
     this.attempt('record a new incarnation in', () =>
-      this.session.renewIncarnation(incarnation, this.durableNumber),
+      runBlocking(this.session.renewIncarnation(incarnation, this.durableNumber)),
     );
   }
 
@@ -359,7 +365,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   maintain(recordCountMax: number, sliceMs?: number): boolean {
     this.isStarting = false;
     if (this.isReadOnly && performance.now() >= this.probeMs) {
-      this.attempt('write to', () => this.startWriting());
+      this.attempt('write to', () => runBlocking(this.startWriting()));
     }
     if (this.isReadOnly) return false;
     if (!this.writer.hasWork) return false;
@@ -438,17 +444,39 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
 
   // ----------------------------------------------------------------- Opening and closing the store
 
+  /** Completes the opening of the store, which must happen before any other call. */
+  *begin(): DiskSteps {
+    yield* this.startWriting();
+    if (this.isReadOnly) return;
+    this.boundBuffers();
+    if (this.damagedCount > 0) yield* this.flushRecovered();
+  }
+
+  /** Flushes the replayed records, so that the next open does not report the corrupt rows again. */
+  private *flushRecovered(): DiskSteps {
+    const { writer, options } = this;
+    const { checkpointer } = this.database;
+    if (writer.frozen === null) this.freezeBuffer();
+    while (writer.frozen !== null && !this.isReadOnly) {
+      if (checkpointer.countNewPages() >= writer.walPagesMax) {
+        yield* tryWriteSteps(checkpointer.runSteps(), options.path);
+      }
+      if (!writer.frozen.sortNext()) this.runWriter(() => writer.flushUpTo(OPENING_SLICE_COUNT));
+      yield;
+    }
+  }
+
   /**
    * Makes the store writable. On a full disk this fails, and the store is read-only until a retry
    * succeeds.
    */
-  private startWriting(): void {
+  private *startWriting(): DiskSteps {
     const pageCount = this.options.diskPagesMax?.();
     if (pageCount !== undefined) {
       this.database.pageCountMax = pageCount;
       this.log.bytesMax = pageCount * PAGE_SIZE;
     }
-    this.isReadOnly = !tryWrite(() => this.session.startWriting(), this.options.path);
+    this.isReadOnly = !(yield* tryWriteSteps(this.session.startWriting(), this.options.path));
     if (this.isReadOnly) {
       this.probeMs = performance.now() + PROBE_INTERVAL_MS;
       // The store is read-only, but the commits that it has recovered are durable, so the
@@ -472,7 +500,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
       if (!this.isReadOnly) this.runWriter(() => this.writer.shrinkOnClose());
       if (!this.isReadOnly) this.endWriting();
     } finally {
-      this.discard();
+      runBlocking(this.discardSteps());
     }
   }
 
@@ -484,7 +512,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     this.attempt('close', () => {
       this.log.checkFiles();
       tryWrite(() => {
-        this.session.end(this.log.commitNumber);
+        runBlocking(this.session.end(this.log.commitNumber));
         // The store runs its own checkpoint first, because that one is recorded in the high-water
         // mark file. The pragma then only truncates SQLite's WAL.
         this.database.checkpointer.run();
@@ -495,10 +523,16 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
   }
 
   discard(): void {
+    this.runDiscard(this.discardSteps());
+  }
+
+  *discardSteps(): DiskSteps {
     if (this.state === 'closed') return;
     this.state = 'closed';
-    this.log.close();
-    this.database.close();
+    const logClosed = new Promise<void>((resolve) => this.log.close(resolve));
+    yield* this.database.close();
+    // A blocked thread cannot wait for an fsync in flight, so the log files then close after it.
+    yield { runBlocking: () => {}, runInBackground: () => logClosed };
     if (this.isCorrupt) this.session.markFileCorrupt(this.durableNumber);
     this.session.close();
   }

@@ -8,8 +8,10 @@
 import type Database from 'better-sqlite3';
 import { assert } from '../../lib/core/base/assert.ts';
 import type { Disk } from '../wal/disk.ts';
+import type { DiskSteps } from '../wal/disk-steps.ts';
 import { Checkpointer } from './checkpointer.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
+import { tryWrite } from './store-errors.ts';
 
 /**
  * Free pages are returned to the file system once they exceed this fraction of the file, and this
@@ -49,10 +51,10 @@ export class StoreDatabase {
   }
 
   /**
-   * Runs a transaction and fsyncs it, which also makes all earlier transactions durable. The first
-   * call also fsyncs the store's directory.
+   * Runs a transaction and fsyncs it, which also makes all earlier transactions durable. SQLite
+   * blocks the thread for that fsync.
    */
-  syncedTransaction(work: () => void): void {
+  *syncedTransaction(work: () => void): DiskSteps {
     const { checkpointer } = this;
     checkpointer.finish();
     const pageCount = checkpointer.countNewPages();
@@ -64,7 +66,21 @@ export class StoreDatabase {
       this.connection.exec('PRAGMA synchronous=NORMAL');
     }
     // SQLite does not fsync a transaction that changed no page, such as an update to the same values.
-    if (checkpointer.countNewPages() === pageCount) checkpointer.syncWal();
+    if (checkpointer.countNewPages() === pageCount) yield* checkpointer.syncWal();
+  }
+
+  /**
+   * Runs the connection's first transaction, and fsyncs it and the directory without SQLite's help.
+   * It must change at most one page, like {@link Checkpointer.beginWal}.
+   */
+  *firstTransaction(work: () => void): DiskSteps {
+    const { checkpointer, connection } = this;
+    // The last session may have died before the header of this WAL was durable.
+    if (checkpointer.hasUncopiedPages) yield* checkpointer.syncWal();
+    checkpointer.withoutFsync(() => this.transaction(work));
+    // If the WAL stayed empty, the first flush would block while SQLite fsyncs its header.
+    if (!checkpointer.hasUncopiedPages) tryWrite(() => checkpointer.beginWal(), connection.name);
+    yield* checkpointer.syncWal();
   }
 
   get hasManyFreePages(): boolean {
@@ -82,11 +98,11 @@ export class StoreDatabase {
     this.connection.exec(`PRAGMA incremental_vacuum(${FREE_PAGES_MAX})`);
   }
 
-  close(): void {
+  *close(): DiskSteps {
     try {
-      this.checkpointer.finish();
+      yield* this.checkpointer.prepareClose();
     } catch {
-      // The WAL stays pinned, so the next session repeats the checkpoint.
+      // The WAL is kept unless its pages are durable, so the next session repeats the checkpoint.
     }
     this.connection.close();
     this.checkpointer.close();

@@ -14,6 +14,7 @@ import {
   quote,
   RingletError,
 } from '../../lib/core/errors.ts';
+import type { DiskSteps } from '../wal/disk-steps.ts';
 
 /** Reports that a store file is corrupt. The caller quarantines the file. */
 export class CorruptFileError extends Error {
@@ -87,6 +88,17 @@ export function tryWrite(work: () => void, database?: string): boolean {
     return true;
   } catch (error) {
     if (!isDiskFull(database === undefined ? error : writeReason(error, database))) throw error;
+    return false;
+  }
+}
+
+/** Works like {@link tryWrite} for a procedure that waits for the disk. */
+export function* tryWriteSteps(steps: DiskSteps, database: string): DiskSteps<boolean> {
+  try {
+    yield* steps;
+    return true;
+  } catch (error) {
+    if (!isDiskFull(writeReason(error, database))) throw error;
     return false;
   }
 }

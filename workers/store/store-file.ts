@@ -16,7 +16,8 @@ import { messageOf, quote, RingletError } from '../../lib/core/errors.ts';
 import { isSameBoot } from '../../lib/core/store/boot.ts';
 import type { SessionDurability } from '../../lib/core/store/opening.ts';
 import { renameFile } from '../system/rename-file.ts';
-import { createPrivateFile, syncDirectory, syncFile } from '../system/sync-files.ts';
+import { createPrivateFile } from '../system/sync-files.ts';
+import { type DiskSteps, syncDirectorySteps, syncFileSteps } from '../wal/disk-steps.ts';
 import { companionSuffixes } from '../wal/file-names.ts';
 import type { NodeStoreOptions } from './node-store.ts';
 import { restorePinnedWal } from './pinned-wal.ts';
@@ -101,14 +102,14 @@ export function checkSqliteVersion(version: string): void {
  *
  * @throws {RingletError} RINGLET_DISK_FULL, RINGLET_STORE_FAILED
  */
-export function createStoreFile(file: string, meta: StoreMeta): void {
+export function* createStoreFile(file: string, meta: StoreMeta): DiskSteps {
   const unfinished = `${file}.new`;
   fs.rmSync(unfinished, { force: true });
   fs.rmSync(`${unfinished}-journal`, { force: true });
   try {
     // SQLite's `-wal` file inherits the mode and the owner of this file.
     createPrivateFile(unfinished, emptyStore(meta));
-    syncFile(unfinished);
+    yield* syncFileSteps(unfinished);
     renameFile(unfinished, file);
   } catch (error) {
     throw openingError(error, 'create', file);
@@ -405,7 +406,10 @@ export function hasCompanion(file: string): boolean {
  *
  * @returns the new name of the SQLite file
  */
-export function setAside(file: string, reason: 'corrupt' | 'removed' = 'corrupt'): string {
+export function* setAside(
+  file: string,
+  reason: 'corrupt' | 'removed' = 'corrupt',
+): DiskSteps<string> {
   const suffixes = ['', ...companionSuffixes];
   let number = 1;
   while (suffixes.some((suffix) => fs.existsSync(`${file}.${reason}-${number}${suffix}`))) number++;
@@ -413,6 +417,6 @@ export function setAside(file: string, reason: 'corrupt' | 'removed' = 'corrupt'
   for (const suffix of suffixes) {
     if (fs.existsSync(file + suffix)) renameFile(file + suffix, target + suffix);
   }
-  syncDirectory(path.dirname(file));
+  yield* syncDirectorySteps(path.dirname(file));
   return target;
 }

@@ -22,7 +22,7 @@ import {
   mustRenewIncarnation,
   type OpenReport,
 } from '../../lib/core/store/opening.ts';
-import { syncDirectory } from '../system/sync-files.ts';
+import { type DiskSteps, syncDirectorySteps } from '../wal/disk-steps.ts';
 import type { WriteAheadLog } from '../wal/write-ahead-log.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
 import type { NodeStoreOptions } from './node-store.ts';
@@ -122,20 +122,20 @@ export class StoreSession {
    * Marks the file as in use, which also proves that the disk accepts writes. It can be retried
    * after a failure.
    */
-  startWriting(): void {
+  *startWriting(): DiskSteps {
     const { isSuspect = false } = this.options;
     try {
-      this.log.begin(isSuspect);
-      this.claimFile();
+      yield* this.log.begin(isSuspect);
+      yield* this.claimFile();
       // The checkpoint rewrites the pages that the previous session may have failed to write or
       // fsync.
-      if (isSuspect) this.database.checkpointer.run();
+      if (isSuspect) yield* this.database.checkpointer.runSteps();
       this.hasWritten = true;
     } catch (error) {
       // A failed fsync is normally fatal, because acknowledged data may be lost. A store that was
       // reopened after a disk error may retry until its first successful write. It has acknowledged
-      // nothing before then.
-      const isHarmless = isSuspect && !this.hasWritten;
+      // nothing before then. A background checkpoint cannot be retried, however.
+      const isHarmless = isSuspect && !this.hasWritten && !this.database.checkpointer.isRunning;
       const hasSyncFailed =
         isSyncFailure(error) || (error instanceof Error && isSyncFailure(error.cause));
       if (!hasSyncFailed || !isHarmless) throw error;
@@ -149,7 +149,7 @@ export class StoreSession {
    * Durably marks the file as in use. This is fsynced under every durability setting. Otherwise, a
    * truncated WAL would look like a clean shutdown.
    */
-  private claimFile(): void {
+  private *claimFile(): DiskSteps {
     const { commitNumber } = this.log;
     // A new file is already marked as in use, so the first call needs no transaction. Later calls
     // do need one. They test whether a full disk has space again, and the tables may have changes
@@ -157,16 +157,17 @@ export class StoreSession {
     if (this.isNew && !this.hasWritten) {
       // The directory entries of the store's files must be durable before the high-water mark is.
       // Otherwise a power loss could leave only the mark, and the store would be reported as lost.
-      syncDirectory(dirname(this.options.path));
+      yield* syncDirectorySteps(dirname(this.options.path));
       this.database.checkpointer.beginWal();
-      this.syncMark(commitNumber);
+      yield* this.syncMark(commitNumber);
       return;
     }
     const { meta } = this;
-    this.markFile.announce(meta.incarnation, this.incarnationInFile);
-    this.commitMeta({});
+    yield* this.markFile.announce(meta.incarnation, this.incarnationInFile);
+    if (this.hasWritten) yield* this.commitMeta({});
+    else yield* this.database.firstTransaction(() => this.metaWriter.write(meta));
     this.incarnationInFile = meta.incarnation;
-    this.syncMark(commitNumber);
+    yield* this.syncMark(commitNumber);
   }
 
   /**
@@ -180,36 +181,36 @@ export class StoreSession {
   }
 
   /** Updates the metadata row atomically and durably. */
-  private commitMeta(change: Partial<StoreMeta>): void {
+  private *commitMeta(change: Partial<StoreMeta>): DiskSteps {
     const meta = { ...this.meta, ...change };
-    this.database.syncedTransaction(() => this.metaWriter.write(meta));
+    yield* this.database.syncedTransaction(() => this.metaWriter.write(meta));
     this.meta = meta;
   }
 
-  renewIncarnation(incarnation: number, commitNumber: number): void {
-    this.markFile.announce(incarnation, this.meta.incarnation);
-    this.commitMeta({ incarnation });
+  *renewIncarnation(incarnation: number, commitNumber: number): DiskSteps {
+    yield* this.markFile.announce(incarnation, this.meta.incarnation);
+    yield* this.commitMeta({ incarnation });
     // The high-water mark is fsynced, because a mark of the old incarnation would make the store
     // look rolled back after a power loss.
-    this.syncMark(commitNumber);
+    yield* this.syncMark(commitNumber);
   }
 
   /**
    * Durably records that a power loss may drop replica writes that the node has already
    * acknowledged.
    */
-  allowLoss(): void {
-    this.commitMeta({ durability: 'early' });
+  *allowLoss(): DiskSteps {
+    yield* this.commitMeta({ durability: 'early' });
   }
 
-  end(commitNumber: number): void {
-    this.commitMeta({ isClean: true });
-    this.syncMark(commitNumber);
+  *end(commitNumber: number): DiskSteps {
+    yield* this.commitMeta({ isClean: true });
+    yield* this.syncMark(commitNumber);
   }
 
-  private syncMark(commitNumber: number): void {
+  private *syncMark(commitNumber: number): DiskSteps {
     this.markFile.write(this.markAt(commitNumber));
-    this.markFile.sync();
+    yield* this.markFile.syncSteps();
   }
 
   /**

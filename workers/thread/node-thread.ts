@@ -1,7 +1,7 @@
 /**
- * The runtime of one thread that hosts nodes. It starts and stops the nodes, schedules their turns,
- * and executes the host's control calls. Its mailbox router (`mailbox-router.ts`) delivers the
- * messages.
+ * The runtime of one thread that hosts nodes. It schedules their turns and executes the host's
+ * control calls. `node-lifecycle.ts` starts and stops the nodes, and the mailbox router
+ * (`mailbox-router.ts`) delivers the messages.
  *
  * The thread is event-driven. A turn is scheduled when a message arrives, an fsync releases held
  * messages or a timer is due. Each turn runs the nodes (`lib/core/runtime/turn.ts`), sends their
@@ -12,7 +12,6 @@ import type { MessagePort } from 'node:worker_threads';
 import { decodeHint } from '../../actors/replica/hint-table.ts';
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { copyBytes } from '../../lib/core/base/bytes.ts';
-import { Prng } from '../../lib/core/base/prng.ts';
 import { encodeError } from '../../lib/core/error-serialization.ts';
 import { RingletError } from '../../lib/core/errors.ts';
 import type { Network, NodeZones } from '../../lib/core/network/network.ts';
@@ -20,15 +19,12 @@ import type { VerdictEvent, VerdictFilter } from '../../lib/core/network/observe
 import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import { messageBytes } from '../../lib/core/protocol/frame.ts';
 import { memberStatus } from '../../lib/core/protocol/messages.ts';
-import { RingCache } from '../../lib/core/ring/ring-cache.ts';
 import { BackgroundSlices } from '../../lib/core/runtime/background-slices.ts';
 import type { ListedSpace, NodeRingReport, ReplicaPage } from '../../lib/core/runtime/host.ts';
-import { NodeCell } from '../../lib/core/runtime/node-cell.ts';
+import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import type { TransferAction } from '../../lib/core/runtime/transfer.ts';
 import { TurnRunner } from '../../lib/core/runtime/turn.ts';
-import { createMemoryImage, type MemoryImage } from '../../lib/core/store/memory-store.ts';
 import { CORRUPT, type PartitionStore } from '../../lib/core/store/partition-store.ts';
-import { migrateStore } from '../store/legacy/migration.ts';
 import type { NodeStore, NodeStoreOptions } from '../store/open-store.ts';
 import {
   clearTimeout,
@@ -54,11 +50,11 @@ import {
   type ThreadStats,
   type ThreadTask,
 } from '../transport/thread-messages.ts';
-import { Disk } from '../wal/disk.ts';
 import { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 import { MailboxRouter } from './mailbox-router.ts';
+import { NodeLifecycle } from './node-lifecycle.ts';
 import { stateOf, statsOf } from './node-stats.ts';
-import { type NodeEnvironment, nodeOf, openNode, storeOptionsFor } from './open-node.ts';
+import { nodeOf } from './open-node.ts';
 import { listReplicas } from './replica-listing.ts';
 import { RingNotifier } from './ring-notifier.ts';
 import { StoreBackups } from './store-backups.ts';
@@ -92,23 +88,14 @@ export type ThreadApi = Omit<NodeThread, never>;
 
 export class NodeThread {
   private readonly task: ThreadTask;
-  private readonly storeOptionsOf: (address: ActorAddress) => Partial<NodeStoreOptions>;
   private readonly ringNotifier: RingNotifier;
-  private readonly rings = new RingCache();
   protected readonly runner: TurnRunner;
   private readonly slices: BackgroundSlices;
   private readonly router: MailboxRouter;
-  private readonly random: Prng;
-  /**
-   * The generation number that the host assigned to each node's latest start. Notices include it,
-   * so the host can ignore stale ones.
-   */
-  private readonly lives = new Map<ActorAddress, number>();
+  private readonly lifecycle: NodeLifecycle;
   private readonly verdicts: VerdictCollector;
-  private readonly migrations = new Map<ActorAddress, Generator<StoreProgress, string | null>>();
   private readonly backups = new StoreBackups();
   private readonly fsyncScheduler = new FsyncScheduler();
-  private readonly disks = new Map<ActorAddress, Disk>();
   /**
    * The timer that resumes message processing if the host fails to do so. It is set while a backup
    * has suspended the thread's turns for its consistent cut.
@@ -122,12 +109,6 @@ export class NodeThread {
   private timer: HostTimer | null = null;
   private timerDueMs = Number.POSITIVE_INFINITY;
 
-  /**
-   * The data that in-memory nodes keep when they are killed, if they run on the application's
-   * thread. Nodes on worker threads lose their data, as applications expect.
-   */
-  private readonly images = new Map<ActorAddress, MemoryImage>();
-
   /** @param storeOptionsOf Returns overrides for the options of a node's store, for tests. */
   constructor(
     task: ThreadTask,
@@ -135,8 +116,6 @@ export class NodeThread {
   ) {
     const { config } = task;
     this.task = task;
-    this.storeOptionsOf = storeOptionsOf;
-    this.random = new Prng(task.randomSeed);
     this.router = new MailboxRouter(task, this.scheduleTurn);
     this.runner = new TurnRunner(config.limits, {
       route: this.router.route,
@@ -150,8 +129,20 @@ export class NodeThread {
     this.router.attachMailboxes(this.runner);
     this.verdicts = new VerdictCollector(this.router.network);
     this.ringNotifier = new RingNotifier((address, state, isAtRest) =>
-      this.notify({ type: 'ring', address, life: this.lives.get(address)!, state, isAtRest }),
+      this.notify({ type: 'ring', address, life: this.lifecycle.lifeOf(address), state, isAtRest }),
     );
+    this.lifecycle = new NodeLifecycle({
+      task,
+      runner: this.runner,
+      storeOptionsOf,
+      needsOtherThread: (other) => !this.router.isLocal(other),
+      fsyncScheduler: this.fsyncScheduler,
+      onProgress: this.reportProgress,
+      onStarted: (address) => {
+        this.ringNotifier.forget(address);
+        this.scheduleTurn();
+      },
+    });
     this.setZones(task.zones);
     for (const command of task.networkCommands) this.applyNetwork(command);
     exposeControl<ThreadApi>(this, task.controlPort);
@@ -159,101 +150,64 @@ export class NodeThread {
 
   // ------------------------------------------------------ Starting, stopping and controlling nodes
 
-  killNode(address: ActorAddress): void {
-    this.endMigration(address);
-    const cell = this.runner.get(address);
-    if (cell === undefined) return;
-    this.runner.remove(address);
-    cell.state = 'stopped';
-    cell.store.discard();
+  /** Stops a node or cancels its start, and resolves when its files are closed. */
+  killNode(address: ActorAddress, mayBlock = false): Promise<void> {
+    return this.lifecycle.kill(address, mayBlock);
   }
 
   /**
    * Opens a node's store and starts the node. If the node is already running, it is killed first.
    */
-  startNode(start: NodeStart): NodeStartReport {
-    const { address } = start.node;
-    this.killNode(address);
-    const random = this.random.split(`${start.node.id} ${this.random.uint32()}`);
-    const { store, actor } = openNode(start, random, this.environmentOf(address));
-    actor.pauseTransfers(start.arePaused);
-    const { limits } = this.task.config;
-    this.runner.add(new NodeCell({ address, actor, store, random, limits }));
-    this.lives.set(address, start.life);
-    this.ringNotifier.forget(address);
-    this.scheduleTurn();
-    // The report omits the peers that the node considers down. So far the node knows only the list
-    // that the host gave it, and those peers may be starting too.
-    const state = { ...stateOf(this.cell(address), start.life), downPeers: [] };
-    return { address, open: store.openReport, state, ring: actor.gossip.record.state };
-  }
-
-  private environmentOf(address: ActorAddress): NodeEnvironment {
-    return {
-      task: this.task,
-      rings: this.rings,
-      needsOtherThread: (other) => !this.router.isLocal(other),
-      fsyncScheduler: this.fsyncScheduler,
-      onProgress: this.reportProgress,
-      storeOptions: {
-        disk: this.diskOf(address),
-        ...(this.task.config.threads === 0 && { image: this.imageOf(address) }),
-        ...this.storeOptionsOf(address),
-      },
-    };
+  startNode(start: NodeStart): Promise<NodeStartReport> {
+    return this.lifecycle.start(start);
   }
 
   /** Runs the next step of migrating a node's store. The node is killed first if it is running. */
-  advanceMigration(start: StoreStart): IteratorResult<StoreProgress, string | null> {
-    const { address } = start.node;
-    if (!this.migrations.has(address)) {
-      this.killNode(address);
-      const options = storeOptionsFor(start, this.random, this.environmentOf(address));
-      this.migrations.set(address, migrateStore(options));
-    }
-    return this.migrations.get(address)!.next();
+  advanceMigration(start: StoreStart): Promise<IteratorResult<StoreProgress, string | null>> {
+    return this.lifecycle.advanceMigration(start);
   }
 
   /** Releases the files of a migration, and cancels it unless it is complete. */
   endMigration(address: ActorAddress): void {
-    const migration = this.migrations.get(address);
-    this.migrations.delete(address);
-    migration?.return(null);
-  }
-
-  private imageOf(address: ActorAddress): MemoryImage {
-    const image = this.images.get(address) ?? createMemoryImage();
-    this.images.set(address, image);
-    return image;
+    this.lifecycle.endMigration(address);
   }
 
   /** Discards the retained data of an in-memory node that was killed. */
   forgetNode(address: ActorAddress): void {
-    this.images.delete(address);
+    this.lifecycle.forgetImage(address);
   }
 
-  pauseNode(address: ActorAddress): void {
-    this.runner.pause(this.cell(address).self);
+  pauseNode(address: ActorAddress): Promise<void> {
+    return this.whenStarted(address, () => this.runner.pause(address));
   }
 
-  resumeNode(address: ActorAddress): void {
-    this.runner.resume(this.cell(address).self);
-    this.scheduleTurn();
+  resumeNode(address: ActorAddress): Promise<void> {
+    return this.whenStarted(address, () => {
+      this.runner.resume(address);
+      this.scheduleTurn();
+    });
   }
 
   /** Delays each fsync of a node's store, also after the node restarts. A delay of 0 ends that. */
   slowDisk(address: ActorAddress, delayMs: number): void {
-    this.diskOf(address).setDelay(delayMs);
-  }
-
-  private diskOf(address: ActorAddress): Disk {
-    if (!this.disks.has(address)) this.disks.set(address, new Disk());
-    return this.disks.get(address)!;
+    this.lifecycle.queueOf(address).setDelay(delayMs);
   }
 
   /** Skews a node's wall clock by this many milliseconds. */
-  skewClock(address: ActorAddress, skewMs: number): void {
-    this.cell(address).wallSkewMs = skewMs;
+  skewClock(address: ActorAddress, skewMs: number): Promise<void> {
+    return this.whenStarted(address, (cell) => {
+      cell.wallSkewMs = skewMs;
+    });
+  }
+
+  /** Applies a change to a node. If the node is starting, that happens before its first turn. */
+  private async whenStarted(
+    address: ActorAddress,
+    change: (cell: NodeCell) => void,
+  ): Promise<void> {
+    const { pending } = this.lifecycle.queueOf(address);
+    if (pending !== null) await pending;
+    change(this.cell(address));
   }
 
   /**
@@ -266,6 +220,7 @@ export class NodeThread {
   }
 
   setMemberStatus(member: ActorAddress, status: 'up' | 'down'): void {
+    this.lifecycle.setMemberStatus(member, status);
     for (const { self } of this.runner.all()) {
       if (self === member) continue;
       const message = memberStatus({ member, status });
@@ -280,7 +235,7 @@ export class NodeThread {
     this.notify({
       type: 'node-failed',
       address: self,
-      life: this.lives.get(self)!,
+      life: this.lifecycle.lifeOf(self),
       error: encodeError(error),
     });
   };
@@ -447,7 +402,7 @@ export class NodeThread {
   }
 
   nodeStates(): NodeState[] {
-    return [...this.runner.all()].map((cell) => stateOf(cell, this.lives.get(cell.self)!));
+    return [...this.runner.all()].map((cell) => stateOf(cell, this.lifecycle.lifeOf(cell.self)));
   }
 
   // ----------------------------------------------------------- Ring changes and replica inspection
@@ -461,6 +416,7 @@ export class NodeThread {
    * replica nodes.
    */
   pauseTransfers(isPaused: boolean): void {
+    this.lifecycle.pauseTransfers(isPaused);
     for (const cell of this.runner.all()) nodeOf(cell).pauseTransfers(isPaused);
   }
 
@@ -506,6 +462,11 @@ export class NodeThread {
   }
 
   // ------------------------------------------------------------------ Backing up the nodes' stores
+
+  /** Resolves when the stores that are now opening or closing have done so. */
+  awaitStores(): Promise<void> {
+    return this.lifecycle.settled();
+  }
 
   /** Starts backing up the stores of these nodes to new files. */
   beginBackup(targets: ReadonlyMap<ActorAddress, StoreFiles>): void {
@@ -578,9 +539,8 @@ export class NodeThread {
    * Shuts the thread down by closing all stores and ports. If a store fails to close, the others
    * are still closed, and the first error is thrown.
    */
-  stop(): void {
+  stop(): Promise<void> {
     this.backups.stop();
-    for (const disk of this.disks.values()) disk.setDelay(0);
     if (this.hold !== null) clearTimeout(this.hold);
     if (this.timer !== null) clearTimeout(this.timer);
     // The ports close later, because the response to this call must first be sent, and read by a
@@ -590,24 +550,6 @@ export class NodeThread {
       this.task.controlPort.close();
       this.task.noticePort.close();
     };
-    setImmediate(() => setImmediate(closePorts));
-    for (const address of this.migrations.keys()) this.endMigration(address);
-    this.closeStores();
-  }
-
-  /** Closes all stores, even if some of them fail, and then throws the first error. */
-  private closeStores(): void {
-    const errors: unknown[] = [];
-    for (const cell of [...this.runner.all()]) {
-      this.runner.remove(cell.self);
-      this.reportProgress();
-      try {
-        nodeOf(cell).close();
-        cell.store.close();
-      } catch (error) {
-        errors.push(error);
-      }
-    }
-    if (errors.length > 0) throw errors[0];
+    return this.lifecycle.closeAll().finally(() => setImmediate(() => setImmediate(closePorts)));
   }
 }

@@ -9,8 +9,9 @@ import { isRingletError } from '../../lib/core/errors.ts';
 import type { RingCache } from '../../lib/core/ring/ring-cache.ts';
 import type { NodeCell } from '../../lib/core/runtime/node-cell.ts';
 import { lossOf, mayBeCorrupt } from '../../lib/core/store/opening.ts';
-import { type NodeStore, type NodeStoreOptions, openNodeStore } from '../store/open-store.ts';
+import { type NodeStore, type NodeStoreOptions, openStoreSteps } from '../store/open-store.ts';
 import type { NodeStart, StoreStart, ThreadTask } from '../transport/thread-messages.ts';
+import type { DiskSteps } from '../wal/disk-steps.ts';
 import type { FsyncScheduler } from '../wal/fsync-scheduler.ts';
 
 /**
@@ -38,30 +39,37 @@ export interface NodeEnvironment {
  * store is reopened once as possibly corrupt (`isSuspect`), so that it is checked and then
  * quarantined or rejected.
  */
-export function openNode(
+export function* openNode(
   start: NodeStart,
   random: Prng,
   environment: NodeEnvironment,
+  signal: AbortSignal,
   isSecond = false,
-): { store: NodeStore; actor: Node } {
-  const { down, isFounding, membership } = start;
+): DiskSteps<{ store: NodeStore; actor: Node }> {
+  signal.throwIfAborted();
   const { address } = start.node;
   const { task, rings, needsOtherThread } = environment;
-  const store = openNodeStore(storeOptionsFor(start, random, environment));
+  const isSuspect = start.isSuspect || isSecond;
+  const store = yield* openStoreSteps(
+    storeOptionsFor({ ...start, isSuspect }, random, environment),
+  );
+  // The list of nodes that are down may have changed while the store was opening.
+  const { down, isFounding, membership } = start;
   const ownLoss = lossOf(store.openReport, isFounding);
   const loss = ownLoss === 'nothing' && start.isBehind ? 'copies' : ownLoss;
   const found = { down, isFounding, loss, mayBeCorrupt: mayBeCorrupt(store.openReport) };
   const memory = memoryOf(start.memory, address);
   const { config } = task;
   try {
+    signal.throwIfAborted();
     const parts = { address, config, membership, rings, store, memory, needsOtherThread };
     return { store, actor: new Node({ ...parts, ...found, scrubDelayMs: SCRUB_DELAY_MS }) };
   } catch (error) {
-    store.discard();
+    yield* store.discardSteps();
     const isDone =
       isSecond || ownLoss !== 'nothing' || !isRingletError(error, 'RINGLET_STORE_FAILED');
     if (isDone) throw error;
-    return openNode({ ...start, isSuspect: true }, random, environment, true);
+    return yield* openNode(start, random, environment, signal, true);
   }
 }
 

@@ -4,7 +4,7 @@
  *
  * Invariants:
  * 1. Errors that the thread throws keep their codes.
- * 2. Calls are executed in the order in which they were made, so each response restarts the
+ * 2. Calls are started in the order in which they were made, so each response restarts the
  *    timeouts of all later calls.
  * 3. A thread sends no heartbeat while it loads, which can take long on a busy machine. Until its
  *    first sign of progress, timeouts are therefore measured in CPU time ({@link LOADING_FACTOR}).
@@ -187,4 +187,12 @@ export class Control<Api extends ControlMethods<Api>> {
     this.port.close();
     this.pending.close();
   }
+}
+
+/** Creates the error of a node's start that a kill or a later start has canceled. */
+export function canceledStartError(): RingletError {
+  return new RingletError('RINGLET_NODE_STOPPED', 'The node was stopped while it was starting', {
+    advice:
+      'Check `cluster.events.recent` for the reason, and restart the node if you still need it.',
+  });
 }

@@ -123,6 +123,8 @@ export interface NodeStart {
   readonly isBehind: boolean;
   /** True if the cluster is new, so all nodes are starting for the first time. */
   readonly isFounding: boolean;
+  /** True if the thread serves no other node, so it opens the store without pauses. @default false */
+  readonly mayBlock?: boolean;
   /**
    * The shared-memory read cache of all threads, including this node's part, or `null` if there is
    * none.

@@ -29,8 +29,8 @@ import { codeOf, messageOf, RingletError } from '../../lib/core/errors.ts';
 import { KEYSPACE_COUNT, type KeyspaceId } from '../../lib/core/store/keyspace-id.ts';
 import { inheritOwner } from '../system/file-owner.ts';
 import { hostTime, performance } from '../system/host-time.ts';
-import { ifExists } from '../system/lost-files.ts';
 import { openPrivateFile } from '../system/sync-files.ts';
+import { type DiskSteps, readFileSteps, truncateSteps } from './disk-steps.ts';
 
 const LENGTH = 4;
 export const SALT = 8;
@@ -50,6 +50,9 @@ export const RECORD_HEAD_BYTES_MAX = 15;
 
 /** The number of bytes that a backup copies at a time, unless a single row is longer. */
 const COPY_SLICE_BYTES = 512 * 1024;
+
+/** The number of bytes that recovery searches or rewrites in one step. */
+export const STEP_BYTES = 64 * 1024;
 
 /**
  * The minimum and maximum size of one preallocation. Within these bounds, each preallocation
@@ -155,6 +158,15 @@ export function readRecords(bytes: Uint8Array): LogRecord[] | null {
   }
 }
 
+/** The bytes of a WAL file and all of its intact rows, including the header row. */
+export interface LogContent {
+  readonly file: LogFile;
+  readonly bytes: Buffer;
+  readonly rows: readonly LogRow[];
+  /** The last commit that any of the rows shows to have been fsynced. */
+  readonly syncedNumber: number;
+}
+
 export class LogFile {
   readonly path: string;
   /**
@@ -193,27 +205,32 @@ export class LogFile {
     return fs.fstatSync(this.descriptor).nlink === 0;
   }
 
-  /** Reads the file and returns all of its intact rows, including the header row. */
-  read(): { readonly bytes: Buffer; readonly rows: readonly LogRow[] } {
-    const bytes = ifExists(() => fs.readFileSync(this.path)) ?? Buffer.alloc(0);
-    const first = rowAt(bytes, 0, this.seed);
+  /** Reads the file and verifies its rows. */
+  *read(): DiskSteps<LogContent> {
+    const bytes = yield* readFileSteps(this.path);
     const rows: LogRow[] = [];
-    for (let row = first; row !== null; row = this.rowAfter(bytes, row)) rows.push(row);
-    return { bytes, rows };
+    let syncedNumber = 0;
+    for (let row = rowAt(bytes, 0, this.seed); row !== null; ) {
+      rows.push(row);
+      syncedNumber = Math.max(syncedNumber, row.syncedNumber);
+      const next = rowAt(bytes, row.end, this.seed);
+      if (Math.floor(row.start / STEP_BYTES) < Math.floor(row.end / STEP_BYTES)) yield;
+      row = next !== null && isNext(next, row) ? next : yield* this.searchAfter(bytes, row);
+    }
+    return { file: this, bytes, rows, syncedNumber };
   }
 
-  /**
-   * Returns the next intact row. After a corrupt row, it searches for the salt, because intact rows
-   * may follow.
-   */
-  private rowAfter(bytes: Buffer, before: LogRow): LogRow | null {
-    const next = rowAt(bytes, before.end, this.seed);
-    if (next !== null && isNext(next, before)) return next;
+  /** Searches for the salt of the next intact row, which may follow a corrupt one. */
+  private *searchAfter(bytes: Buffer, before: LogRow): DiskSteps<LogRow | null> {
     const salt = bytes.subarray(before.start + SALT, before.start + SALT + 4);
-    let at = bytes.indexOf(salt, before.end + SALT + 1);
-    for (; at !== -1; at = bytes.indexOf(salt, at + 1)) {
-      const row = rowAt(bytes, at - SALT, this.seed);
-      if (row !== null && isNext(row, before)) return row;
+    for (let start = before.end + SALT + 1; start < bytes.length; start += STEP_BYTES) {
+      // The chunks overlap, because a salt may cross their boundary.
+      const chunk = bytes.subarray(start, start + STEP_BYTES + salt.length - 1);
+      for (let at = chunk.indexOf(salt); at !== -1; at = chunk.indexOf(salt, at + 1)) {
+        const row = rowAt(bytes, start + at - SALT, this.seed);
+        if (row !== null && isNext(row, before)) return row;
+      }
+      yield;
     }
     return null;
   }
@@ -231,13 +248,13 @@ export class LogFile {
    *
    * @returns `true` if the file was not empty before
    */
-  open(): boolean {
+  *open(): DiskSteps<boolean> {
     if (this.openDescriptor === null) {
       this.openDescriptor = openPrivateFile(this.path);
       this.size = fs.fstatSync(this.openDescriptor).size;
     }
     const hadContent = this.size > 0;
-    if (this.size > this.end) fs.ftruncateSync(this.openDescriptor, this.end);
+    if (this.size > this.end) yield* truncateSteps(this.openDescriptor, this.end);
     this.size = this.end;
     return hadContent;
   }
@@ -288,10 +305,13 @@ export class LogFile {
   }
 
   /** Writes all rows again, in case the kernel discarded them after a failed write to the disk. */
-  rewrite(): void {
-    const bytes = Buffer.alloc(this.end);
-    fs.readSync(this.descriptor, bytes, 0, bytes.length, 0);
-    this.write(bytes, 0);
+  *rewrite(): DiskSteps {
+    for (let start = 0; start < this.end; start += STEP_BYTES) {
+      const bytes = Buffer.alloc(Math.min(STEP_BYTES, this.end - start));
+      fs.readSync(this.descriptor, bytes, 0, bytes.length, start);
+      this.write(bytes, start);
+      yield;
+    }
   }
 
   private write(bytes: Uint8Array, position: number): void {

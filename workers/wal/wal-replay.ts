@@ -15,10 +15,14 @@ import {
   knownDurableNumber,
   type SessionMeta,
 } from '../../lib/core/store/opening.ts';
+import type { DiskSteps } from './disk-steps.ts';
 import { readRecords } from './log-file.ts';
 import type { WalRow, WriteAheadLog } from './write-ahead-log.ts';
 
 const CHECKSUM_SIZE = 4;
+
+/** The size of the rows that are replayed in one step. */
+const REPLAY_STEP_BYTES = 8 * 1024;
 
 /** The maximum number of corrupt rows that are listed. Further ones are only counted. */
 const LISTED_COUNT_MAX = 20;
@@ -41,14 +45,15 @@ export interface WalContent {
  * @param writtenNumber The number of the commit before the first row.
  * @param onRow Called after each row.
  */
-export function replay(
+export function* replay(
   rows: Iterable<WalRow>,
   writtenNumber: number,
   buffer: { put(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array): void },
   onRow: () => void = () => {},
-): WalContent {
+): DiskSteps<WalContent> {
   const damaged: number[] = [];
   let [rowCount, bytes, lastNumber, damagedCount] = [0, 0, writtenNumber, 0];
+  let pauseAt = 0;
   for (const row of rows) {
     const firstCorrupt = lastNumber + 1;
     const endCorrupt = row.records === null ? row.commitNumber + 1 : row.commitNumber;
@@ -66,6 +71,9 @@ export function replay(
     bytes += row.bytes;
     lastNumber = row.commitNumber;
     onRow();
+    if (bytes < pauseAt) continue;
+    pauseAt = bytes + REPLAY_STEP_BYTES;
+    yield;
   }
   return { rowCount, bytes, lastNumber, damagedCount, damaged };
 }
@@ -80,15 +88,15 @@ export function hasLegacyWal(database: Database.Database): boolean {
  *
  * @param bootId The machine's current boot ID, which shows whether the power may have failed.
  */
-export function readWal(
+export function* readWal(
   database: Database.Database,
   log: WriteAheadLog,
   meta: SessionMeta & { readonly writtenNumber: number },
   mark: HighWaterMark | null,
   bootId: string,
-): Generator<WalRow> {
+): DiskSteps<Iterable<WalRow>> {
   if (hasLegacyWal(database)) return readLegacyWal(database, meta.writtenNumber);
-  return log.read(meta.writtenNumber, knownDurableNumber(meta, mark, bootId));
+  return yield* log.read(meta.writtenNumber, knownDurableNumber(meta, mark, bootId));
 }
 
 function* readLegacyWal(database: Database.Database, after: number): Generator<WalRow> {

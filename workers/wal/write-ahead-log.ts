@@ -29,9 +29,17 @@ import { messageOf } from '../../lib/core/errors.ts';
 import { performance } from '../system/host-time.ts';
 import { OpenFiles } from '../system/lost-files.ts';
 import { Disk } from './disk.ts';
+import { type DiskSteps, syncSteps } from './disk-steps.ts';
 import { contentSuffixes, logSuffixes } from './file-names.ts';
 import { FsyncScheduler } from './fsync-scheduler.ts';
-import { copyRows, LogFile, type LogRecord, ROW_HEAD_BYTES, readRecords } from './log-file.ts';
+import {
+  copyRows,
+  type LogContent,
+  LogFile,
+  type LogRecord,
+  ROW_HEAD_BYTES,
+  readRecords,
+} from './log-file.ts';
 import { NO_RETENTION, readRetention, type WalRetention } from './replication-slots.ts';
 import { type FsyncListener, WalSyncer } from './wal-syncer.ts';
 
@@ -135,23 +143,26 @@ export class WriteAheadLog implements FsyncListener {
   }
 
   /**
-   * Yields the commits after number `after` in order, for recovery, and positions the WAL behind
+   * Returns the commits after number `after` in order. Iterating positions the WAL behind
    * them. A power loss can leave rows after a gap, because the kernel writes in any order. If the
    * missing row was never fsynced, the WAL ends at the gap.
    *
    * @param syncedNumber The last commit that is known to have been fsynced. The rows' headers may
    * show a later one.
    */
-  *read(after: number, syncedNumber: number): Generator<WalRow> {
-    const contents = this.files
-      .map((file) => ({ file, ...file.read() }))
+  *read(after: number, syncedNumber: number): DiskSteps<Iterable<WalRow>> {
+    const contents = [yield* this.files[0].read(), yield* this.files[1].read()]
       .filter(({ rows }) => rows.length > 0)
       .sort((one, other) => one.rows[0]!.commitNumber - other.rows[0]!.commitNumber);
-    const allRows = contents.flatMap(({ rows }) => rows);
-    const neededNumber = allRows.reduce(
-      (max, row) => Math.max(max, row.syncedNumber),
-      syncedNumber,
-    );
+    const neededNumber = Math.max(syncedNumber, ...contents.map((one) => one.syncedNumber));
+    return this.acceptRows(contents, after, neededNumber);
+  }
+
+  private *acceptRows(
+    contents: readonly LogContent[],
+    after: number,
+    neededNumber: number,
+  ): Generator<WalRow> {
     let lastNumber = after;
     for (const { file, bytes, rows } of contents) {
       // The first row of a file is a header without records.
@@ -171,17 +182,18 @@ export class WriteAheadLog implements FsyncListener {
 
   /**
    * Prepares the WAL files for writing, and can be retried after a failure. The names of new files
-   * become durable with the next fsynced transaction, because SQLite then fsyncs the directory.
+   * become durable when the session claims the store, which fsyncs the directory.
    *
    * @param isSuspect True if the kernel may have discarded data after a failed write, so the rows
    * must be rewritten.
    */
-  begin(isSuspect: boolean): void {
-    const kept = this.files.filter((file) => file.open());
-    if (isSuspect) for (const file of kept) file.rewrite();
+  *begin(isSuspect: boolean): DiskSteps {
+    const kept: LogFile[] = [];
+    for (const file of this.files) if (yield* file.open()) kept.push(file);
+    if (isSuspect) for (const file of kept) yield* file.rewrite();
     // Recovered records must be durable before they are served, even if the disk has no room for
     // new ones.
-    for (const file of kept) fs.fdatasyncSync(file.descriptor);
+    for (const file of kept) yield* syncSteps(file.descriptor);
     this.syncedNumber = this.commitNumber;
     if (this.current.end === 0) this.resetFile(this.current);
     this.current.reserve(RESERVED_BYTES);
@@ -313,9 +325,11 @@ export class WriteAheadLog implements FsyncListener {
     for (const file of this.files) file.bytesMax = bytesMax;
   }
 
-  close(): void {
+  /** Closes the files as soon as no fsync is in flight, and then calls `onClosed`. */
+  close(onClosed?: () => void): void {
     this.syncer.close(() => {
       for (const file of this.files) file.close();
+      onClosed?.();
     });
   }
 

@@ -67,10 +67,10 @@ class FaultyThread extends NodeThread implements FaultyThreadApi {
     else setImmediate(() => fail(fault, stores));
   }
 
-  override stop(): void | Promise<void> {
+  override async stop(): Promise<void> {
     // A store also commits when it closes, and injected commit faults must not affect that commit.
     for (const { store } of this.runner.all()) Reflect.deleteProperty(store, 'commit');
-    super.stop();
+    await super.stop();
     if (this.isSilent) return new Promise(() => {});
   }
 

@@ -9,7 +9,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import type { Durability } from '../../../lib/core/config/durability.ts';
-import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
+import { type NodeStore, type NodeStoreOptions, openNodeStore, openStoreSteps } from '../../../workers/store/open-store.ts';
 import { syncFile } from '../../../workers/system/sync-files.ts';
 import { FsyncScheduler } from '../../../workers/wal/fsync-scheduler.ts';
 import {
@@ -22,6 +22,8 @@ import {
   untilDurable,
 } from './store-fixture.ts';
 import { type FolderImage, SyncedFiles, writeImage } from './synced-files.ts';
+import { runInBackground } from '../../../workers/wal/disk-steps.ts';
+import { Disk } from '../../../workers/wal/disk.ts';
 
 const p0 = partitionId(0);
 
@@ -90,7 +92,7 @@ class World {
   async act(): Promise<void> {
     const { random } = this;
     const isFirst = this.store === null;
-    this.store ??= this.open(this.folder, 'boot-1');
+    this.store ??= await this.open();
     const action = random.int(20);
     if (action === 0) {
       this.store.close();
@@ -100,6 +102,11 @@ class World {
       this.store.renewIncarnation(random.uint32());
     } else if (action === 2) {
       this.kill(this.store);
+    } else if (action === 3) {
+      await runInBackground(this.store.discardSteps(), new Disk());
+      this.endedIndex = this.durableIndex;
+      this.store = null;
+      this.lose(1);
     } else {
       this.isWriting = true;
       // A lightly loaded thread defers its fsyncs until after its turns, and runs them inline or in
@@ -175,7 +182,7 @@ class World {
     const folder = path.join(temporaryFolder(this.t), 'image');
     for (const [number, loss] of this.losses.entries()) {
       writeImage(loss.image, folder);
-      const store = this.open(folder, 'boot-2');
+      const store = openNodeStore(this.optionsOf(folder, 'boot-2'));
       const problem = this.problemWith(store, loss);
       const { status, detail } = store.openReport;
       store.discard();
@@ -197,10 +204,16 @@ class World {
     return isAccused && this.durability === 'full' ? 'a sound store is accused' : null;
   }
 
-  private open(folder: string, bootId: string): NodeStore {
+  private async open(): Promise<NodeStore> {
+    const options = this.optionsOf(this.folder, 'boot-1');
+    if (this.random.chance(0.5)) return openNodeStore(options);
+    return runInBackground(openStoreSteps(options), new Disk());
+  }
+
+  private optionsOf(folder: string, bootId: string): NodeStoreOptions {
     const { durability, fsyncScheduler } = this;
     const change = { durability, fsyncScheduler, bootId };
-    return openNodeStore(storeOptions(path.join(folder, 'a.db'), change));
+    return storeOptions(path.join(folder, 'a.db'), change);
   }
 }
 

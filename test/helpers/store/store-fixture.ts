@@ -11,6 +11,7 @@ import type {
   StoredRecord,
 } from '../../../lib/core/store/partition-store.ts';
 import type { NodeStoreOptions } from '../../../workers/store/open-store.ts';
+import { runBlocking } from '../../../workers/wal/disk-steps.ts';
 import { blocksSuffix, contentSuffixes, logSuffixes } from '../../../workers/wal/file-names.ts';
 import { LogFile } from '../../../workers/wal/log-file.ts';
 import { seedOf } from '../../../workers/wal/write-ahead-log.ts';
@@ -68,7 +69,7 @@ export function copyStoreFiles(from: string, to: string): void {
 export function cutLogs(store: string, lastNumber: number): void {
   for (const file of logSuffixes.map((suffix) => store + suffix)) {
     if (!fs.existsSync(file)) continue;
-    const { rows } = new LogFile(file, seedOf(clusterId, 'a')).read();
+    const { rows } = runBlocking(new LogFile(file, seedOf(clusterId, 'a')).read());
     fs.truncateSync(
       file,
       rows.findLast(({ commitNumber }) => commitNumber <= lastNumber)?.end ?? 0,

@@ -10,6 +10,7 @@ import { CopiedStore } from '../../../workers/follow/copied-store.ts';
 import { LogAppender } from '../../../workers/follow/log-appender.ts';
 import { LogTail, type TailPosition } from '../../../workers/follow/log-tail.ts';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
+import { runBlocking } from '../../../workers/wal/disk-steps.ts';
 import { seedOf, WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
 import { quickFolder } from '../../helpers/store/quick-folder.ts';
 
@@ -22,7 +23,7 @@ function openJournal(t: ExecutionContext) {
   fs.writeFileSync(files.storePath, '');
   const log = new WriteAheadLog(files.storePath, 'c', 'a');
   const mark = new HighWaterMarkFile(files.markPath);
-  log.begin(false);
+  runBlocking(log.begin(false));
   t.teardown(() => [log, mark].forEach((file) => void file.close()));
   const commit = (incarnation = 1) => {
     log.append(new Uint8Array(40));

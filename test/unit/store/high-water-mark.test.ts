@@ -3,6 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import { HighWaterMarkFile } from '../../../workers/store/high-water-mark.ts';
+import { runBlocking } from '../../../workers/wal/disk-steps.ts';
 import { flipByte, temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
 const SECTOR_BYTES = 4096;
@@ -82,7 +83,7 @@ for (const count of [1, 2, 3, 4]) {
 
     const next = new HighWaterMarkFile(file);
     // The mark before must outlast this, also where it lies in the old place.
-    next.announce(8, 7);
+    runBlocking(next.announce(8, 7));
     const reader = new HighWaterMarkFile(file);
     t.deepEqual(reader.markOf(7), { commitNumber: count, incarnation: 7 });
     reader.close();

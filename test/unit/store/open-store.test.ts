@@ -8,6 +8,7 @@ import { openNodeStore } from '../../../workers/store/open-store.ts';
 import { checkSqliteVersion } from '../../../workers/store/store-file.ts';
 import { STORE_FORMAT_VERSION } from '../../../workers/store/store-format.ts';
 import { performance } from '../../../workers/system/host-time.ts';
+import { runBlocking } from '../../../workers/wal/disk-steps.ts';
 import { LogFile } from '../../../workers/wal/log-file.ts';
 import { seedOf } from '../../../workers/wal/write-ahead-log.ts';
 import { needing } from '../../helpers/runner/wanting.ts';
@@ -171,7 +172,7 @@ const losses: Record<string, (image: string, databaseBefore: Buffer) => void> = 
 
 /** Where the last row ends in the first log file of a store. */
 function endOfRows(store: string): number {
-  return new LogFile(`${store}-log0`, seedOf(clusterId, 'a')).read().rows.at(-1)!.end;
+  return runBlocking(new LogFile(`${store}-log0`, seedOf(clusterId, 'a')).read()).rows.at(-1)!.end;
 }
 
 for (const [title, lose] of Object.entries(losses)) {

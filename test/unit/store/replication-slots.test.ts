@@ -7,6 +7,7 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import { readSqliteWalId } from '../../../workers/store/sqlite-wal.ts';
+import { runBlocking } from '../../../workers/wal/disk-steps.ts';
 import { logSuffixes } from '../../../workers/wal/file-names.ts';
 import { ROW_HEAD_BYTES } from '../../../workers/wal/log-file.ts';
 import {
@@ -37,9 +38,11 @@ function prepareStore(t: ExecutionContext) {
     fs.utimesSync(notePath, time, time);
   };
   const rows = () =>
-    [...new WriteAheadLog(file, options.clusterId, 'a').read(0, Number.POSITIVE_INFINITY)].map(
-      (row) => row.commitNumber,
-    );
+    [
+      ...runBlocking(
+        new WriteAheadLog(file, options.clusterId, 'a').read(0, Number.POSITIVE_INFINITY),
+      ),
+    ].map((row) => row.commitNumber);
   const hasLogs = () => logSuffixes.some((suffix) => fs.existsSync(file + suffix));
   return { file, markPath, open: () => openNodeStore(options), leaveNote, rows, hasLogs };
 }
@@ -93,7 +96,7 @@ test('a log that is retained for a follower is reset once it has grown too long'
     markPath,
     retainedBytesMax: 1000,
   });
-  log.begin(false);
+  runBlocking(log.begin(false));
   let endMax = 0;
   for (let count = 0; count < 100; count++) {
     log.append(new Uint8Array(100));

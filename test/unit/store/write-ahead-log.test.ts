@@ -6,6 +6,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
+import { runBlocking } from '../../../workers/wal/disk-steps.ts';
 import { logSuffixes } from '../../../workers/wal/file-names.ts';
 import { WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
 import { WriteBuffer } from '../../../workers/wal/write-buffer.ts';
@@ -16,7 +17,7 @@ const { POSITIVE_INFINITY: all } = Number;
 function createLog(t: ExecutionContext): { store: string; log: WriteAheadLog } {
   const store = path.join(temporaryFolder(t), 'a.db');
   const log = openLog(store);
-  log.begin(false);
+  runBlocking(log.begin(false));
   t.teardown(() => log.close());
   return { store, log };
 }
@@ -42,13 +43,15 @@ function append(log: WriteAheadLog, count: number): number[] {
 
 /** The commits that are read, and fails if the content of one is wrong. */
 function read(t: ExecutionContext, store: string, after = 0, syncedNumber = all): number[] {
-  return [...openLog(store).read(after, syncedNumber)].map(({ commitNumber, records }) => {
-    t.deepEqual(
-      records?.map(({ keyspaceId: place, key, record }) => [place, key, record.length]),
-      [[commitNumber, `k${commitNumber}`, commitNumber]],
-    );
-    return commitNumber;
-  });
+  return [...runBlocking(openLog(store).read(after, syncedNumber))].map(
+    ({ commitNumber, records }) => {
+      t.deepEqual(
+        records?.map(({ keyspaceId: place, key, record }) => [place, key, record.length]),
+        [[commitNumber, `k${commitNumber}`, commitNumber]],
+      );
+      return commitNumber;
+    },
+  );
 }
 
 function numbers(first: number, last: number): number[] {
@@ -122,11 +125,11 @@ test('a session goes on where the last one ended, and cuts off what it did not a
   flipByte(store + logSuffixes[0], second! + 30);
   const next = openLog(store);
   t.deepEqual(
-    [...next.read(0, 0)].map(({ commitNumber }) => commitNumber),
+    [...runBlocking(next.read(0, 0))].map(({ commitNumber }) => commitNumber),
     [1, 2],
   );
   next.commitNumber = 2;
-  next.begin(false);
+  runBlocking(next.begin(false));
   append(next, 1);
   next.close();
   t.deepEqual(read(t, store), [1, 2, 3]);
@@ -142,9 +145,9 @@ test('rows that a session did not accept do not come back, however long they are
   }
   flipByte(store + logSuffixes[0], second! + 30);
   const next = openLog(store);
-  t.is([...next.read(0, 0)].length, 2);
+  t.is([...runBlocking(next.read(0, 0))].length, 2);
   next.commitNumber = 2;
-  next.begin(false);
+  runBlocking(next.begin(false));
   append(next, 1);
   next.close();
   t.deepEqual(read(t, store), [1, 2, 3]);
@@ -170,5 +173,5 @@ test('a log that is kept for a backup grows to its limit and no further', (t) =>
 test('the log of another store is not read', (t) => {
   const { store, log } = createLog(t);
   append(log, 3);
-  t.deepEqual([...new WriteAheadLog(store, 'cluster', 'b').read(0, all)], []);
+  t.deepEqual([...runBlocking(new WriteAheadLog(store, 'cluster', 'b').read(0, all))], []);
 });

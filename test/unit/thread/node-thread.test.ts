@@ -61,6 +61,7 @@ function openThread(storePath: string) {
       isSuspect: false,
       isBehind: false,
       isFounding: false,
+      mayBlock: true,
     });
   return { thread, notices: notices.port1, start };
 }
@@ -89,9 +90,9 @@ test('a thread reports progress while it opens a store and while it closes one [
     }
     return messages.includes(PROGRESS);
   };
-  start();
+  await start();
   const told = [isTold(), isTold()];
-  thread.stop();
+  await thread.stop();
   told.push(isTold());
   // It closes its ports.
   await setImmediate();
@@ -112,11 +113,11 @@ test('a node that meets a damaged page when it reads its notes begins with a new
   const page = Math.floor(bytes.indexOf('note 400') / PAGE_SIZE) * PAGE_SIZE;
   fs.writeFileSync(storePath, bytes.fill(0xff, page, page + 100));
   const { thread, start } = openThread(storePath);
-  const statuses = [start().open.status, start().open.status];
+  const statuses = [(await start()).open.status, (await start()).open.status];
   // The node's first turn.
   await setImmediate();
-  statuses.push(start().open.status);
-  thread.stop();
+  statuses.push((await start()).open.status);
+  await thread.stop();
   // It closes its ports.
   await setImmediate();
   t.deepEqual(statuses, ['quarantined', 'rolled-back', 'recovered'], 'until the node has noted it');

@@ -14,6 +14,7 @@ import { messageOf, quote, RingletError } from '../../../lib/core/errors.ts';
 import { ObjectBuffer } from '../../../lib/core/store/object-buffer.ts';
 import { syncDirectory } from '../../system/sync-files.ts';
 import type { StoreProgress } from '../../transport/thread-messages.ts';
+import { runBlocking } from '../../wal/disk-steps.ts';
 import { blocksSuffix } from '../../wal/file-names.ts';
 import { hasLegacyWal, readWal, replay } from '../../wal/wal-replay.ts';
 import { WriteAheadLog } from '../../wal/write-ahead-log.ts';
@@ -125,8 +126,10 @@ function recoverLog(
   const mark = markFile.markOf(meta.incarnation);
   const log = new WriteAheadLog(options.path, meta.clusterId, meta.nodeId);
   const buffer = hasLegacyWal(database) ? new ObjectBuffer() : null;
-  const rows = readWal(database, log, meta, mark, options.bootId);
-  const { lastNumber, damagedCount } = replay(rows, meta.writtenNumber, buffer ?? { put() {} });
+  const rows = runBlocking(readWal(database, log, meta, mark, options.bootId));
+  const { lastNumber, damagedCount } = runBlocking(
+    replay(rows, meta.writtenNumber, buffer ?? { put() {} }),
+  );
   checkLastSession(options, meta, mark, { lastNumber, damagedCount });
   if (buffer === null) return { changes: [], writtenNumber: meta.writtenNumber };
   if (damagedCount > 0 && mark !== null && mark.commitNumber <= lastNumber) {
