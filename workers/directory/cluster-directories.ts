@@ -1,7 +1,7 @@
 /**
  * Manages the data directories of an open cluster, and replicates `cluster.json` to each of them.
  *
- * With a single directory, the file is written synchronously. With several, each directory is
+ * With a single directory, `cluster-file-writer.ts` writes it. With several, each directory is
  * written independently in the background, because the cluster must keep running when a disk is
  * missing or hangs (see `node-directory.ts`).
  *
@@ -18,9 +18,9 @@ import {
   type DirectoryInfo,
   findCluster,
   findSpare,
-  writeCluster,
   writeSpare,
 } from './cluster-file.ts';
+import { ClusterFileWriter } from './cluster-file-writer.ts';
 import { type FoundDirectory, MISSING, OF_OTHER_CLUSTER } from './cluster-search.ts';
 import { mountPointOf, shareDevice } from './devices.ts';
 import { directoryError, troubleError } from './directory-error.ts';
@@ -70,24 +70,25 @@ export class ClusterDirectories implements DirectoryContext {
   private readonly home: HeldDirectory;
   /** The cluster's directories. The array is empty while {@link home} is the only one. */
   private directories: readonly NodeDirectory[];
-  /**
-   * The revision of `cluster.json` that is saved in {@link home}, while that is the only directory.
-   */
-  private savedRevision: number;
+  /** The writer for {@link home}, while that is the only directory. */
+  private readonly writer: ClusterFileWriter;
 
   constructor({ cluster, home, folders, diverged }: HeldCluster, { sharing = 'no' }: LockOptions) {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.lost = promise;
     this.onLost = resolve;
     this.cluster = cluster;
-    this.savedRevision = cluster.revision;
+    this.writer = new ClusterFileWriter(home.path, cluster.revision);
     this.lockOptions = { sharing };
     this.home = home;
     this.diverged = new Set(diverged);
     this.directories = folders.map(
       (found, at) => new NodeDirectory(cluster.folders[at]!.id, this, found),
     );
-    void home.lost.then(resolve);
+    void home.lost.then(() => {
+      this.writer.cancel();
+      resolve();
+    });
   }
 
   get areSeveral(): boolean {
@@ -173,16 +174,23 @@ export class ClusterDirectories implements DirectoryContext {
    * @throws {RingletError} RINGLET_DATADIR, RINGLET_DISK_FULL; the next change retries the write
    */
   change(change: Partial<ClusterFile>): void {
+    this.apply(change);
+    if (!this.areSeveral) this.writer.write(this.cluster);
+  }
+
+  /** Works like {@link change}, but does not block the thread for any fsync. */
+  async changeInBackground(change: Partial<ClusterFile>): Promise<void> {
+    this.apply(change);
+    if (!this.areSeveral) await this.writer.writeInBackground(this.cluster);
+  }
+
+  private apply(change: Partial<ClusterFile>): void {
     const revision = this.cluster.revision + 1;
     this.cluster = { ...this.cluster, ...change, revision, savedMs: Math.floor(hostTime.wallMs) };
     if (this.areSeveral) {
       this.dropAbandoned();
       void this.saved();
-      return;
     }
-    writeCluster(this.home.path, this.cluster);
-    this.savedRevision = revision;
-    writeSpare(this.home.path, this.cluster);
   }
 
   /**
@@ -214,13 +222,14 @@ export class ClusterDirectories implements DirectoryContext {
    */
   async saved(without: string | null = null): Promise<void> {
     const awaited = this.directories.filter(({ entry }) => entry.disk !== without);
-    await Promise.all(awaited.map((directory) => directory.update()));
+    await Promise.all([this.writer.settled, ...awaited.map((directory) => directory.update())]);
   }
 
   /** True if the node's directory has saved this revision of `cluster.json`, or a later one. */
   hasRevision(nodeId: string, revision: number): boolean {
     return (
-      (directoryOfNode(this.directories, nodeId)?.savedRevision ?? this.savedRevision) >= revision
+      (directoryOfNode(this.directories, nodeId)?.savedRevision ?? this.writer.savedRevision) >=
+      revision
     );
   }
 
@@ -375,6 +384,7 @@ export class ClusterDirectories implements DirectoryContext {
   }
 
   close(): void {
+    this.writer.close();
     if (!this.areSeveral) this.home.close();
     for (const directory of this.directories) directory.close();
   }

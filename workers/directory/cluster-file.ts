@@ -18,7 +18,14 @@ import { createMembers, createRing, type Ring, type RingMember } from '../../lib
 import type { RedundancyState } from '../../lib/core/runtime/disk-redundancy.ts';
 import type { RecordedState } from '../../lib/core/store/opening.ts';
 import { randomBytes } from '../system/random.ts';
-import { createPrivateFile, publishFile } from '../system/sync-files.ts';
+import { renameFile } from '../system/rename-file.ts';
+import { createPrivateFile } from '../system/sync-files.ts';
+import {
+  type DiskSteps,
+  runBlocking,
+  syncDirectorySteps,
+  syncFileSteps,
+} from '../wal/disk-steps.ts';
 import { attempt, directoryError } from './directory-error.ts';
 import { CLUSTER_FILE, MARKS_DIRECTORY } from './directory-names.ts';
 import { listWithoutSystemEntries } from './system-entries.ts';
@@ -239,7 +246,27 @@ function foundingMembers(nodes: readonly NodeConfig[]): ClusterMembers {
 /** Replaces `cluster.json`, atomically and durably. @throws {RingletError} RINGLET_DATADIR */
 export function writeCluster(directory: string, cluster: ClusterFile): void {
   const file = path.join(directory, CLUSTER_FILE);
-  attempt(file, () => writeFileAtomically(file, textOfCluster(cluster)));
+  attempt(file, () => runBlocking(writeClusterSteps(directory, cluster)));
+}
+
+/**
+ * The procedure of {@link writeCluster}.
+ *
+ * @param isWanted Returns false if the file must no longer be replaced.
+ */
+export function* writeClusterSteps(
+  directory: string,
+  cluster: ClusterFile,
+  isWanted: () => boolean = () => true,
+): DiskSteps {
+  const file = path.join(directory, CLUSTER_FILE);
+  const unfinished = `${file}.new`;
+  fs.rmSync(unfinished, { force: true });
+  createPrivateFile(unfinished, textOfCluster(cluster));
+  yield* syncFileSteps(unfinished);
+  if (!isWanted()) return;
+  renameFile(unfinished, file);
+  yield* syncDirectorySteps(directory);
 }
 
 export function textOfCluster({ membership, ...cluster }: ClusterFile): string {
@@ -260,13 +287,6 @@ function hasMarks(directory: string): boolean {
 function namesIn(directory: string): string[] {
   const isDirectory = fs.statSync(directory, { throwIfNoEntry: false })?.isDirectory() === true;
   return isDirectory ? listWithoutSystemEntries(directory) : [];
-}
-
-function writeFileAtomically(file: string, text: string): void {
-  const unfinished = `${file}.new`;
-  fs.rmSync(unfinished, { force: true });
-  createPrivateFile(unfinished, text);
-  publishFile(unfinished, file);
 }
 
 function corruptError(file: string): Error {

@@ -55,7 +55,7 @@ export interface DataDirectory {
    *
    * @throws {RingletError} RINGLET_DATADIR
    */
-  saveMembers(members: ClusterMembers): void;
+  saveMembers(members: ClusterMembers): Promise<void>;
   /**
    * Prepares an empty directory to receive a backup of this cluster.
    *
@@ -132,7 +132,7 @@ function directoryOf(
     directories,
     progressTracker,
     filesOf: (nodeId) => storeFilesIn(directories.pathOf(nodeId), nodeId),
-    saveMembers: (present) => directories.change(present),
+    saveMembers: (present) => directories.changeInBackground(present),
     createBackupDirectory: (name) => createBackupDirectory(name, () => asCopy(directories.cluster)),
     removeFiles(nodeId) {
       checkNodeId(nodeId);
@@ -207,7 +207,7 @@ export function openMissingDirectory({ shape }: ShapeOptions): DataDirectory {
   const held = { cluster, home, folders: [], isNew: true };
   return {
     ...directoryOf(held, new ClusterDirectories(held, {}), true),
-    saveMembers: () => {},
+    saveMembers: async () => {},
     createBackupDirectory: () => {
       throw new RingletError(
         'RINGLET_DATADIR',

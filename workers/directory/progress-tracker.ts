@@ -45,13 +45,15 @@ export class ProgressTracker {
   /**
    * Saves the latest commits of these nodes in `cluster.json` if they have changed. On a full disk,
    * they are saved with the next change of that file.
+   *
+   * @param mayBlock If false, the change is durable only after `directories.saved()` resolves.
    */
-  update(nodes: readonly NodeProgress[]): void {
+  update(nodes: readonly NodeProgress[], mayBlock: boolean): void {
     const { started } = this.directories.cluster;
     const entries = new Map(started.map((entry) => [entry.id, entry]));
     for (const node of nodes) entries.set(node.id, this.nextEntry(node));
     if ([...entries.values()].some((entry, at) => entry !== started[at]))
-      this.save([...entries.values()]);
+      this.save([...entries.values()], mayBlock);
   }
 
   private nextEntry({ id, progress }: NodeProgress): ProgressEntry {
@@ -67,12 +69,16 @@ export class ProgressTracker {
 
   forget(nodeId: string): void {
     if (this.of(nodeId) === null) return;
-    this.save(this.directories.cluster.started.filter(({ id }) => id !== nodeId));
+    this.save(
+      this.directories.cluster.started.filter(({ id }) => id !== nodeId),
+      true,
+    );
   }
 
-  private save(started: readonly ProgressEntry[]): void {
+  private save(started: readonly ProgressEntry[], mayBlock: boolean): void {
     const { directories } = this;
     if (this.isTemporary) directories.cluster = { ...directories.cluster, started };
-    else directories.changeIfPossible({ started });
+    else if (mayBlock) directories.changeIfPossible({ started });
+    else directories.changeInBackground({ started }).catch(() => {});
   }
 }

@@ -101,8 +101,9 @@ export class HostRing {
     nodes.add(address, id, threadIndex);
     this.nextAddress = Math.max(this.nextAddress, address + 1);
     try {
-      this.save([member]);
+      await this.save([member]);
       await directory.directories.saved();
+      phase.checkNotClosed();
       onNode(address, threadIndex);
       await threads.notifyAll('assignNode', address, threadIndex);
       await supervisor.start(address);
@@ -135,7 +136,7 @@ export class HostRing {
     }
     nodes.remove(address);
     directory.directories.removeNode(node.id);
-    this.saveIfPossible();
+    void this.saveIfPossible();
     this.onChanged();
   }
 
@@ -164,7 +165,7 @@ export class HostRing {
     this.latest = learnState(before, state);
     const { ring, changes } = this.latest;
     const isLater = ring.epoch > before.ring.epoch;
-    if (isLater || changes.length > before.changes.length) this.saveIfPossible();
+    if (isLater || changes.length > before.changes.length) void this.saveIfPossible();
     if (isLater) this.options.onRing(ring);
     this.onChanged();
   }
@@ -201,15 +202,15 @@ export class HostRing {
     return { members, nextAddress, membership };
   }
 
-  private save(joining: readonly RingMember[] = []): void {
+  private save(joining: readonly RingMember[] = []): Promise<void> {
     const saved = this.savedMembers(joining);
     this.options.onMembers(saved.members);
-    this.options.directory.saveMembers(saved);
+    return this.options.directory.saveMembers(saved);
   }
 
-  private saveIfPossible(): void {
+  private async saveIfPossible(): Promise<void> {
     try {
-      this.save();
+      await this.save();
     } catch {
       // The write fails if the disk is full. That is safe, because the nodes' stores also have the
       // membership, and the next change rewrites the file.

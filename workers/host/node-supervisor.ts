@@ -162,7 +162,7 @@ export class NodeSupervisor {
     if (phase.current === 'open') {
       const isFirst = directory.progressTracker.of(node.id) === null;
       this.saveProgress([node]);
-      if (isFirst) await directory.directories.saved();
+      if (isFirst || !directory.directories.areSeveral) await directory.directories.saved();
       this.checkLife(node, life);
     }
     node.state = 'up';
@@ -193,10 +193,11 @@ export class NodeSupervisor {
    * @param nodes The nodes to record. The default is all nodes that are up.
    */
   saveProgress(nodes: readonly HostedNode[] = this.runningNodes): void {
-    const { config, directory } = this.options;
+    const { config, directory, phase } = this.options;
     if (config.durability === 'memory') return;
     directory.progressTracker.update(
       nodes.map(({ id, lastState }) => ({ id, progress: lastState!.progress })),
+      phase.current !== 'open',
     );
   }
 

@@ -418,7 +418,7 @@ function openSurvivor(t: ExecutionContext, files: SyncedFiles, name: string): Da
   return openDataDirectory(path.join(disk, name), options);
 }
 
-test('what a folder says of its cluster is on the disk at once', (t) => {
+test.serial('cluster.json is durable once it has been created or saved', async (t) => {
   const parent = temporaryFolder(t);
   const files = new SyncedFiles(t, parent);
   const directory = openDataDirectory(path.join(parent, 'data'), options);
@@ -426,7 +426,7 @@ test('what a folder says of its cluster is on the disk at once', (t) => {
   t.is(found.clusterId, directory.clusterId);
   found.close();
 
-  directory.saveMembers({ ...directory.found, nextAddress: 7 });
+  await directory.saveMembers({ ...directory.found, nextAddress: 7 });
   const changed = openSurvivor(t, files, 'data');
   t.is(changed.found.nextAddress, 7);
   changed.close();
@@ -468,4 +468,21 @@ test('a new mark is on the disk with its first sync', (t) => {
   mark.sync();
   mark.close();
   t.deepEqual([...files.namedImage().keys()], ['a.mark']);
+});
+
+test('a background write of cluster.json never replaces a later one', async (t) => {
+  const folder = temporaryFolder(t);
+  const first = openDataDirectory(folder, options);
+  const saved = first.saveMembers({ ...first.found, nextAddress: 7 });
+  // The write starts in a microtask, and then waits for its fsync.
+  await null;
+  first.close();
+  const second = openDataDirectory(folder, options);
+  t.is(second.found.nextAddress, 7);
+  second.directories.change({ nextAddress: 8 });
+  second.close();
+  await saved;
+  const third = openDataDirectory(folder, options);
+  t.is(third.found.nextAddress, 8);
+  third.close();
 });
