@@ -28,6 +28,7 @@ const featureFiles = filesOf([
   'cli/try',
   'threads/disks/running',
   'threads/files/store-crash',
+  'threads/nodes/background-start',
   'threads/nodes/life',
   'threads/nodes/network',
   'threads/nodes/own-thread',

@@ -20,12 +20,12 @@ import type { ClusterMembers } from '../directory/cluster-file.ts';
 import type { DataDirectory } from '../directory/data-directory.ts';
 import { storeFiles } from '../directory/directory-names.ts';
 import { copyClosedStore } from '../store/store-backup.ts';
+import { hostTime } from '../system/host-time.ts';
 import type { ThreadApi } from '../thread/node-thread.ts';
 import type { Control } from '../transport/control.ts';
 import type { BackupProgress } from '../transport/thread-messages.ts';
 import type { HostPhase } from './host-state.ts';
 import type { ThreadFleet } from './thread-fleet.ts';
-import { hostTime } from '../system/host-time.ts';
 
 /** The maximum number of attempts to pause all threads at the same time. */
 const CUT_ATTEMPTS = 10;

@@ -606,7 +606,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
           threadIndex,
           life,
           isUp: state === 'up',
-isStarting: state !== 'up' && startingLife === life,
+          isStarting: state !== 'up' && startingLife === life,
         })),
       controlOf: (threadIndex) => this.threads.get(threadIndex)?.control ?? null,
       callAll: (name, ...parameters) => this.callAll(name, ...parameters),

@@ -14,8 +14,15 @@ import { ifExists } from '../system/lost-files.ts';
 import { isUnsupportedSync } from '../system/sync-files.ts';
 import type { Disk, SyncCall } from './disk.ts';
 
-/** The time after which a background procedure returns to the event loop. */
-const SLICE_MS = 0.5;
+/**
+ * The bounds of the time after which a background procedure returns to the event loop. Within them, a
+ * slice takes half as long as the thread's other work before it, so that a busy thread still finishes.
+ */
+const SLICE_MS_MIN = 0.5;
+const SLICE_MS_MAX = 2;
+
+/** Each read of a file waits for a round of the event loop, so the reads are large. */
+const READ_BYTES = 16 * 1024 * 1024;
 
 /** An operation that waits for the disk. A driver calls one of its two methods. */
 export interface DiskOperation {
@@ -55,10 +62,11 @@ export async function runInBackground<Result>(
   disk: Disk,
   { onStep, signal }: BackgroundOptions = {},
 ): Promise<Result> {
-  let endMs = performance.now() + SLICE_MS;
+  let endMs = performance.now() + SLICE_MS_MIN;
   let step = steps.next();
   while (!step.done) {
-    if (step.value !== undefined || performance.now() >= endMs) {
+    const pausedMs = performance.now();
+    if (step.value !== undefined || pausedMs >= endMs) {
       try {
         await (step.value?.runInBackground(disk) ?? pause(signal));
       } catch (error) {
@@ -66,7 +74,9 @@ export async function runInBackground<Result>(
         continue;
       }
       onStep?.();
-      endMs = performance.now() + SLICE_MS;
+      const nowMs = performance.now();
+      const otherWorkMs = step.value === undefined ? nowMs - pausedMs : 0;
+      endMs = nowMs + Math.min(SLICE_MS_MAX, Math.max(SLICE_MS_MIN, otherWorkMs / 2));
     }
     step = steps.next();
   }
@@ -125,18 +135,33 @@ export function* truncateSteps(descriptor: number, size: number): DiskSteps {
 
 /** Reads a whole file. A missing file counts as empty. */
 export function* readFileSteps(file: string): DiskSteps<Buffer> {
-  let bytes = Buffer.alloc(0);
+  let bytes: Buffer = Buffer.alloc(0);
   try {
     yield {
       runBlocking: () => {
         bytes = fs.readFileSync(file);
       },
       runInBackground: async () => {
-        bytes = await fs.promises.readFile(file);
+        bytes = await readInBackground(file);
       },
     };
   } catch (error) {
     if (codeOf(error) !== 'ENOENT') throw error;
   }
   return bytes;
+}
+
+async function readInBackground(file: string): Promise<Buffer> {
+  const handle = await fs.promises.open(file, 'r');
+  try {
+    const bytes = Buffer.allocUnsafeSlow(fs.fstatSync(handle.fd).size);
+    for (let end = 0; end < bytes.length; ) {
+      const { bytesRead } = await handle.read(bytes, end, Math.min(READ_BYTES, bytes.length - end));
+      if (bytesRead === 0) return bytes.subarray(0, end);
+      end += bytesRead;
+    }
+    return bytes;
+  } finally {
+    await handle.close();
+  }
 }

@@ -49,7 +49,7 @@ export class ClusterNode<NodeStats> {
 
   /**
    * Stops the node immediately, like a crash. Uncommitted writes in its store are lost, and it
-   * sends no more messages.
+   * sends no more messages. The promise resolves when its files are closed.
    */
   async kill(): Promise<void> {
     await this.host.killNode(this.address);

@@ -9,8 +9,15 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { Prng } from '../../../lib/core/base/prng.ts';
 import type { Durability } from '../../../lib/core/config/durability.ts';
-import { type NodeStore, type NodeStoreOptions, openNodeStore, openStoreSteps } from '../../../workers/store/open-store.ts';
+import {
+  type NodeStore,
+  type NodeStoreOptions,
+  openNodeStore,
+  openStoreSteps,
+} from '../../../workers/store/open-store.ts';
 import { syncFile } from '../../../workers/system/sync-files.ts';
+import { Disk } from '../../../workers/wal/disk.ts';
+import { runInBackground } from '../../../workers/wal/disk-steps.ts';
 import { FsyncScheduler } from '../../../workers/wal/fsync-scheduler.ts';
 import {
   bytesOf,
@@ -22,8 +29,6 @@ import {
   untilDurable,
 } from './store-fixture.ts';
 import { type FolderImage, SyncedFiles, writeImage } from './synced-files.ts';
-import { runInBackground } from '../../../workers/wal/disk-steps.ts';
-import { Disk } from '../../../workers/wal/disk.ts';
 
 const p0 = partitionId(0);
 

@@ -399,7 +399,39 @@ export const storeMutants: readonly Mutant[] = [
         replace: 'this.isHeldForBackup || other.lastNumber > checkpointedNumber',
         by: 'this.isHeldForBackup',
       },
-      { file: backgroundWriter, replace: 'if (!this.isCheckpointed) this.checkpoint(0);', by: '' },
+      {
+        file: backgroundWriter,
+        replace: 'return this.checkpointedNumber === this.session.meta.writtenNumber;',
+        by: 'return true;',
+      },
+    ],
+    powerCuts: 'full',
+    seedCountMax: 10,
+  },
+  {
+    id: 'background-open-skips-fsyncs',
+    bug: 'a store that opens in the background does not fsync its files',
+    checkers: ['power-cut'],
+    changes: [
+      {
+        file: 'workers/wal/disk-steps.ts',
+        replace: 'disk.sync(descriptor, call, onEnd)',
+        by: 'onEnd(null)',
+      },
+    ],
+    powerCuts: 'full',
+    seedCountMax: 10,
+  },
+  {
+    id: 'background-close-skips-fsync',
+    bug: "a killed store deletes SQLite's WAL before the checkpointed pages are durable",
+    checkers: ['power-cut'],
+    changes: [
+      {
+        file: 'workers/store/checkpointer.ts',
+        replace: 'yield file;',
+        by: 'if (!this.isClosing) yield file;',
+      },
     ],
     powerCuts: 'full',
     seedCountMax: 10,

@@ -7,11 +7,11 @@ import Database from 'better-sqlite3';
 import { checkNodeLinks } from '../../../workers/directory/directory-names.ts';
 import { type NodeStore, openNodeStore } from '../../../workers/store/open-store.ts';
 import type { StoreDatabase } from '../../../workers/store/store-database.ts';
+import { Disk } from '../../../workers/wal/disk.ts';
+import { runInBackground } from '../../../workers/wal/disk-steps.ts';
 import { churn, createChurnFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
 import { storeOptions, temporaryFolder } from '../../helpers/store/store-fixture.ts';
 import { type FolderImage, SyncedFiles, writeImage } from '../../helpers/store/synced-files.ts';
-import { runInBackground } from '../../../workers/wal/disk-steps.ts';
-import { Disk } from '../../../workers/wal/disk.ts';
 
 const posixTest = test.serial.skipIf(process.platform === 'win32');
 
@@ -118,18 +118,25 @@ posixTest(
   },
 );
 
-posixTest('a power loss while a killed store closes in the background loses no commit', async (t) => {
-  for (let stepCount = 17; stepCount <= 20; stepCount++) {
-    const { file, files, store } = openWatched(t);
-    let left = stepCount;
-    for await (const _ of checkpointSteps(store)) if (--left === 0) break;
-    const images: FolderImage[] = [];
-    files.onBegin = () => images.push(files.image(), files.image((name) => name === 'a.db'));
-    await runInBackground(store.discardSteps(), new Disk());
-    t.false(fs.existsSync(`${file}-wal`) || fs.existsSync(`${file}-wal-pinned`));
-    for (const image of [...images, files.image()]) assertRecovers(t, image, store.commitNumber);
-  }
-});
+posixTest(
+  'a power loss while a killed store closes in the background loses no commit',
+  async (t) => {
+    for (let stepCount = 17; stepCount <= 20; stepCount++) {
+      const { file, files, store } = openWatched(t);
+      let left = stepCount;
+      for await (const _ of checkpointSteps(store)) if (--left === 0) break;
+      const images: FolderImage[] = [];
+      files.onBegin = () =>
+        images.push(
+          files.image(),
+          files.image((name) => name === 'a.db'),
+        );
+      await runInBackground(store.discardSteps(), new Disk());
+      t.false(fs.existsSync(`${file}-wal`) || fs.existsSync(`${file}-wal-pinned`));
+      for (const image of [...images, files.image()]) assertRecovers(t, image, store.commitNumber);
+    }
+  },
+);
 
 posixTest('a WAL that was pinned and empty when the process died is unpinned', (t) => {
   const { file, open } = createChurnFile(t);

@@ -8,6 +8,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
 import { runBlocking } from '../../../workers/wal/disk-steps.ts';
 import { logSuffixes } from '../../../workers/wal/file-names.ts';
+import { SALT, STEP_BYTES } from '../../../workers/wal/log-file.ts';
 import { WriteAheadLog } from '../../../workers/wal/write-ahead-log.ts';
 import { WriteBuffer } from '../../../workers/wal/write-buffer.ts';
 import { bytesOf, flipByte, keyOf, temporaryFolder } from '../../helpers/store/store-fixture.ts';
@@ -174,4 +175,18 @@ test('the log of another store is not read', (t) => {
   const { store, log } = createLog(t);
   append(log, 3);
   t.deepEqual([...runBlocking(new WriteAheadLog(store, 'cluster', 'b').read(0, all))], []);
+});
+
+test('a row after a corrupt one is found if its salt crosses the boundary of a search step', (t) => {
+  const { store, log } = createLog(t);
+  const [end] = append(log, 2);
+  const file = store + logSuffixes[0];
+  const bytes = fs.readFileSync(file);
+  for (let gap = STEP_BYTES - SALT; gap <= STEP_BYTES + SALT; gap++) {
+    fs.writeFileSync(
+      file,
+      Buffer.concat([bytes.subarray(0, end), Buffer.alloc(gap), bytes.subarray(end)]),
+    );
+    t.deepEqual(read(t, store), [1, 2]);
+  }
 });
