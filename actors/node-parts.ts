@@ -181,6 +181,7 @@ export class NodeParts {
     this.readRepair = new ReadRepair(replica);
     this.coordinator = new Coordinator({
       self,
+      store: options.store,
       pending: parts.pending,
       ring,
       replica,

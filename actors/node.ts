@@ -112,6 +112,10 @@ export class Node extends NodeParts implements Actor {
   // ----------------------------------------------------------------- dispatching incoming messages
 
   receive(context: Context, source: ActorAddress, message: Message): void {
+    // A delay report does not show that the peer is alive, because reports continue if its disk hangs.
+    if (message.kind === MessageKind.NodeDelay) {
+      return this.coordinator.delays.onReport(source, message.delayMs, context.nowMs);
+    }
     const isPeer = source !== context.self && !isClientAddress(source);
     // A MemberStatus message does not show that the peer is alive: the host sends it, although its
     // source address is the peer's.
@@ -133,6 +137,8 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.ClientScan:
         if (!this.isCoordinatorOf(context, source, message)) return;
         return this.coordinator.onClientScan(context, source, message);
+      case MessageKind.WithdrawRequest:
+        return this.coordinator.puts.onWithdrawRequest(context, source, message);
       case MessageKind.DirectPut:
         return this.directWrites.onDirectPut(context, source, message);
       case MessageKind.TracedRequest:

@@ -4,6 +4,8 @@
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { LoadEstimates, OwnLoad } from '../../lib/core/runtime/load.ts';
+import type { NodeDelays } from '../../lib/core/runtime/node-delays.ts';
+import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
 import type { Admission } from '../replica/admission.ts';
 import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { MemberProgress } from '../replica/member-progress.ts';
@@ -17,6 +19,7 @@ import type { ReadRepair } from './reads/read-repair.ts';
 export interface CoordinatorOptions {
   readonly self: ActorAddress;
   readonly ring: RingView;
+  readonly store: Pick<PartitionStore, 'commitNumber' | 'durableNumber' | 'hasUncommitted'>;
   readonly replica: Replica;
   readonly pending: PendingWrites;
   readonly metadata: PartitionMetadata;
@@ -81,6 +84,8 @@ export interface CoordinatorCounters {
 export interface RequestServices extends CoordinatorOptions {
   /** Estimates of the other nodes' load. */
   readonly load: LoadEstimates;
+  /** The delays that the other nodes have reported. */
+  readonly delays: NodeDelays;
   /**
    * This node's load, which it reports in its replies. It includes the clients that wait for a
    * response.

@@ -366,8 +366,9 @@ export class ScanCoordinator {
    * @returns `false` if all replica nodes that are up were already queried
    */
   private queryNext(context: Context, scan: ScanRequest): boolean {
-    const { load, needsOtherThread } = this.shared;
-    const candidates = unqueriedOwners(this.shared, scan.owners, scan.tally);
+    const { load, delays, needsOtherThread } = this.shared;
+    const unqueried = unqueriedOwners(this.shared, scan.owners, scan.tally);
+    const candidates = delays.withoutSlow(unqueried, context.nowMs);
     if (candidates.length === 0) return false;
     const node = load.choose(candidates, context.random, needsOtherThread);
     markSent(scan.tally, scan.owners.indexOf(node));

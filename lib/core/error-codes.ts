@@ -426,7 +426,10 @@ export const errorCodes = {
     definite: true,
     advice: 'Reduce the number of concurrent requests, and retry with backoff.',
   },
-  /** The node that was coordinating the request was killed, or its thread or process exited. */
+  /**
+   * The node that was coordinating the request was killed, or its thread or process exited, and the
+   * request could not safely continue on another node.
+   */
   RINGLET_NODE_STOPPED: {
     definite: 'reads',
     advice: 'Retry the request. If `definite` is false, read the key before you retry the write.',

@@ -107,7 +107,8 @@ export class ReadTargets {
    */
   queryOwner(context: Context, request: CoordinatedGet): boolean {
     const unqueried = unqueriedOwners(this.shared, request.owners, request.core.tally);
-    const candidates = this.preferSecondDisk(request, unqueried);
+    const eligible = this.preferSecondDisk(request, unqueried);
+    const candidates = this.shared.delays.withoutSlow(eligible, context.nowMs);
     if (candidates.length === 0) return false;
     const node = context.probe.buggify('coordinator: ask regardless of load')
       ? candidates[0]!

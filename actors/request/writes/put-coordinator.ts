@@ -40,6 +40,7 @@ import {
   replicaPut,
   requestStalled,
   statusOfWrite,
+  type WithdrawRequest,
 } from '../../../lib/core/protocol/messages.ts';
 import { rejectionOfPut } from '../../../lib/core/protocol/rejections.ts';
 import type { RingDisks } from '../../../lib/core/ring/disks.ts';
@@ -56,6 +57,7 @@ import type { RequestServices } from '../request-services.ts';
 import { addFallbackFor, type CoordinatedPut } from './coordinated-put.ts';
 import { adoptForwardedWrite } from './forwarded-write.ts';
 import { FullNodes } from './full-nodes.ts';
+import { HeldResponses } from './held-responses.ts';
 import {
   addAcknowledgement,
   createPutCore,
@@ -109,6 +111,7 @@ export class PutCoordinator {
   private readonly answered = new RequestList<CoordinatedPut>();
   private readonly latency = new LatencyQuantile(0.95, HANDOFF_MS_MIN / HANDOFF_FACTOR);
   private readonly fullNodes = new FullNodes();
+  private readonly held: HeldResponses;
   /** When the previous write began. */
   private lastMs = Number.NEGATIVE_INFINITY;
 
@@ -117,6 +120,7 @@ export class PutCoordinator {
     this.batches = new RequestBatches(shared, (requestId, respond, copies, { progress }) =>
       replicaPut({ requestId, progress, answer: respond, copies }),
     );
+    this.held = new HeldResponses(shared.store);
     this.targets = new PutTargets(shared, this.batches);
   }
 
@@ -196,7 +200,8 @@ export class PutCoordinator {
     // The write has to wait for a replica node on another disk anyway. That node counts toward W,
     // so one more of the other replicas can be delayed for batching.
     const { peers, ring } = this.shared;
-    const secondDiskOwner = mayDefer && ring.disks !== null ? this.secondDiskOwnerOf(owners) : null;
+    const secondDiskOwner =
+      mayDefer && ring.disks !== null ? this.secondDiskOwnerOf(context, owners) : null;
     let awaitedLeft = core.quorum.needed - (secondDiskOwner === null ? 1 : 2);
     for (let owner = 0; owner < owners.length; owner++) {
       const node = owners[owner]!;
@@ -210,7 +215,11 @@ export class PutCoordinator {
       }
       markSent(core.tally, owner);
       let respond: AckMode = !isOnOtherDisk && earlyLeft-- > 0 ? 'early' : 'synced';
-      if (mayDefer && node !== secondDiskOwner && !(this.isLocalAndUp(node) && awaitedLeft-- > 0))
+      if (
+        mayDefer &&
+        node !== secondDiskOwner &&
+        !(this.isPrompt(context, node, owners) && awaitedLeft-- > 0)
+      )
         respond = 'late';
       const copy = { partition, key, epoch, hintFor: null, record };
       this.batches.add(context, node, request, owner, respond, copy, record.length);
@@ -232,7 +241,7 @@ export class PutCoordinator {
     if (gapMs >= IDLE_GAP_MS || !this.shared.isDurable) return false;
     let nearCount = 1;
     for (const node of owners) {
-      if (node !== context.self && this.isLocalAndUp(node)) nearCount++;
+      if (node !== context.self && this.isPrompt(context, node, owners)) nearCount++;
     }
     const mayDefer = nearCount >= core.quorum.needed;
     context.probe.sometimes('coordinator: copies are late', mayDefer);
@@ -240,8 +249,17 @@ export class PutCoordinator {
   }
 
   /** True if the node runs on this thread and is healthy, so it should reply soon. */
-  private isLocalAndUp(node: ActorAddress): boolean {
-    return !this.shared.needsOtherThread(node) && this.shared.peers.healthOf(node) === 'up';
+  private isPrompt(
+    { nowMs }: Context,
+    node: ActorAddress,
+    owners: readonly ActorAddress[],
+  ): boolean {
+    const { needsOtherThread, peers, delays } = this.shared;
+    return (
+      !needsOtherThread(node) &&
+      peers.healthOf(node) === 'up' &&
+      !delays.isSlow(node, owners, nowMs)
+    );
   }
 
   /** True if the cluster uses several disks and the node is on a different disk than this node. */
@@ -254,12 +272,15 @@ export class PutCoordinator {
    * Returns the replica node on another disk that is likely to reply first, or `null` if all such
    * nodes are down.
    */
-  private secondDiskOwnerOf(owners: readonly ActorAddress[]): ActorAddress | null {
+  private secondDiskOwnerOf(
+    context: Context,
+    owners: readonly ActorAddress[],
+  ): ActorAddress | null {
     let secondDiskOwner: ActorAddress | null = null;
     for (let owner = 0; owner < owners.length; owner++) {
       const node = owners[owner]!;
       if (!this.isOnOtherDisk(node) || this.shared.peers.isDown(node)) continue;
-      if (this.isLocalAndUp(node)) return node;
+      if (this.isPrompt(context, node, owners)) return node;
       secondDiskOwner ??= node;
     }
     return secondDiskOwner;
@@ -381,6 +402,7 @@ export class PutCoordinator {
         load: ownLoad.report(context.nowMs),
       }),
     );
+    if (isStored) this.held.add(request);
     admission.onForeground(context.nowMs - request.startedMs, context.nowMs);
   }
 
@@ -459,6 +481,7 @@ export class PutCoordinator {
       startedMs: nowMs,
       deadlineMs: nowMs + message.timeoutMs,
       state: 'unanswered',
+      responseCommit: 0,
       handOffMs: nowMs + handOffMs,
       handOffDelayMs: handOffMs,
       hasUnresponsive: false,
@@ -535,11 +558,30 @@ export class PutCoordinator {
     request.handOffDelayMs *= 2;
     request.handOffMs = context.nowMs + request.handOffDelayMs;
     for (let owner = 0; owner < request.owners.length; owner++) {
-      if (isSafe(request.core, owner)) continue;
+      if (isSafe(request.core, owner) || this.expectsLateReply(context, request, owner)) continue;
       const isTaken = this.targets.handOff(context, request, owner);
       context.probe.sometimes('coordinator: a fallback stands in for a silent owner', isTaken);
     }
     if (request.state === 'unanswered') this.advance(context, request);
+  }
+
+  /**
+   * True if a write that has responded should keep waiting for a replica node with a slow disk. A hint
+   * would only add to that node's writes, and would disable direct reads until its handoff.
+   */
+  private expectsLateReply({ nowMs }: Context, request: CoordinatedPut, owner: number): boolean {
+    if (request.state !== 'answered' || nowMs - request.startedMs >= HANDOFF_MS_MAX) return false;
+    return this.shared.delays.of(request.owners[owner]!, nowMs) > 0;
+  }
+
+  /** Returns a write to its client if its response is waiting for this node's disk. */
+  onWithdrawRequest(context: Context, client: ActorAddress, { requestId }: WithdrawRequest): void {
+    const request = this.held.find(client, requestId);
+    context.probe.sometimes(
+      'coordinator: a withdrawn write awaits its fsync',
+      request !== undefined,
+    );
+    if (request !== undefined) this.returnToClient(context, request);
   }
 
   /**
@@ -548,9 +590,14 @@ export class PutCoordinator {
    * replicate it.
    */
   private reportIfStalled(context: Context, request: CoordinatedPut): void {
-    const { client, clientRequestId: requestId, core, dot, after } = request;
+    const { core } = request;
     if (request.isStalled || !isStalled(this.shared, context, request, core.tally)) return;
     request.isStalled = true;
+    this.returnToClient(context, request);
+  }
+
+  private returnToClient(context: Context, request: CoordinatedPut): void {
+    const { client, clientRequestId: requestId, dot, after } = request;
     const sent = this.targets.currentRecord(context, request);
     context.probe.sometimes('coordinator: a write is passed on', sent !== null);
     if (sent === null) return;

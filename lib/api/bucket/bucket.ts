@@ -255,7 +255,7 @@ export class Bucket<T> {
    * `set()` reads the key first, so R nodes must respond as well. It replaces every acknowledged
    * value that this read sees, which is all of them with `strict` and R + W > N. If two clients set
    * a key concurrently, the later write wins. Only if the clients disagree about which nodes are up
-   * can both values remain, as siblings until the next `set()`.
+   * or slow can both values remain, as siblings until the next `set()`.
    *
    * @throws {RingletError} The errors of {@link get}, which are definite, and those of {@link put}
    * except RINGLET_CONFLICT and RINGLET_TOO_MANY_SIBLINGS.

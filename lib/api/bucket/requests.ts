@@ -23,7 +23,7 @@ import { inspect } from '../../core/base/console.ts';
 import type { HostTime } from '../../core/base/time.ts';
 import { NO_EXPIRY, vectorOf } from '../../core/clock/version-set.ts';
 import { descends, EMPTY_VECTOR, type VersionVector } from '../../core/clock/version-vector.ts';
-import { RingletError, withCaller } from '../../core/errors.ts';
+import { isRingletError, RingletError, withCaller } from '../../core/errors.ts';
 import type { Client, ClientPutResult, ClientWrite, GetResult } from '../client/client.ts';
 import { type Session, type SessionKey, sessionContext } from '../client/session.ts';
 import type { WriteQueue } from '../client/write-queue.ts';
@@ -260,7 +260,31 @@ export class BucketRequests {
         resolve(new StoredPut(result, located));
       };
       const fail = (error: unknown) => resolve(rejected(error));
-      client.startPut(located.partition, located.recordKey, sent, settings, end, fail);
+      if (value === null && !sent.lastWriterWins)
+        this.sendTombstone(located, sent, settings, end, fail);
+      else client.startPut(located.partition, located.recordKey, sent, settings, end, fail);
+    });
+  }
+
+  /**
+   * Sends a tombstone, and repeats it if its coordinator stops. A duplicate is harmless, because it
+   * replaces only the versions in the same context. In last-writer-wins mode it would replace any value.
+   */
+  private sendTombstone(
+    located: Located,
+    tombstone: ClientWrite,
+    settings: Settings,
+    onDone: (result: ClientPutResult) => void,
+    onFailed: (error: unknown) => void,
+  ): void {
+    const { client, time } = this.environment;
+    const endMs = time.nowMs + settings.timeoutMs;
+    client.startPut(located.partition, located.recordKey, tombstone, settings, onDone, (error) => {
+      const timeoutMs = endMs - time.nowMs;
+      if (!isRingletError(error, 'RINGLET_NODE_STOPPED') || timeoutMs < 1) return onFailed(error);
+      // The first attempt may be stored, so a definite error must not replace its indefinite one.
+      const rest = { ...settings, timeoutMs, countsWaiting: true };
+      this.sendTombstone(located, tombstone, rest, onDone, () => onFailed(error));
     });
   }
 }

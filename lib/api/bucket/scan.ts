@@ -35,7 +35,7 @@ import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
 import type { Given } from '../../core/config/option-group.ts';
 import { type Replication, resolveReplication } from '../../core/config/replication.ts';
-import { checkAborted, isRingletError } from '../../core/errors.ts';
+import { checkAborted } from '../../core/errors.ts';
 import type { PageContent, PageRequest } from '../../core/protocol/messages.ts';
 import { partitionOf, type Ring } from '../../core/ring/ring.ts';
 import { isDeferred } from '../../core/store/deferred-records.ts';
@@ -402,17 +402,6 @@ export function countRequest(
   };
 }
 
-/** Retries a request if its coordinator stops, so that a long scan survives a node failure. */
-export async function retryIfStopped<Result>(begin: () => Promise<Result>): Promise<Result> {
-  for (;;) {
-    try {
-      return await begin();
-    } catch (error) {
-      if (!isRingletError(error, 'RINGLET_NODE_STOPPED')) throw error;
-    }
-  }
-}
-
 /** Fetches pages from all partitions concurrently, and merges them in key order. */
 class ScanReader {
   private readonly client: ScanEnvironment['client'];
@@ -493,7 +482,7 @@ class ScanReader {
 
   private async fill(cursor: Cursor, settings: RequestSettings): Promise<void> {
     const wanted = this.requestOf(cursor, []);
-    this.add(cursor, await retryIfStopped(() => this.client.scan(wanted, settings)));
+    this.add(cursor, await this.client.scan(wanted, settings));
   }
 
   private requestOf({ partition, from, to }: Cursor, listed: PageRequest['listed']): PageRequest {
@@ -543,7 +532,7 @@ class ScanReader {
     await fetchDeferred(this.client, batch, budget.first);
     const settings = budget.rest();
     await inParallel(batch.filter(isOmitted), batch.length, async (found) => {
-      found.record = await retryIfStopped(() => readListedRecord(this.client, found, settings));
+      found.record = await readListedRecord(this.client, found, settings);
     });
   }
 }

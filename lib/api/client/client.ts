@@ -162,6 +162,7 @@ export class Client {
    * failover to a new host ({@link moveTo}).
    */
   leaveHost(): void {
+    this.prepareToLeave();
     this.requests.requeueReads();
     for (const { address } of this.ring.members) this.onMemberStatus(address, 'returning');
   }
@@ -261,10 +262,11 @@ export class Client {
     if (!this.mayRecall(partition, settings) || settings.reader !== undefined) return null;
     if (this.direct!.isObserved || this.requests.tracer !== null) return null;
     const { n, r } = settings.replication;
-    const { lists, disks } = this.nodes;
-    const readers = lists.of(partition, n).slice(0, r);
-    if (disks !== null && !readers.some((node) => disks.areApart(readers[0]!, node))) return null;
+    const { lists, disks, delays } = this.nodes;
     const nowMs = this.options.link.nowMs();
+    const readers = delays.withoutSlow(lists.of(partition, n), nowMs).slice(0, r);
+    if (readers.length < r) return null;
+    if (disks !== null && !readers.some((node) => disks.areApart(readers[0]!, node))) return null;
     return readers.every((node) => this.nodes.isResponsive(node, nowMs)) ? readers : null;
   }
 
@@ -452,6 +454,10 @@ export class Client {
     }
     if (message.kind === MessageKind.MemberStatus) {
       this.onMemberStatus(message.member, message.status);
+      return;
+    }
+    if (message.kind === MessageKind.NodeDelay) {
+      this.nodes.delays.onReport(source, message.delayMs, this.options.link.nowMs());
       return;
     }
     if (message.kind === MessageKind.RingUpdate) {

@@ -99,7 +99,7 @@ interface SentBatch {
 export class DirectWrites {
   private readonly options: DirectWritesOptions;
   /** The nodes that must acknowledge the current round without delay. */
-  private readonly prompt = new PromptNodes();
+  private readonly prompt: PromptNodes;
   /** The writes that have not been sent yet, for each node that has any. */
   private readonly queued = new SmallMap<ActorAddress, DirectWrite[]>();
   /** The messages in flight by request ID, oldest first. */
@@ -123,6 +123,7 @@ export class DirectWrites {
 
   constructor(options: DirectWritesOptions) {
     this.options = options;
+    this.prompt = new PromptNodes(options.nodes.delays);
     this.lastId = options.firstId - 1;
   }
 

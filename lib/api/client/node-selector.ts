@@ -3,7 +3,8 @@
  * load.
  *
  * A node is **unresponsive** if it has not replied to a request for too long. It is **isolated** if
- * it reports that other nodes do not respond to it.
+ * it reports that other nodes do not respond to it. It is **slow** if it reports a much longer delay
+ * than the alternatives, and is then used after all other healthy nodes.
  *
  * Invariants:
  * 1. A node that is down is never selected.
@@ -25,6 +26,7 @@ import { RingDisks } from '../../core/ring/disks.ts';
 import { PreferenceLists } from '../../core/ring/preference-lists.ts';
 import type { Ring } from '../../core/ring/ring.ts';
 import { LoadEstimates } from '../../core/runtime/load.ts';
+import { NodeDelays } from '../../core/runtime/node-delays.ts';
 import type { ClientLink } from './client-link.ts';
 
 /** A node is considered unresponsive after a request has waited this long for a reply. */
@@ -34,6 +36,12 @@ export const WRITE_RETRY_MS = 60_000;
 
 /** A node that reported that it cannot reach a quorum is avoided for this long. */
 export const ISOLATED_MS = 1000;
+
+/**
+ * The delay from which a slow node loses the writes that prefer it. Changing their coordinator
+ * costs more than a short wait, because concurrent sets on two coordinators become siblings.
+ */
+export const SLOW_WRITER_MS = 100;
 
 interface NodeSelectorOptions {
   readonly ring: Ring;
@@ -50,6 +58,7 @@ export type NodeStatus = 'up' | 'down' | 'returning' | 'excused';
 
 export class NodeSelector {
   readonly load = new LoadEstimates();
+  readonly delays = new NodeDelays();
   readonly health = new NodeHealth();
   private readonly options: NodeSelectorOptions;
   private readonly isDown = new Uint8Array(NODE_COUNT_MAX);
@@ -99,7 +108,9 @@ export class NodeSelector {
     this.outageCount += isDown;
     this.isDown[member] = isDown;
     this.health.onMessage(member);
-    if (isDown === 1) this.load.reset(member);
+    if (isDown === 0) return;
+    this.load.reset(member);
+    this.delays.reset(member);
   }
 
   /**
@@ -155,9 +166,13 @@ export class NodeSelector {
     const retryMs = operation === 'get' ? READ_RETRY_MS : WRITE_RETRY_MS;
     const awake = this.responsiveOf(owners, avoided, nowMs, retryMs);
     const others = avoided.length === 0 ? awake : awake.filter((node) => !avoided.includes(node));
-    const candidates = others.length > 0 ? others : awake;
-    if (preferred === 'first') return candidates[0]!;
-    if (preferred !== null && candidates.includes(preferred)) return preferred;
+    const eligible = others.length > 0 ? others : awake;
+    if (preferred !== null) {
+      const writers = this.delays.withoutSlow(eligible, nowMs, SLOW_WRITER_MS);
+      if (preferred === 'first') return writers[0]!;
+      if (writers.includes(preferred)) return preferred;
+    }
+    const candidates = this.delays.withoutSlow(eligible, nowMs);
     this.owners = owners;
     this.needed = needed;
     return this.load.choose(candidates, this.options.random, this.needsOtherThread);
@@ -273,6 +288,20 @@ export class NodeHealth {
     // This request probes an unresponsive node. The node must stay marked as unresponsive, or all
     // other requests would go to it too.
     else if (nowMs - sinceMs >= READ_RETRY_MS) this.sinceMs[node] = nowMs - UNRESPONSIVE_MS;
+  }
+
+  /**
+   * Records that a request still awaits a node's reply, although the node may have answered others
+   * since it was sent. Returns the node's {@link silenceMs}.
+   */
+  onAwaited(node: ActorAddress, nowMs: number): number {
+    if (this.sinceMs[node] === NOT_SET) this.sinceMs[node] = nowMs;
+    return this.silenceMs(node, nowMs);
+  }
+
+  /** Returns how long a node has sent nothing although a reply was outstanding. */
+  silenceMs(node: ActorAddress, nowMs: number): number {
+    return Math.max(0, nowMs - this.sinceMs[node]!);
   }
 
   /** Marks a node as responsive. Call this for every message from it, and when it starts. */

@@ -4,6 +4,7 @@
  */
 import type { ActorAddress } from '../../core/base/address.ts';
 import type { RingDisks } from '../../core/ring/disks.ts';
+import type { NodeDelays } from '../../core/runtime/node-delays.ts';
 
 /** A node that has kept a write waiting is selected last for this long. */
 const SLOW_MS = 1000;
@@ -12,6 +13,11 @@ export class PromptNodes {
   private readonly selected: ActorAddress[] = [];
   /** For each node, the time until which it counts as slow. */
   private readonly slowUntilMs: number[] = [];
+  private readonly delays: NodeDelays;
+
+  constructor(delays: NodeDelays) {
+    this.delays = delays;
+  }
 
   get isEmpty(): boolean {
     return this.selected.length === 0;
@@ -58,7 +64,7 @@ export class PromptNodes {
         const node = owners[slot]!;
         if ((taken & (1 << slot)) !== 0) continue;
         if (needsOtherDisk && !disks!.areApart(first!, node)) continue;
-        const rank = this.rankOf(node, nowMs);
+        const rank = this.rankOf(node, owners, nowMs);
         if (rank >= bestRank) continue;
         best = slot;
         bestRank = rank;
@@ -76,7 +82,8 @@ export class PromptNodes {
    * Returns a node's rank, of which the lowest is the best. Slow nodes come last, and nodes that are
    * already selected come first. The address breaks ties, so that all writes prefer the same nodes.
    */
-  private rankOf(node: ActorAddress, nowMs: number): number {
+  private rankOf(node: ActorAddress, owners: readonly ActorAddress[], nowMs: number): number {
+    if (this.delays.isSlow(node, owners, nowMs)) return 2 ** 18 + this.delays.of(node, nowMs);
     const isSlow = nowMs < (this.slowUntilMs[node] ?? 0);
     return (isSlow ? 2 ** 17 : 0) + (this.has(node) ? 0 : 2 ** 16) + node;
   }

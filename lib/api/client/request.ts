@@ -88,8 +88,10 @@ export abstract class Request implements Linked<Request> {
    * awaited. The client's next periodic check of pending requests resends a rejected request.
    */
   rejection: Reply | null = null;
-  /** True if the request may be hedged: sent to a second node when the first is unresponsive. */
-  mayHedge: boolean;
+  /** True if the request was also sent to a second node, because the first kept it waiting. */
+  isHedged = false;
+  /** When the client last tried to withdraw the write from its current coordinator, if it has. */
+  withdrawnMs: number | null = null;
   /** The number of times that a node has redirected the request to another node. */
   redirectCount = 0;
   /** The nodes that reported that they cannot reach a quorum for this request. */
@@ -132,7 +134,11 @@ export abstract class Request implements Linked<Request> {
     this.bytes = bytes;
     this.reject = reject;
     this.countsWaiting = settings.countsWaiting ?? false;
-    this.mayHedge = operation === 'get' || operation === 'scan';
+  }
+
+  /** True if the request has the same effect however many coordinators execute it. */
+  get isIdempotent(): boolean {
+    return !isWriting(this.operation);
   }
 
   /** The API method to name in error messages. */
@@ -177,8 +183,8 @@ export abstract class Request implements Linked<Request> {
    */
   onMade(_: VersionedWrite): void {}
 
-  /** Called when the request is hedged, because its first coordinator is unresponsive. */
-  onHedged(): void {}
+  /** Called when the request is repeated although a coordinator may have executed it. */
+  onRepeated(): void {}
 
   /** Completes the request with the reply from {@link coordinator}. */
   abstract settle(reply: Reply): void;
@@ -282,7 +288,8 @@ abstract class ReadRequest extends Request {
     nowMs: number,
   ): ActorAddress | null {
     const { routingPartition, reader } = this;
-    if (reader !== null && nodes.isResponsive(reader, nowMs)) return reader;
+    if (reader !== null && !avoided.includes(reader) && nodes.isResponsive(reader, nowMs))
+      return reader;
     return nodes.coordinator('get', routingPartition, this.quorumsBy(nodes), null, avoided, nowMs);
   }
 
@@ -507,7 +514,6 @@ export class PutRequest extends Request implements ClientPut {
     this.isImport = isImport;
     this.expiresMs = expiresMs;
     this.preferred = write.preferred;
-    this.mayHedge = isSequenced;
     this.replication = replication;
     this.onDone = onDone;
   }
@@ -551,7 +557,11 @@ export class PutRequest extends Request implements ClientPut {
     this.mayHaveApplied = true;
   }
 
-  override onHedged(): void {
+  override get isIdempotent(): boolean {
+    return this.made !== null;
+  }
+
+  override onRepeated(): void {
     this.mayHaveApplied = true;
   }
 

@@ -9,10 +9,10 @@
  * 1. Every request finishes exactly once. A request in flight finishes no later than the first
  *    sweep after its deadline. A queued request fails when no node has responded to any request for
  *    {@link QUEUED_TIMEOUTS_MAX} times its timeout.
- * 2. A request fails immediately when the last coordinator that could still respond fails or stops.
- * 3. If a coordinator is unresponsive, a read is hedged: it is sent to a second node, once. A write
- *    is hedged only if it is idempotent. If a coordinator reports that it is isolated, the client
- *    tries another. The write then keeps its dot, so it is applied only once.
+ * 2. If a coordinator stops, is unresponsive or is slow, the request continues on another node where
+ *    that is safe (`failover.ts`). Otherwise, it fails as soon as no coordinator can still respond.
+ * 3. If a coordinator reports that it is isolated, the client tries another. The write then keeps its
+ *    dot, so it is applied only once.
  * 4. A node that rejects a request has not applied it, so the client resends it. If the node is no
  *    longer a replica node, the client retries until the deadline. If the node is overloaded, the
  *    client retries while that node responds to other requests, for at most
@@ -41,7 +41,8 @@ import { RequestList } from '../../core/runtime/request-list.ts';
 import { RequestTable } from '../../core/runtime/request-table.ts';
 import type { ClientLink, ClientTracer, EndListener, Reply } from './client-link.ts';
 import { DirectWrites, type DirectWritesOptions } from './direct-writes.ts';
-import type { NodeSelector } from './node-selector.ts';
+import { Failover } from './failover.ts';
+import { type NodeSelector, SLOW_WRITER_MS } from './node-selector.ts';
 import { type ClientRequest, isWriting, NO_NODES, NOT_SENT, type PutRequest } from './request.ts';
 import {
   BACKPRESSURE_ADVICE,
@@ -121,6 +122,7 @@ const DIRECTLY_STORED = clientPutReply({
 export class ClientRequests {
   private readonly options: ClientRequestsOptions;
   private readonly window: SendWindow;
+  private readonly failover: Failover;
   readonly directWrites: DirectWrites;
   /** All pending requests by ID. Each is also in exactly one of `sent`, `queued` and `awaiting`. */
   readonly table = new RequestTable<ClientRequest>(TABLE_SLOT_COUNT_MIN);
@@ -149,6 +151,13 @@ export class ClientRequests {
     this.lastId = options.firstId - 1;
     this.address = options.address;
     const { link, nodes, probe, isDurable, firstId } = options;
+    this.failover = new Failover({
+      nodes,
+      probe,
+      resend: (request, node, nowMs) => this.send(request, node, nowMs, request.deadlineMs),
+      send: (node, message) => link.send(this.address, node, message),
+      mayAwaitNodes: (request) => this.mayAwaitNodes(request),
+    });
     this.directWrites = new DirectWrites({
       link,
       nodes,
@@ -329,6 +338,7 @@ export class ClientRequests {
     request.lastSentMs = nowMs;
     request.deadlineMs = deadlineMs;
     request.rejection = null;
+    request.withdrawnMs = null;
     return true;
   }
 
@@ -406,13 +416,15 @@ export class ClientRequests {
   // ---------------------------------------------------------- Handling replies and rejections
 
   receive(source: ActorAddress, answer: Reply): void {
-    // Every reply shows that the node is responsive, and most also report its load.
+    // A reply shows that the node is responsive, unless its mailbox has returned a withdrawn write.
     const { nodes, link } = this.options;
-    nodes.health.onMessage(source);
+    const request = this.table.get(answer.requestId);
+    const isWithdrawn =
+      request !== null && request.withdrawnMs !== null && answer.status === 'moved';
+    if (!isWithdrawn) nodes.health.onMessage(source);
     if ('load' in answer) nodes.load.onReply(source, answer.load);
 
     // A late or duplicate reply belongs to a request that has already finished.
-    const request = this.table.get(answer.requestId);
     if (request === null) return;
     const mayBeShort = request.isLowered && request.settings.replication?.strict === true;
     const reply = mayBeShort && !isFailure(answer) ? request.recount(nodes, answer) : answer;
@@ -429,7 +441,7 @@ export class ClientRequests {
     const nowMs = link.nowMs();
     if (hasFailed) {
       if (request.isThrottled && this.handleRejection(request, source, reply, nowMs)) return;
-      if (leaveToEarlier(request)) return;
+      if (this.failover.onCoordinatorFailed(request, reply, nowMs)) return;
     }
 
     // The latency of each response adjusts the size of the send window.
@@ -493,7 +505,8 @@ export class ClientRequests {
     const { nodes, link } = this.options;
     const nowMs = link.nowMs();
     nodes.health.onMessage(source);
-    nodes.health.onIsolated(source, nowMs);
+    // A node with a slow disk returns writes although it can reach its peers.
+    if (nodes.delays.of(source, nowMs) < SLOW_WRITER_MS) nodes.health.onIsolated(source, nowMs);
     const request = this.table.get(requestId);
     if (request === null || request.coordinator !== source) return;
     if (request.settings.coordinatorId !== undefined) return;
@@ -596,7 +609,7 @@ export class ClientRequests {
       if (this.table.get(request.requestId) === null) continue;
       if (nowMs >= request.deadlineMs) this.endOverdue(request, nowMs);
       else if (request.isDirect) continue;
-      else if (request.rejection === null) this.hedge(request, nowMs);
+      else if (request.rejection === null) this.failover.check(request, nowMs);
       else if (againCount++ < this.window.size) this.resend(request, nowMs);
     }
     if (nowMs >= this.queuedDueMs) this.expireQueued(nowMs);
@@ -620,18 +633,6 @@ export class ClientRequests {
     );
   }
 
-  private hedge(request: ClientRequest, nowMs: number): void {
-    const { coordinator, mayHedge } = request;
-    const { nodes } = this.options;
-    if (!mayHedge || !nodes.health.isUnresponsive(coordinator, nowMs)) return;
-    request.mayHedge = false;
-    const other = this.choose(request, [coordinator], nowMs);
-    if (other === null || other === coordinator) return;
-    if (!this.send(request, other, nowMs, request.deadlineMs)) return;
-    request.earlier = [...request.earlier, coordinator];
-    request.onHedged();
-  }
-
   private expireQueued(nowMs: number): void {
     this.queuedDueMs = Number.POSITIVE_INFINITY;
     for (const request of [...this.awaiting.all(), ...this.queued.all()]) {
@@ -650,15 +651,18 @@ export class ClientRequests {
     }
   }
 
-  /** Fails the requests whose only remaining coordinator was the member that stopped. */
+  /** Moves the requests of a member that has stopped to other coordinators, or fails them. */
   onMemberDown(member: ActorAddress): void {
     for (const request of this.sent.all()) {
-      if (request.isDirect) continue;
+      // The application may have aborted this request from the callback of an earlier one.
+      if (request.isDirect || this.table.get(request.requestId) === null) continue;
+      request.isHedged = false;
       const { coordinator, rejection } = request;
       if (request.earlier.includes(member)) {
         request.earlier = request.earlier.filter((node) => node !== member);
       }
-      if (coordinator !== member || rejection !== null || leaveToEarlier(request)) continue;
+      if (coordinator !== member || rejection !== null) continue;
+      if (this.failover.onCoordinatorStopped(request, this.options.link.nowMs())) continue;
       this.fail(request, stoppedError(request, 'the coordinator node'));
     }
     this.directWrites.onMemberDown(member);
@@ -742,19 +746,6 @@ function isFailure(reply: Reply): boolean {
     return reply.status !== 'found' && reply.status !== 'missing';
   }
   return reply.kind === MessageKind.ClientPutReply && reply.status !== 'stored';
-}
-
-/**
- * Falls back to the previous coordinator after the latest one has failed or stopped.
- *
- * @returns `false` if no earlier coordinator can still respond
- */
-function leaveToEarlier(request: ClientRequest): boolean {
-  const node = request.earlier.at(-1);
-  if (node === undefined) return false;
-  request.earlier = request.earlier.slice(0, -1);
-  request.coordinator = node;
-  return true;
 }
 
 /**

@@ -7,7 +7,7 @@
 import { keyAfter, type PartitionId, type RecordKey } from '../../core/base/address.ts';
 import { inParallel } from '../../core/base/parallel.ts';
 import { expiryOfRecord, SiblingCursor } from '../../core/clock/sibling-cursor.ts';
-import { countRequest, partitionStarts, retryIfStopped } from '../bucket/scan.ts';
+import { countRequest, partitionStarts } from '../bucket/scan.ts';
 import type { RequestSettings } from '../client/client.ts';
 import { currentItem } from './item.ts';
 import type { ItemScan } from './item-reads.ts';
@@ -43,7 +43,7 @@ export async function countItems(
       { partition, from: cursor.from!, to: scan.to, countMax },
       time.wallMs,
     );
-    const { page, count } = await retryIfStopped(() => client.scan(wanted, settings));
+    const { page, count } = await client.scan(wanted, settings);
     total += count;
     const ambiguous: RecordKey[] = [];
     for (const [index, record] of page.records.entries()) {

@@ -450,6 +450,17 @@ export const requestStalled = message('coordinator', 'client', 'data', (from) =>
   made: from.read(optionalVersionedWrite),
 }));
 
+/**
+ * A client's request to give back a write that its coordinator keeps waiting. If the write is stuck in
+ * the mailbox, it is removed and rejected as `moved`. If only the coordinator's own fsync is missing,
+ * the reply is {@link RequestStalled}. Otherwise there is no reply.
+ */
+export type WithdrawRequest = MessageOf<typeof withdrawRequest>;
+export const withdrawRequest = message('client', 'coordinator', 'data', (from) => ({
+  kind: MessageKind.WithdrawRequest,
+  requestId: from.read(idOfRequest),
+}));
+
 // --------------------------------------------------------- wrappers for traced and routed requests
 
 const traceId: FieldType<number> = {

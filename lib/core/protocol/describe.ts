@@ -79,6 +79,10 @@ function contentOf(message: Message): string {
       const known = dot === null ? describeVector(context) : describeDot(dot);
       return `${idOf(requestId)} ${status} ${received}/${needed} ${known}`;
     }
+    case MessageKind.NodeDelay:
+      return `${message.delayMs} ms`;
+    case MessageKind.WithdrawRequest:
+      return idOf(message.requestId);
     case MessageKind.RequestStalled: {
       const { requestId, made: versioned } = message;
       return versioned === null

@@ -11,6 +11,7 @@ const heartbeats: ReadonlySet<MessageKind> = new Set([
   MessageKind.PingReply,
   MessageKind.Barrier,
   MessageKind.BarrierReply,
+  MessageKind.NodeDelay,
   MessageKind.SyncRoots,
   MessageKind.SyncRootsReply,
   MessageKind.GossipDigest,

@@ -53,6 +53,8 @@ export const MessageKind = {
   DirectPutReply: 48,
   Barrier: 49,
   BarrierReply: 50,
+  NodeDelay: 51,
+  WithdrawRequest: 52,
 } as const;
 export type MessageKind = (typeof MessageKind)[keyof typeof MessageKind];
 

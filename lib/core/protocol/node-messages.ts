@@ -25,6 +25,14 @@ export const memberStatus = message('host', 'node', 'control', (from) => ({
   status: from.read(memberState),
 }));
 
+/** A node's report to clients and peers that it currently keeps requests waiting. */
+export type NodeDelay = MessageOf<typeof nodeDelay>;
+export const nodeDelay = message('node', 'any', 'control', (from) => ({
+  kind: MessageKind.NodeDelay,
+  /** The expected wait in milliseconds, or 0 if the node has recovered. */
+  delayMs: from.read(varint),
+}));
+
 /** A health probe, which travels in the control lane. The reply is {@link PingReply}. */
 export type Ping = MessageOf<typeof ping>;
 export const ping = message('any', 'node', 'control', (from) => ({

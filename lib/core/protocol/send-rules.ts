@@ -9,7 +9,8 @@ import { type Message, MessageKind } from './messages.ts';
  * that a power loss could undo:
  *
  * - A replica write carries a dot that its sender could lose. This is safe because a store starts a
- *   new incarnation after a power loss (see `lib/core/store/opening.ts`).
+ *   new incarnation after a power loss (see `lib/core/store/opening.ts`). The same holds for a
+ *   stalled write, which its client passes to another coordinator.
  * - A tombstone GC check carries an epoch that its sender could lose, in which case nothing is
  *   removed in that epoch. Replica reads carry the epoch too, and must not arrive before the check.
  * - An early acknowledgment confirms only that a write is committed, not that it is durable.
@@ -20,6 +21,7 @@ export function maySendBeforeFsync(message: Message): boolean {
     (kind === MessageKind.ReplicaPutReply && message.answer === 'early') ||
     kind === MessageKind.CollectCheck ||
     kind === MessageKind.ReplicaPut ||
+    kind === MessageKind.RequestStalled ||
     kind === MessageKind.ReplicaGet ||
     kind === MessageKind.ReplicaScan
   );

@@ -16,9 +16,15 @@
  * 2. A message in the second lane overtakes one in the third only if it arrived at most
  *    {@link LEAD_MS_MAX} later.
  */
-import { type ActorAddress, isClientAddress } from '../base/address.ts';
+import { type ActorAddress, isClientAddress, type RequestId } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
-import { type Message, MessageKind, messageTraits } from '../protocol/messages.ts';
+import {
+  type ClientPut,
+  type Message,
+  MessageKind,
+  messageTraits,
+  requestIn,
+} from '../protocol/messages.ts';
 
 /**
  * The maximum time by which a read or reply may overtake other messages from nodes. It is longer
@@ -90,6 +96,27 @@ export class Lane {
     this.head = (head + 1) & (this.messages.length - 1);
     this.count--;
     return message;
+  }
+
+  /** Removes a client's write from the lane and returns it, or returns `null` if it is not there. */
+  removePut(client: ActorAddress, requestId: RequestId): ClientPut | null {
+    const { head, sources, messages, sizes, arrivals } = this;
+    const indexAt = (position: number) => (head + position) & (messages.length - 1);
+    for (let position = 0; position < this.count; position++) {
+      const index = indexAt(position);
+      const put = requestIn(messages[index]!);
+      if (put.kind !== MessageKind.ClientPut) continue;
+      if (put.requestId !== requestId || sources[index] !== client) continue;
+      // The write moves to the head, and the messages before it keep their order.
+      for (const column of [sources, messages, sizes, arrivals] as unknown[][]) {
+        const removed = column[index];
+        for (let to = position; to > 0; to--) column[indexAt(to)] = column[indexAt(to - 1)];
+        column[head] = removed;
+      }
+      this.shift();
+      return put;
+    }
+    return null;
   }
 
   private grow(): void {

@@ -13,6 +13,7 @@ import type { Prng } from '../base/prng.ts';
 import type { Message } from '../protocol/messages.ts';
 import type { Backlog, PartitionStore } from '../store/partition-store.ts';
 import type { Actor, Context, Probe, TimerId } from './actor.ts';
+import { DelayReporter } from './delay-reporter.ts';
 import { Mailbox, type MailboxLimits } from './mailbox.ts';
 import { Timers } from './timers.ts';
 
@@ -54,6 +55,7 @@ export class NodeCell implements Context {
   readonly probe: Probe;
   readonly mailbox: Mailbox;
   readonly timers = new Timers();
+  readonly delay: DelayReporter = new DelayReporter(this);
   turn = 0;
   nowMs = 0;
   wallMs = 0;

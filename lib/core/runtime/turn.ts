@@ -29,8 +29,13 @@ import { type ActorAddress, isClientAddress } from '../base/address.ts';
 import { assert } from '../base/assert.ts';
 import { isRingletError } from '../errors.ts';
 import { messageBytes } from '../protocol/frame.ts';
-import { type Message, requesterOf } from '../protocol/messages.ts';
-import { diskFullReplyOf, rejectionOf, withoutRecords } from '../protocol/rejections.ts';
+import { type Message, MessageKind, requesterOf } from '../protocol/messages.ts';
+import {
+  diskFullReplyOf,
+  rejectionOf,
+  rejectionOfPut,
+  withoutRecords,
+} from '../protocol/rejections.ts';
 import {
   isDeferrable,
   isForeground,
@@ -40,7 +45,7 @@ import {
 import type { PartitionStore } from '../store/partition-store.ts';
 import { BackgroundBudget } from './background-budget.ts';
 import type { NodeCell } from './node-cell.ts';
-import { handle, hasInput, timerDueMs } from './node-input.ts';
+import { handle, hasInput, takesRequests, timerDueMs } from './node-input.ts';
 
 /** The callbacks of the thread or simulator that runs the turns. */
 export interface TurnEnvironment {
@@ -186,6 +191,12 @@ export class TurnRunner {
     const cell = this.cells.get(target);
     if (cell === undefined) return false;
     if (this.environment.hasSlices && isForeground(message)) this.budget.requestMs = nowMs;
+    if (cell.state === 'running') cell.delay.onMessage(source, this.environment);
+    if (message.kind === MessageKind.WithdrawRequest && !takesRequests(cell)) {
+      const put = cell.mailbox.requests.removePut(source, message.requestId);
+      if (put !== null) this.environment.route(target, source, rejectionOfPut(put, 'moved'));
+      return true;
+    }
     if (isOfRead(message)) {
       cell.hasRead = true;
       if (isClientAddress(source)) this.recordRead(nowMs);
@@ -266,6 +277,7 @@ export class TurnRunner {
       // The outbox may have messages ready to send if the node was paused when its fsync completed.
       if (cell.outboxMessages.length > 0) this.flush(cell);
       if (cell.fsyncDueMs <= nowMs) requestFsync(cell);
+      cell.delay.update(nowMs, this.environment);
     }
     const isBatching = this.isBatching(nowMs);
 
@@ -435,5 +447,6 @@ function fsyncDelayOf({ outboxTargets }: NodeCell): number {
 
 function requestFsync(cell: NodeCell): void {
   cell.fsyncDueMs = Number.POSITIVE_INFINITY;
+  cell.delay.onFsyncRequested();
   cell.store.requestSync();
 }

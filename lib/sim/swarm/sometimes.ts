@@ -28,6 +28,8 @@ export const requiredSometimes: readonly string[] = [
   'client: a direct write predates a GC round',
   'client: a read asks no node',
   'client: a replica misses a direct write',
+  'client: a request outlives its coordinator',
+  'client: a write is withdrawn from its coordinator',
   'collector: a member goes down',
   'collector: a member has another record',
   'collector: a member is not clear',

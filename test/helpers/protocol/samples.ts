@@ -280,6 +280,8 @@ export const samples = {
     epoch: 4,
     isBehind: false,
   }),
+  NodeDelay: messages.nodeDelay({ delayMs: 200 }),
+  WithdrawRequest: messages.withdrawRequest({ requestId }),
   RequestStalled: messages.requestStalled({ requestId, made: null }),
   RoutedRequest: messages.routedRequest({ client: clientAddress(0), request: clientPut }),
   TracedRequest: messages.tracedRequest({ traceId: 7, request: clientPut }),

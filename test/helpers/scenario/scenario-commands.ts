@@ -48,8 +48,8 @@ export function executeCommand(scenario: Scenario, line: string): void {
 
 const quorumOptions = ['n', 'r', 'w', 'pr', 'pw', 'dw', 'strict', 'timeout'];
 const quorumUsage = '[n=] [r=] [w=] [pr=] [pw=] [dw=] [strict=true] [timeout=TIME]';
-const requestOptions = [...quorumOptions, 'as', 'context', 'coordinator', 'session'];
-const requestUsage = `[context=NAME] [as=NAME] [coordinator=NODE] [session=NAME] ${quorumUsage}`;
+const requestOptions = [...quorumOptions, 'as', 'context', 'coordinator', 'only', 'session'];
+const requestUsage = `[context=NAME] [as=NAME] [coordinator=NODE] [only=NODE] [session=NAME] ${quorumUsage}`;
 
 const requestCommands: Readonly<Record<string, Command>> = {
   put: {
@@ -155,6 +155,7 @@ function requestWords(scenario: Scenario, options: Options): RequestWords {
     context,
     as,
     session,
+    coordinatorId: options.only,
     coordinator: coordinator === undefined ? undefined : scenario.node(coordinator),
     timeoutMs: timeout === undefined ? undefined : parseMs(timeout),
     ttlMs: ttl === undefined ? undefined : parseMs(ttl),

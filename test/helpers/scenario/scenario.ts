@@ -55,6 +55,8 @@ export interface RequestWords {
   /** The name under which the response's context is saved. */
   readonly as?: string | undefined;
   readonly coordinator?: ActorAddress | undefined;
+  /** The node that must coordinate the request. `coordinator` is only a preference. */
+  readonly coordinatorId?: string | undefined;
   /** The name of the session that the request belongs to. */
   readonly session?: string | undefined;
   readonly timeoutMs?: number | undefined;
@@ -313,7 +315,7 @@ export class Scenario {
 
   private request(
     title: string,
-    { replication, timeoutMs }: RequestWords,
+    { replication, timeoutMs, coordinatorId }: RequestWords,
     required: VersionVector,
     start: (settings: RequestSettings, onEnd: (how: string) => void) => void,
   ): () => void {
@@ -324,6 +326,7 @@ export class Scenario {
       timeoutMs: timeoutMs ?? config.requestTimeoutMs,
       signal: null,
       required,
+      coordinatorId,
     };
     let hasEnded = false;
     this.pendingCount++;

@@ -281,4 +281,53 @@ export const requestMutants: readonly Mutant[] = [
     isRunTwice: true,
     seedCountMax: 10,
   },
+
+  // ------------------------------------------------------------------------------- failover
+  {
+    id: 'unversioned-write-is-repeated',
+    bug: 'a bucket write without a dot is sent to a second coordinator',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/client/request.ts',
+        replace: 'return this.made !== null;',
+        by: 'return true;',
+      },
+    ],
+    test: {
+      file: 'test/unit/client/failover.test.ts',
+      title: 'a put that its coordinator has started is not repeated',
+    },
+    seedCountMax: 0,
+  },
+  {
+    id: 'withdrawn-write-stays-queued',
+    bug: 'a resumed node applies a write that its client has withdrawn',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/core/runtime/mailbox.ts',
+        replace: 'this.shift();\n      return put;',
+        by: 'return put;',
+      },
+    ],
+    test: {
+      file: 'test/unit/client/failover.test.ts',
+      title: 'a resumed node does not apply the writes that were withdrawn',
+    },
+    seedCountMax: 0,
+  },
+  {
+    id: 'repeated-delete-is-definite',
+    bug: 'a delete that may be stored reports the definite error of its retry',
+    checkers: ['test'],
+    changes: [
+      { file: 'lib/api/bucket/requests.ts', replace: '() => onFailed(error));', by: 'onFailed);' },
+    ],
+    test: {
+      file: 'test/unit/client/failover.test.ts',
+      title: 'a delete that cannot be repeated fails with an indefinite error',
+    },
+    seedCountMax: 0,
+  },
 ];

@@ -198,6 +198,8 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       load: depth,
     })
     .map(messages.clientPutReply),
+  NodeDelay: fc.record({ delayMs: fc.nat() }).map(messages.nodeDelay),
+  WithdrawRequest: fc.record({ requestId }).map(messages.withdrawRequest),
   RequestStalled: fc.record({ requestId, made: versioned }).map(messages.requestStalled),
   ReplicaGet: fc
     .record({

@@ -96,15 +96,12 @@ async function diesUnderLoad(
 
   const [putOutcomes, getOutcomes] = await within(Promise.all([puts, gets]), () => events.all);
   t.true(putOutcomes.includes('RINGLET_NODE_STOPPED indefinite'));
-  t.true(getOutcomes.includes('RINGLET_NODE_STOPPED definite'));
+  t.deepEqual([...new Set(getOutcomes)], ['ok']);
   for (const outcome of putOutcomes) {
     t.regex(
       outcome,
       /^(ok|RINGLET_(NODE_STOPPED|QUORUM_UNMET) indefinite|RINGLET_UNAVAILABLE definite)$/,
     );
-  }
-  for (const outcome of getOutcomes) {
-    t.regex(outcome, /^(ok|RINGLET_(NODE_STOPPED|QUORUM_UNMET|UNAVAILABLE) definite)$/);
   }
 
   await events.members('up', nodesOf(1));

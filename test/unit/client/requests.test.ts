@@ -652,7 +652,9 @@ test('the failure of the last coordinator does not end what an earlier one still
     while (fixture.sent.length > 0) fixture.answer(status);
     t.is(fixture.ends.size, 0, status);
     fixture.client.onMemberStatus(first.target, 'down');
-    t.is(fixture.ends.get(1), 'RINGLET_NODE_STOPPED indefinite', status);
+    // The write has its dot, so it continues on another node.
+    fixture.answer('stored');
+    t.is(fixture.ends.get(1), 'stored', status);
   }
 });
 

@@ -113,6 +113,8 @@ const lines: [Message, string][] = [
     samples.RoutedRequest,
     'RoutedRequest for client0: ClientPut #17 p5 carts/k17 "milk" after [] n=3 w=2 100 ms',
   ],
+  [samples.NodeDelay, 'NodeDelay 200 ms'],
+  [samples.WithdrawRequest, 'WithdrawRequest #17'],
   [samples.RequestStalled, 'RequestStalled #17'],
   [samples.BackgroundTimeout, 'BackgroundTimeout scrub'],
   [

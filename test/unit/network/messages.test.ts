@@ -58,6 +58,7 @@ test('what keeps a node alive travels in the control lane, what clients cause in
       'RecallEpochsReply',
       'GossipDigest',
       'GossipState',
+      'NodeDelay',
     ],
   );
 });

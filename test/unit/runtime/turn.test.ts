@@ -442,7 +442,7 @@ test('background work that throws stops its node', (t) => {
 const replyTo = ({ requestId }: Ping): Message => ({ ...samples.PingReply, requestId });
 
 /** True if the turn's messages have left. */
-const isSent = (rig: Rig) => rig.sent.length > 0;
+const isSent = (rig: Rig) => rig.sent.some(({ message }) => message.kind !== MessageKind.NodeDelay);
 
 /**
  * A node that stores a record for each ping and answers it. The test decides when its syncs end.
