@@ -132,8 +132,8 @@ export interface Limits {
    */
   readonly threadHeapBytesMax: number;
   /**
-   * The maximum number of records that a node's store writes in the background after each batch of
-   * messages. A higher value increases request latency.
+   * The number of records in one step of an idle node's background writes. The scrub reads four times
+   * as many. While requests arrive, the steps are sized by time instead.
    *
    * @default 64
    */

@@ -284,7 +284,7 @@ test('a paused node does nothing, and goes on where it was', (t) => {
   t.deepEqual(cluster.run(0), ['k stored']);
 });
 
-test('a node that is paused, crashes or fails while its sync is under way keeps nobody waiting', (t) => {
+test('a node that pauses, crashes or fails during its fsync does not block its thread', (t) => {
   for (const stop of ['pause', 'crash', 'fail'] as const) {
     const cluster = rig({ nodes: 2, replication: { n: 1 }, syncMs: 30 });
     const { world } = cluster;
@@ -299,12 +299,12 @@ test('a node that is paused, crashes or fails while its sync is under way keeps 
     if (stop === 'fail') world.disk(a).failCommit(0, 'sync-error');
     cluster.put(keyOn(a), 'v', { w: 1 });
     world.runUntil(0);
-    cluster.get(keyOn(b), { r: 1 });
+    cluster.put(keyOn(b), 'v', { w: 1 });
     world.runUntil(0);
-    t.deepEqual(cluster.outcomes, [], 'the thread waits for the sync');
+    t.is(world.cell(b).mailbox.requests.count, 1, 'the write waits for the next batch');
     if (stop === 'pause') world.pause(a);
     if (stop === 'crash') world.crash(a);
-    t.true(cluster.run(900).includes(`${keyOn(b)} missing`), stop);
+    t.true(cluster.run(900).includes(`${keyOn(b)} stored`), stop);
   }
 });
 
