@@ -9,6 +9,7 @@ import fs from 'node:fs';
 import { renameFile } from '../system/rename-file.ts';
 import { syncFile } from '../system/sync-files.ts';
 import { pinnedWalSuffix } from '../wal/file-names.ts';
+import { hasOtherSchema } from './sqlite-wal.ts';
 
 /** Returns `false` if the link cannot be created, for example because the file system has none. */
 export function pinWal(storePath: string): boolean {
@@ -34,7 +35,9 @@ export function needsPinnedWal(storePath: string): boolean {
   if (pinned === undefined || file === undefined || (wal?.size ?? 0) > 0) return false;
   // Deleting the WAL's own name has set the link's ctime. If the SQLite file was modified later,
   // another program has changed or replaced it, and the old pages would corrupt it.
-  return file.mtimeMs <= pinned.ctimeMs;
+  if (file.mtimeMs > pinned.ctimeMs) return false;
+  // Copying the directory resets those times, but VACUUM and its like also change the schema.
+  return !hasOtherSchema(storePath, storePath + pinnedWalSuffix);
 }
 
 /** Restores or removes the link of an interrupted checkpoint. Call this before SQLite opens the file. */

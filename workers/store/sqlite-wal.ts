@@ -73,6 +73,22 @@ export function readSqliteWalId(storePath: string): SqliteWalId | null {
   return head === null ? null : idIn(head);
 }
 
+/** The offset in a database's first page of the counter that each change of the schema increments. */
+const SCHEMA_COOKIE = 40;
+
+/** Returns true if a WAL has the first page, with another schema version than the closed file has. */
+export function hasOtherSchema(storePath: string, walPath: string): boolean {
+  const cookie = readFrom(walPath, (read) => {
+    const size = WAL_FRAME_HEAD_BYTES + (read(8, 4)?.readUInt32BE() ?? 0);
+    for (let at = HEAD_BYTES; ; at += size) {
+      const start = read(at, WAL_FRAME_HEAD_BYTES + SCHEMA_COOKIE + 4);
+      if (start === null) return null;
+      if (start.readUInt32BE() === 1) return start.subarray(-4);
+    }
+  });
+  return cookie !== null && readPart(storePath, SCHEMA_COOKIE, 4)?.equals(cookie) === false;
+}
+
 function idIn(head: Buffer): SqliteWalId {
   const number = head.readUInt32BE(12);
   // SQLite increments both the restart counter and the first half of the salt whenever it restarts

@@ -85,6 +85,8 @@ posixTest('a pinned WAL is ignored after another program has rebuilt the file', 
   while (fs.statSync(file).mtimeMs <= fs.statSync(`${file}-wal-pinned`).ctimeMs) {
     new Database(file).exec('CREATE TABLE IF NOT EXISTS own (x); VACUUM').close();
   }
+  // Like a copy of the directory, this makes the link look newer than the file.
+  fs.chmodSync(`${file}-wal-pinned`, 0o600);
   const reopened = open();
   t.true(isChurned(reopened));
   t.deepEqual(databaseOf(reopened).connection.prepare('SELECT * FROM own').all(), []);
