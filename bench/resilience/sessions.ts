@@ -6,6 +6,7 @@ import { hash } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
 import { ask, closeChildren, startChild } from '../harness/children.ts';
+import { cacheFiles } from '../harness/page-cache.ts';
 import type { SessionSetup, Step } from './phases.ts';
 
 export type Session = <Result>(step: Step) => Promise<Result>;
@@ -30,7 +31,10 @@ export async function withSession<Result>(
   work: (session: Session) => Promise<Result>,
 ): Promise<Result> {
   fs.rmSync(setup.dataDir, { recursive: true, force: true });
-  if (loaded !== null) copyDurably(loaded, setup.dataDir);
+  if (loaded !== null) {
+    copyDurably(loaded, setup.dataDir);
+    await cacheFiles(setup.dataDir);
+  }
   const child = await startChild(new URL('session-process.ts', import.meta.url), setup, {});
   const result = await work((kind) => ask(child, { kind }));
   await closeChildren([child]);

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cluster } from '../../lib/index.ts';
 import { generateLoad } from '../cost/load.ts';
+import { cacheFiles } from '../harness/page-cache.ts';
 import { importPackage } from '../macro/package.ts';
 import { type Figures, measureDuring, type OnLatency, untilIdle } from '../scale/measure.ts';
 import { IN_FLIGHT, Workload } from '../scale/workload.ts';
@@ -21,7 +22,7 @@ export interface Subject {
   during(event: () => Promise<unknown>, onLatency?: OnLatency): Promise<Figures>;
   /** Waits for a duration that `--scale` shortens. */
   wait(ms: number): Promise<void>;
-  /** Waits until background work has ended. */
+  /** Waits until background work has ended, and loads the stores into the page cache. */
   settle(): Promise<void>;
 }
 
@@ -39,7 +40,7 @@ export async function openSubject(setup: SessionSetup): Promise<Subject> {
     const value = found instanceof Uint8Array ? found : found?.siblings[0];
     assert.equal(value?.length, valueBytes, `A read of ${key} did not return its value.`);
   };
-  const settle = () => untilIdle(workload.scaled(500));
+  const settle = () => untilIdle(workload.scaled(500)).then(() => cacheFiles(dataDir));
   return {
     setup,
     cluster,

@@ -1,9 +1,8 @@
 /** The phases of the scale benchmark on one map of a cluster. Every read verifies its result. */
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
-import { promisify } from 'node:util';
+import { cacheFiles } from '../harness/page-cache.ts';
 import { importPackage } from '../macro/package.ts';
 import { type Figures, measure, measureDuring, measureLoop, untilIdle } from './measure.ts';
 import {
@@ -15,16 +14,6 @@ import {
   type SideSetup,
   Workload,
 } from './workload.ts';
-
-/**
- * Loads the stores into the operating system's page cache, so that no side pays for having been idle
- * longer. Another process reads them, because closing a file here would release SQLite's lock.
- */
-async function cacheFiles(dataDir: string): Promise<void> {
-  const files = fs.readdirSync(dataDir).filter((name) => /\.db(-blocks)?$/.test(name));
-  const script = 'for (const file of process.argv.slice(1)) fs.createReadStream(file).resume()';
-  await promisify(execFile)(process.execPath, ['-e', script, ...files], { cwd: dataDir });
-}
 
 export async function openRingletSide(setup: SideSetup): Promise<Side> {
   const { checkout, dataDir, records, valueBytes, options } = setup;
