@@ -40,6 +40,12 @@ const BLOCK_BYTES_MAX = 1024 * 1024;
  */
 const WASTE_BLOCKS = 16;
 
+/**
+ * A buffer that keeps growing with new keys takes blocks of this many times the usual size. V8 runs a
+ * major garbage collection after every few megabytes of small blocks, but only one for a large block.
+ */
+const LARGE_BLOCK_FACTOR = 48;
+
 /** The number of index entries that each put examines while old memory blocks are being emptied. */
 const MOVE_COUNT = 2;
 
@@ -185,7 +191,8 @@ export class WriteBuffer implements Layer {
     table[entry + RECORD_START] = recordStart;
     table[entry + RECORD_LENGTH] = record.length;
 
-    const isWasteful = this.blockBytes > 2 * this.bytes + WASTE_BLOCKS * this.blockBytesMax;
+    const usedBytes = this.blockBytes - (this.block.length - this.rowEnd);
+    const isWasteful = usedBytes > 2 * this.bytes + WASTE_BLOCKS * this.blockBytesMax;
     if (isWasteful || this.emptiedEnd > 0) this.emptyBlocks();
   }
 
@@ -296,7 +303,9 @@ export class WriteBuffer implements Layer {
   private beginBlock(needed: number): void {
     const row = this.block.subarray(this.rowStart, this.rowEnd);
     const size = this.rowEnd - this.rowStart;
-    this.block = this.addBlock(2 * (size + needed));
+    const isGrowing = this.bytes >= 8 * this.blockBytesMax && this.bytes > 0.75 * this.blockBytes;
+    const largeBytes = isGrowing ? LARGE_BLOCK_FACTOR * this.blockBytesMax : 0;
+    this.block = this.addBlock(Math.max(largeBytes, 2 * (size + needed)));
     this.blockNumber = this.blocks.length - 1;
     this.block.set(row);
     this.rowStart = 0;
