@@ -14,6 +14,9 @@ import type { NodeCell } from './node-cell.ts';
 /** Optional work is charged this many times its duration, because it also competes for the disk. */
 const OPTIONAL_WEIGHT = 16;
 
+/** Overdue flushes hold back the other work for at most this long, so that it still finishes. */
+const OVERDUE_MS_MAX = 10;
+
 /** The operations of the turn runner that slices use. */
 export interface SliceRunner {
   readonly budget: BackgroundBudget;
@@ -27,6 +30,7 @@ export class BackgroundSlices {
   private readonly runner: SliceRunner;
   private readonly now: () => number;
   private sliceCount = 0;
+  private lastDueMs = 0;
 
   /** @param now Reads the clock of the turns, which must advance while work runs. */
   constructor(runner: SliceRunner, now: () => number) {
@@ -49,22 +53,26 @@ export class BackgroundSlices {
     const { runner } = this;
     const { budget } = runner;
     const startMs = this.now();
-    const isStarved = budget.isStarved(startMs);
-    if (startMs < this.dueMs || (!isStarved && runner.hasWork(startMs))) return;
+    const isSaturated = runner.hasWork(startMs);
+    if (startMs < this.dueMs || (isSaturated && !budget.isStarved(startMs))) return;
     const cells = [...runner.all()].sort((a, b) => a.sliceNumber - b.sliceNumber);
     const overdue = cells.filter(({ backlog }) => backlog === 'overdue');
-    for (const cell of isStarved ? overdue : overdue.slice(0, 1)) this.maintain(cell);
-    // Overdue flushes are not charged, so the other work continues under a sustained write load.
-    if (overdue.length > 0) budget.charge(startMs, this.now(), 0);
-    if (startMs < budget.readyMs) return;
-
-    const otherMs = this.now();
     const due = cells.find(({ backlog, hasStep }) => backlog === 'due' || hasStep);
-    const cell = due ?? cells.find(({ backlog }) => backlog === 'optional');
-    if (cell === undefined) return;
-    if (cell.backlog === 'due' || due === undefined) this.maintain(cell);
-    if (cell.hasStep) this.runSteps(cell, wallMs);
-    budget.charge(otherMs, this.now(), due === undefined ? OPTIONAL_WEIGHT : 1);
+    if (due !== undefined && (overdue.length === 0 || startMs - this.lastDueMs >= OVERDUE_MS_MAX)) {
+      this.lastDueMs = startMs;
+      this.runDue(due, wallMs);
+    } else if (overdue.length > 0) {
+      for (const cell of isSaturated ? overdue : overdue.slice(0, 1)) this.maintain(cell);
+    } else this.maintain(cells.find(({ backlog }) => backlog === 'optional')!);
+    const isOptional = due === undefined && overdue.length === 0;
+    budget.charge(startMs, this.now(), isOptional ? OPTIONAL_WEIGHT : 1);
+  }
+
+  /** Gives a slice to a node or its store. The store gets most, because the node's steps fill it. */
+  private runDue(cell: NodeCell, wallMs: number): void {
+    const isStoreNext = cell.backlog === 'due' && (!cell.hasStep || ++cell.contestCount % 4 !== 0);
+    if (isStoreNext) this.maintain(cell);
+    else this.runSteps(cell, wallMs);
   }
 
   private maintain(cell: NodeCell): void {

@@ -70,6 +70,8 @@ export class NodeCell implements Context {
   sliceScale = 1;
   /** The thread's count of background slices when this node last had one. */
   sliceNumber = 0;
+  /** The number of slices that both the node and its store have wanted. */
+  contestCount = 0;
   /**
    * True if the store has background work left, so that it also gets a time slice in the next turn.
    */
