@@ -127,6 +127,8 @@ const REPLY_TIMEOUT_MS = 2000;
 const BACKOFF_MS_MAX = 8000;
 /** While no hint is deliverable, the tick interval is multiplied by this factor. */
 const IDLE_FACTOR = 10;
+/** The interval between batches of hints while requests compete for the thread. */
+const CONTENDED_TICK_MS = 15;
 /** No further hints are sent while this many bytes are in flight. */
 const IN_FLIGHT_BYTES_MAX = 4 * 1024 * 1024;
 /** The maximum number of hints that one scan step reads. */
@@ -230,7 +232,8 @@ export class HintedHandoff {
     this.expireDeliveries(context);
     this.scan(context);
     this.reportDropped(context);
-    if (!this.isIdle) return handoffMs;
+    const isSending = context.isContended && this.activeCount > 0;
+    if (!this.isIdle) return isSending ? Math.min(CONTENDED_TICK_MS, handoffMs) : handoffMs;
     const isEmpty = this.hints.count === 0 && this.deliveries.size === 0;
     return isEmpty ? Number.POSITIVE_INFINITY : handoffMs * IDLE_FACTOR;
   }
@@ -380,6 +383,8 @@ export class HintedHandoff {
     if (delivery?.target !== source) return;
     this.forget(message.requestId, delivery);
     this.finish(context, delivery, message);
+    // While requests compete for the thread, only the ticks send hints, within the thread's budget.
+    if (context.isContended) return;
     // The scan resumes only when at most half of the allowed hints are in flight, so that one turn
     // sends several hints.
     if (this.activeCount <= this.options.limits.handoffCountMax / 2) this.scan(context);
