@@ -83,10 +83,10 @@ interface BackupCut {
   readonly members: ClusterMembers;
 }
 
-/** A function that makes control calls to one thread about the nodes that run on it. */
 /** The interval at which a backup checks whether the nodes have finished starting. */
 const START_POLL_MS = 10;
 
+/** A function that makes control calls to one thread about the nodes that run on it. */
 type ThreadCall = (control: Control<ThreadApi>, nodes: readonly BackupNode[]) => Promise<void>;
 
 export interface BackupHost {

@@ -13,7 +13,7 @@ import { type ItemWriter, writeMany } from './many-writes.ts';
 import type { MapEnvironment } from './map-environment.ts';
 import { Sequencer, type SequencerEnvironment } from './sequencer.ts';
 import { hostServices } from './services.ts';
-import { type Resume, run, runInBackground, type Steps } from './steps.ts';
+import { resumeIn, run, runInBackground, type Steps } from './steps.ts';
 import { ItemWatches } from './watch/item-watches.ts';
 
 interface AccessEnvironment
@@ -22,13 +22,6 @@ interface AccessEnvironment
   readonly client: SequencerEnvironment['client'] & Pick<Client, 'get' | 'scan'>;
   readonly limits: Limits;
   readonly time: HostTime;
-  /** The async context that identifies the trace of the running code. */
-  readonly traceScope?: Scope<unknown>;
-}
-
-interface Scope<Store> {
-  getStore(): Store | undefined;
-  run<Result>(store: Store, work: () => Result): Result;
 }
 
 const EPHEMERAL_DELETE_TIMEOUT_MS = 5000;
@@ -103,14 +96,4 @@ export function openItems(environment: AccessEnvironment): OwnItems {
       return sequencer.close() ? promised(sequencer.recordCleanShutdown()).catch(() => {}) : null;
     },
   };
-}
-
-/**
- * Returns a function that resumes a change in its caller's trace context. Without this function, a
- * change that had to wait would inherit the context of the code that woke it. That could be another
- * caller's change of the same key.
- */
-function resumeIn(scope: Scope<unknown>): Resume {
-  const store = scope.getStore();
-  return (work) => (scope.getStore() === store ? work() : scope.run(store, work));
 }

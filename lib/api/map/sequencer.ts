@@ -62,7 +62,7 @@ import { LinearizableReads } from './linearizable-reads.ts';
 import { majorityOf } from './quorum.ts';
 import { Recovery } from './recovery.ts';
 import { SequenceNumbers } from './sequence-numbers.ts';
-import { all, awaited, type Steps, wait } from './steps.ts';
+import { all, awaited, type Scope, type Steps, wait } from './steps.ts';
 import { UnfinishedChanges } from './unfinished-changes.ts';
 import { ChangeFeed, type WrittenItem } from './watch/change-feed.ts';
 
@@ -80,6 +80,8 @@ export interface SequencerEnvironment {
   readonly ring: Ring;
   readonly replication: Replication;
   readonly limits: Pick<Limits, 'clientHeldBytesMax' | 'keyBytesMax' | 'watchBytesMax'>;
+  /** The async context that identifies the trace of the running code. */
+  readonly traceScope?: Scope<unknown>;
   /** Lets the simulator count the writes that store several changes. */
   readonly onCombinedWrite?: (itemCount: number) => void;
 }
@@ -200,6 +202,7 @@ export class Sequencer {
       current: (location, settings) => this.current(location, settings),
       nextSequenceNumber,
       watchBytesMax: limits.watchBytesMax,
+      traceScope: environment.traceScope,
       onCombinedWrite: environment.onCombinedWrite,
     });
     this.recovery = new Recovery({

@@ -36,6 +36,21 @@ export function sleep(time: StepTiming, durationMs: number, isIdle = false): Ste
 /** Resumes a coroutine in the async context in which it was started. */
 export type Resume = (work: () => void) => void;
 
+export interface Scope<Store> {
+  getStore(): Store | undefined;
+  run<Result>(store: Store, work: () => Result): Result;
+}
+
+/**
+ * Returns a function that resumes a change in its caller's trace context. Without this function, a
+ * change that had to wait would inherit the context of the code that woke it. That could be another
+ * caller's change of the same key.
+ */
+export function resumeIn(scope: Scope<unknown>): Resume {
+  const store = scope.getStore();
+  return (work) => (scope.getStore() === store ? work() : scope.run(store, work));
+}
+
 /**
  * Runs a coroutine, and calls exactly one of the callbacks once.
  *

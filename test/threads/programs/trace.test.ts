@@ -1,4 +1,5 @@
 /** Traces and events of a cluster on threads, also in the form that OpenTelemetry takes. */
+import { AsyncResource } from 'node:async_hooks';
 import { inspect } from 'node:util';
 import {
   AggregationTemporality,
@@ -175,6 +176,21 @@ test('all requests of a change are in the trace of its caller, and in no other',
   t.deepEqual(requestsOf(await tracing), ['put map counts/k']);
   await Promise.all(others);
   t.is(await counts.get('k'), 24);
+});
+
+test('a combined write belongs only to the trace of its own changes', async (t) => {
+  await using cluster = await Cluster.open({ nodes: 3, threads: 1, durability: 'memory' });
+  const counts = cluster.map<number>('counts');
+  const add = () => counts.update('k', (count = 0) => count + 1);
+  const untraced = AsyncResource.bind(add);
+  const countWrites = async (calls: readonly (typeof add)[]) => {
+    const { spans } = await cluster.trace(() => Promise.all(calls.map((call) => call())));
+    return spans.filter(({ parent, type }) => parent === null && type === 'put').length;
+  };
+  await add();
+  t.is(await countWrites([add, untraced, untraced]), 1);
+  t.is(await countWrites([untraced, untraced, add, untraced]), 1);
+  t.is(await countWrites([untraced, add, add, add]), 1);
 });
 
 test('a cluster that closes ends the wait of a trace for a node that is down', async (t) => {

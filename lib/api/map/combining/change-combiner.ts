@@ -7,7 +7,7 @@
  */
 import { Alarm } from '../../../core/base/alarm.ts';
 import type { Caller } from '../../../core/base/key-queue.ts';
-import { run, type Steps, wait } from '../steps.ts';
+import { type Resume, resumeIn, run, type Scope, type Steps, wait } from '../steps.ts';
 import { ChangeBatch, type ChangeBatchOptions } from './change-batch.ts';
 import { COMBINED_BYTES_MAX } from './combined-write.ts';
 import { type ChangeRequest, WaitingChange } from './waiting-change.ts';
@@ -16,13 +16,17 @@ const CHANGE_COUNT_MAX = 2048;
 /** A batch locks no more items than the largest transaction. */
 const KEY_COUNT_MAX = 256;
 
+interface CombinerOptions extends ChangeBatchOptions {
+  readonly traceScope: Scope<unknown> | undefined;
+}
+
 export class ChangeCombiner {
-  private readonly options: ChangeBatchOptions;
+  private readonly options: CombinerOptions;
   /** The members of each running batch. The lock queue no longer enforces their deadlines. */
   private readonly running = new Set<readonly WaitingChange[]>();
   private readonly alarm: Alarm;
 
-  constructor(options: ChangeBatchOptions) {
+  constructor(options: CombinerOptions) {
     this.options = options;
     this.alarm = new Alarm(options.time, () => {
       for (const members of this.running) this.rejectAbandoned(members);
@@ -37,11 +41,13 @@ export class ChangeCombiner {
    */
   lockOrApply(request: ChangeRequest): Steps<readonly number[] | null> {
     return wait((onDone, onFailed) => {
-      const change = new WaitingChange(request, onDone, onFailed);
+      const { traceScope } = this.options;
+      const resume: Resume = traceScope ? resumeIn(traceScope) : (work) => work();
+      const change = new WaitingChange(request, traceScope?.getStore(), onDone, onFailed);
       const begin = () => {
         const members = this.membersFrom(change);
         if (members.length === 1) onDone(null);
-        else this.start(members, members.length === CHANGE_COUNT_MAX);
+        else resume(() => this.start(members, resume));
       };
       this.options.queue.acquire(request.keys, change, begin, onFailed);
     });
@@ -55,6 +61,8 @@ export class ChangeCombiner {
     this.options.queue.absorb(first.request.keys, (caller: Caller, keyCount: number) => {
       if (!(caller instanceof WaitingChange) || !isCombinable(caller.request)) return false;
       if (!haveSameRoute(first.request, caller.request)) return false;
+      // A trace records all requests of its own changes, and no others.
+      if (caller.trace !== first.trace) return false;
       if (members.length === CHANGE_COUNT_MAX || keyCount > KEY_COUNT_MAX) return false;
       if (bytes + caller.bytes > COMBINED_BYTES_MAX) return false;
       bytes += caller.bytes;
@@ -64,7 +72,7 @@ export class ChangeCombiner {
     return members;
   }
 
-  private start(members: readonly WaitingChange[], isFull: boolean): void {
+  private start(members: readonly WaitingChange[], resume: Resume): void {
     const signals = new Set<AbortSignal>();
     for (const { signal } of members) if (signal !== null) signals.add(signal);
     const onAbort = () => this.rejectAbandoned(members);
@@ -75,10 +83,12 @@ export class ChangeCombiner {
       this.running.delete(members);
       for (const signal of signals) signal.removeEventListener('abort', onAbort);
     };
-    run(new ChangeBatch(this.options, members, isFull).apply(), end, (error) => {
+    const fail = (error: unknown) => {
       // A batch passes all expected errors to its members, so this one is a bug.
       throw error;
-    });
+    };
+    const isFull = members.length === CHANGE_COUNT_MAX;
+    run(new ChangeBatch(this.options, members, isFull).apply(), end, fail, resume);
   }
 
   /** Fails the members that are aborted or late, and sets the alarm for the others. */

@@ -35,6 +35,8 @@ export class WaitingChange implements Caller {
   readonly signal: AbortSignal | null;
   readonly bytes: number;
   readonly skipsQueue: boolean;
+  /** The trace that records the change's requests, if any. */
+  readonly trace: unknown;
   endMs: number;
   /** True once the change's writes are part of a combined write, which cannot omit them again. */
   mayBeStored = false;
@@ -44,11 +46,13 @@ export class WaitingChange implements Caller {
 
   constructor(
     request: ChangeRequest,
+    trace: unknown,
     onDone: WaitingChange['onDone'],
     onFailed: WaitingChange['onFailed'],
   ) {
     const { action, settings } = request;
     this.request = request;
+    this.trace = trace;
     this.operation = settings.caller;
     this.signal = settings.signal;
     this.bytes = typeof action === 'function' ? 0 : (action.value?.length ?? 0);
@@ -70,7 +74,7 @@ export class WaitingChange implements Caller {
     this.onFailed(error);
   }
 
-  /** Fails the change with its own copy of the error of a write that `writer` was named in. */
+  /** Fails the change with a copy of a combined write's error, which names the operation `writer`. */
   rejectShared(error: unknown, writer: string): void {
     if (!isRingletError(error)) {
       this.reject(error);
