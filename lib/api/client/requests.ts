@@ -663,7 +663,12 @@ export class ClientRequests {
       }
       if (coordinator !== member || rejection !== null) continue;
       if (this.failover.onCoordinatorStopped(request, this.options.link.nowMs())) continue;
-      this.fail(request, stoppedError(request, 'the coordinator node'));
+      const lacksQuorum =
+        request.operation === 'scan' && request.settings.coordinatorId === undefined;
+      this.fail(
+        request,
+        lacksQuorum ? this.unavailable(request) : stoppedError(request, 'the coordinator node'),
+      );
     }
     this.directWrites.onMemberDown(member);
     this.sendQueued();
