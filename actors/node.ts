@@ -178,9 +178,9 @@ export class Node extends NodeParts implements Actor {
       case MessageKind.PingReply:
         return this.monitor.onPingReply(context, source, message);
       case MessageKind.Barrier:
-        return this.losses.onBarrier(context, source, message);
+        return this.steps.add(context, () => this.losses.onBarrier(context, source, message));
       case MessageKind.BarrierReply:
-        return this.losses.onBarrierReply(context, source, message);
+        return this.steps.add(context, () => this.losses.onBarrierReply(context, source, message));
       case MessageKind.RecallEpochs:
         return this.rejoinCheck.onRecallEpochs(context, source, message);
       case MessageKind.RecallEpochsReply:
