@@ -326,9 +326,8 @@ test('a read repair whose coordinator dies loses nothing, and the next read comp
     return !hasDied;
   });
   t.deepEqual(found, []);
-  const types = ['failed', 'read'];
   // One that has the write and one that lacks it. The node that wrote last is busier than both.
-  const possible = types.flatMap((type) => [b, c].map((node) => `${type} at ${node}`));
+  const possible = [b, c].map((node) => `read at ${node}`);
   t.deepEqual([...seen].sort(), possible);
 });
 

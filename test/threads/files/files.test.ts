@@ -50,7 +50,10 @@ test.serial(
     for (const tasks of [['b'], ['on', 'd'], ['a', 'c']]) {
       for (const task of tasks) await processes.run(task, 100);
       const threads = await openThreads(t, settings);
-      hintCount += await hintCountOf(threads);
+      // Handoff starts immediately, so some hints may already have been delivered.
+      for (const { counters } of (await threads.cluster.stats()).flatMap(({ nodes }) => nodes)) {
+        hintCount += counters.hintCount + counters.handoffDeliveredCount;
+      }
       const report = await untilConverged(threads.cluster);
       t.true(isConverged(report), JSON.stringify(report));
       const bucket = threads.cluster.bucket('b', { codec: string });

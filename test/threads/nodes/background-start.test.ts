@@ -3,10 +3,11 @@ import fs from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { Cluster } from '../../../lib/index.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 import { openFilesIn, refersTo } from '../../helpers/store/open-files.ts';
 import { flipByte, temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
-const posixTest = test.serial.skipIf(process.platform === 'win32');
+const posixTest = needing('a POSIX file system', process.platform !== 'win32', test.serial);
 
 /** The nodes run on this thread, so that the tests can intercept their fsyncs. */
 const options = { nodes: 3, partitions: 8, threads: 0, requestTimeoutMs: 30_000 } as const;

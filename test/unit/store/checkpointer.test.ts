@@ -9,11 +9,12 @@ import { type NodeStore, openNodeStore } from '../../../workers/store/open-store
 import type { StoreDatabase } from '../../../workers/store/store-database.ts';
 import { Disk } from '../../../workers/wal/disk.ts';
 import { runInBackground } from '../../../workers/wal/disk-steps.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
 import { churn, createChurnFile, isChurned, ROUND_COMMITS } from '../../helpers/store/churn.ts';
 import { storeOptions, temporaryFolder } from '../../helpers/store/store-fixture.ts';
 import { type FolderImage, SyncedFiles, writeImage } from '../../helpers/store/synced-files.ts';
 
-const posixTest = test.serial.skipIf(process.platform === 'win32');
+const posixTest = needing('a POSIX file system', process.platform !== 'win32', test.serial);
 
 const databaseOf = (store: NodeStore) => (store as unknown as { database: StoreDatabase }).database;
 

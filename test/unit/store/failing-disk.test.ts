@@ -300,7 +300,11 @@ for (const [title, disappear] of Object.entries(disappearances)) {
 
 for (const suffix of ['', '-wal']) {
   const title = `a failed background fsync of a.db${suffix} fails the store, and loses nothing`;
-  test.serial.skipIf(process.platform === 'win32')(title, async (t) => {
+  needing(
+    'a POSIX file system',
+    process.platform !== 'win32',
+    test.serial,
+  )(title, async (t) => {
     const { file, open } = createFile(t, {
       limits: { bufferCountMax: 1000, bufferBytesMax: 2 ** 24 },
     });
