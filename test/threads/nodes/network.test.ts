@@ -171,7 +171,10 @@ test('a change that comes while a thread starts reaches it [slow]', async (t) =>
   const puts = keysOf('key', 30).map((key) =>
     outcomeAtDeadline(SHORT_MS, (short) => bucket.put(key, key, short)),
   );
-  for (const outcome of await Promise.all(puts)) t.regex(outcome, INDEFINITE);
+  // A coordinator that already considers its peers down rejects the write instead.
+  for (const outcome of await Promise.all(puts)) {
+    t.true(INDEFINITE.test(outcome) || outcome === 'RINGLET_UNAVAILABLE definite', outcome);
+  }
 });
 
 test('a wrong fault is refused before any of it takes effect', async (t) => {
