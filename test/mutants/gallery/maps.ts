@@ -50,6 +50,12 @@ const contended = {
   durationMs: 2_000,
 };
 
+/** Random runs rarely leave a write on exactly one replica when its process dies. */
+const inDoubtRead = {
+  file: 'test/sim/map-in-doubt-writes.test.ts',
+  title: 'get: an in-doubt write of a crashed process is visible from the first read on, or never',
+};
+
 export const mapMutants: readonly Mutant[] = [
   {
     id: 'combined-write-is-acknowledged-early',
@@ -288,7 +294,7 @@ export const mapMutants: readonly Mutant[] = [
   {
     id: 'dead-process-writes-later',
     bug: 'an in-doubt write of a crashed process appears after the next process has read the item',
-    checkers: ['I20', 'I19'],
+    checkers: ['test'],
     changes: [
       {
         file: recovery,
@@ -297,13 +303,13 @@ export const mapMutants: readonly Mutant[] = [
         by: '',
       },
     ],
-    plan: slow,
-    seedCountMax: 100,
+    test: inDoubtRead,
+    seedCountMax: 0,
   },
   {
     id: 'silent-node-has-a-write',
     bug: 'a node that is unreachable during recovery later brings back an in-doubt write that no other node had',
-    checkers: ['I20'],
+    checkers: ['test'],
     changes: [
       {
         file: inDoubtWrites,
@@ -311,7 +317,7 @@ export const mapMutants: readonly Mutant[] = [
         by: 'const isNewest = true;',
       },
     ],
-    plan: slow,
-    seedCountMax: 400,
+    test: inDoubtRead,
+    seedCountMax: 0,
   },
 ];

@@ -74,7 +74,7 @@ export const quorumMutants: readonly Mutant[] = [
   {
     id: 'reply-counts-twice',
     bug: 'a reply that the network duplicates counts twice toward the quorum',
-    checkers: ['I8', 'I7', 'I1', 'I19'],
+    checkers: ['I8', 'I7', 'I1', 'I19', 'I22'],
     changes: [
       {
         file: quorum,
@@ -118,7 +118,7 @@ export const quorumMutants: readonly Mutant[] = [
   {
     id: 'refusal-counts-as-copy',
     bug: 'a replica node that rejects a write counts toward the write quorum',
-    checkers: ['I8', 'I7', 'I1', 'I17', 'I19', 'I23'],
+    checkers: ['I8', 'I7', 'I1', 'I17', 'I19', 'I23', 'I22'],
     changes: [
       {
         file: putCoordinator,
