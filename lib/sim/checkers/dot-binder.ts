@@ -119,7 +119,7 @@ export class DotBinder {
 
 /** Returns the writes that the node stored for the key before this put. */
 function writesBefore(put: CommittedPut, write: Write): Write[] {
-  const { previous } = put;
+  const previous = put.original ?? put.previous;
   return writesIn(previous instanceof Uint8Array ? heldBy(put, previous) : null, write);
 }
 

@@ -34,6 +34,8 @@ export interface CommittedPut {
   readonly record: Uint8Array | null;
   /** The previous record, which is kept so that the write can be undone. */
   readonly previous: StoredRecord;
+  /** The intact previous record, if only its value was corrupt and the node had not noticed that. */
+  readonly original?: Uint8Array;
 }
 
 type RecordTables = Readonly<Record<SpaceName, RecordTable>>;

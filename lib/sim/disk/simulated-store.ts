@@ -264,9 +264,12 @@ export class SimulatedWalStore extends KeyspaceStore implements SimulatedStore {
 
   private set(keyspaceId: KeyspaceId, key: RecordKey, record: Uint8Array | null): void {
     const partition = partitionOfKeyspace(keyspaceId);
+    const corrupt = this.tableOf(keyspaceId).corruptValueOf(partition, key);
     const previous = this.tableOf(keyspaceId).set(partition, key, record);
     this.isUrgent ||= !this.isPatient;
-    this.pending.push({ space: spaceOf(keyspaceId), partition, key, record, previous });
+    const put: CommittedPut = { space: spaceOf(keyspaceId), partition, key, record, previous };
+    const isUnnoticed = corrupt !== null && !this.foundValues.has(corrupt);
+    this.pending.push(isUnnoticed ? { ...put, original: corrupt.original } : put);
   }
 
   commit(): void {
