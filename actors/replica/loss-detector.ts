@@ -28,7 +28,7 @@ interface LossDetectorOptions {
   readonly peers: Pick<FailureDetector, 'isDown' | 'isStopped'>;
 }
 
-/** What the barriers have shown about the path to one peer and back. */
+/** The barrier schedule and the measured round-trip time for one peer. */
 class PeerPath {
   /** The send time of the latest barrier that the peer has replied to. */
   confirmedMs = Number.NEGATIVE_INFINITY;

@@ -5,12 +5,10 @@
  * Invariant: a key is forgotten only after its last write is durable.
  */
 import type { PartitionId, RecordKey } from '../../lib/core/base/address.ts';
-import type { PartitionStore } from '../../lib/core/store/partition-store.ts';
+import type { Commits } from '../../lib/core/store/partition-store.ts';
 
 /** The number of keys from which a generation is retired, once the one before it is durable. */
 const GENERATION_COUNT = 256;
-
-type Commits = Pick<PartitionStore, 'commitNumber' | 'durableNumber'>;
 
 export class PendingWrites {
   private readonly store: Commits;

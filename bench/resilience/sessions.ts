@@ -5,6 +5,7 @@
 import { hash } from 'node:crypto';
 import fs from 'node:fs';
 import path from 'node:path';
+import { syncFile } from '../../workers/system/sync-files.ts';
 import { ask, closeChildren, startChild } from '../harness/children.ts';
 import { cacheFiles } from '../harness/page-cache.ts';
 import type { SessionSetup, Step } from './phases.ts';
@@ -45,9 +46,6 @@ export async function withSession<Result>(
 function copyDurably(source: string, target: string): void {
   fs.cpSync(source, target, { recursive: true });
   for (const entry of fs.readdirSync(target, { withFileTypes: true })) {
-    if (!entry.isFile()) continue;
-    const descriptor = fs.openSync(path.join(target, entry.name), 'r+');
-    fs.fsyncSync(descriptor);
-    fs.closeSync(descriptor);
+    if (entry.isFile()) syncFile(path.join(target, entry.name));
   }
 }

@@ -11,6 +11,8 @@ import { syncFailure } from '../wal/write-ahead-log.ts';
 
 export class BackgroundFsync {
   isPending = false;
+  /** Numbers the fsyncs, so that the late result of an earlier one cannot complete a later one. */
+  private startCount = 0;
   private cancel = (): void => {};
   private error: unknown = null;
   private readonly background: number;
@@ -28,9 +30,6 @@ export class BackgroundFsync {
       throw error;
     }
   }
-
-  /** Counts the fsyncs that were started, so that the late result of an earlier one completes no other. */
-  private startCount = 0;
 
   start(disk: Disk, onEnd: () => void): void {
     const number = ++this.startCount;

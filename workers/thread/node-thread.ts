@@ -299,10 +299,7 @@ export class NodeThread {
       router.releaseDue(nowMs);
       if (this.isLight) this.fsyncScheduler.isBatching = true;
       runner.run(nowMs, hostTime.wallMs);
-      router.flush();
-      // Verdicts (whether each message was delivered, delayed or dropped) are sent to observers
-      // only while the simulated network is in use. If it is bypassed, it has no observers.
-      if (!router.network.canBypass) this.verdicts.send(this.notifyVerdicts);
+      this.sendOutput();
       this.isLight = runner.messageCount - messageCount <= LIGHT_TURN_COUNT;
       if (this.hasBacklog && runner.messageCount > messageCount) {
         runner.budget.onTurn(performance.now() - nowMs);
@@ -322,13 +319,20 @@ export class NodeThread {
 
   /** Runs a slice of background work if one is due, and returns the time of the next. */
   private runSlice(nowMs: number): number {
-    const { slices, router } = this;
+    const { slices } = this;
     this.hasBacklog = this.runner.budget.isContended(nowMs) && Number.isFinite(slices.dueMs);
     if (!this.hasBacklog) return Number.POSITIVE_INFINITY;
     slices.run(hostTime.wallMs);
-    router.flush();
-    if (!router.network.canBypass) this.verdicts.send(this.notifyVerdicts);
+    this.sendOutput();
     return slices.dueMs;
+  }
+
+  /** Sends the messages that a turn or a slice has routed. */
+  private sendOutput(): void {
+    this.router.flush();
+    // Verdicts (whether each message was delivered, delayed or dropped) are sent to observers
+    // only while the simulated network is in use. If it is bypassed, it has no observers.
+    if (!this.router.network.canBypass) this.verdicts.send(this.notifyVerdicts);
   }
 
   /**

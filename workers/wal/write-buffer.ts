@@ -11,8 +11,8 @@
  *    row's header, and a row that outgrows its memory block continues in a copy.
  * 2. Each key has one index entry. Entries keep their numbers, and those with the same keyspace ID
  *    form a linked list.
- * 3. The memory blocks take at most twice the size of the live records, plus a constant. Later puts
- *    incrementally move live records out of old blocks.
+ * 3. The memory blocks take at most twice the size of the live records, plus a constant and the
+ *    unused end of the current block. Later puts incrementally move live records out of old blocks.
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { readBinaryString, writeBinaryString } from '../../lib/core/base/bytes.ts';
@@ -45,6 +45,10 @@ const WASTE_BLOCKS = 16;
  * major garbage collection after every few megabytes of small blocks, but only one for a large block.
  */
 const LARGE_BLOCK_FACTOR = 48;
+/** A buffer counts as growing only if its live records would fill this many usual blocks. */
+const GROWING_BLOCKS_MIN = 8;
+/** The live records of a growing buffer take more than this share of its memory. */
+const GROWING_LIVE_SHARE = 0.75;
 
 /** The number of index entries that each put examines while old memory blocks are being emptied. */
 const MOVE_COUNT = 2;
@@ -303,7 +307,9 @@ export class WriteBuffer implements Layer {
   private beginBlock(needed: number): void {
     const row = this.block.subarray(this.rowStart, this.rowEnd);
     const size = this.rowEnd - this.rowStart;
-    const isGrowing = this.bytes >= 8 * this.blockBytesMax && this.bytes > 0.75 * this.blockBytes;
+    const isGrowing =
+      this.bytes >= GROWING_BLOCKS_MIN * this.blockBytesMax &&
+      this.bytes > GROWING_LIVE_SHARE * this.blockBytes;
     const largeBytes = isGrowing ? LARGE_BLOCK_FACTOR * this.blockBytesMax : 0;
     this.block = this.addBlock(Math.max(largeBytes, 2 * (size + needed)));
     this.blockNumber = this.blocks.length - 1;

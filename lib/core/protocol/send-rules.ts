@@ -2,7 +2,7 @@
  * The rules that determine when the runtime sends a message, relative to the fsync of the turn that
  * produced it.
  */
-import { type Message, MessageKind } from './messages.ts';
+import { type Message, MessageKind, requestIn } from './messages.ts';
 
 /**
  * Returns true if a message may be sent before its turn is fsynced, because it guarantees nothing
@@ -42,14 +42,11 @@ export function isDeferrable(message: Message): boolean {
 
 /** Returns true if a message belongs to a read, so its recipient must not wait for a larger batch. */
 export function isOfRead(message: Message): boolean {
-  switch (message.kind) {
+  switch (requestIn(message).kind) {
     case MessageKind.ClientGet:
     case MessageKind.ReplicaGet:
     case MessageKind.ReplicaGetReply:
       return true;
-    case MessageKind.TracedRequest:
-    case MessageKind.RoutedRequest:
-      return isOfRead(message.request);
     default:
       return false;
   }

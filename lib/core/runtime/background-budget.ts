@@ -54,7 +54,7 @@ export class BackgroundBudget {
   }
 
   /** Charges a slice to the budget. A higher `weight` makes the work take a smaller share. */
-  charge(startMs: number, endMs: number, weight = 1): void {
+  charge(startMs: number, endMs: number, weight: number): void {
     const fromMs = Math.max(this.readyMs, startMs - CREDIT_MS_MAX);
     this.readyMs = Math.min(endMs + DEBT_MS_MAX, fromMs + (weight * (endMs - startMs)) / SHARE);
     this.lastSliceMs = endMs;

@@ -2,7 +2,7 @@
  * Chooses the background work that a contended thread does between its turns, within the thread's
  * budget (`background-budget.ts`). The kinds of work have this order:
  *
- * 1. Overdue flushes, which ignore the budget because their nodes would soon stall.
+ * 1. Overdue flushes, which do not wait for the budget, because their nodes would soon stall.
  * 2. Flushes and checkpoints that are due, and the nodes' own steps, such as transfers and repairs.
  * 3. The stores' optional work, such as flushing ahead of schedule.
  *
@@ -16,6 +16,9 @@ const OPTIONAL_WEIGHT = 16;
 
 /** Overdue flushes hold back the other work for at most this long, so that it still finishes. */
 const OVERDUE_MS_MAX = 10;
+
+/** While a node and its store both have work, the node's steps get one in this many slices. */
+const STEP_INTERVAL = 4;
 
 /** The operations of the turn runner that slices use. */
 export interface SliceRunner {
@@ -42,8 +45,9 @@ export class BackgroundSlices {
   get dueMs(): number {
     let dueMs = Number.POSITIVE_INFINITY;
     for (const cell of this.runner.all()) {
-      if (cell.backlog === 'overdue') return 0;
-      if (cell.backlog !== 'none' || cell.hasStep) dueMs = this.runner.budget.readyMs;
+      const { backlog } = cell;
+      if (backlog === 'overdue') return 0;
+      if (backlog !== 'none' || cell.hasStep) dueMs = this.runner.budget.readyMs;
     }
     return dueMs;
   }
@@ -70,7 +74,8 @@ export class BackgroundSlices {
 
   /** Gives a slice to a node or its store. The store gets most, because the node's steps fill it. */
   private runDue(cell: NodeCell, wallMs: number): void {
-    const isStoreNext = cell.backlog === 'due' && (!cell.hasStep || ++cell.contestCount % 4 !== 0);
+    const isStoreNext =
+      cell.backlog === 'due' && (!cell.hasStep || ++cell.contestCount % STEP_INTERVAL !== 0);
     if (isStoreNext) this.maintain(cell);
     else this.runSteps(cell, wallMs);
   }

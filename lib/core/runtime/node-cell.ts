@@ -119,10 +119,14 @@ export class NodeCell implements Context {
     return isOutboxFull || this.store.isStalled === true;
   }
 
+  /** True if the node can start a client request or a background step now. */
+  get acceptsWork(): boolean {
+    return this.state === 'running' && !this.isWaiting && !this.isBlocked;
+  }
+
   /** True if one of the actor's deferred background steps can run now. */
   get hasStep(): boolean {
-    if (this.actor.steps?.isEmpty !== false) return false;
-    return this.state === 'running' && !this.isWaiting && !this.isBlocked;
+    return this.actor.steps?.isEmpty === false && this.acceptsWork;
   }
 
   get backlog(): Backlog {

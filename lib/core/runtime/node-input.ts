@@ -28,11 +28,6 @@ export function hasInput(cell: NodeCell, nowMs: number): boolean {
   return (timerDueMs(cell, nowMs) <= nowMs || mailbox.next(isWaiting) !== null) && !cell.isBlocked;
 }
 
-/** Returns false while client requests are stuck in the node's mailbox. */
-export function takesRequests(cell: NodeCell): boolean {
-  return cell.state === 'running' && !cell.isWaiting && !cell.isBlocked;
-}
-
 /** Returns the time of a node's next timer, or Infinity while its timers are suspended. */
 export function timerDueMs(
   { timers, awaitsFsync, awaitedSinceMs }: NodeCell,

@@ -19,7 +19,7 @@ import type { PartitionId, RecordKey } from '../base/address.ts';
 import { allocateBytes, shareMemory } from '../base/bytes.ts';
 import { hashString } from '../base/hash.ts';
 import type { Digest } from '../store/digest.ts';
-import type { PartitionStore } from '../store/partition-store.ts';
+import type { Commits } from '../store/partition-store.ts';
 
 /**
  * The size of the header. The cache is an array of 32-bit words: a header with the `END` and
@@ -86,9 +86,6 @@ export interface CacheEntry {
   readonly record: Uint8Array | null;
   readonly digest: Digest;
 }
-
-/** The numbers of a store's last commit and of its last durable commit. */
-type Commits = Pick<PartitionStore, 'commitNumber' | 'durableNumber'>;
 
 /**
  * Returns true if a write is not durable yet. The write belongs to the commit after `previous`, so

@@ -45,7 +45,7 @@ import {
 import type { PartitionStore } from '../store/partition-store.ts';
 import { BackgroundBudget } from './background-budget.ts';
 import type { NodeCell } from './node-cell.ts';
-import { handle, hasInput, takesRequests, timerDueMs } from './node-input.ts';
+import { handle, hasInput, timerDueMs } from './node-input.ts';
 
 /** The callbacks of the thread or simulator that runs the turns. */
 export interface TurnEnvironment {
@@ -192,7 +192,7 @@ export class TurnRunner {
     if (cell === undefined) return false;
     if (this.environment.hasSlices && isForeground(message)) this.budget.requestMs = nowMs;
     if (cell.state === 'running') cell.delay.onMessage(source, this.environment);
-    if (message.kind === MessageKind.WithdrawRequest && !takesRequests(cell)) {
+    if (message.kind === MessageKind.WithdrawRequest && !cell.acceptsWork) {
       const put = cell.mailbox.requests.removePut(source, message.requestId);
       if (put !== null) this.environment.route(target, source, rejectionOfPut(put, 'moved'));
       return true;

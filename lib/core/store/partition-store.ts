@@ -221,3 +221,6 @@ export interface PartitionStore extends RecordSpace {
   /** Closes the file without committing, after a failure or to simulate a crash. */
   discard(): void;
 }
+
+/** The numbers of a store's last commit and of its last durable commit. */
+export type Commits = Pick<PartitionStore, 'commitNumber' | 'durableNumber'>;

@@ -3,6 +3,7 @@
  * session never needs.
  */
 import type Database from 'better-sqlite3';
+import { writeBinaryString } from '../../../lib/core/base/bytes.ts';
 
 export type LazyStatement = () => Database.Statement;
 
@@ -31,7 +32,7 @@ const keyBuffers = Array.from({ length: 64 }, (_, length) => Buffer.allocUnsafe(
 export function transientBlobOf(key: string): Buffer {
   if (key.length >= keyBuffers.length) return blobOf(key);
   const blob = keyBuffers[key.length]!;
-  for (let index = 0; index < key.length; index++) blob[index] = key.charCodeAt(index);
+  writeBinaryString(blob, 0, key);
   return blob;
 }
 
