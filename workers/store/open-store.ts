@@ -19,11 +19,10 @@ import { performance } from '../system/host-time.ts';
 import { type DiskSteps, runBlocking } from '../wal/disk-steps.ts';
 import { readWal, replay } from '../wal/wal-replay.ts';
 import { WriteAheadLog } from '../wal/write-ahead-log.ts';
-import { WriteBuffer } from '../wal/write-buffer.ts';
 import { HighWaterMarkFile } from './high-water-mark.ts';
 import { migrateStore, removeBlockFile } from './legacy/migration.ts';
 import type { NodeStore, NodeStoreOptions } from './node-store.ts';
-import { SqliteStore } from './sqlite-store.ts';
+import { createWriteBuffer, SqliteStore } from './sqlite-store.ts';
 import type { WalCheckpoint } from './sqlite-wal.ts';
 import { StoreDatabase } from './store-database.ts';
 import { CorruptFileError, isCorruption, openingError } from './store-errors.ts';
@@ -146,7 +145,7 @@ function* recoverStore(
     database = new StoreDatabase(connection, mark, options.disk);
     const session = new StoreSession(options, database, log, meta, mark);
     const tables = new RecordTables(connection);
-    const buffer = new WriteBuffer();
+    const buffer = createWriteBuffer(database, options);
     const rows = yield* readWal(connection, log, meta, session.mark, options.bootId);
     const { lastNumber, damagedCount } = yield* replay(rows, meta.writtenNumber, buffer, () =>
       buffer.endRow(),

@@ -92,6 +92,15 @@ interface StoreParts {
   readonly reportProgress: () => void;
 }
 
+/** Returns an empty write buffer. A store that has outgrown one buffer is expected to fill more. */
+export function createWriteBuffer(
+  database: StoreDatabase,
+  { limits: { bufferBytesMax } }: NodeStoreOptions,
+): WriteBuffer {
+  const isLarge = database.bytes >= bufferBytesMax;
+  return isLarge ? WriteBuffer.preallocated(bufferBytesMax) : new WriteBuffer();
+}
+
 export class SqliteStore extends KeyspaceStore implements NodeStore {
   readonly openReport: OpenReport;
   private readonly options: NodeStoreOptions;
@@ -410,9 +419,10 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     if (!this.writer.isWaiting) this.onWork?.();
   }
 
-  private freezeBuffer(): void {
+  /** @param isEarly True if the buffer is not full, so that its successor is unlikely to fill up. */
+  private freezeBuffer(isEarly = false): void {
     this.writer.startFlush(this.current, this.log.commitNumber);
-    this.current = new WriteBuffer();
+    this.current = isEarly ? new WriteBuffer() : createWriteBuffer(this.database, this.options);
   }
 
   private rotateLog(): void {
@@ -432,7 +442,7 @@ export class SqliteStore extends KeyspaceStore implements NodeStore {
     const { POSITIVE_INFINITY: all } = Number;
     this.runWriter(() => this.writer.flushUpTo(all, this.reportProgress));
     if (this.isReadOnly || this.log.commitNumber === this.session.meta.writtenNumber) return;
-    this.freezeBuffer();
+    this.freezeBuffer(true);
     this.runWriter(() => this.writer.flushUpTo(all, this.reportProgress));
   }
 

@@ -12,6 +12,7 @@ import type { DiskSteps } from '../wal/disk-steps.ts';
 import { Checkpointer } from './checkpointer.ts';
 import type { HighWaterMarkFile } from './high-water-mark.ts';
 import { tryWrite } from './store-errors.ts';
+import { PAGE_SIZE } from './store-file.ts';
 
 /**
  * Free pages are returned to the file system once they exceed this fraction of the file, and this
@@ -81,6 +82,11 @@ export class StoreDatabase {
     // If the WAL stayed empty, the first flush would block while SQLite fsyncs its header.
     if (!checkpointer.hasUncopiedPages) tryWrite(() => checkpointer.beginWal(), connection.name);
     yield* checkpointer.syncWal();
+  }
+
+  /** The size of the database, including the pages that are only in SQLite's WAL. */
+  get bytes(): number {
+    return PAGE_SIZE * (this.connection.pragma('page_count', { simple: true }) as number);
   }
 
   get hasManyFreePages(): boolean {

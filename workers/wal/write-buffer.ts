@@ -11,8 +11,8 @@
  *    row's header, and a row that outgrows its memory block continues in a copy.
  * 2. Each key has one index entry. Entries keep their numbers, and those with the same keyspace ID
  *    form a linked list.
- * 3. The memory blocks take at most twice the size of the live records, plus a constant and the
- *    unused end of the current block. Later puts incrementally move live records out of old blocks.
+ * 3. The memory blocks before the current one take at most twice the size of the live records, plus
+ *    a constant. Later puts incrementally move live records out of old blocks.
  */
 import type { KeyOrder, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
 import { readBinaryString, writeBinaryString } from '../../lib/core/base/bytes.ts';
@@ -49,6 +49,9 @@ const LARGE_BLOCK_FACTOR = 48;
 const GROWING_BLOCKS_MIN = 8;
 /** The live records of a growing buffer take more than this share of its memory. */
 const GROWING_LIVE_SHARE = 0.75;
+
+/** A preallocated buffer has some spare room, because it is frozen only after it has become full. */
+const PREALLOCATION_FACTOR = 1.125;
 
 /** The number of index entries that each put examines while old memory blocks are being emptied. */
 const MOVE_COUNT = 2;
@@ -152,6 +155,17 @@ export class WriteBuffer implements Layer {
     this.blockBytesMax = blockBytesMax;
   }
 
+  /**
+   * Returns a buffer that is expected to fill up, and therefore has all of its memory in one block.
+   * Allocating that memory gradually would cause several major garbage collections while requests
+   * are running. The operating system allocates a page only when it is first written.
+   */
+  static preallocated(bufferBytesMax: number): WriteBuffer {
+    const buffer = new WriteBuffer();
+    buffer.beginBlock(0, Math.ceil(bufferBytesMax * PREALLOCATION_FACTOR));
+    return buffer;
+  }
+
   // ------------------------------------------------------------ Reading and writing records by key
 
   get(keyspaceId: KeyspaceId, key: RecordKey): Uint8Array | null {
@@ -195,8 +209,8 @@ export class WriteBuffer implements Layer {
     table[entry + RECORD_START] = recordStart;
     table[entry + RECORD_LENGTH] = record.length;
 
-    const usedBytes = this.blockBytes - (this.block.length - this.rowEnd);
-    const isWasteful = usedBytes > 2 * this.bytes + WASTE_BLOCKS * this.blockBytesMax;
+    const earlierBytes = this.blockBytes - this.block.length;
+    const isWasteful = earlierBytes > 2 * this.bytes + WASTE_BLOCKS * this.blockBytesMax;
     if (isWasteful || this.emptiedEnd > 0) this.emptyBlocks();
   }
 
@@ -304,14 +318,14 @@ export class WriteBuffer implements Layer {
    * Continues the current row in a new memory block. Records that point into the old block stay
    * there.
    */
-  private beginBlock(needed: number): void {
+  private beginBlock(needed: number, bytesMin = 0): void {
     const row = this.block.subarray(this.rowStart, this.rowEnd);
     const size = this.rowEnd - this.rowStart;
     const isGrowing =
       this.bytes >= GROWING_BLOCKS_MIN * this.blockBytesMax &&
       this.bytes > GROWING_LIVE_SHARE * this.blockBytes;
     const largeBytes = isGrowing ? LARGE_BLOCK_FACTOR * this.blockBytesMax : 0;
-    this.block = this.addBlock(Math.max(largeBytes, 2 * (size + needed)));
+    this.block = this.addBlock(Math.max(bytesMin, largeBytes, 2 * (size + needed)));
     this.blockNumber = this.blocks.length - 1;
     this.block.set(row);
     this.rowStart = 0;

@@ -17,6 +17,11 @@ import type { FoundItem, ItemWrite } from './item.ts';
 const COUNT_MAX = 131_072;
 const BYTES_MAX = 16 * 1024 * 1024;
 const BYTES_MIN = 4096;
+/**
+ * Beyond this size, a generation's buffer grows to {@link BYTES_MAX} in one step. Each further
+ * doubling would stall the application's thread for a copy and a major garbage collection.
+ */
+const DOUBLED_BYTES_MAX = 256 * 1024;
 
 /**
  * The maximum size of a value that is copied into the cache's buffer. Longer values are kept by
@@ -94,7 +99,7 @@ class Generation {
 
   private grow(): void {
     const before = this.bytes;
-    this.bytes = new Uint8Array(Math.min(BYTES_MAX, 2 * this.end));
+    this.bytes = new Uint8Array(this.end > DOUBLED_BYTES_MAX ? BYTES_MAX : 2 * this.end);
     this.bytes.set(before);
   }
 

@@ -22,9 +22,11 @@ const step = fc.record({
 
 testProp(
   'it holds the newest record of each key, and its rows what was put, in order',
-  [fc.array(step, { minLength: 1, maxLength: 600, size: 'max' }), fc.constantFrom(64, 4096)],
+  [fc.array(step, { minLength: 1, maxLength: 600, size: 'max' }), fc.constantFrom(64, 4096, null)],
   (t, steps, blockBytes) => {
-    const [buffer, model] = [new WriteBuffer(blockBytes), new ObjectBuffer()];
+    const buffer =
+      blockBytes === null ? WriteBuffer.preallocated(8192) : new WriteBuffer(blockBytes);
+    const model = new ObjectBuffer();
     const seen: { found: Uint8Array; copy: Uint8Array }[] = [];
     let row: { keyspaceId: KeyspaceId; key: RecordKey; record: Uint8Array }[] = [];
     for (const { keyspaceId, key, record, isLast } of steps) {
