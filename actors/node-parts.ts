@@ -277,6 +277,7 @@ export class NodeParts {
       replica,
       progress,
       gossip: this.gossip,
+      peers,
       admission,
       ownLoad,
       counters: coordinator.counters,

@@ -23,6 +23,7 @@ import type { RingView } from '../../lib/core/ring/ring-view.ts';
 import type { Context } from '../../lib/core/runtime/actor.ts';
 import { type OwnLoad, REPLICA_WORK } from '../../lib/core/runtime/load.ts';
 import type { Admission } from '../replica/admission.ts';
+import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { MemberProgress } from '../replica/member-progress.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Gossip } from '../ring/gossip.ts';
@@ -33,6 +34,7 @@ interface DirectWriteServerOptions {
   readonly replica: Replica;
   readonly progress: MemberProgress;
   readonly gossip: Gossip;
+  readonly peers: Pick<FailureDetector, 'isDown'>;
   readonly admission: Pick<Admission, 'onForeground'>;
   readonly ownLoad: OwnLoad;
   readonly counters: Pick<CoordinatorCounters, 'putCount'>;
@@ -80,15 +82,18 @@ export class DirectWriteServer {
     context: Context,
     { partition, key, record, epoch }: ReplicaWrite,
   ): DirectWriteStatus {
-    const { ring, replica, counters } = this.options;
+    const { ring, replica, peers, counters } = this.options;
     if (context.probe.buggify('node: reject a direct write')) return 'overloaded';
     // Two different rings can have the same epoch after nodes have lost their disks.
-    const slot = ring.owners(partition, replicationFactorOf(record)).indexOf(context.self);
+    const owners = ring.owners(partition, replicationFactorOf(record));
+    const slot = owners.indexOf(context.self);
     if (slot < 0) return 'moved';
     const status = replica.replaceOrMerge(context, partition, key, record, epoch);
     if (status !== 'stored' && status !== 'replaced') return status;
-    // The first replica node counts the write, so that the cluster's total includes it once.
-    if (slot === 0) counters.putCount++;
+    // The first live replica node counts the write, so that the cluster's total includes it once.
+    let first = 0;
+    while (first < slot && peers.isDown(owners[first]!)) first++;
+    if (first === slot) counters.putCount++;
     if (status === 'replaced') return 'stored';
     const held = replica.read(partition, key);
     if (!(held instanceof Uint8Array) || equalBytes(held, record)) return status;

@@ -236,6 +236,23 @@ test('a replica that missed a write is repaired before the next periodic anti-en
   t.is(fixture.itemAt(missing, 'k'), 'v2');
 });
 
+test('writes stay direct while a node is down, count once, and reach it after its restart', async (t) => {
+  const fixture = await Fixture.open({ background: { antiEntropyMs: HOUR_MS } });
+  await fixture.cluster.run(10_000);
+  fixture.world.crash(a);
+  await fixture.cluster.run(100);
+  const total = () =>
+    fixture.world.node(b).counters.putCount + fixture.world.node(c).counters.putCount;
+  const before = total();
+  const keys = Array.from({ length: 20 }, (_, index) => `k${index}`);
+  for (const key of keys) await fixture.set(key, 'v');
+  t.true(fixture.isDirect);
+  t.is(total() - before, keys.length);
+  fixture.world.restart(a);
+  await fixture.cluster.run(10_000);
+  t.deepEqual(new Set(keys.map((key) => fixture.itemAt(a, key))), new Set(['v']));
+});
+
 test('a node that was rolled back learns from its peers that it has lost direct writes', async (t) => {
   const fixture = await Fixture.open({ threads: 3 });
   const { world } = fixture;

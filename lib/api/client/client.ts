@@ -344,17 +344,22 @@ export class Client {
   }
 
   /**
-   * Returns the replica nodes of a sequencer's write if it can go to them directly. That requires
-   * that all of them are healthy. Direct writes bypass the links between nodes, so a coordinator is
+   * Returns the live replica nodes of a sequencer's write if it can go to them directly. That requires
+   * that they are healthy and form a quorum. Direct writes bypass the links between nodes, so a coordinator is
    * also needed while those links have faults or zone latency, and if the caller names one.
    */
   private directOwnersOf(request: PutRequest, nowMs: number): readonly ActorAddress[] | null {
     if (request.bytes > DIRECT_WRITE_BYTES_MAX) return null;
     if (request.settings.coordinatorId !== undefined) return null;
-    const owners = this.nodes.lists.of(request.partition, request.replicationFactor);
-    if (!this.nodes.areHealthy(owners, nowMs)) return null;
-    const areResponsive = this.direct?.areResponsive(owners, this.ring.epoch) === true;
-    return areResponsive || this.options.forcesDirectWrite?.() === true ? owners : null;
+    const { nodes } = this;
+    const { partition, replicationFactor, writeQuorum } = request;
+    const all = nodes.lists.of(partition, replicationFactor);
+    // With several disks, only a coordinator can decide that one disk is enough.
+    const owners = nodes.disks === null ? nodes.upOf(all) : all;
+    const needed = Math.min(writeQuorum, all.length);
+    if (owners.length < needed || !nodes.areHealthy(owners, nowMs)) return null;
+    const areReady = this.direct?.acceptWrites(owners, needed, this.ring.epoch) === true;
+    return areReady || this.options.forcesDirectWrite?.() === true ? owners : null;
   }
 
   /**
@@ -491,8 +496,10 @@ export class Client {
   }
 
   onMemberStatus(member: ActorAddress, status: NodeStatus): void {
+    const { downCount } = this.nodes;
     this.nodes.onMemberStatus(member, status);
     if (status !== 'up') this.requests.onMemberDown(member);
+    else if (this.nodes.downCount < downCount) this.requests.directWrites.onMemberUp(member);
     this.requests.onNodesChanged();
   }
 

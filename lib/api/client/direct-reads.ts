@@ -64,6 +64,22 @@ export class DirectReads {
   }
 
   /**
+   * Returns true if `needed` of these nodes would store a direct write immediately, none of them is
+   * paused, and their links have neither injected faults nor zone latency. The others may be starting.
+   */
+  acceptWrites(owners: readonly ActorAddress[], needed: number, ringEpoch: number): boolean {
+    const { gate } = this;
+    if (gate.isClosedByHost) return false;
+    let readyCount = 0;
+    for (let index = 0; index < owners.length; index++) {
+      const node = owners[index]!;
+      if (gate.isPaused(node)) return false;
+      if (gate.isAt(node, ringEpoch)) readyCount++;
+    }
+    return readyCount >= needed;
+  }
+
+  /**
    * Reads a record from the caches. Returns `null` if the read must go to a coordinator.
    *
    * @param needed The number of replica nodes that must have cached the same digest (R).

@@ -84,7 +84,7 @@ interface DirectWrite extends ReplicaWrite {
   holder: ActorAddress | null;
   /** True if a node may have the write without having acknowledged it. */
   isUncertain: boolean;
-  /** True if a node rejected the write or did not reply. */
+  /** True if a replica node is down, rejected the write or did not reply. */
   isIncomplete: boolean;
 }
 
@@ -107,7 +107,7 @@ export class DirectWrites {
   /** The highest tombstone GC epoch that a node has reported for each partition. */
   private readonly epochs: CollectionEpoch[] = [];
   /** The commits that nodes have acknowledged, and that no other node has been told of yet. */
-  private readonly commits = new Map<ActorAddress, AcknowledgedCommit>();
+  private readonly commits = new SmallMap<ActorAddress, AcknowledgedCommit>();
   /** For each node, the latency of its last reply, until the next message reports it to the node. */
   private readonly latenciesMs: number[] = [];
   /** The partitions in which a replica node has missed a write, with a node that has the write. */
@@ -134,7 +134,7 @@ export class DirectWrites {
 
   // ---------------------------------------------------------------- Queueing and sending writes
 
-  /** Adds a write to the current round. All of its replica nodes must be up. */
+  /** Adds a write to the current round. `owners` are those of its replica nodes that are up. */
   start(
     request: PutRequest,
     record: Uint8Array,
@@ -159,7 +159,7 @@ export class DirectWrites {
       openCount: owners.length,
       holder: null,
       isUncertain: false,
-      isIncomplete: false,
+      isIncomplete: owners.length < lists.of(partition, request.replicationFactor).length,
     };
     for (let index = 0; index < owners.length; index++) this.enqueue(owners[index]!, write);
     this.prompt.addQuorum(owners, writeQuorum, write.disks, nowMs);
@@ -254,7 +254,8 @@ export class DirectWrites {
     const nowMs = link.nowMs();
     if (progress !== null) {
       const { incarnation, commitNumber } = progress;
-      this.commits.set(source, { node: source, incarnation, commitNumber });
+      this.commits.delete(source);
+      this.commits.add(source, { node: source, incarnation, commitNumber });
       if (reply.answer === 'synced' && batch.writes.length > 0)
         this.latenciesMs[source] = nowMs - batch.sentMs;
     }
@@ -366,6 +367,11 @@ export class DirectWrites {
     this.endDrains();
   }
 
+  /** Keeps a starting node out of quorums for a while, because it first checks its data. */
+  onMemberUp(member: ActorAddress): void {
+    this.prompt.onSlow(member, this.options.link.nowMs());
+  }
+
   /** Stops waiting for a node that has stopped. */
   onMemberDown(member: ActorAddress): void {
     const nowMs = this.options.link.nowMs();
@@ -407,8 +413,10 @@ export class DirectWrites {
 
   private endDrains(): void {
     const [oldestId = Number.POSITIVE_INFINITY] = this.sent.keys();
-    while (this.drains.length > 0 && this.drains[0]!.lastId < oldestId)
+    while (this.drains.length > 0 && this.drains[0]!.lastId < oldestId) {
+      this.requestRepairs();
       this.drains.shift()!.onDone();
+    }
   }
 
   /** Discards all writes. The client fails their requests. */

@@ -264,7 +264,8 @@ export class NodeSelector {
     return nodes;
   }
 
-  private upOf(nodes: readonly ActorAddress[]): readonly ActorAddress[] {
+  /** Returns those of the nodes that are up. */
+  upOf(nodes: readonly ActorAddress[]): readonly ActorAddress[] {
     return this.downCount === 0 ? nodes : nodes.filter((node) => this.isDown[node] === 0);
   }
 }

@@ -57,6 +57,11 @@ export class ReadGate {
     return Atomics.load(this.words, 0) === 0;
   }
 
+  /** True while links have faults or zone latency. It is an atomic load, like {@link isOpen}. */
+  get isClosedByHost(): boolean {
+    return Atomics.load(this.words, 1 + HOST) === CLOSED;
+  }
+
   /** Returns true if the node allows cached reads and uses the ring with this epoch. */
   isAt(node: ActorAddress, ringEpoch: number): boolean {
     return this.words[1 + node] === 1 + ringEpoch;

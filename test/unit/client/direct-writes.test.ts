@@ -109,8 +109,33 @@ test('a write with the `coordinator` option goes to that node', (t) => {
   t.is(direct.relayed[0]?.node, c);
 });
 
-test('a write goes to a coordinator while one of its replica nodes is down', (t) => {
+test('a write goes to the live majority while a replica node is down, and requests a repair', (t) => {
   const direct = new DirectWriteClient();
+  direct.client.onMemberStatus(c, 'down');
+  direct.write('k');
+  direct.runRounds();
+  t.deepEqual([direct.keysTo(a), direct.keysTo(b), direct.keysTo(c)], [['k'], ['k'], []]);
+  direct.reply(a);
+  t.false(direct.outcomes.has('k'));
+  direct.reply(b);
+  t.is(direct.outcomes.get('k'), 'stored');
+  // A shutdown drains the writes, and must not leave the repair to a later sweep.
+  direct.client.drainWrites(() => {});
+  t.deepEqual(direct.repairers, [a]);
+});
+
+test('a quorum does not wait for a node that has just restarted', (t) => {
+  const direct = new DirectWriteClient();
+  direct.startSteadyStream();
+  direct.client.onMemberStatus(a, 'down');
+  direct.client.onMemberStatus(a, 'up');
+  direct.write('k');
+  direct.runRounds();
+  t.deepEqual([direct.keysTo(a), direct.keysTo(b), direct.keysTo(c)], [[], ['k'], ['k']]);
+});
+
+test('with several disks, a write goes to a coordinator while a replica node is down', (t) => {
+  const direct = new DirectWriteClient({ disks: 'xxy' });
   direct.client.onMemberStatus(c, 'down');
   direct.write('k');
   direct.runRounds();
