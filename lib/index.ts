@@ -189,7 +189,10 @@ export class Cluster extends RunningCluster<NodeStats> {
       await endWorkers(workers);
       return failImport(error);
     });
-    return new Cluster(await hostModule.openHost(options, {}, workers), hostModule);
+    const opened = await hostModule.openHost(options, {}, workers);
+    const cluster = new Cluster(opened, hostModule);
+    await opened.warmUp();
+    return cluster;
   }
 
   private constructor(opened: OpenedHost, hostModule: HostModule) {

@@ -44,6 +44,8 @@ export async function withCluster<T>(
   const isClientProcess = shared && dataDir !== undefined && (await hasHostProcess(dataDir));
   const cluster = await Cluster.open({
     ...remarkOnMigration(output),
+    // A command gains nothing from a lower latency of its first requests.
+    warmUpMs: 0,
     ...options,
     ...(isClientProcess && { host: false }),
   });

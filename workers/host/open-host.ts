@@ -10,6 +10,7 @@ import type { Client } from '../../lib/api/client/client.ts';
 import { WriteQueue } from '../../lib/api/client/write-queue.ts';
 import type { ClusterEnvironment, ClusterItems } from '../../lib/api/cluster/cluster.ts';
 import type { TraceRecorder } from '../../lib/api/cluster/tracing.ts';
+import { warmUp } from '../../lib/api/cluster/warm-up.ts';
 import type { OwnItems } from '../../lib/api/map/item-access.ts';
 import { Prng } from '../../lib/core/base/prng.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
@@ -78,6 +79,8 @@ export interface OpenedHost {
 /** A cluster whose nodes run in this process. */
 export interface OpenedThreads extends OpenedHost {
   readonly host: ThreadHost;
+  /** Warms up a large cluster (see the option `warmUpMs`). Call it after `serveItems`. */
+  readonly warmUp: () => Promise<void>;
 }
 
 /**
@@ -108,6 +111,12 @@ export async function openHost(
       serveItems: (items) => {
         host.clients.items = items;
       },
+      warmUp: async () => {
+        if (config.warmUpMs === 0 || !hasLargeStore(directory, config)) return;
+        const { replication, warmUpMs } = config;
+        await warmUp({ client, items: host.clients.items!, time: hostTime, replication }, warmUpMs);
+        latencies.reset();
+      },
       openEvents,
       listeners,
     };
@@ -118,6 +127,20 @@ export async function openHost(
     // Workers are left over if the cluster has fewer nodes than the options specify, or if it
     // failed to open.
     await endWorkers(workers);
+  }
+}
+
+function hasLargeStore(directory: DataDirectory, { nodes, limits }: ClusterConfig): boolean {
+  if (directory.isNew) return false;
+  return nodes.some(({ id }) => sizeOf(directory.filesOf(id).storePath) >= limits.bufferBytesMax);
+}
+
+function sizeOf(file: string): number {
+  try {
+    return fs.statSync(file).size;
+  } catch {
+    // The file's disk may be missing or broken, which its node has already reported.
+    return 0;
   }
 }
 

@@ -111,12 +111,13 @@ export class LatencyRecorder {
   }
 }
 
+function createRecorders(): Readonly<Record<MeasuredOperation, LatencyRecorder>> {
+  return { get: new LatencyRecorder(), put: new LatencyRecorder() };
+}
+
 /** Records the latencies of one client's reads and writes. */
 export class RequestLatencies {
-  private readonly operations: Readonly<Record<MeasuredOperation, LatencyRecorder>> = {
-    get: new LatencyRecorder(),
-    put: new LatencyRecorder(),
-  };
+  private operations = createRecorders();
 
   /**
    * The number of failed requests for a page of a listing. Successful ones are not measured, because
@@ -142,6 +143,12 @@ export class RequestLatencies {
       latencyMs,
       hasFailed,
     );
+  }
+
+  /** Discards everything that has been recorded so far. */
+  reset(): void {
+    this.operations = createRecorders();
+    this.failedScanCount = 0;
   }
 
   report(): LatencyReport {

@@ -35,6 +35,8 @@ export interface ClusterConfig {
   readonly controlTimeoutMs: number;
   /** The time in milliseconds to wait for a data directory that is open elsewhere. */
   readonly lockTimeoutMs: number;
+  /** The time limit in milliseconds for warming up a large cluster when it opens. */
+  readonly warmUpMs: number;
   /** Whether a new cluster is created if the data directory does not contain one. */
   readonly create: boolean;
   /** Whether multiple processes can open the data directory at the same time. */

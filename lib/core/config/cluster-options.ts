@@ -117,6 +117,17 @@ export interface ClusterOptions {
    */
   readonly lockTimeoutMs?: number | undefined;
   /**
+   * The longest time in milliseconds that `Cluster.open()` spends on a warm-up, in which it reads up
+   * to 256 records. The first requests then have almost their usual latency. A program that makes
+   * only a few requests finishes sooner with 0, which disables the warm-up.
+   *
+   * A cluster warms up only if a node's store is larger than `limits.bufferBytesMax`, and not with
+   * `shared: true`. The statistics of the nodes count these reads.
+   *
+   * @default 300
+   */
+  readonly warmUpMs?: number | undefined;
+  /**
    * Called repeatedly while this process migrates the stores of an earlier release, one node at a
    * time. `Cluster.open()` resolves after the migration.
    *
@@ -198,6 +209,7 @@ export const clusterOptionNames: Record<keyof ClusterOptions, true> = {
   requestTimeoutMs: true,
   controlTimeoutMs: true,
   lockTimeoutMs: true,
+  warmUpMs: true,
   onMigrationProgress: true,
   create: true,
   shared: true,

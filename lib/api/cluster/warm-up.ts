@@ -1,0 +1,75 @@
+/**
+ * The warm-up of a cluster that has just opened. It reads a sample of the records, so that the
+ * request path is compiled and the upper pages of the stores are cached before the application's
+ * first requests. Those would otherwise queue behind each other for several hundred milliseconds.
+ * If the sample has map items, reading them also runs the recovery of maps.
+ *
+ * Invariant: the warm-up changes no application data, and never fails because a request does.
+ */
+import {
+  INTENT_PREFIX,
+  MAP_START,
+  type PartitionId,
+  type RecordKey,
+} from '../../core/base/address.ts';
+import type { Clocks } from '../../core/base/time.ts';
+import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
+import type { Replication } from '../../core/config/replication.ts';
+import { isRingletError } from '../../core/errors.ts';
+import type { PageRequest } from '../../core/protocol/messages.ts';
+import type { Client, RequestSettings } from '../client/client.ts';
+import type { ItemAccess } from '../map/item-access.ts';
+import { majorityOf } from '../map/quorum.ts';
+
+const PAGE_COUNT = 8;
+const KEYS_PER_PAGE = 32;
+const READS_IN_FLIGHT = 8;
+
+/** The first keys of a partition that belong to a bucket or a map. */
+const SAMPLE_PAGE: Omit<PageRequest, 'partition'> = {
+  from: '\x01' as RecordKey,
+  to: INTENT_PREFIX as RecordKey,
+  order: 'ascending',
+  countMax: KEYS_PER_PAGE,
+  bytesMax: 64 * 1024,
+  content: 'keys',
+  wallMs: 0,
+  listed: [],
+};
+
+interface WarmUpEnvironment {
+  readonly client: Pick<Client, 'get' | 'scan' | 'ring'>;
+  readonly items: Pick<ItemAccess, 'read'>;
+  readonly time: Pick<Clocks, 'nowMs'>;
+  readonly replication: Replication;
+}
+
+/** Reads the first keys of some partitions. It ends early at the time limit or the first error. */
+export async function warmUp(environment: WarmUpEnvironment, timeMsMax: number): Promise<void> {
+  const { client, items, time } = environment;
+  const endMs = time.nowMs + timeMsMax;
+  const replication = majorityOf(environment.replication, client.ring);
+  const settings = (): RequestSettings => {
+    const timeoutMs = Math.max(1, endMs - time.nowMs);
+    return { replication, timeoutMs, signal: null, required: EMPTY_VECTOR };
+  };
+  const read = (partition: PartitionId, recordKey: RecordKey) =>
+    recordKey >= MAP_START
+      ? items.read({ partition, recordKey }, settings())
+      : client.get(partition, recordKey, 'quorum', settings());
+  try {
+    for (let index = 0; index < PAGE_COUNT && time.nowMs < endMs; index++) {
+      const partition = Math.floor(
+        (index * client.ring.partitionCount) / PAGE_COUNT,
+      ) as PartitionId;
+      const { keys } = (await client.scan({ ...SAMPLE_PAGE, partition }, settings())).page;
+      for (let start = 0; start < keys.length && time.nowMs < endMs; start += READS_IN_FLIGHT) {
+        const batch = keys.slice(start, start + READS_IN_FLIGHT);
+        await Promise.all(batch.map((key) => read(partition, key)));
+      }
+    }
+  } catch (error) {
+    // The application's own requests will report a node that is down or a record that is corrupt.
+    if (!isRingletError(error)) throw error;
+  }
+}
