@@ -191,7 +191,12 @@ export class Cluster extends RunningCluster<NodeStats> {
     });
     const opened = await hostModule.openHost(options, {}, workers);
     const cluster = new Cluster(opened, hostModule);
-    await opened.warmUp();
+    try {
+      await opened.warmUp();
+    } catch (error) {
+      await cluster.close().catch(() => {});
+      throw error;
+    }
     return cluster;
   }
 

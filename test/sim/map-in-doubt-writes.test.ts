@@ -2,6 +2,7 @@
 
 import test from 'ava';
 import type { ClusterEnvironment } from '../../lib/api/cluster/cluster.ts';
+import { warmUp } from '../../lib/api/cluster/warm-up.ts';
 import { ClusterMap } from '../../lib/api/map/cluster-map.ts';
 import { MapFormat } from '../../lib/api/map/map-format.ts';
 import { openItems } from '../../lib/api/map/open-items.ts';
@@ -134,6 +135,24 @@ test('in-doubt writes are searched for only after an unclean shutdown', async (t
   const map = new ClusterMap('m', {}, { ...own, items: second });
   await t.throwsAsync(cluster.settle(map.set('tea', 2)), { code: 'RINGLET_CLOSED' });
   t.true(await cluster.settle(openItems(own).ready(settings(own))));
+});
+
+test('a warm-up that reaches its time limit after a crash changes no version', async (t) => {
+  const keys = Array.from({ length: 16 }, (_, index) => `k${index}`);
+  for (let limitMs = 100; limitMs <= 400; limitMs += 20) {
+    const links = { latencyMs: 10 };
+    const cluster = SimulatedCluster.open({ seed: 1, nodes: 3, partitions: 8, links });
+    const own = environmentOf(cluster);
+    const versionsIn = (map: Numbers) =>
+      cluster.settle(Promise.all(keys.map(async (key) => (await map.entry(key)).version)));
+    const crashed = new ClusterMap<number>('m', {}, { ...own, items: openItems(own) });
+    await cluster.settle(crashed.setMany(keys.map((key) => [key, 1] as const)));
+    const versions = await versionsIn(crashed);
+
+    const next = { ...own, items: openItems(own) };
+    await cluster.settle(warmUp(next, limitMs));
+    t.deepEqual(await versionsIn(new ClusterMap('m', {}, next)), versions, `${limitMs} ms`);
+  }
 });
 
 test('an item that is corrupt on all replicas fails without blocking other items', async (t) => {

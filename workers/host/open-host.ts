@@ -102,19 +102,19 @@ export async function openHost(
     const { client, latencies } = await host.openClient();
     if (config.dataDir === null)
       void hostTime.sleep(REMOVAL_DELAY_MS, true).then(() => removeAbandonedDirectories());
+    const environment = environmentOf(config, ring, client);
     return {
       config,
       host,
       latencies,
       dataDir: directory.path,
-      environment: environmentOf(config, ring, client),
+      environment,
       serveItems: (items) => {
         host.clients.items = items;
       },
       warmUp: async () => {
         if (config.warmUpMs === 0 || !hasLargeStore(directory, config)) return;
-        const { replication, warmUpMs } = config;
-        await warmUp({ client, items: host.clients.items!, time: hostTime, replication }, warmUpMs);
+        await warmUp({ ...environment, items: host.clients.items! }, config.warmUpMs);
         latencies.reset();
       },
       openEvents,

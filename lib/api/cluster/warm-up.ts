@@ -12,11 +12,13 @@ import {
   type PartitionId,
   type RecordKey,
 } from '../../core/base/address.ts';
-import type { Clocks } from '../../core/base/time.ts';
+import type { Timing } from '../../core/base/time.ts';
+import { replicationFactorOf } from '../../core/clock/version-set.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import type { Replication } from '../../core/config/replication.ts';
 import { isRingletError } from '../../core/errors.ts';
 import type { PageRequest } from '../../core/protocol/messages.ts';
+import type { Ring } from '../../core/ring/ring.ts';
 import type { Client, RequestSettings } from '../client/client.ts';
 import type { ItemAccess } from '../map/item-access.ts';
 import { majorityOf } from '../map/quorum.ts';
@@ -38,31 +40,47 @@ const SAMPLE_PAGE: Omit<PageRequest, 'partition'> = {
 };
 
 interface WarmUpEnvironment {
-  readonly client: Pick<Client, 'get' | 'scan' | 'ring'>;
+  readonly client: Pick<Client, 'get' | 'scan'>;
+  readonly ring: Ring;
   readonly items: Pick<ItemAccess, 'read'>;
-  readonly time: Pick<Clocks, 'nowMs'>;
+  readonly time: Timing;
   readonly replication: Replication;
+  readonly requestTimeoutMs: number;
 }
 
-/** Reads the first keys of some partitions. It ends early at the time limit or the first error. */
-export async function warmUp(environment: WarmUpEnvironment, timeMsMax: number): Promise<void> {
-  const { client, items, time } = environment;
-  const endMs = time.nowMs + timeMsMax;
-  const replication = majorityOf(environment.replication, client.ring);
-  const settings = (): RequestSettings => {
-    const timeoutMs = Math.max(1, endMs - time.nowMs);
-    return { replication, timeoutMs, signal: null, required: EMPTY_VECTOR };
+/**
+ * Reads the first keys of some partitions. It ends early at the time limit or the first error.
+ *
+ * Reads that are in flight at the time limit continue with their usual timeout. With a shorter one,
+ * crash recovery would consider healthy nodes unreachable, and would give items new versions.
+ */
+export function warmUp(environment: WarmUpEnvironment, timeMsMax: number): Promise<void> {
+  const { time } = environment;
+  const reading = readSample(environment, time.nowMs + timeMsMax);
+  return Promise.race([reading, time.sleep(timeMsMax, true)]);
+}
+
+async function readSample(environment: WarmUpEnvironment, endMs: number): Promise<void> {
+  const { client, ring, items, time, requestTimeoutMs: timeoutMs } = environment;
+  const replication = majorityOf(environment.replication, ring);
+  const settings: RequestSettings = {
+    replication,
+    timeoutMs,
+    signal: null,
+    required: EMPTY_VECTOR,
   };
   const read = (partition: PartitionId, recordKey: RecordKey) =>
     recordKey >= MAP_START
-      ? items.read({ partition, recordKey }, settings())
-      : client.get(partition, recordKey, 'quorum', settings());
+      ? items.read({ partition, recordKey }, settings)
+      : client.get(partition, recordKey, 'quorum', settings);
+  // Read repair would permanently add replicas to a record with a lower replication factor.
+  const hasClusterFactor = (record: Uint8Array | null) =>
+    record !== null && replicationFactorOf(record) === replication.n;
   try {
     for (let index = 0; index < PAGE_COUNT && time.nowMs < endMs; index++) {
-      const partition = Math.floor(
-        (index * client.ring.partitionCount) / PAGE_COUNT,
-      ) as PartitionId;
-      const { keys } = (await client.scan({ ...SAMPLE_PAGE, partition }, settings())).page;
+      const partition = Math.floor((index * ring.partitionCount) / PAGE_COUNT) as PartitionId;
+      const { page } = await client.scan({ ...SAMPLE_PAGE, partition }, settings);
+      const keys = page.keys.filter((_, row) => hasClusterFactor(page.records[row] ?? null));
       for (let start = 0; start < keys.length && time.nowMs < endMs; start += READS_IN_FLIGHT) {
         const batch = keys.slice(start, start + READS_IN_FLIGHT);
         await Promise.all(batch.map((key) => read(partition, key)));

@@ -1,6 +1,7 @@
 /** The warm-up with which a large cluster opens. */
 import type { ExecutionContext } from 'ava';
 import { Cluster, type ClusterOptions, string } from '../../../lib/index.ts';
+import { keysOf } from '../../helpers/cluster/cluster-threads.ts';
 import test from '../../helpers/runner/serial.ts';
 import { temporaryFolder } from '../../helpers/store/store-fixture.ts';
 
@@ -45,5 +46,21 @@ test('warm-up: the cluster opens and serves its items if the warm-up times out',
     await items.set('k0', `after ${warmUpMs}`);
     t.is(await items.get('k0'), `after ${warmUpMs}`);
     t.is(await items.count(), 200);
+  }
+});
+
+test('warm-up: a bucket with a lower replication factor gets no additional replicas', async (t) => {
+  const dataDir = await createCluster(t);
+  const options = { codec: string, replication: { n: 2, r: 2, w: 2 } };
+  const keys = keysOf('k', 100);
+  {
+    await using cluster = await Cluster.open({ dataDir });
+    await Promise.all(keys.map((key) => cluster.bucket('b', options).put(key, 'v')));
+  }
+  await using cluster = await Cluster.open({ dataDir, limits, warmUpMs: 60_000 });
+  await cluster.repair();
+  for (const key of keys) {
+    const replicas = await cluster.replicas(cluster.bucket('b', { codec: string }), key);
+    t.is(replicas.filter(({ siblings }) => siblings.length > 0).length, 2, key);
   }
 });
