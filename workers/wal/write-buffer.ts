@@ -52,6 +52,8 @@ const GROWING_LIVE_SHARE = 0.75;
 
 /** A preallocated buffer has some spare room, because it is frozen only after it has become full. */
 const PREALLOCATION_FACTOR = 1.125;
+/** A larger buffer continues in further blocks, because offsets in a block are 32-bit integers. */
+const PREALLOCATED_BYTES_MAX = 256 * 1024 * 1024;
 
 /** The number of index entries that each put examines while old memory blocks are being emptied. */
 const MOVE_COUNT = 2;
@@ -162,7 +164,8 @@ export class WriteBuffer implements Layer {
    */
   static preallocated(bufferBytesMax: number): WriteBuffer {
     const buffer = new WriteBuffer();
-    buffer.beginBlock(0, Math.ceil(bufferBytesMax * PREALLOCATION_FACTOR));
+    const bytes = Math.ceil(bufferBytesMax * PREALLOCATION_FACTOR);
+    buffer.beginBlock(0, Math.min(bytes, PREALLOCATED_BYTES_MAX));
     return buffer;
   }
 

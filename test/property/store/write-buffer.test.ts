@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { fc, testProp } from '@fast-check/ava';
+import test from 'ava';
 import type { RecordKey } from '../../../lib/core/base/address.ts';
 import type { KeyspaceId } from '../../../lib/core/store/keyspace-id.ts';
 import { REMOVAL } from '../../../lib/core/store/layers.ts';
@@ -59,3 +60,9 @@ testProp(
   },
   { numRuns: 100 },
 );
+
+test('the offsets in a preallocated block fit in the index, however large the limit is', (t) => {
+  const buffer = WriteBuffer.preallocated(2 ** 31);
+  buffer.put(0 as KeyspaceId, 'k' as RecordKey, new Uint8Array(1));
+  t.true(buffer.endRow().buffer.byteLength < 2 ** 31);
+});
