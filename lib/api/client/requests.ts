@@ -419,9 +419,7 @@ export class ClientRequests {
     // A reply shows that the node is responsive, unless its mailbox has returned a withdrawn write.
     const { nodes, link } = this.options;
     const request = this.table.get(answer.requestId);
-    const isWithdrawn =
-      request !== null && request.withdrawnMs !== null && answer.status === 'moved';
-    if (!isWithdrawn) nodes.health.onMessage(source);
+    if (request === null || !confirmsWithdrawal(request, answer)) nodes.health.onMessage(source);
     if ('load' in answer) nodes.load.onReply(source, answer.load);
 
     // A late or duplicate reply belongs to a request that has already finished.
@@ -617,14 +615,14 @@ export class ClientRequests {
   }
 
   private endOverdue(request: ClientRequest, nowMs: number): void {
-    const { caller, operation, settings, rejection } = request;
+    const { caller, settings, rejection } = request;
     const { timeoutMs } = settings;
-    if (rejection !== null) {
+    if (rejection !== null && !confirmsWithdrawal(request, rejection)) {
       if (this.end(request, nowMs, isFailure(rejection), rejection)) request.settle(rejection);
       return;
     }
     if (request.isThrottled) this.window.onResponse(request.bytes, timeoutMs, timeoutMs);
-    const definite = !isWriting(operation);
+    const definite = request.hasNoEffect;
     const nodes = request.isDirect ? 'a majority of the replica nodes' : 'the coordinator node';
     const problem = `${callName(caller)}: timed out with no response from ${nodes}`;
     this.fail(
@@ -742,6 +740,11 @@ function stoppedError({ caller, operation }: ClientRequest, node: string): Ringl
     ? 'Retry the request.'
     : 'See `cluster.events.recent` for why it stopped.';
   return new RingletError('RINGLET_NODE_STOPPED', problem, { definite, advice });
+}
+
+/** Returns true if the reply says that a withdrawn write was removed from the mailbox unprocessed. */
+function confirmsWithdrawal({ withdrawnMs }: ClientRequest, { status }: Reply): boolean {
+  return withdrawnMs !== null && status === 'moved';
 }
 
 /** Returns true if the reply reports that a get, scan or put failed. */

@@ -20,6 +20,7 @@ import test from '../../helpers/runner/serial.ts';
 const options = { nodes: 4, threads: 2, requestTimeoutMs: 30_000 };
 const SHORT_MS = 250;
 const INDEFINITE = /^RINGLET_(TIMEOUT|QUORUM_UNMET) indefinite$/;
+const DEFINITE = /^RINGLET_(TIMEOUT|UNAVAILABLE) definite$/;
 
 test('replicas that are cut off from each other store nothing for certain, and heal', async (t) => {
   const { cluster } = await openThreads(t, options);
@@ -168,12 +169,16 @@ test('a change that comes while a thread starts reaches it [slow]', async (t) =>
   await events.members('down', nodesOf(1));
   await cluster.network.partition(cluster.nodeIds.map((id) => [id]));
   await events.members('up', nodesOf(1));
-  const puts = keysOf('key', 30).map((key) =>
-    outcomeAtDeadline(SHORT_MS, (short) => bucket.put(key, key, short)),
+  const keys = keysOf('key', 30);
+  const outcomes = await Promise.all(
+    keys.map((key) => outcomeAtDeadline(SHORT_MS, (short) => bucket.put(key, key, short))),
   );
-  // A coordinator that already considers its peers down rejects the write instead.
-  for (const outcome of await Promise.all(puts)) {
-    t.true(INDEFINITE.test(outcome) || outcome === 'RINGLET_UNAVAILABLE definite', outcome);
+  // A failure is definite if the client has withdrawn the write from a node that is still starting,
+  // or if the coordinators already consider their peers down. Such a write must never be stored.
+  await cluster.network.heal();
+  for (const [index, outcome] of outcomes.entries()) {
+    t.true(INDEFINITE.test(outcome) || DEFINITE.test(outcome), outcome);
+    if (DEFINITE.test(outcome)) t.deepEqual((await readOwners(bucket, keys[index])).siblings, []);
   }
 });
 
@@ -214,13 +219,13 @@ async function putUnanswered(
   return count;
 }
 
-/** Reads `k` from all owners. Just after a fault one may still count as down, and a fallback lacks what it has. */
-async function readOwners(bucket: Bucket<string>): Promise<Entry<string>> {
+/** Reads a key from all owners. Just after a fault one may still count as down, and a fallback lacks what it has. */
+async function readOwners(bucket: Bucket<string>, key = 'k'): Promise<Entry<string>> {
   const unlessDown = (error: RingletError) => {
     if (!/^RINGLET_(UNAVAILABLE|QUORUM_UNMET)$/.test(error.code)) throw error;
     return null;
   };
-  return (await askUntil(() => bucket.get('k', { r: 3, strict: true }).catch(unlessDown)))!;
+  return (await askUntil(() => bucket.get(key, { r: 3, strict: true }).catch(unlessDown)))!;
 }
 
 /** Terminates every thread once, and waits until all have started again. */

@@ -644,6 +644,18 @@ test('if the last coordinator stops, the answer of an earlier one counts', (t) =
   }
 });
 
+test('a write that is withdrawn too late for a retry times out, definitely only if confirmed', (t) => {
+  for (const isConfirmed of [true, false]) {
+    const fixture = new Fixture();
+    fixture.put(1);
+    for (let count = 0; count < 19; count++) fixture.pass(TIMEOUT_MS / 20);
+    fixture.nowMs = TIMEOUT_MS;
+    if (isConfirmed) fixture.answer('moved');
+    fixture.pass(0);
+    t.is(fixture.ends.get(1), `RINGLET_TIMEOUT ${isConfirmed ? 'definite' : 'indefinite'}`);
+  }
+});
+
 test('the failure of the last coordinator does not end what an earlier one still works on', (t) => {
   for (const status of ['timeout', 'quorum-unmet', 'unavailable'] as const) {
     const fixture = new Fixture();
