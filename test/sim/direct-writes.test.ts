@@ -253,6 +253,27 @@ test('writes stay direct while a node is down, count once, and reach it after it
   t.deepEqual(new Set(keys.map((key) => fixture.itemAt(a, key))), new Set(['v']));
 });
 
+test('a returning node catches up from either holder, and resurrects no deleted item', async (t) => {
+  for (const holder of [b, c]) {
+    const fixture = await Fixture.open({ background: { collectMs: 100 } });
+    const { world, cluster, map } = fixture;
+    world.crash(a);
+    await cluster.run(100);
+    await fixture.set('k', 'v');
+    await fixture.settle(map.delete('first'));
+    t.true(fixture.isDirect);
+    // The holder stops before the client has asked it for a repair.
+    world.crash(holder);
+    await cluster.run(60_000);
+    world.restart(a);
+    await cluster.run(2 * cluster.config.background.antiEntropyMs);
+    t.deepEqual([fixture.itemAt(a, 'k'), fixture.itemAt(a, 'first')], ['v', null]);
+    world.restart(holder);
+    await cluster.run(120_000);
+    for (const node of fixture.nodes) t.is(fixture.recordAt(node, 'first'), null);
+  }
+});
+
 test('a node that was rolled back learns from its peers that it has lost direct writes', async (t) => {
   const fixture = await Fixture.open({ threads: 3 });
   const { world } = fixture;
