@@ -73,4 +73,21 @@ export const directWriteMutants: readonly Mutant[] = [
     plan: { ...direct, faults: ['join', 'leave'], faultsPerSecond: 2, gossipMs: 100 },
     seedCountMax: 200,
   },
+  {
+    id: 'down-replica-is-not-repaired',
+    bug: 'no repair is requested for a replica node that was down during a direct write',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/client/direct-writes.ts',
+        replace: 'owners.length < lists.of(partition, request.replicationFactor).length',
+        by: 'false',
+      },
+    ],
+    test: {
+      file: 'test/unit/client/direct-writes.test.ts',
+      title: 'a write goes to the live majority while a replica node is down',
+    },
+    seedCountMax: 0,
+  },
 ];

@@ -320,4 +320,21 @@ export const mapMutants: readonly Mutant[] = [
     test: inDoubtRead,
     seedCountMax: 0,
   },
+  {
+    id: 'warm-up-changes-versions',
+    bug: 'the short timeouts of a warm-up make crash recovery rewrite items',
+    checkers: ['test'],
+    changes: [
+      {
+        file: 'lib/api/cluster/warm-up.ts',
+        replace: 'recordKey }, settings)',
+        by: 'recordKey }, { ...settings, timeoutMs: endMs - time.nowMs })',
+      },
+    ],
+    test: {
+      file: 'test/sim/map-in-doubt-writes.test.ts',
+      title: 'a warm-up that reaches its time limit after a crash changes no version',
+    },
+    seedCountMax: 0,
+  },
 ];

@@ -26,7 +26,7 @@ export const requestMutants: readonly Mutant[] = [
     changes: [
       {
         file: clientRequests,
-        replace: 'timeoutMs, timeoutMs);\n    const definite = !isWriting(operation);',
+        replace: 'timeoutMs, timeoutMs);\n    const definite = request.hasNoEffect;',
         by: 'timeoutMs, timeoutMs);\n    const definite = true;',
       },
     ],
