@@ -124,7 +124,7 @@ export interface ClusterOptions {
    * A cluster warms up only if a node's store is larger than `limits.bufferBytesMax`, and not with
    * `shared: true`. The statistics of the nodes count these reads.
    *
-   * @default 300
+   * @default 1000
    */
   readonly warmUpMs?: number | undefined;
   /**

@@ -75,7 +75,7 @@ export function resolveConfig(
     requestTimeoutMs = 5000,
     controlTimeoutMs = 20_000,
     lockTimeoutMs = 0,
-    warmUpMs = 300,
+    warmUpMs = 1000,
     onMigrationProgress,
     create = true,
     shared = false,

@@ -40,7 +40,7 @@ test('every option has a default', (t) => {
     requestTimeoutMs: 5000,
     controlTimeoutMs: 20_000,
     lockTimeoutMs: 0,
-    warmUpMs: 300,
+    warmUpMs: 1000,
     create: true,
     shared: false,
     host: true,
