@@ -3,6 +3,7 @@
  * the callback of a change, and the indexers, which need the map's codec.
  */
 import type { Indexer } from '../../lib/api/map/index/item-indexes.ts';
+import { isDefaultIndexer } from '../../lib/api/map/index/value-indexer.ts';
 import type { Item } from '../../lib/api/map/item.ts';
 import type { Decide, Decision, NewValue } from '../../lib/api/map/item-change.ts';
 import { copyBytes } from '../../lib/core/base/bytes.ts';
@@ -41,7 +42,8 @@ export class RequestCallbacks {
       value,
       ttlMs,
       expiresMs,
-      indexer: indexer && this.numberOf(indexer),
+      // A remote indexer costs two round trips while the item is locked.
+      indexer: indexer && !isDefaultIndexer(indexer) ? this.numberOf(indexer) : undefined,
       isNew,
       ifConfirmed,
     };

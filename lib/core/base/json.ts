@@ -20,6 +20,12 @@ const DEPTH_MAX = 1000;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
+/** All JSON codecs share this function, which distinguishes them from an application's variants. */
+const decodeJson = readOnlyDecode((encoded: Uint8Array): unknown => {
+  const text = decoder.decode(encoded);
+  return JSON.parse(text, text.includes(MARK) ? (revive as Reviver) : undefined);
+});
+
 /**
  * Returns a codec that stores values as JSON: objects, arrays, strings, finite numbers, booleans
  * and `null`. It is the default for maps.
@@ -52,10 +58,7 @@ export function json<T>(options: { readonly depthMax?: number } = {}): Codec<T> 
       // unshared one.
       return bytesMax === undefined ? encoder.encode(text) : bytesOfText(text);
     }),
-    decode: readOnlyDecode((encoded: Uint8Array): T => {
-      const text = decoder.decode(encoded);
-      return JSON.parse(text, text.includes(MARK) ? (revive as Reviver) : undefined) as T;
-    }),
+    decode: decodeJson as Codec<T>['decode'],
   });
 }
 

@@ -1,6 +1,10 @@
 /** Tests how the callbacks of a remote client's concurrent changes of one key share round trips. */
 import test from 'ava';
+import { indexerOf } from '../../../lib/api/map/index/value-indexer.ts';
 import type { Item } from '../../../lib/api/map/item.ts';
+import { REMOVAL } from '../../../lib/api/map/item-change.ts';
+import type { Codec } from '../../../lib/core/base/codec.ts';
+import { json } from '../../../lib/core/base/json.ts';
 import { NO_EXPIRY } from '../../../lib/core/clock/version-set.ts';
 import { connectToItems, locationOf, settings } from '../../helpers/shared/item-connection.ts';
 
@@ -69,3 +73,24 @@ test('a predicted value is discarded if another writer came in between', async (
 test('a callback that needs the version receives the real one', async (t) => {
   t.deepEqual((await updateAll(({ ticket }) => ticket)).results, indexes);
 });
+
+const codecs: readonly [name: string, codec: Codec<unknown>, side: 'host' | 'client'][] = [
+  ['the JSON codec', json({ depthMax: 8 }), 'host'],
+  ['a JSON codec with another name', { ...json(), name: 'own' }, 'client'],
+  ['a JSON codec with its own decode', { ...json(), decode: () => ({}) }, 'client'],
+  ['a JSON codec with its own fieldAt', { ...json(), fieldAt: () => 1 }, 'client'],
+];
+
+for (const [name, codec, side] of codecs) {
+  test(`the ${side} computes the index entries for ${name}`, async (t) => {
+    const { items, port } = connectToItems({
+      async set(_operation, _location, { indexer }) {
+        t.is(indexer === undefined ? 'host' : 'client', side);
+        return 1;
+      },
+    });
+    const next = { ...REMOVAL, indexer: indexerOf(codec, 1024) };
+    await items.set('set', locationOf('k'), next, settings);
+    port.close();
+  });
+}

@@ -6,7 +6,7 @@ import { bytes, string } from '../../../core/base/codecs.ts';
 import { json } from '../../../core/base/json.ts';
 import { RingletError } from '../../../core/errors.ts';
 import { entriesOf } from './entry-keys.ts';
-import type { ItemEntries } from './item-indexes.ts';
+import type { Indexer, ItemEntries } from './item-indexes.ts';
 import { lacksField } from './json-fields.ts';
 import type { MapIndex } from './map-index.ts';
 
@@ -27,6 +27,16 @@ export function hasFields(codec: Codec<never>): boolean {
   return !plainCodecs.includes(codec);
 }
 
+const defaultIndexers = new WeakSet<Indexer>();
+
+/**
+ * True if an indexer uses the built-in JSON codec. The sequencer computes the same entries for a
+ * write that provides no indexer.
+ */
+export function isDefaultIndexer(indexer: Indexer): boolean {
+  return defaultIndexers.has(indexer);
+}
+
 /**
  * Returns an indexer for a map's values. The indexer returns `null` if the indexes need a codec
  * that is not available.
@@ -36,7 +46,7 @@ export function hasFields(codec: Codec<never>): boolean {
  */
 export function indexerOf<T>(codec: Codec<T>, keyBytesMax: number): LocalIndexer {
   const isJson = codec.name === usual.name && isExclusive(codec.encode);
-  return (value, indexes) => {
+  const indexer: LocalIndexer = (value, indexes) => {
     // All indexes of a map use the same codec.
     const reader = readerFor(codec as Codec<unknown>, indexes[0]!);
     if (reader === null) return null;
@@ -55,6 +65,9 @@ export function indexerOf<T>(codec: Codec<T>, keyBytesMax: number): LocalIndexer
     }
     return indexes.map((index) => entriesOf(index, decoded, keyBytesMax, reader.fieldAt));
   };
+  if (isJson && codec.decode === usual.decode && codec.fieldAt === undefined)
+    defaultIndexers.add(indexer);
+  return indexer;
 }
 
 /**
