@@ -182,7 +182,8 @@ export class ItemServer {
   }
 
   private read(location: ItemLocation, settings: RequestSettings): Promise<Item> {
-    const read = () => this.items.read(location, settings);
+    // The client abandons the read at its deadline, so it must not stay in a queue for longer.
+    const read = () => this.items.read(location, { ...settings, countsWaiting: true });
     return this.cache === null ? read() : this.cache.read(location, read);
   }
 

@@ -109,6 +109,8 @@ export class InDoubtWrites {
         ...settings,
         endMs,
         countsExcused: true,
+        // Time in the client's queue is no evidence that a replica node is unresponsive.
+        countsWaiting: false,
       });
       // If no replica node has a record of the item, no in-doubt write can appear later.
       return found.sequenceNumber === 0 ? { ...found, isOnMajority: true } : found;

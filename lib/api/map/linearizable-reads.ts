@@ -15,6 +15,7 @@
  */
 import type { StepTime } from '../../core/base/time.ts';
 import type { Client, GetResult, RequestSettings } from '../client/client.ts';
+import type { InDoubtReadQueue } from './in-doubt-read-queue.ts';
 import type { InDoubtWrites } from './in-doubt-writes.ts';
 import { currentItem, type FoundItem, type Item, itemAt } from './item.ts';
 import type { Decide } from './item-change.ts';
@@ -31,6 +32,7 @@ interface LinearizableReadsOptions {
   readonly latest: LatestWrites;
   readonly unfinished: UnfinishedChanges;
   readonly inDoubtWrites: InDoubtWrites;
+  readonly inDoubtReads: InDoubtReadQueue;
   readonly recovery: Recovery;
   /** Adds a deadline to the settings of a read. */
   readonly withDeadline: (settings: RequestSettings) => TimedSettings;
@@ -115,8 +117,16 @@ export class LinearizableReads {
 
   /** Reads an item during recovery, or one that may have an unfinished or in-doubt write. */
   private *readUnsettled(location: ItemLocation, called: TimedSettings): Steps<Item> {
-    const { recovery, unfinished, inDoubtWrites, requests } = this.options;
+    const { recovery, unfinished, inDoubtWrites, inDoubtReads } = this.options;
     const timed = recovery.isDone ? called : yield* recovery.complete(called);
+    // A read that waits for an unfinished change must not delay the reads of other items.
+    if (unfinished.has(location.recordKey) || !inDoubtWrites.mayBeIn(location.partition))
+      return yield* this.readAfterRecovery(location, timed);
+    return yield* inDoubtReads.run(timed, (own) => this.readAfterRecovery(location, own));
+  }
+
+  private *readAfterRecovery(location: ItemLocation, timed: TimedSettings): Steps<Item> {
+    const { unfinished, inDoubtWrites, requests } = this.options;
     if (unfinished.has(location.recordKey)) return yield* this.readLocked(location, timed);
     const found = inDoubtWrites.mayBeIn(location.partition)
       ? yield* inDoubtWrites.readAllReplicas(location, timed)

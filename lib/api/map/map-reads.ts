@@ -45,6 +45,7 @@ export class MapReads {
     return {
       replication: settings.replication,
       timeoutMs: checkTimeout('timeoutMs', timeoutMs),
+      countsWaiting: given.timeoutMs !== undefined,
       signal: checkSignal(signal),
       required: settings.required,
       coordinatorId: checkCoordinator(coordinator),

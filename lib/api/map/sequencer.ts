@@ -50,6 +50,7 @@ import { AppliedIntents } from './applied-intents.ts';
 import type { CacheSupport } from './cache-support.ts';
 import { ChangeWriter } from './change-writer.ts';
 import { ChangeCombiner } from './combining/change-combiner.ts';
+import { InDoubtReadQueue } from './in-doubt-read-queue.ts';
 import { InDoubtWrites } from './in-doubt-writes.ts';
 import { type Indexer, ItemIndexes } from './index/item-indexes.ts';
 import { indexerOf } from './index/value-indexer.ts';
@@ -79,7 +80,10 @@ export interface SequencerEnvironment {
   readonly time: StepTime;
   readonly ring: Ring;
   readonly replication: Replication;
-  readonly limits: Pick<Limits, 'clientHeldBytesMax' | 'keyBytesMax' | 'watchBytesMax'>;
+  readonly limits: Pick<
+    Limits,
+    'clientHeldCountMax' | 'clientHeldBytesMax' | 'keyBytesMax' | 'watchBytesMax'
+  >;
   /** The async context that identifies the trace of the running code. */
   readonly traceScope?: Scope<unknown>;
   /** Lets the simulator count the writes that store several changes. */
@@ -221,8 +225,9 @@ export class Sequencer {
       latest: this.latest,
       unfinished: this.unfinished,
       inDoubtWrites: this.inDoubtWrites,
+      inDoubtReads: new InDoubtReadQueue(time, limits.clientHeldCountMax),
       recovery: this.recovery,
-      withDeadline: (settings) => this.withDeadline('get', settings),
+      withDeadline: (settings) => this.withDeadline('get', settings, settings.countsWaiting),
       change: (location, ...request) => this.changeByDeadline([location], ...request),
     });
   }
@@ -595,11 +600,22 @@ export class Sequencer {
   /**
    * Adds a deadline to a call's settings. The timeout counts from now, before the call waits for
    * anything.
+   *
+   * @param countsWaiting True if requests also time out while they are in the client's queue.
    */
-  withDeadline(caller: string, settings: RequestSettings): TimedSettings {
+  withDeadline(caller: string, settings: RequestSettings, countsWaiting = false): TimedSettings {
     const { replication, timeoutMs, signal, required, coordinatorId } = settings;
     const endMs = this.environment.time.nowMs + timeoutMs;
-    return { replication, timeoutMs, signal, required, coordinatorId, caller, endMs };
+    return {
+      replication,
+      timeoutMs,
+      signal,
+      required,
+      coordinatorId,
+      countsWaiting,
+      caller,
+      endMs,
+    };
   }
 
   /**

@@ -1,6 +1,7 @@
 /** Tests which source a linearizable read uses: the cache, the replicas, or a change with a lock. */
 import test from 'ava';
 import type { GetResult, RequestSettings } from '../../../lib/api/client/client.ts';
+import { InDoubtReadQueue } from '../../../lib/api/map/in-doubt-read-queue.ts';
 import type { Item } from '../../../lib/api/map/item.ts';
 import type { Decide } from '../../../lib/api/map/item-change.ts';
 import type { ItemLocation } from '../../../lib/api/map/item-requests.ts';
@@ -53,6 +54,7 @@ function read(changes: Partial<typeof normal>): unknown[] {
       mayBeIn: () => state.mayBeInDoubt,
       readAllReplicas: () => step('all', found),
     },
+    inDoubtReads: new InDoubtReadQueue({ nowMs: 0 } as never, 0),
     recovery: { isDone: state.isRecovered, complete: () => step('recovery', {}) },
     withDeadline: () => ({}),
     change: (_: ItemLocation, decide: Decide) => step('lock', decide([{} as Item])),
