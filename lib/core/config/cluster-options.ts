@@ -43,7 +43,7 @@ export interface ClusterOptions {
    */
   readonly nodes?: number | readonly NodeOptions[] | undefined;
   /**
-   * The number of [zones](fault-injection.md#simulate-zones) to spread the nodes across, at most one
+   * The number of [zones](zones.md) to spread the nodes across, at most one
    * per node. Each zone is a rack named `zone-1`, `zone-2` and so on, so the replicas of a key are
    * placed in different zones. An existing data directory keeps its zones.
    *
