@@ -514,8 +514,9 @@ export class GetCoordinator {
   private reportIfStalled(context: Context, request: CoordinatedGet): void {
     const { client, message, joined, isSearching, core } = request;
     const missingCount = isSearching ? 1 : 0;
-    if (request.isStalled) return;
     if (!isStalled(this.shared, context, request, core.tally, missingCount)) return;
+    // A client with a location may have no other coordinator, so a stalled read keeps trying.
+    if (request.isStalled) return this.targets.replaceDownFallback(context, request);
     if (this.targets.queryForUnresponsive(context, request)) return;
     request.isStalled = true;
     context.probe.sometimes('coordinator: a read is passed on', true);

@@ -168,6 +168,15 @@ export class ReadTargets {
     return this.queryFallback(context, request);
   }
 
+  /** Queries another fallback node if one was marked down before it replied. */
+  replaceDownFallback(context: Context, request: CoordinatedGet): void {
+    const { owners, fallbacks, core } = request;
+    const isLost = (node: ActorAddress, index: number) =>
+      core.tally.states[owners.length + index] === ReplyState.inFlight &&
+      this.shared.peers.isDown(node);
+    if (fallbacks.some(isLost)) this.queryFallback(context, request);
+  }
+
   /**
    * Resends the request to the nodes that have not replied, in case the request or the reply was
    * lost.
