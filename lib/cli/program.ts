@@ -33,6 +33,7 @@ import {
 import { createOutput } from '../terminal/output.ts';
 import { RingletCommand } from '../terminal/ringlet-command.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
+import { addLocationOption } from '../terminal/zones.ts';
 import { benchHelp } from './bench/help.ts';
 import { addBenchOptions } from './bench/options.ts';
 import * as help from './help.ts';
@@ -165,12 +166,12 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
     )
     .option('--page [port]', PAGE_DESCRIPTION, port)
     .action(run(async () => (await import('./start.ts')).start));
-  addClusterOptions(start);
+  addLocationOption(addClusterOptions(start), 'the servers and the REPL');
 
   const bench = addBenchOptions(addCommand(program, 'bench', benchHelp)).action(
     run(async () => (await import('./bench.ts')).bench),
   );
-  addClusterOptions(bench);
+  addLocationOption(addClusterOptions(bench), "the benchmark's clients");
 
   addCommand(program, 'page', help.pageHelp)
     .option('--port <number>', 'port to listen on; 0 picks a free port', port, PAGE_PORT)

@@ -40,7 +40,7 @@ export async function serveCluster(
   { data, memory, page: pagePort, requestTimeoutMs, controlTimeoutMs, ...rest }: ServeArguments,
   { output, signal }: Terminal,
 ): Promise<ExitStatus> {
-  const { nodes, threads, replication, durability, zones, zoneLatency, ...given } = rest;
+  const { nodes, threads, replication, durability, zones, zoneLatency, location, ...given } = rest;
   if (durability === 'memory' && data !== undefined) {
     throw new InputError(
       '--durability memory writes nothing to disk, so --data would not keep the data. Remove one of them.',
@@ -51,7 +51,7 @@ export async function serveCluster(
     ...(threads !== undefined && { threads }),
     ...(replication !== undefined && { replication }),
     ...(durability !== undefined && { durability }),
-    ...zoneOptionsOf({ zones, zoneLatency }),
+    ...zoneOptionsOf({ zones, zoneLatency, location }),
   };
   const timeouts = { requestTimeoutMs, controlTimeoutMs };
   await using cluster = await openOwnCluster({

@@ -10,6 +10,7 @@ import type { FaultOptions, FaultsMet } from './fault-options.ts';
 import type { FaultSelector } from './fault-selector.ts';
 import { Faults } from './faults.ts';
 import type { HealScope } from './link-faults.ts';
+import { locatedAt } from './located-cluster.ts';
 import { DYNAMO_PORT, REDIS_PORT } from './ports.ts';
 import { RedisServer } from './redis/server.ts';
 
@@ -38,6 +39,13 @@ export interface ServeOptions {
    * @default 'last'
    */
   readonly redisReads?: 'last' | 'any' | undefined;
+  /**
+   * The zone or node at which both servers are located, or `null` for no location. Their data
+   * commands fail while that location is cut off from a majority of the replicas.
+   *
+   * @default the cluster's `location`
+   */
+  readonly location?: string | null | undefined;
   /** The faults to inject from the start. See {@link ServedCluster.setFaults}. */
   readonly faults?: FaultOptions | undefined;
   /** The random seed that determines which requests get a fault. @default 1 */
@@ -56,6 +64,7 @@ const serveOptionNames = {
   redisPort: true,
   host: true,
   redisReads: true,
+  location: true,
   faults: true,
   seed: true,
   like: true,
@@ -80,6 +89,7 @@ export async function openServed(
   const like = checkOneOf('like', given.like ?? 'dynamodb', ['dynamodb', 'alternator']);
   const reads = checkOneOf('redisReads', given.redisReads ?? 'last', ['last', 'any']);
   const check = like === 'alternator' ? checkAlternatorSupport : undefined;
+  const maps = locatedAt(cluster, given.location);
   const faults = new Faults(cluster, seed, selector, healScope);
   // Faults are set only if the option is given, because setting them heals the network first. That
   // would remove link faults that the application has set itself.
@@ -88,11 +98,11 @@ export async function openServed(
   const control = createControl(served.promise);
   let dynamo: DynamoServer | undefined;
   try {
-    dynamo = await DynamoServer.open(cluster, {
+    dynamo = await DynamoServer.open(maps, {
       ...{ port, host, faults, check, control },
       spaceOf: selector?.spaceOf,
     });
-    const listen = (at: number) => RedisServer.listen(cluster, { port: at, host, reads, faults });
+    const listen = (at: number) => RedisServer.listen(maps, { port: at, host, reads, faults });
     const redis = await listen(redisPort).catch((error: NodeJS.ErrnoException) => {
       // A real Redis may be using the default port while the application needs only DynamoDB, so a
       // free port is used instead.

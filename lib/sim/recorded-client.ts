@@ -110,6 +110,8 @@ export class RecordedClient {
 
   readonly directReaders: Client['directReaders'] = (...args) => this.client.directReaders(...args);
 
+  readonly minorityError: Client['minorityError'] = (...args) => this.client.minorityError(...args);
+
   readonly scan: Client['scan'] = (...args) =>
     new Promise((resolve, reject) => this.startScan(...args, resolve, reject));
 

@@ -34,6 +34,7 @@ import { Prng } from '../core/base/prng.ts';
 import { queueMicrotask } from '../core/base/time.ts';
 import type { ClusterConfig } from '../core/config/cluster-config.ts';
 import type { ClusterOptions } from '../core/config/cluster-options.ts';
+import { resolveLocation } from '../core/config/location.ts';
 import { messageOf } from '../core/errors.ts';
 import type { LinkSettings, NetworkCommandOptions } from '../core/network/rules.ts';
 import { RecordedClient } from './recorded-client.ts';
@@ -226,6 +227,7 @@ export class SimulatedCluster extends MapAccess {
     trace?.follow(this.world);
     faults?.attach(this.world);
     this.config = this.world.config;
+    resolveLocation(this.config.location, this.config.nodes);
     this.nodeIds = Object.freeze(this.config.nodes.map(({ id }) => id));
     const nodes = this.nodeIds.map((id, index) => ({ id, address: nodeAddress(index) }));
     this.names = new NodeNames(() => nodes);
@@ -249,8 +251,9 @@ export class SimulatedCluster extends MapAccess {
 
   /** Returns the parts of the cluster that both buckets and maps depend on. */
   private environmentOf(client: RecordedClient) {
-    const { limits, replication, requestTimeoutMs } = this.config;
+    const { limits, replication, requestTimeoutMs, location } = this.config;
     return {
+      location,
       client,
       ring: this.world.ring,
       limits,

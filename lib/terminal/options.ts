@@ -8,6 +8,7 @@ import { REPLICATION_FACTOR_MAX } from '../core/config/replication.ts';
 import type { ClusterConfig, ClusterOptions, Durability, Replication } from '../index.ts';
 import { plural } from './output.ts';
 import {
+  addLocationOption,
   addZoneOptions,
   type ZoneArguments,
   zoneOptionsOf,
@@ -103,7 +104,7 @@ export function addServeClusterOptions(command: Command): Command {
         .choices(durabilities)
         .conflicts('memory'),
     );
-  return addZoneOptions(command);
+  return addLocationOption(addZoneOptions(command), 'the servers');
 }
 
 /**

@@ -13,6 +13,7 @@ import { fsyncMutants } from './gallery/fsyncs.ts';
 import { hintMutants } from './gallery/hints.ts';
 import { jobMutants } from './gallery/jobs.ts';
 import { listingMutants } from './gallery/listings.ts';
+import { locationMutants } from './gallery/locations.ts';
 import { mapMutants } from './gallery/maps.ts';
 import { quorumMutants } from './gallery/quorums.ts';
 import { requestMutants } from './gallery/requests.ts';
@@ -33,6 +34,7 @@ export const gallery: readonly Mutant[] = [
   ...ringMutants,
   ...mapMutants,
   ...listingMutants,
+  ...locationMutants,
   ...directWriteMutants,
   ...diskMutants,
   ...jobMutants,

@@ -71,6 +71,11 @@ const coordinator = 'nobody';
 const ttlMs = 1000;
 
 const ofMap: Record<keyof typeof mapOptionNames, Effect> = {
+  location: async ({ cluster }) => {
+    await cluster.network.partition([['a']]);
+    const read = cluster.map('m', { location: 'a' }).get('a');
+    return (await cluster.settle(read.catch((error) => error.code))) === 'RINGLET_UNAVAILABLE';
+  },
   codec: async ({ cluster }) => {
     const codec = { ...json<number>(), decode: () => 7 };
     return (await cluster.settle(cluster.map('m', { codec }).get('a'))) === 7;

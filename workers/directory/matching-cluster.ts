@@ -3,6 +3,7 @@
  * fixed settings and the directories of its nodes must match the options that were given.
  */
 import path from 'node:path';
+import { resolveLocation } from '../../lib/core/config/location.ts';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { checkStoredZones } from '../../lib/core/config/zones.ts';
 import { quote } from '../../lib/core/errors.ts';
@@ -28,6 +29,8 @@ export interface ShapeOptions {
   readonly asked: readonly (keyof ClusterShape)[];
   /** The number of zones, if the user gave it. */
   readonly zones?: number | undefined;
+  /** The client's location, which must be a zone or a node of the cluster. */
+  readonly location?: string | null;
   /** Whether to create a cluster if the directory has none. @default true */
   readonly create?: boolean;
   /** The ID of the cluster that the directory must contain, or `null` to accept any cluster. */
@@ -60,6 +63,11 @@ export function findMatchingCluster(name: string, options: ShapeOptions): FoundC
   if (found !== null) {
     checkShape(found, options);
     for (const node of options.shape.nodes) checkNodeDirectory(found, node);
+  }
+  // A failover must succeed even if the location's nodes have left the cluster since it was opened.
+  if (clusterId === null) {
+    const members = found?.cluster.membership?.ring.members ?? found?.cluster.members;
+    resolveLocation(options.location, members ?? options.shape.nodes);
   }
   return found;
 }

@@ -1,7 +1,7 @@
 /**
  * The host's registry of clients, which may be in its own thread, in other threads or in other
  * processes. It assigns their addresses, connects them to the nodes' threads, and notifies them
- * when nodes go up or down and when the ring changes.
+ * when nodes go up or down and when the ring or the network changes.
  *
  * Invariant: every client has a link to every running thread.
  */
@@ -18,6 +18,7 @@ import {
 import { assert } from '../../lib/core/base/assert.ts';
 import type { ClusterConfig } from '../../lib/core/config/cluster-config.ts';
 import { RingletError } from '../../lib/core/errors.ts';
+import type { NetworkCommand } from '../../lib/core/network/rules.ts';
 import type { Ring } from '../../lib/core/ring/ring.ts';
 import { hostTime } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
@@ -35,6 +36,7 @@ interface HostClientsOptions {
   readonly threads: ThreadFleet;
   readonly ring: () => Ring;
   readonly down: () => readonly ActorAddress[];
+  readonly faults: () => readonly NetworkCommand[];
   /** The shared memory for the read cache, or `null` if it is disabled. */
   readonly memory: SharedMemory | null;
 }
@@ -140,7 +142,7 @@ export class HostClients {
    * Returns the initial state of a new client, including its address and its links to all threads.
    */
   private startOf<Port>(link: (thread: Thread, client: ActorAddress) => Port): ClientStart<Port> {
-    const { config, nodes, threads, ring, down, memory } = this.options;
+    const { config, nodes, threads, ring, down, faults, memory } = this.options;
     const address = this.takeAddress();
     const links = threads.running.map((one) => ({
       threadIndex: one.index,
@@ -148,7 +150,17 @@ export class HostClients {
     }));
     const { threadOf } = nodes;
     const randomSeed = randomNumber();
-    return { address, links, config, ring: ring(), threadOf, down: down(), memory, randomSeed };
+    return {
+      address,
+      links,
+      config,
+      ring: ring(),
+      threadOf,
+      down: down(),
+      faults: faults(),
+      memory,
+      randomSeed,
+    };
   }
 
   /** Returns the notices that tell a new client which nodes are excluded from quorums. */

@@ -63,9 +63,11 @@ export class HostNetwork {
     }
   }
 
-  async apply(command: NetworkCommand): Promise<void> {
+  /** @param onAccepted Called if the command is valid, before the threads apply it. */
+  async apply(command: NetworkCommand, onAccepted: () => void): Promise<void> {
     this.network.apply(command, 0, () => {});
     this.updateMemory();
+    onAccepted();
     await this.threads.notifyAll('applyNetwork', command);
   }
 

@@ -146,7 +146,7 @@ function sizeOf(file: string): number {
 
 /** Returns the services that the buckets and maps of a client use. */
 export function environmentOf(
-  { limits, replication, requestTimeoutMs }: ClusterConfig,
+  { limits, replication, requestTimeoutMs, location }: ClusterConfig,
   ring: Ring,
   client: Client,
 ): ClusterEnvironment {
@@ -156,6 +156,7 @@ export function environmentOf(
     limits,
     replication,
     requestTimeoutMs,
+    location,
     time: hostTime,
     queue: new WriteQueue(hostTime, limits.clientHeldBytesMax),
     traceScope: new AsyncLocalStorage<TraceRecorder>(),
@@ -194,6 +195,7 @@ export function shapeOptionsOf(options: ClusterOptions): ShapeOptions {
   return {
     create,
     zones: options.zones,
+    location: config.location,
     shape: { seed, partitions, nodes, replicationFactor: replication.n },
     asked: (['seed', 'partitions', 'nodes'] as const).filter((name) => options[name] !== undefined),
   };

@@ -176,6 +176,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
       nodes,
       threads,
       ring: () => this.ring.latest.ring,
+      faults: () => this.network.activeFaultCommands(),
       down: () => this.supervisor.downNodes,
     });
     const redundancy = new DiskRedundancy(cluster.cover);
@@ -540,7 +541,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
 
   async applyNetwork(command: NetworkCommand): Promise<void> {
     this.phase.checkNotClosed();
-    await this.network.apply(command);
+    await this.network.apply(command, () => this.clients.notify({ type: 'network', command }));
     this.clients.clearCaches();
   }
 

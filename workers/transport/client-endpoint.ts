@@ -63,6 +63,9 @@ export class ClientEndpoint implements ClientLink {
   static attach(start: ClientStart, former: ClientEndpoint | null = null): ClientEndpoint {
     const endpoint = former ?? new ClientEndpoint(start);
     former?.moveTo(start);
+    endpoint.client.setZoneLatency(start.config.zoneLatencyMs);
+    // The faults of an earlier host have ended with it.
+    endpoint.client.onNetworkCommands([{ type: 'heal' }, ...start.faults]);
     for (const { threadIndex, port } of start.links) endpoint.attachThread(threadIndex, port);
     return endpoint;
   }
@@ -126,7 +129,7 @@ export class ClientEndpoint implements ClientLink {
     this.ports.delete(threadIndex);
   }
 
-  /** Applies a notice from the host about its threads, nodes or ring. */
+  /** Applies a notice from the host about its threads, nodes, ring or network. */
   onNotice(notice: ClientNotice): void {
     switch (notice.type) {
       case 'attach':
@@ -139,6 +142,8 @@ export class ClientEndpoint implements ClientLink {
         return;
       case 'ring':
         return this.client.updateRing(notice.ring);
+      case 'network':
+        return this.client.onNetworkCommands([notice.command]);
       case 'member':
         this.noticed.add(notice.member);
         return this.client.onMemberStatus(notice.member, notice.status);

@@ -133,7 +133,7 @@ function isStampFileId(id: unknown): boolean {
 // ------------------------------------------------------------- The formats of the frequent calls
 
 const nothing = constant<void>(undefined);
-const coordinator = packed<string | undefined>(either(oneOf(undefined), text));
+const optionalText = packed<string | undefined>(either(oneOf(undefined), text));
 
 function request<Body>(
   locations: Format<readonly ItemLocation[]>,
@@ -147,7 +147,8 @@ function request<Body>(
       replication.write(writer, value.replication);
       milliseconds.write(writer, value.timeoutMs);
       milliseconds.write(writer, value.sentMs);
-      coordinator.write(writer, value.coordinator);
+      optionalText.write(writer, value.coordinator);
+      optionalText.write(writer, value.clientLocation);
       writer.varint(value.callbacks);
       body.write(writer, value.body);
     },
@@ -158,7 +159,8 @@ function request<Body>(
         replication: replication.read(reader),
         timeoutMs: milliseconds.read(reader),
         sentMs: milliseconds.read(reader),
-        coordinator: coordinator.read(reader),
+        coordinator: optionalText.read(reader),
+        clientLocation: optionalText.read(reader),
         callbacks: reader.varint(),
         body: body.read(reader),
       };

@@ -24,6 +24,8 @@ export interface ItemRequest<Body = unknown> {
   /** The time at which the timeout started, by the client's clock. */
   readonly sentMs: number;
   readonly coordinator: string | undefined;
+  /** The zone or node at which the client is located. */
+  readonly clientLocation: string | undefined;
   /**
    * The ID under which the client has registered the request's callbacks, or 0 if it has none. The
    * sequencer passes it to the {@link ClientMethods}.

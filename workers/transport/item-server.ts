@@ -296,9 +296,16 @@ function callbackWait(operation: string, timeoutMs: number, signal: AbortSignal 
 }
 
 function settingsOf(
-  { replication, coordinator }: ItemRequest,
+  { replication, coordinator, clientLocation }: ItemRequest,
   timeoutMs: number,
   signal: AbortSignal | null,
 ): RequestSettings {
-  return { replication, timeoutMs, signal, required: EMPTY_VECTOR, coordinatorId: coordinator };
+  return {
+    replication,
+    timeoutMs,
+    signal,
+    required: EMPTY_VECTOR,
+    coordinatorId: coordinator,
+    location: clientLocation,
+  };
 }

@@ -156,6 +156,7 @@ export class RemoteClient extends MapAccess {
       limits: config.limits,
       replication: config.replication,
       requestTimeoutMs: config.requestTimeoutMs,
+      location: config.location,
       time: hostTime,
       queue: new WriteQueue(hostTime, config.limits.clientHeldBytesMax),
       random: new Prng(notice.randomSeed).split('bucket'),

@@ -150,12 +150,15 @@ export class RemoteItems implements ItemAccess {
     const { unfinishedKeys } = this.options;
     const mayReadNodes =
       this.isSettled && unfinishedKeys !== null && !mayHaveKey(unfinishedKeys, location.recordKey);
-    if (mayReadNodes) return this.readDirectly(location, settings);
+    // The sequencer checks a location, because it is the first to know about a network partition.
+    if (mayReadNodes && settings.location === undefined)
+      return this.readDirectly(location, settings);
     return this.callSequencer('read', 'get', [location], null, settings);
   }
 
   /** Returns the current state of an item from the cache, or `null` if the request must be sent. */
   private findCached({ recordKey }: ItemLocation, settings: RequestSettings): Item | null {
+    if (settings.location !== undefined) return null;
     if (this.needsCache) void this.openCache().catch(() => {});
     if (settings.signal?.aborted === true || settings.coordinatorId !== undefined) return null;
     return this.cache?.get(recordKey) ?? null;
@@ -485,11 +488,21 @@ function requestOf<Body>(
   operation: string,
   locations: readonly ItemLocation[],
   body: Body,
-  { replication, timeoutMs, coordinatorId: coordinator }: RequestSettings,
+  { replication, timeoutMs, coordinatorId: coordinator, location: clientLocation }: RequestSettings,
   callbacks = 0,
 ): ItemRequest<Body> {
   const sentMs = hostTime.nowMs;
-  return { operation, locations, replication, timeoutMs, sentMs, coordinator, callbacks, body };
+  return {
+    operation,
+    locations,
+    replication,
+    timeoutMs,
+    sentMs,
+    coordinator,
+    clientLocation,
+    callbacks,
+    body,
+  };
 }
 
 /**

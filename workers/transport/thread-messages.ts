@@ -281,6 +281,8 @@ export interface ClientStart<Port = MessageLink> {
    * array.
    */
   readonly threadOf: number[];
+  /** The commands that reproduce the active network faults. */
+  readonly faults: readonly NetworkCommand[];
   readonly down: readonly ActorAddress[];
   readonly randomSeed: number;
   /**
@@ -318,6 +320,7 @@ export type ClientNotice<Port = MessageLink> =
       readonly copies: SharedArrayBuffer | null;
     }
   | { readonly type: 'ring'; readonly ring: Ring }
+  | { readonly type: 'network'; readonly command: NetworkCommand }
   | { readonly type: 'member'; readonly member: ActorAddress; readonly status: NodeStatus }
   | { readonly type: 'close' };
 

@@ -31,6 +31,7 @@ import {
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
 import { checkTtl } from '../../core/config/durations.ts';
 import type { Limits } from '../../core/config/limits.ts';
+import { resolveLocation } from '../../core/config/location.ts';
 import {
   type Replication,
   replicationPaths,
@@ -105,6 +106,8 @@ export interface BucketEnvironment extends RetryEnvironment, RequestEnvironment 
   readonly limits: Limits;
   readonly replication: Replication;
   readonly requestTimeoutMs: number;
+  /** The client's default location. @default none */
+  readonly location?: string | null;
   /**
    * Called when a read finds an under-replicated key. Such a key was written before the bucket's
    * replication factor was increased.
@@ -178,6 +181,11 @@ export class Bucket<T> {
       required: EMPTY_VECTOR,
       session: null,
       coordinatorId: undefined,
+      location: resolveLocation(
+        given.location,
+        environment.client.ring.members,
+        environment.location,
+      ),
     });
   }
 

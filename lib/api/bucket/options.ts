@@ -60,6 +60,13 @@ export interface BucketOptions<T> {
    * @default none
    */
   readonly resolve?: Resolver<T> | undefined;
+  /**
+   * The zone or node from which this bucket object sends its requests, or `null` for no location.
+   * They reach only the nodes that this location reaches.
+   *
+   * @default the cluster's `location`
+   */
+  readonly location?: string | null | undefined;
 }
 
 /** The options that every bucket request accepts. */
@@ -135,7 +142,8 @@ export interface RequestOptions {
    * request to one.
    *
    * No other node is tried. The request fails with RINGLET_UNAVAILABLE if this node is down or
-   * cannot reach a quorum, and with RINGLET_NODE_UNKNOWN if no node has this ID.
+   * cannot reach a quorum, and with RINGLET_NODE_UNKNOWN if no node has this ID. This option overrides
+   * the client's `location`.
    *
    * @default the key's least busy replica node
    */
@@ -250,6 +258,7 @@ export function requestSettings(given: RequestOptions, defaults: Settings, ring:
     required: EMPTY_VECTOR,
     session: session ?? null,
     coordinatorId: checkCoordinator(coordinator),
+    location: coordinator === undefined ? defaults.location : undefined,
   };
 }
 
@@ -281,6 +290,7 @@ export const bucketOptionNames = {
   lastWriterWins: true,
   ttlMs: true,
   resolve: true,
+  location: true,
 } as const;
 
 export const requestOptionNames = {

@@ -120,6 +120,8 @@ export interface ScanEnvironment {
 export interface AllBucketsEnvironment extends ScanEnvironment {
   readonly replication: Replication;
   readonly requestTimeoutMs: number;
+  /** The client's default location. @default none */
+  readonly location?: string | null;
   /** The number of nodes in the ring. */
   readonly memberCount: number;
 }
@@ -219,7 +221,7 @@ export function readScanOptions(bucketStart: string, options: ScanOptions, keyBy
  * replicas unless `r` is given.
  */
 export function readAllBucketsSettings(
-  { replication, memberCount, requestTimeoutMs }: AllBucketsEnvironment,
+  { replication, memberCount, requestTimeoutMs, location }: AllBucketsEnvironment,
   given: Given<{ r: number; timeoutMs: number; signal: AbortSignal }>,
 ): RequestSettings {
   const { r = Math.min(replication.n, memberCount), timeoutMs = requestTimeoutMs, signal } = given;
@@ -228,6 +230,7 @@ export function readAllBucketsSettings(
     timeoutMs: checkTimeout('timeoutMs', timeoutMs),
     signal: checkSignal(signal),
     required: EMPTY_VECTOR,
+    location: location ?? undefined,
   };
 }
 

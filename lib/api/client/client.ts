@@ -17,6 +17,7 @@ import { assert } from '../../core/base/assert.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
 import type { Prng } from '../../core/base/prng.ts';
 import type { RingletError } from '../../core/errors.ts';
+import type { NetworkCommand } from '../../core/network/rules.ts';
 import {
   type Message,
   MessageKind,
@@ -271,10 +272,15 @@ export class Client {
   }
 
   /** Returns the cache reader, or `null` if a read with these settings must go to a node. */
-  private directFor({ required, signal, coordinatorId }: RequestSettings): DirectReads | null {
+  private directFor({
+    required,
+    signal,
+    coordinatorId,
+    location,
+  }: RequestSettings): DirectReads | null {
     if (this.nodes.downCount > 0 || this.isClosed) return null;
     if (required.length > 0 || signal?.aborted === true || coordinatorId !== undefined) return null;
-    return this.direct;
+    return location === undefined ? this.direct : null;
   }
 
   /** Reads from the shared-memory cache. Returns `null` if the read must go to a coordinator. */
@@ -346,11 +352,13 @@ export class Client {
   /**
    * Returns the live replica nodes of a sequencer's write if it can go to them directly. That requires
    * that they are healthy and form a quorum. Direct writes bypass the links between nodes, so a coordinator is
-   * also needed while those links have faults or zone latency, and if the caller names one.
+   * also needed while those links have faults or zone latency, and if the caller names one or has a
+   * location.
    */
   private directOwnersOf(request: PutRequest, nowMs: number): readonly ActorAddress[] | null {
     if (request.bytes > DIRECT_WRITE_BYTES_MAX) return null;
     if (request.settings.coordinatorId !== undefined) return null;
+    if (request.settings.location !== undefined) return null;
     const { nodes } = this;
     const { partition, replicationFactor, writeQuorum } = request;
     const all = nodes.lists.of(partition, replicationFactor);
@@ -493,6 +501,28 @@ export class Client {
    */
   updateRing(ring: Ring): void {
     this.nodes.updateRing(ring);
+  }
+
+  /** Sets the one-way latency between zones, which forwarded writes pay. */
+  setZoneLatency(latencyMs: number): void {
+    this.nodes.locations.zoneLatencyMs = latencyMs;
+  }
+
+  /** Records changes to the links between nodes, which determine what each location reaches. */
+  onNetworkCommands(commands: readonly NetworkCommand[]): void {
+    const nowMs = this.options.link.nowMs();
+    this.nodes.locations.links.apply(commands, nowMs);
+    this.requests.onLinksChanged(nowMs);
+  }
+
+  /** Returns the error for a map operation whose location is down or cut off, or else `null`. */
+  minorityError(
+    caller: string,
+    partition: PartitionId | null,
+    { location, replication }: RequestSettings,
+  ): RingletError | null {
+    if (location === undefined || this.isClosed) return null;
+    return this.nodes.locations.minorityError(caller, location, partition, replication.n);
   }
 
   onMemberStatus(member: ActorAddress, status: NodeStatus): void {

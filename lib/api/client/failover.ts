@@ -11,6 +11,7 @@
  *    indefinite error.
  * 2. A request keeps its deadline when it moves.
  * 3. A request whose caller has named the coordinator never moves.
+ * 4. A request with a location moves only to the coordinators that `location-router.ts` allows.
  */
 import type { ActorAddress } from '../../core/base/address.ts';
 import { type Message, withdrawRequest } from '../../core/protocol/messages.ts';
@@ -98,13 +99,48 @@ export class Failover {
     return true;
   }
 
+  /**
+   * Moves a request with a location if a network fault has cut off its coordinator.
+   *
+   * @returns `false` if it is a read that must fail, because no other coordinator is possible
+   */
+  onLinksChanged(request: ClientRequest, nowMs: number): boolean {
+    const { nodes, resend } = this.options;
+    const route = request.locatedRoute(nodes);
+    if (route === null || !isMovable(request) || !request.isIdempotent) return true;
+    if (request.rejection !== null) return true;
+    if (nodes.locations.mayCoordinate(request.coordinator, route)) return true;
+    const node = request.chooseNode(nodes, NO_NODES, nowMs);
+    if (node === null) return request.operation === 'put';
+    request.onRepeated();
+    request.earlier = NO_NODES;
+    if (!resend(request, node, nowMs)) retryLater(request);
+    return true;
+  }
+
   /** Continues a request that its coordinator has failed. Returns `false` if the reply is final. */
   onCoordinatorFailed(request: ClientRequest, { status }: Reply, nowMs: number): boolean {
     if (leaveToEarlier(request)) return true;
+    if (status === 'unavailable' && this.awaitReconnect(request, nowMs)) return true;
     if (!isMovable(request) || !request.isIdempotent || request.sawFullDisk) return false;
     // A write that has missed its quorum may be stored, and must keep that indefinite outcome.
     const hasNoEffect = request.operation !== 'put' || status === 'unavailable';
     return hasNoEffect && this.awaitRestart(request, nowMs);
+  }
+
+  /**
+   * Lets a request with a location wait if its coordinators reach a quorum again, but their failure
+   * detectors have not noticed that yet.
+   *
+   * @returns `false` if the request does not wait
+   */
+  private awaitReconnect(request: ClientRequest, nowMs: number): boolean {
+    const { nodes } = this.options;
+    if (request.settings.location === undefined || !isMovable(request)) return false;
+    if (request.sawFullDisk || !nodes.locations.links.mayBeReconnecting(nowMs)) return false;
+    if (request.chooseNode(nodes, NO_NODES, nowMs) === null) return false;
+    retryLater(request);
+    return true;
   }
 
   /**

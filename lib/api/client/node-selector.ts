@@ -28,6 +28,7 @@ import type { Ring } from '../../core/ring/ring.ts';
 import { LoadEstimates } from '../../core/runtime/load.ts';
 import { NodeDelays } from '../../core/runtime/node-delays.ts';
 import type { ClientLink } from './client-link.ts';
+import { LocationRouter } from './location-router.ts';
 
 /** A node is considered unresponsive after a request has waited this long for a reply. */
 export const UNRESPONSIVE_MS = 500;
@@ -60,6 +61,8 @@ export class NodeSelector {
   readonly load = new LoadEstimates();
   readonly delays = new NodeDelays();
   readonly health = new NodeHealth();
+  /** Selects the coordinators of requests that have a location. */
+  readonly locations: LocationRouter;
   private readonly options: NodeSelectorOptions;
   private readonly isDown = new Uint8Array(NODE_COUNT_MAX);
   downCount = 0;
@@ -81,6 +84,7 @@ export class NodeSelector {
 
   constructor(options: NodeSelectorOptions) {
     this.options = options;
+    this.locations = new LocationRouter(this, options.random);
     this.lists = new PreferenceLists(options.ring);
     this.disks = RingDisks.of(options.ring.members);
     this.learnWeights();
@@ -163,10 +167,7 @@ export class NodeSelector {
         return isFallback ? preferred : fallbacks[0]!;
       }
     }
-    const retryMs = operation === 'get' ? READ_RETRY_MS : WRITE_RETRY_MS;
-    const awake = this.responsiveOf(owners, avoided, nowMs, retryMs);
-    const others = avoided.length === 0 ? awake : awake.filter((node) => !avoided.includes(node));
-    const eligible = others.length > 0 ? others : awake;
+    const eligible = this.healthiestOf(operation, owners, avoided, nowMs);
     if (preferred !== null) {
       const writers = this.delays.withoutSlow(eligible, nowMs, SLOW_WRITER_MS);
       if (preferred === 'first') return writers[0]!;
@@ -176,6 +177,23 @@ export class NodeSelector {
     this.owners = owners;
     this.needed = needed;
     return this.load.choose(candidates, this.options.random, this.needsOtherThread);
+  }
+
+  /** Returns `nodes` without the unresponsive, isolated and avoided ones, unless none would remain. */
+  healthiestOf(
+    operation: 'get' | 'put',
+    nodes: readonly ActorAddress[],
+    avoided: readonly ActorAddress[],
+    nowMs: number,
+  ): readonly ActorAddress[] {
+    const retryMs = operation === 'get' ? READ_RETRY_MS : WRITE_RETRY_MS;
+    const awake = this.responsiveOf(nodes, avoided, nowMs, retryMs);
+    const others = avoided.length === 0 ? awake : awake.filter((node) => !avoided.includes(node));
+    return others.length > 0 ? others : awake;
+  }
+
+  isUpOrReturning(node: ActorAddress): boolean {
+    return this.isDown[node] === 0 || this.returning.has(node);
   }
 
   /** True while the host is restarting a node, so a request without a quorum may wait for it. */

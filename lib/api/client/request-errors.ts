@@ -90,7 +90,7 @@ export function closedError(caller: string): RingletError {
 }
 
 /** Describes the nodes that must be up for a request. */
-function needOf({ operation, subject, settings: { replication } }: FailedRequest): string {
+export function needOf({ operation, subject, settings: { replication } }: FailedRequest): string {
   if (operation === 'change') return 'at least one node';
   if (replication === undefined) return 'a replica node of the partition';
   const { n, r, w, pr, pw, strict } = replication;

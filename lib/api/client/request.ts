@@ -32,6 +32,7 @@ import {
 } from '../../core/protocol/messages.ts';
 import type { Linked, RequestList } from '../../core/runtime/request-list.ts';
 import type { ClientOperation, Reply } from './client-link.ts';
+import type { LocatedRoute } from './location-router.ts';
 import type { NodeSelector } from './node-selector.ts';
 import { putError, readError } from './request-errors.ts';
 
@@ -50,7 +51,7 @@ export interface RequestTiming {
 }
 
 export type OpenSettings = RequestTiming &
-  Partial<Pick<RequestSettings, 'replication' | 'coordinatorId'>>;
+  Partial<Pick<RequestSettings, 'replication' | 'coordinatorId' | 'location' | 'mayRelocate'>>;
 
 export const NO_NODES: readonly ActorAddress[] = [];
 
@@ -114,6 +115,8 @@ export abstract class Request implements Linked<Request> {
   isLowered = false;
   /** True while the request is a direct write in flight, which has no coordinator. */
   isDirect = false;
+  /** The successful reply to a forwarded write while it travels back to the client's location. */
+  delayedReply: { readonly reply: Reply; readonly dueMs: number } | null = null;
   onAbort: (() => void) | null = null;
   /** True if the timeout starts at the call instead of at the first send. */
   countsWaiting: boolean;
@@ -161,6 +164,11 @@ export abstract class Request implements Linked<Request> {
     avoided: readonly ActorAddress[],
     nowMs: number,
   ): ActorAddress | null;
+
+  /** Returns what determines the request's coordinators, or `null` if it has no location. */
+  locatedRoute(_: NodeSelector): LocatedRoute | null {
+    return null;
+  }
 
   /**
    * Sets the quorums in the message, lowering them if replica nodes on a failed disk do not count.
@@ -214,6 +222,16 @@ export interface RequestSettings extends RequestTiming {
    * node is tried. @default any node
    */
   readonly coordinatorId?: string | undefined;
+  /**
+   * The zone or node from which the client sends the request. It is never set together with
+   * `coordinatorId`. @default none
+   */
+  readonly location?: string | undefined;
+  /**
+   * True if the request belongs to an operation that the sequencer has accepted, and therefore continues
+   * elsewhere if its location is cut off. @default false
+   */
+  readonly mayRelocate?: boolean;
   /**
    * True if the read must also reach the nodes that are excluded from quorums after a disk failure,
    * so its quorum is not lowered. @default false
@@ -290,7 +308,17 @@ abstract class ReadRequest extends Request {
     const { routingPartition, reader } = this;
     if (reader !== null && !avoided.includes(reader) && nodes.isResponsive(reader, nowMs))
       return reader;
+    const route = this.locatedRoute(nodes);
+    if (route !== null) return nodes.locations.coordinator(route, avoided, nowMs);
     return nodes.coordinator('get', routingPartition, this.quorumsBy(nodes), null, avoided, nowMs);
+  }
+
+  override locatedRoute(nodes: NodeSelector): LocatedRoute | null {
+    const { location, mayRelocate = false } = this.settings;
+    if (location === undefined) return null;
+    const partition = this.routingPartition;
+    const replication = this.quorumsBy(nodes);
+    return { location, operation: 'get', partition, replication, preferred: null, mayRelocate };
   }
 
   private quorumsBy(nodes: NodeSelector): Replication {
@@ -523,6 +551,8 @@ export class PutRequest extends Request implements ClientPut {
     avoided: readonly ActorAddress[],
     nowMs: number,
   ): ActorAddress | null {
+    const route = this.locatedRoute(nodes);
+    if (route !== null) return nodes.locations.coordinator(route, avoided, nowMs);
     const { partition, rejection, coordinator } = this;
     const replication = nodes.quorumsOf(partition, this.replication);
     // If the preferred coordinator has rejected the write, the retry may go to any replica node.
@@ -531,6 +561,14 @@ export class PutRequest extends Request implements ClientPut {
     const hasRefused = rejection !== null && this.preferred === coordinator;
     const preferred = hasRefused ? null : this.preferred;
     return nodes.coordinator('put', partition, replication, preferred, avoided, nowMs);
+  }
+
+  override locatedRoute(nodes: NodeSelector): LocatedRoute | null {
+    const { location, mayRelocate = false } = this.settings;
+    if (location === undefined) return null;
+    const { partition, preferred } = this;
+    const replication = nodes.quorumsOf(partition, this.replication);
+    return { location, operation: 'put', partition, replication, preferred, mayRelocate };
   }
 
   override fitQuorums(nodes: NodeSelector): void {

@@ -22,7 +22,12 @@
  *    It has the same send window, deadline and observers as any other request.
  */
 
-import { type ActorAddress, NODE_COUNT_MAX, type RequestId } from '../../core/base/address.ts';
+import {
+  type ActorAddress,
+  isBucketKey,
+  NODE_COUNT_MAX,
+  type RequestId,
+} from '../../core/base/address.ts';
 import { copyBytes } from '../../core/base/bytes.ts';
 import { callName } from '../../core/base/check.ts';
 import { EMPTY_VECTOR } from '../../core/clock/version-vector.ts';
@@ -47,6 +52,7 @@ import { type ClientRequest, isWriting, NO_NODES, NOT_SENT, type PutRequest } fr
 import {
   BACKPRESSURE_ADVICE,
   closedError,
+  needOf,
   TIMEOUT_ADVICE,
   unavailableError,
 } from './request-errors.ts';
@@ -253,7 +259,16 @@ export class ClientRequests {
       const problem = `${callName(request.caller)}: the client already has ${this.table.count} pending requests, which is the limit (\`limits.clientCountMax\`)`;
       return new RingletError('RINGLET_OVERLOADED', problem, { advice: BACKPRESSURE_ADVICE });
     }
-    return null;
+    return this.minorityErrorOf(request);
+  }
+
+  /** Checks the location of a map request that has not passed through the sequencer. */
+  private minorityErrorOf(request: ClientRequest): RingletError | null {
+    const { nodes } = this.options;
+    const route = request.locatedRoute(nodes);
+    if (route === null || route.mayRelocate || isBucketKey(request.subject!)) return null;
+    const { location, partition, replication } = route;
+    return nodes.locations.minorityError(request.caller, location, partition, replication.n);
   }
 
   /** Returns true if a request without a quorum of live nodes may wait for nodes to restart. */
@@ -264,7 +279,10 @@ export class ClientRequests {
   }
 
   private unavailable(request: ClientRequest): RingletError {
-    const { lists, membersUp } = this.options.nodes;
+    const { lists, membersUp, locations } = this.options.nodes;
+    const { location } = request.settings;
+    if (location !== undefined)
+      return locations.unavailableError(request.caller, location, needOf(request));
     return unavailableError(request, lists.ring, membersUp.length);
   }
 
@@ -423,7 +441,7 @@ export class ClientRequests {
     if ('load' in answer) nodes.load.onReply(source, answer.load);
 
     // A late or duplicate reply belongs to a request that has already finished.
-    if (request === null) return;
+    if (request === null || request.delayedReply !== null) return;
     const mayBeShort = request.isLowered && request.settings.replication?.strict === true;
     const reply = mayBeShort && !isFailure(answer) ? request.recount(nodes, answer) : answer;
     // The coordinator that the caller requested may have forwarded the request to another node.
@@ -455,8 +473,29 @@ export class ClientRequests {
 
     // If the request went to several nodes, the winning response may come from an earlier one.
     request.coordinator = source;
+    if (reply.status === 'stored' && this.delayIfForwarded(request, reply, nowMs)) return;
     if (this.end(request, nowMs, hasFailed, reply)) request.settle(reply);
     if (this.queued.count > 0) this.sendQueued();
+  }
+
+  /**
+   * Delays the result of a write by the round trip between its location and its coordinator.
+   *
+   * @returns `false` if there is no delay
+   */
+  private delayIfForwarded(request: ClientRequest, reply: Reply, nowMs: number): boolean {
+    const { location } = request.settings;
+    if (location === undefined) return false;
+    const delayMs = this.options.nodes.locations.forwardingMs(location, request.coordinator);
+    if (delayMs === 0) return false;
+    request.delayedReply = { reply, dueMs: nowMs + delayMs };
+    request.rejection = null;
+    return true;
+  }
+
+  private deliverIfDue(request: ClientRequest, nowMs: number): void {
+    const { reply, dueMs } = request.delayedReply!;
+    if (nowMs >= dueMs && this.end(request, nowMs, false, reply)) request.settle(reply);
   }
 
   private onDirectlyStored(request: PutRequest, nowMs: number): void {
@@ -507,6 +546,7 @@ export class ClientRequests {
     if (nodes.delays.of(source, nowMs) < SLOW_WRITER_MS) nodes.health.onIsolated(source, nowMs);
     const request = this.table.get(requestId);
     if (request === null || request.coordinator !== source) return;
+    if (request.delayedReply !== null) return;
     if (request.settings.coordinatorId !== undefined) return;
     if (made !== null) request.onMade({ ...made, record: copyBytes(made.record) });
     if (this.tryAnotherNode(request, nowMs)) request.earlier = [...request.earlier, source];
@@ -607,6 +647,7 @@ export class ClientRequests {
       if (this.table.get(request.requestId) === null) continue;
       if (nowMs >= request.deadlineMs) this.endOverdue(request, nowMs);
       else if (request.isDirect) continue;
+      else if (request.delayedReply !== null) this.deliverIfDue(request, nowMs);
       else if (request.rejection === null) this.failover.check(request, nowMs);
       else if (againCount++ < this.window.size) this.resend(request, nowMs);
     }
@@ -654,6 +695,7 @@ export class ClientRequests {
     for (const request of this.sent.all()) {
       // The application may have aborted this request from the callback of an earlier one.
       if (request.isDirect || this.table.get(request.requestId) === null) continue;
+      if (request.delayedReply !== null) continue;
       request.isHedged = false;
       const { coordinator, rejection } = request;
       if (request.earlier.includes(member)) {
@@ -670,6 +712,15 @@ export class ClientRequests {
     }
     this.directWrites.onMemberDown(member);
     this.sendQueued();
+  }
+
+  /** Moves or fails the requests whose location a network fault has cut off. */
+  onLinksChanged(nowMs: number): void {
+    for (const request of this.sent.all()) {
+      if (request.delayedReply !== null || this.table.get(request.requestId) === null) continue;
+      if (!this.failover.onLinksChanged(request, nowMs))
+        this.fail(request, this.unavailable(request));
+    }
   }
 
   /**

@@ -105,7 +105,7 @@ export type NetworkHost = Pick<
 
 /**
  * Injects faults into the links between nodes: network partitions, latency, message loss and more.
- * Faults never affect clients, which can always reach every node.
+ * A client can still reach every node, unless it has a `location`.
  *
  * Each method resolves once every thread has applied the change. It rejects with RINGLET_FAULT_SPEC
  * if a node does not exist or a setting or rule is invalid, and with RINGLET_CLOSED after the

@@ -63,6 +63,7 @@ export interface ClusterEnvironment extends BucketEnvironment {
       | 'startRepair'
       | 'ring'
       | 'outageCount'
+      | 'minorityError'
       | 'repair'
       | 'changeRing'
       | 'trace'

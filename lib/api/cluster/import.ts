@@ -215,7 +215,12 @@ class Importer {
     const settings = { retries: RETRY_COUNT, idempotent: true, timeoutMs, signal };
     try {
       const isNew = await retry(this.environment, settings, (timeoutMs) =>
-        this.replace(write, { ...write, timeoutMs, signal, required: EMPTY_VECTOR }),
+        this.replace(write, {
+          replication: write.replication,
+          timeoutMs,
+          signal,
+          required: EMPTY_VECTOR,
+        }),
       );
       if (isNew) this.counts.writtenCount++;
       else this.counts.unchangedCount++;

@@ -155,7 +155,7 @@ export class ClusterMap<T> {
     this.name = name;
     this.environment = environment;
     this.format = new MapFormat(name, environment);
-    this.reads = new MapReads(environment, this.format);
+    this.reads = new MapReads(environment, this.format, given.location);
     this.valueFormat = new ValueFormat('map', name, codec, environment.limits.valueBytesMax);
     this.expiry = { ttlMs: checkTtl(ttlMs), expiresMs: NO_EXPIRY };
     this.indexer = indexerOf(codec, environment.limits.keyBytesMax);

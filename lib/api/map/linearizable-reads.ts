@@ -26,7 +26,7 @@ import { type Resume, run, type Steps } from './steps.ts';
 import type { UnfinishedChanges } from './unfinished-changes.ts';
 
 interface LinearizableReadsOptions {
-  readonly client: Pick<Client, 'startGet'> & Partial<Pick<Client, 'recall'>>;
+  readonly client: Pick<Client, 'startGet' | 'minorityError'> & Partial<Pick<Client, 'recall'>>;
   readonly time: StepTime;
   readonly requests: ItemRequests;
   readonly latest: LatestWrites;
@@ -66,6 +66,10 @@ export class LinearizableReads {
   /** Starts a read. It fails with the same errors as `bucket.get()`. */
   start(location: ItemLocation, settings: RequestSettings, caller: ReadCaller): void {
     const { client, latest, time } = this.options;
+    if (settings.location !== undefined) {
+      const error = client.minorityError('get', location.partition, settings);
+      if (error !== null) return caller.onFailed(error);
+    }
     const cached = this.mustWait(location) ? null : latest.peek(location.recordKey);
     if (cached === null || client.recall === undefined) {
       this.readFromNodes(location, settings, caller);

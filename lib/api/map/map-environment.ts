@@ -49,6 +49,8 @@ export interface MapEnvironment extends MapServices {
   readonly client: Pick<Client, 'get' | 'scan' | 'ring'>;
   readonly replication: Replication;
   readonly requestTimeoutMs: number;
+  /** The client's default location. @default none */
+  readonly location?: string | null;
 }
 
 /**

@@ -4,7 +4,8 @@ import type { Batches } from '../../core/base/batches.ts';
 import { checkSignal, conflictingOptions, noOptions, readOptions } from '../../core/base/check.ts';
 import { GROUP_SEPARATOR, type ItemKey, type Key } from '../../core/base/key.ts';
 import { checkTimeout } from '../../core/config/durations.ts';
-import { withCaller } from '../../core/errors.ts';
+import { resolveLocation } from '../../core/config/location.ts';
+import { RingletError, withCaller } from '../../core/errors.ts';
 import { checkCoordinator } from '../bucket/options.ts';
 import { type Listing, rangeAfter } from '../bucket/page.ts';
 import { readScanOptions, type Scan } from '../bucket/scan.ts';
@@ -32,9 +33,9 @@ export class MapReads {
   private readonly store: ItemReads;
   private readonly format: MapFormat;
 
-  constructor(environment: StoreEnvironment, format: MapFormat) {
+  constructor(environment: StoreEnvironment, format: MapFormat, location?: string | null) {
     this.environment = environment;
-    this.store = 'reads' in environment ? environment.reads : new NodeReads(environment);
+    this.store = readsOf(environment, location);
     this.format = format;
   }
 
@@ -49,6 +50,7 @@ export class MapReads {
       signal: checkSignal(signal),
       required: settings.required,
       coordinatorId: checkCoordinator(coordinator),
+      location: coordinator === undefined ? settings.location : undefined,
     };
   }
 
@@ -175,4 +177,15 @@ export class MapReads {
     if (copy === undefined || coordinator === undefined) return this.readerOf(copy, settings);
     throw conflictingOptions('coordinator', 'copy');
   }
+}
+
+/** @throws {RingletError} RINGLET_OPTION_INVALID if the store does not have this location */
+function readsOf(environment: StoreEnvironment, given: string | null | undefined): ItemReads {
+  if (!('reads' in environment)) {
+    const { client, location } = environment;
+    return new NodeReads(environment, resolveLocation(given, client.ring.members, location));
+  }
+  if (given === undefined || given === null) return environment.reads;
+  const problem = 'map(): a map on a DynamoDB table cannot have a location';
+  throw new RingletError('RINGLET_OPTION_INVALID', problem, { advice: 'Omit `location`.' });
 }

@@ -22,12 +22,14 @@ import { type CopyChoice, SingleReplicaReads } from './single-replica-reads.ts';
 
 export class NodeReads implements ItemReads {
   private readonly environment: MapEnvironment;
+  private readonly location: string | undefined;
   /** Created on first use, because some applications open a new map object for each write. */
   private singleReplicaReads: SingleReplicaReads | null = null;
   /** The cached result of {@link settings}, which is valid until the ring changes. */
   private known: { readonly ring: Ring; readonly settings: RequestSettings } | null = null;
 
-  constructor(environment: MapEnvironment) {
+  constructor(environment: MapEnvironment, location?: string) {
+    this.location = location;
     this.environment = environment;
   }
 
@@ -41,6 +43,7 @@ export class NodeReads implements ItemReads {
         signal: null,
         required: EMPTY_VECTOR,
         coordinatorId: undefined,
+        location: this.location,
       };
       this.known = { ring, settings };
     }

@@ -37,6 +37,10 @@ export function openItems(environment: AccessEnvironment): OwnItems {
     run(steps, resolve, (error) => resolve(rejected(error)), traceScope && resumeIn(traceScope));
     return promise;
   };
+  // A service works for all clients, so it does not have the location of the host's client.
+  const callService = hostServices(
+    (): MapEnvironment => ({ ...environment, items, changes: sequencer.changes, location: null }),
+  );
   const items: ItemAccess = {
     read: (location, settings) =>
       new Promise((resolve) => {
@@ -61,9 +65,10 @@ export function openItems(environment: AccessEnvironment): OwnItems {
       await items.ready(settings);
       return { term: sequencer.earlierMax, isBeside: true };
     },
-    callService: hostServices(
-      (): MapEnvironment => ({ ...environment, items, changes: sequencer.changes }),
-    ),
+    callService: (service, request, settings) => {
+      const error = client.minorityError(service.name, null, settings);
+      return error === null ? callService(service, request, settings) : rejected(error);
+    },
   };
   let keepsEphemeral = false;
   const watches = new ItemWatches({ client, ring, limits, time }, sequencer, items);

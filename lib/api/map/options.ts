@@ -35,6 +35,13 @@ export interface MapOptions<T> {
    * @default the indexes that the map already has
    */
   readonly indexes?: IndexOptions | undefined;
+  /**
+   * The zone or node from which this map object sends its requests, or `null` for no location. They
+   * fail with RINGLET_UNAVAILABLE while that location cannot reach a majority of an item's replicas.
+   *
+   * @default the cluster's `location`
+   */
+  readonly location?: string | null | undefined;
 }
 
 /** The options that every single-item map request and every transaction accepts. */
@@ -299,7 +306,7 @@ export interface ListedItem<T> {
   readonly expiresMs: number | null;
 }
 
-export const mapOptionNames = { codec: true, ttlMs: true, indexes: true } as const;
+export const mapOptionNames = { codec: true, ttlMs: true, indexes: true, location: true } as const;
 export const queryOptionNames = {
   index: true,
   equals: true,

@@ -22,6 +22,9 @@
  * an earlier process, or has a newest write that is not yet on a majority
  * (`linearizable-reads.ts`). The first request of a process waits for crash recovery (`recovery.ts`).
  *
+ * An operation whose client is cut off by a network partition fails before it takes any lock
+ * (`lib/api/client/location-router.ts`).
+ *
  * Invariants:
  *
  * 1. The write with the highest sequence number is the newest, whichever messages were lost or
@@ -74,7 +77,7 @@ export interface SequencerEnvironment {
    */
   readonly client: Pick<
     Client,
-    'startGet' | 'startPut' | 'startScan' | 'startRepair' | 'ring' | 'outageCount'
+    'startGet' | 'startPut' | 'startScan' | 'startRepair' | 'ring' | 'outageCount' | 'minorityError'
   > &
     Partial<Pick<Client, 'recall' | 'mayRecall' | 'drainWrites' | 'collectedExpiryMs'>>;
   readonly time: StepTime;
@@ -257,6 +260,7 @@ export class Sequencer {
     shouldCache = true,
   ): Steps<number> {
     const { recordKey } = location;
+    if (settings.location !== undefined) this.checkReachable(operation, location, settings);
     const keys = [recordKey];
     // 1. Lock the key. The first change of a process also waits for recovery.
     let timed = this.withDeadline(operation, settings);
@@ -322,12 +326,34 @@ export class Sequencer {
     return this.changeByDeadline(locations, decide, this.withDeadline(operation, settings));
   }
 
+  /**
+   * Rejects an operation whose client's location is down, or is cut off from a majority of the replicas.
+   *
+   * @param item The item to reach, or `null` if the operation has no particular item.
+   * @throws {RingletError} RINGLET_UNAVAILABLE
+   */
+  private checkReachable(
+    operation: string,
+    item: ItemLocation | null,
+    settings: RequestSettings,
+  ): void {
+    const error = this.environment.client.minorityError(
+      operation,
+      item?.partition ?? null,
+      settings,
+    );
+    if (error !== null) throw error;
+  }
+
   private *changeByDeadline(
     locations: readonly ItemLocation[],
     decide: Decide,
     settings: TimedSettings,
     skipsQueue = false,
   ): Steps<readonly number[]> {
+    if (settings.location !== undefined) {
+      for (const item of locations) this.checkReachable(settings.caller, item, settings);
+    }
     const keys = mapList(locations, ({ recordKey }) => recordKey);
     let timed = settings;
     if (!this.tryLock(keys)) {
@@ -517,6 +543,7 @@ export class Sequencer {
    * in-doubt writes can exist (see {@link isSettled}).
    */
   *ready(settings: RequestSettings): Steps<boolean> {
+    if (settings.location !== undefined) this.checkReachable('scan', null, settings);
     if (!this.recovery.isDone) yield* this.recovery.complete(this.withDeadline('scan', settings));
     return this.isSettled;
   }
@@ -604,7 +631,7 @@ export class Sequencer {
    * @param countsWaiting True if requests also time out while they are in the client's queue.
    */
   withDeadline(caller: string, settings: RequestSettings, countsWaiting = false): TimedSettings {
-    const { replication, timeoutMs, signal, required, coordinatorId } = settings;
+    const { replication, timeoutMs, signal, required, coordinatorId, location } = settings;
     const endMs = this.environment.time.nowMs + timeoutMs;
     return {
       replication,
@@ -612,6 +639,8 @@ export class Sequencer {
       signal,
       required,
       coordinatorId,
+      location,
+      mayRelocate: true,
       countsWaiting,
       caller,
       endMs,

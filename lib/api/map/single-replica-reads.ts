@@ -55,6 +55,8 @@ export class SingleReplicaReads {
     const { client, replication } = this;
     const ask = (reader: ActorAddress) =>
       client.get(partition, key, 'quorum', { ...settings, replication, reader });
+    if (isNearest(choice, settings))
+      return client.get(partition, key, 'quorum', { ...settings, replication });
     // This method is not `async`, because the extra promise would add measurably to the cost of a
     // read.
     if (choice === 'any') return ask(this.random.pick(this.owners(partition)));
@@ -77,6 +79,7 @@ export class SingleReplicaReads {
     const withValues = { ...wanted, content: 'values' } as const;
     const ask = (reader: ActorAddress) =>
       client.scan(withValues, { ...settings, replication, reader });
+    if (isNearest(choice, settings)) return client.scan(withValues, { ...settings, replication });
     const owners = this.owners(wanted.partition);
     if (choice === 'any') return ask(this.random.pick(owners));
     return oldestOf(owners.map(ask), ({ page }) =>
@@ -89,6 +92,11 @@ export class SingleReplicaReads {
     if (this.lists.ring !== ring) this.lists = new PreferenceLists(ring);
     return this.lists.of(partition, this.replication.n);
   }
+}
+
+/** True if a read should use the replica at the client's location instead of a random one. */
+function isNearest(choice: CopyChoice, { location }: RequestSettings): boolean {
+  return choice === 'any' && location !== undefined;
 }
 
 /**

@@ -97,6 +97,7 @@ export async function transact<Items extends readonly ItemOf[]>(
       advice: 'Open all maps of a transaction on the object that you call transaction() on.',
     });
   }
+  checkSameLocation(parts);
   const settings = parts[0]!.settingsOf(given);
   if (change !== undefined) checkFunction('change', change);
   let values: unknown[] = [];
@@ -171,6 +172,16 @@ function checkItems(parts: readonly ItemHandle<unknown>[]): void {
   const problem = `transaction(): items[${second}] is the same item as items[${keys.indexOf(keys[second]!)}]`;
   throw new RingletError('RINGLET_OPTION_INVALID', problem, {
     advice: 'List each item only once.',
+  });
+}
+
+function checkSameLocation(parts: readonly ItemHandle<unknown>[]): void {
+  const { location } = parts[0]!.settingsOf(noOptions);
+  const other = parts.findIndex((part) => part.settingsOf(noOptions).location !== location);
+  if (other < 0) return;
+  const problem = `transaction(): the maps of items[0] and items[${other}] have different locations`;
+  throw new RingletError('RINGLET_OPTION_INVALID', problem, {
+    advice: 'Open all maps of a transaction with the same `location`.',
   });
 }
 

@@ -21,6 +21,8 @@ export interface ClusterConfig {
   readonly nodes: readonly NodeConfig[];
   /** The simulated one-way latency between nodes in different zones, in milliseconds. */
   readonly zoneLatencyMs: number;
+  /** The zone or node at which this client is located, or `null` if it has no location. */
+  readonly location: string | null;
   /** The number of worker threads, or 0 if the nodes run on the application's thread. */
   readonly threads: number;
   /** The number of ring partitions. */

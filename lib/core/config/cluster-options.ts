@@ -53,11 +53,19 @@ export interface ClusterOptions {
   /**
    * The simulated one-way latency between nodes in different zones, from 0 to 250 milliseconds. It
    * requires at least two `zones`. Injected network faults add to it, and `network.heal()` does not
-   * remove it. Messages to and from clients are not delayed.
+   * remove it. A client without a `location` reaches every node without delay.
    *
    * @default 0
    */
   readonly zoneLatencyMs?: number | undefined;
+  /**
+   * The zone or node at which this client is [located](zones.md#give-a-client-a-location). Its buckets
+   * and maps reach only what that location reaches, and pay its latency. Each process that shares a
+   * data directory has its own location.
+   *
+   * @default no location, so the client reaches every node
+   */
+  readonly location?: string | null | undefined;
   /**
    * The number of worker threads that run the nodes, from 0 to 64 and at most one per node. With
    * `durability: 'normal'`, two threads give higher write throughput than one, but use more memory,
@@ -202,6 +210,7 @@ export const clusterOptionNames: Record<keyof ClusterOptions, true> = {
   nodes: true,
   zones: true,
   zoneLatencyMs: true,
+  location: true,
   threads: true,
   partitions: true,
   replication: true,

@@ -25,6 +25,7 @@ import { type ClusterOptions, clusterOptionNames } from './cluster-options.ts';
 import { type Durability, durabilities } from './durability.ts';
 import { checkTimeout, REQUEST_TIMEOUT_MS_MAX } from './durations.ts';
 import { defaultLimits, type Limits, limitRanges } from './limits.ts';
+import { checkLocationType } from './location.ts';
 import { type NodeConfig, resolveNodes } from './node-options.ts';
 import { type Given, pathsOf } from './option-group.ts';
 import { defaultReplication, replicationPaths, resolveReplication } from './replication.ts';
@@ -96,6 +97,7 @@ export function resolveConfig(
     dataDir: dataDir ?? null,
     nodes,
     zoneLatencyMs: checkZoneLatency(zoneLatencyMs, given.zones),
+    location: checkLocationType(given.location),
     threads: checkInteger('threads', threads, 0, THREAD_COUNT_MAX),
     partitions: checkPartitionCount('partitions', partitions),
     replication: resolveReplication(replication, defaultReplication(nodes.length)),

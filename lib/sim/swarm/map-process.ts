@@ -71,6 +71,7 @@ export class MapProcess {
           whileAlive(onDone),
           whileAlive(onFailed),
         ),
+      minorityError: (...request) => client.minorityError(...request),
       directReaders: (partition, settings) => client.directReaders(partition, settings),
       startScan: (wanted, settings, onDone, onFailed) =>
         client.startScan(wanted, { ...settings, signal }, whileAlive(onDone), whileAlive(onFailed)),

@@ -79,6 +79,8 @@ const RESTART_RATE = 0.8;
 const UNWATCHED_RUNS = 3;
 /** In one of this many runs, the map has secondary indexes. */
 const INDEXED_RUNS = 2;
+/** In one of this many runs, the sessions send their operations from random locations. */
+const LOCATED_RUNS = 5;
 /** The fraction of operations that verify an item's index entries, if the map has indexes. */
 const INDEX_CHECK_RATE = 0.2;
 /** The time within which all map operations must complete once the cluster has recovered. */
@@ -184,7 +186,16 @@ export class MapSessions {
       timeoutMs: plan.timeoutMs,
       signal: null,
       required: EMPTY_VECTOR,
+      location: this.drawLocation(),
     };
+  }
+
+  /** Returns a random node or rack, or no location. The final checks never have a location. */
+  private drawLocation(): string | undefined {
+    const { world, plan, random } = this.options;
+    if (!this.isRunning || plan.seed % LOCATED_RUNS !== LOCATED_RUNS - 1) return undefined;
+    const { id, rack } = random.pick(world.clients[0]!.ring.members);
+    return random.chance(0.25) ? undefined : random.pick([id, rack ?? id]);
   }
 
   start(endMs: number): void {

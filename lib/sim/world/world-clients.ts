@@ -48,6 +48,7 @@ export class WorldClients {
     this.options = options;
     this.isSweepDue = Array.from({ length: options.count }, () => false);
     this.all = Array.from({ length: options.count }, (_, index) => this.createClient(index));
+    for (const client of this.all) client.setZoneLatency(options.config.zoneLatencyMs);
   }
 
   private createClient(index: number): Client {

@@ -759,6 +759,7 @@ export class World {
     const isOff =
       !this.network.isFaultFree && !this.probe.buggify('host: read directly beside links');
     this.memory.setWatched(isOff);
+    for (const client of this.clients) client.onNetworkCommands([resolved]);
     this.router.deliverLocally();
   }
 }

@@ -33,6 +33,7 @@ test('one timer looks for overdue requests, however often nodes refuse them', as
     ring: createRing({ partitionCount: 8, replicationFactor: 1, members, hashSeed }),
     threadOf: [0],
     down: [],
+    faults: [],
     randomSeed: 1,
     memory: null,
   });
@@ -61,7 +62,15 @@ test('a client that arrives at another host keeps what that has told it since', 
   const [members, hashSeed] = [equalMembers(3), { high: 1, low: 2 }];
   const ring = createRing({ partitionCount: 8, replicationFactor: 3, members, hashSeed });
   const down = [nodeAddress(1), nodeAddress(2)];
-  const state = { config, ring, down, threadOf: [0, 0, 0], randomSeed: 1, memory: null };
+  const state = {
+    config,
+    ring,
+    down,
+    faults: [],
+    threadOf: [0, 0, 0],
+    randomSeed: 1,
+    memory: null,
+  };
   const endpoint = ClientEndpoint.attach({ ...state, address: clientAddress(0), links: [] });
   t.teardown(() => endpoint.close());
   endpoint.leave();

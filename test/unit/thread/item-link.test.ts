@@ -38,7 +38,14 @@ const error = encodeError(new Error('nein €'));
 
 function requestOf(locations: readonly unknown[], body: unknown, changes: object = {}) {
   const { replication, timeoutMs } = settings;
-  const header = { operation: 'set', replication, timeoutMs, sentMs: 1.5, coordinator: undefined };
+  const header = {
+    operation: 'set',
+    replication,
+    timeoutMs,
+    sentMs: 1.5,
+    coordinator: undefined,
+    clientLocation: 'zone-1',
+  };
   return { ...header, callbacks: 300, locations, body, ...changes };
 }
 

@@ -105,7 +105,11 @@ export class CombinedWrite {
     const { request, endMs } = changes.reduce((one, other) =>
       other.change.endMs > one.change.endMs ? other : one,
     ).change;
-    const settings = { ...request.settings, signal: null, endMs };
+    // A write for several locations has none, so that a problem at one cannot fail the others.
+    const own = request.settings.location;
+    const isMixed = changes.some(({ change }) => change.request.settings.location !== own);
+    const location = isMixed ? undefined : own;
+    const settings = { ...request.settings, signal: null, endMs, location };
     if (changes.length > 1) this.options.onCombinedWrite?.(this.items.size);
     try {
       if (!(yield* this.store(settings))) return 'superseded';

@@ -74,11 +74,14 @@ export async function* readBack(
   signal: AbortSignal,
 ): AsyncGenerator<StoredRecord> {
   if (api === 'map') {
-    const map = cluster.map<Uint8Array>(workload.table, { codec: bytes });
+    const map = cluster.map<Uint8Array>(workload.table, { codec: bytes, location: null });
     for await (const [key, value] of map.entries({ signal })) yield [String(key), [value]];
     return;
   }
-  const bucket = cluster.bucket<Uint8Array>(workload.table, { lastWriterWins: !isVersioned });
+  const bucket = cluster.bucket<Uint8Array>(workload.table, {
+    lastWriterWins: !isVersioned,
+    location: null,
+  });
   const { n } = cluster.config.replication;
   for await (const [key, { siblings }] of bucket.entries({ r: n, signal })) {
     yield [String(key), siblings];
