@@ -1,28 +1,17 @@
 /** The REPL's `status`, `replicas` and `use` commands, on a real cluster with faults. */
-import path from 'node:path';
-import test, { type ExecutionContext } from 'ava';
-import { replTargetOf } from '../../lib/cli/repl/cluster-target.ts';
-import type { CollectionRef } from '../../lib/cli/repl/command.ts';
-import { createRepl } from '../../lib/cli/repl/repl.ts';
-import { Cluster, string } from '../../lib/index.ts';
+import test from 'ava';
+import { string } from '../../lib/index.ts';
+import { openReplCluster } from '../helpers/command/repl-cluster.ts';
 import { askUntil } from '../helpers/runner/ask-until.ts';
-import { quickFolder } from '../helpers/store/quick-folder.ts';
 
 const HEALTHY = 'No network faults, pending hints or ring changes.';
 
-async function open(t: ExecutionContext, nodes: number, collection: CollectionRef) {
-  const dataDir = path.join(quickFolder(t), 'data');
-  const cluster = await Cluster.open({ dataDir, nodes, threads: 1, seed: 1 });
-  t.teardown(() => cluster.close());
-  const repl = createRepl(replTargetOf(cluster, collection));
-  /** Runs a command, and returns its lines with single spaces between the columns. */
-  const run = async (line: string): Promise<string[]> =>
-    (await repl.execute(line)).text.map((text) => text.replace(/ +/g, ' '));
-  return { cluster, repl, run };
-}
-
 test.serial('`status` shows faults that the REPL did not inject, until `heal`', async (t) => {
-  const { cluster, repl, run } = await open(t, 3, { kind: 'map', name: 'users' });
+  const { cluster, repl, run } = await openReplCluster(
+    t,
+    { nodes: 3 },
+    { kind: 'map', name: 'users' },
+  );
   const { network } = cluster;
   await network.partition([['a']]);
   await network.setDefault({ latencyMs: 5 });
@@ -52,14 +41,18 @@ test.serial('`status` shows faults that the REPL did not inject, until `heal`', 
 });
 
 test.serial('`status` shows a ring change and the node that it waits for', async (t) => {
-  const { run } = await open(t, 3, { kind: 'map', name: 'users' });
+  const { run } = await openReplCluster(t, { nodes: 3 }, { kind: 'map', name: 'users' });
   await run('kill b');
   await run('join d');
   t.regex((await run('status')).join('\n'), /^Ring change: join d \(agreeing; waiting for .*b/m);
 });
 
 test.serial('`replicas` and `status` show the hints of a bucket', async (t) => {
-  const { cluster, run } = await open(t, 4, { kind: 'bucket', name: 'carts' });
+  const { cluster, run } = await openReplCluster(
+    t,
+    { nodes: 4 },
+    { kind: 'bucket', name: 'carts' },
+  );
   const carts = cluster.bucket('carts', { codec: string });
   const [down, first, second, fallback] = cluster.preferenceList(carts, 'cart', 4);
   t.is((await run('replicas cart')).at(-1), 'No running node has this key.');
@@ -77,7 +70,7 @@ test.serial('`replicas` and `status` show the hints of a bucket', async (t) => {
 
 for (const kind of ['map', 'bucket'] as const) {
   test.serial(`\`replicas\` finds the stale replica of a key in a ${kind}`, async (t) => {
-    const { run } = await open(t, 3, { kind, name: 'teas' });
+    const { run } = await openReplCluster(t, { nodes: 3 }, { kind, name: 'teas' });
     await run('set tea green');
     await askUntil(async () => (await run('replicas tea')).at(-1) === 'All replicas are current.');
     await run('kill a');
@@ -95,7 +88,11 @@ for (const kind of ['map', 'bucket'] as const) {
 }
 
 test.serial('`replicas` uses the replication factor of the record', async (t) => {
-  const { cluster, repl } = await open(t, 3, { kind: 'bucket', name: 'logs' });
+  const { cluster, repl } = await openReplCluster(
+    t,
+    { nodes: 3 },
+    { kind: 'bucket', name: 'logs' },
+  );
   const logs = cluster.bucket('logs', { codec: string, replication: { n: 1, r: 1, w: 1 } });
   await logs.put('line', 'text');
   t.like((await repl.execute('replicas line')).result, {
@@ -105,7 +102,11 @@ test.serial('`replicas` uses the replication factor of the record', async (t) =>
 });
 
 test.serial('`use` changes the prompt, even while nodes are down', async (t) => {
-  const { cluster, repl, run } = await open(t, 3, { kind: 'map', name: 'users' });
+  const { cluster, repl, run } = await openReplCluster(
+    t,
+    { nodes: 3 },
+    { kind: 'map', name: 'users' },
+  );
   t.is(repl.prompt, 'map users> ');
   await cluster.bucket('carts', { codec: string }).put('cart', 'book', { w: 3 });
   await run('kill a');
@@ -119,7 +120,7 @@ test.serial('`use` changes the prompt, even while nodes are down', async (t) => 
 });
 
 test.serial('`status` shows a slow disk until it is reset, even if its node is down', async (t) => {
-  const { repl, run } = await open(t, 3, { kind: 'map', name: 'users' });
+  const { repl, run } = await openReplCluster(t, { nodes: 3 }, { kind: 'map', name: 'users' });
   t.deepEqual(repl.complete('slow-disk ')[0], ['a ', 'b ', 'c ']);
   await run('slow-disk b 0.2s');
   await run('kill b');

@@ -62,6 +62,8 @@ testWithTerminal('a session at the prompt, Ctrl-C, and `quit`', async (t) => {
     ['plan\r', '`commit`'],
     ['fly\r', 'Unknown command `fly`'],
     ['help\r', 'close the cluster'],
+    ['sleep 1h\r', 'sleeping'],
+    ['\x03', 'stopped waiting'],
     ['ring watch\r', 'member'],
   ];
   await sees('map entries> ');

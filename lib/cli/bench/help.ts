@@ -37,10 +37,12 @@ in flight are limited to --clients only if that flag is given.
 --at and --timeline inject faults at times that count from the end of the
 warm-up. An event is one of these commands of "ringlet start":
   nodes        kill, restart, wipe, freeze, thaw, slow-disk
-  network      partition, link, heal
+  network      partition, isolate, link, heal
   ring         join, leave, replace, remove, weight, rack, plan, commit, pause,
                resume, cancel
   maintenance  repair, backup
+  requests     quorum, as in "10s quorum r=1 w=1" (only for buckets)
+A zone or a list can replace a node, as in "5s kill zone-1" or "5s kill a,b".
 The run prints a row for each second and by default ends 10s after the last
 event. It then removes the remaining faults, measures how long the replicas take
 to converge, and reads all records back to detect lost writes.

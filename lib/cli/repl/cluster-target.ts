@@ -2,26 +2,33 @@
 import { inspectKey, type KeyReport } from '../../../workers/internal.ts';
 import { bytes, string } from '../../core/base/codecs.ts';
 import type { Cluster } from '../../index.ts';
-import type { CollectionRef, ReplTarget } from './command.ts';
+import type { ClientSettings, CollectionRef, ReplTarget } from './command.ts';
 import { itemOfName, mapEntries } from './map-entries.ts';
 import { shownBytes, shownValue } from './map-values.ts';
 
 /**
  * Returns the REPL's view of a cluster.
  * @param collection The map or bucket that is selected when the REPL starts.
+ * @param location The zone or node at which the REPL starts.
  */
-export function replTargetOf(cluster: Cluster, collection: CollectionRef): ReplTarget {
+export function replTargetOf(
+  cluster: Cluster,
+  collection: CollectionRef,
+  location: string | null = null,
+): ReplTarget {
   // Listing with a quorum of R is enough to see the REPL's own writes. Reading all replicas would
   // fail while a node is down.
   const { r } = cluster.config.replication;
-  const open = ({ kind, name }: CollectionRef) =>
+  const open = ({ kind, name }: CollectionRef, settings: ClientSettings) =>
     kind === 'bucket'
-      ? cluster.bucket(name, { codec: string })
+      ? cluster.bucket(name, { codec: string, replication: settings.quorums })
       : mapEntries(cluster.map(name, { codec: bytes }));
   return {
     collection,
     zoneLatencyMs: cluster.config.zoneLatencyMs,
-    entries: open(collection),
+    location,
+    replication: cluster.config.replication,
+    entries: open(collection, { location, quorums: {} }),
     open,
     get nodeIds() {
       return cluster.nodeIds;
@@ -36,8 +43,8 @@ export function replTargetOf(cluster: Cluster, collection: CollectionRef): ReplT
     ring: () => cluster.ring(),
     transition: () => cluster.transition(),
     stats: () => cluster.stats(),
-    verify: () => cluster.verify(),
-    repair: () => cluster.repair(),
+    verify: (options) => cluster.verify(options),
+    repair: (options) => cluster.repair(options),
     trace: (work) => cluster.trace(work),
     backup: (directory) => cluster.backup(directory),
   };

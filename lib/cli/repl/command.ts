@@ -8,10 +8,14 @@ import type {
   ClusterRing,
   LinkSettings,
   NetworkFault,
+  RepairOptions,
   RepairResult,
+  Replication,
   RingPlan,
   RingTransition,
   Trace,
+  VerifyOptions,
+  VerifyReport,
 } from '../../index.ts';
 import type { QueueSource } from '../../jobs/find-queues.ts';
 import { InputError } from '../../terminal/exit.ts';
@@ -46,9 +50,15 @@ export interface CollectionRef {
   readonly name: string;
 }
 
-/** The map or bucket that is currently selected. The `use` command changes it. */
-export interface Selection {
-  collection: CollectionRef;
+/** The replication settings that `quorum` has changed from those of the cluster. */
+export type Quorums = Partial<Omit<Replication, 'n'>>;
+
+/** The settings of a session's requests. */
+export interface ClientSettings {
+  /** The zone or node that the requests come from, or `null` if they reach every node. */
+  readonly location: string | null;
+  /** The quorums of buckets. Maps ignore them. */
+  readonly quorums: Quorums;
 }
 
 /** Overrides the read quorum or the timeout of a listing of maps or buckets. */
@@ -73,7 +83,11 @@ export interface ReplTarget {
   readonly collection: CollectionRef;
   /** The entries of {@link collection}. */
   readonly entries: Entries;
-  open(collection: CollectionRef): Entries;
+  /** The location at which the REPL starts, or `null` if it has none. */
+  readonly location: string | null;
+  /** The cluster's default N, R and W. */
+  readonly replication: Replication;
+  open(collection: CollectionRef, settings: ClientSettings): Entries;
   buckets(options?: ListOptions): Promise<readonly string[]>;
   maps(options?: ListOptions): Promise<readonly string[]>;
   /** Reads what each node stores for a key, without triggering read repair. */
@@ -102,8 +116,8 @@ export interface ReplTarget {
   ring(): ClusterRing;
   transition(): RingTransition | null;
   stats(): Promise<readonly { readonly nodes: readonly NodeSummary[] }[]>;
-  verify(): Promise<object>;
-  repair(): Promise<RepairResult>;
+  verify(options?: VerifyOptions): Promise<VerifyReport>;
+  repair(options?: RepairOptions): Promise<RepairResult>;
   trace<T>(work: () => Promise<T>): Promise<Trace<T>>;
   backup(directory: string): Promise<{ readonly path: string; readonly bytes: number }>;
 }
@@ -137,11 +151,16 @@ export interface ReplCommand {
    * By default, a command has no arguments.
    */
   readonly usage?: string;
+  /** True if the last argument is a single word instead of the rest of the line. */
+  readonly rejectsExtraWords?: boolean;
   readonly about: string;
   run(...words: string[]): Promise<CommandOutput>;
 }
 
-/** REPL commands by name, in the order in which `help` lists them. */
+/**
+ * REPL commands by name, in the order in which `help` lists them. The name of a subcommand has two
+ * words, as in `assert value`.
+ */
 export type ReplCommands = Readonly<Record<string, ReplCommand>>;
 
 /**
@@ -155,4 +174,9 @@ export function done(text: string, result = text): CommandOutput {
 /** Returns the error for a command that was given invalid arguments. */
 export function usageError(name: string, usage = ''): InputError {
   return new InputError(`Invalid arguments. Usage: ${name} ${usage}`.trimEnd());
+}
+
+/** The error of a valid command that did not find the cluster in the expected state. */
+export class CheckError extends Error {
+  override readonly name = 'CheckError';
 }

@@ -13,13 +13,10 @@ import {
   type ReplCommands,
   type ReplTarget,
   type Screen,
-  type Selection,
   type WatchedChange,
 } from './command.ts';
 import { resolveCollection } from './resolve-collection.ts';
-
-/** The number of most recently used keys whose contexts the REPL remembers. */
-const CONTEXT_COUNT_MAX = 1000;
+import type { Selection } from './selection.ts';
 
 /** The maximum number of keys that `keys` and `find` list. */
 const KEY_COUNT_MAX = 1000;
@@ -37,21 +34,14 @@ export function entryCommands(
   selection: Selection,
 ): ReplCommands {
   const { buckets, maps } = target;
-  let { entries } = target;
   const usedKinds = new Map<string, CollectionRef['kind']>();
-  const contexts = new Map<string, string>();
-  const remember = (key: string, context: string | undefined): void => {
-    contexts.delete(key);
-    if (context !== undefined) contexts.set(key, context);
-    if (contexts.size > CONTEXT_COUNT_MAX) contexts.delete(contexts.keys().next().value!);
-  };
   return {
     set: {
       usage: 'KEY VALUE',
       about: 'write a value, replacing whatever the key has',
       async run(key, value) {
-        const { context } = await entries.set(key!, value!);
-        remember(key!, context);
+        const { context } = await selection.entries.set(key!, value!);
+        selection.remember(key!, context);
         return { text: ['stored'], result: { stored: true, hasSiblings: false } };
       },
     },
@@ -59,8 +49,8 @@ export function entryCommands(
       usage: 'KEY',
       about: 'read a key; in a bucket, concurrent values (siblings) are printed one per line',
       async run(key) {
-        const { siblings, context } = await entries.get(key!);
-        remember(key!, context);
+        const { siblings, context } = await selection.entries.get(key!);
+        selection.remember(key!, context);
         return { text: siblings.length === 0 ? ['(nothing)'] : siblings, result: siblings };
       },
     },
@@ -69,8 +59,10 @@ export function entryCommands(
       about:
         'like set, but detects conflicts: if another client has changed the key since you last read or wrote it, a map rejects the write and a bucket keeps both values as siblings',
       async run(key, value) {
-        const { context } = await entries.put(key!, value!, { context: contexts.get(key!) });
-        remember(key!, context);
+        const { context } = await selection.entries.put(key!, value!, {
+          context: selection.contextOf(key!),
+        });
+        selection.remember(key!, context);
         const hasSiblings = context === undefined;
         return {
           text: [
@@ -86,8 +78,8 @@ export function entryCommands(
       usage: 'KEY',
       about: 'delete a key',
       async run(key) {
-        await entries.delete(key!);
-        remember(key!, undefined);
+        await selection.entries.delete(key!);
+        selection.remember(key!, undefined);
         return done('deleted');
       },
     },
@@ -95,7 +87,7 @@ export function entryCommands(
       usage: '[PREFIX]',
       about: 'list up to 1,000 keys, optionally only those with a prefix',
       async run(prefix = '') {
-        const keys = entries.keys({ prefix, limit: KEY_COUNT_MAX + 1 });
+        const keys = selection.entries.keys({ prefix, limit: KEY_COUNT_MAX + 1 });
         return list(keys, '(more keys not shown; use `keys PREFIX` to narrow the list)');
       },
     },
@@ -104,6 +96,7 @@ export function entryCommands(
       about:
         'list the keys of a map in the order of a secondary index, optionally only those with this index value',
       async run(index, value) {
+        const { entries } = selection;
         if (entries.find === undefined)
           throw new InputError('Buckets have no indexes. Switch to a map with `use map NAME`.');
         return list(entries.find(index!, value, KEY_COUNT_MAX + 1), '(more keys not shown)');
@@ -113,6 +106,7 @@ export function entryCommands(
       usage: '[PREFIX]',
       about: 'show changes to a map live, until you press Enter',
       async run(prefix = '') {
+        const { entries } = selection;
         if (entries.watch === undefined)
           throw new InputError('Buckets cannot be watched. Switch to a map with `use map NAME`.');
         if (screen === null)
@@ -128,9 +122,7 @@ export function entryCommands(
       async run(first = '', second) {
         usedKinds.set(selection.collection.name, selection.collection.kind);
         const { collection, note } = await resolveCollection([first, second], target, usedKinds);
-        entries = target.open(collection);
-        selection.collection = collection;
-        contexts.clear();
+        selection.use(collection);
         const text = `${collection.kind} ${collection.name}${note === null ? '' : ` (${note})`}`;
         return { text: [text], result: collection };
       },

@@ -10,7 +10,8 @@ const ABOUT_COLUMN = 25;
 
 const NOTES = [
   'Arguments in [brackets] are optional. Quote a key that contains spaces, as in',
-  '`set "green tea" 2`. Press Tab to complete a command or a node ID.',
+  '`set "green tea" 2`. NODES, FROM, TO and OLD are a node, a zone, or a list such',
+  'as a,b,zone-2. Press Tab to complete a command, a node or a zone.',
 ];
 
 /**

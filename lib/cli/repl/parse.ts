@@ -7,20 +7,13 @@ import { parseDurationMs } from '../../terminal/duration.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { type ReplCommands, usageError } from './command.ts';
 
-/** The words of a usage string that stand for the ID of an existing node. */
-export const NODE_PLACEHOLDERS: readonly string[] = ['NODE', 'FROM', 'TO', 'OLD'];
-
-/** The words of a usage string that stand for the ID of a node that the command adds. */
-const NEW_NODE_PLACEHOLDERS: readonly string[] = ['ID', 'NEW'];
+/** Matches the usage of a command whose arguments are arbitrary text, in which `#` is no comment. */
+const TEXT_USAGE = /(?<!=)\b(?:KEY|PREFIX|INDEX|NAME|DIR|QUEUE|COMMAND)\b(?!=)/;
 
 export interface ParsedCommand {
   readonly name: string;
   /** The arguments. The last one contains the rest of the line. */
   readonly words: readonly string[];
-  /** The IDs of the nodes that must exist when the command runs. */
-  readonly nodeIds: readonly string[];
-  /** The IDs of the nodes that `join` or `replace` adds. */
-  readonly newNodeIds: readonly string[];
 }
 
 /**
@@ -28,45 +21,56 @@ export interface ParsedCommand {
  * @throws {InputError} if the command is unknown or has the wrong number of arguments
  */
 export function parseLine(line: string, commands: ReplCommands): ParsedCommand {
-  const [, name = '', rest = ''] = /^(\S*)\s*(.*)$/s.exec(line.trim()) ?? [];
-  const command = Object.hasOwn(commands, name) ? commands[name] : undefined;
-  if (command === undefined) {
-    const advice = suggestion(name, Object.keys(commands)) || 'Type `help` to list the commands.';
-    throw new InputError(`Unknown command \`${name}\`. ${advice}`);
-  }
-  const { usage = '' } = command;
+  const { name, rest: text } = splitCommand(line, commands);
+  if (!Object.hasOwn(commands, name)) throw unknownCommandError(name, commands);
+  const { usage = '', rejectsExtraWords = false } = commands[name]!;
+  const rest = TEXT_USAGE.test(usage) ? text : withoutComment(text);
   const countMax = countWords(usage);
   const quoted = /^\[?(?:KEY|PREFIX)\b/.test(usage) ? readQuoted(rest) : null;
   const words =
     quoted === null
-      ? splitWords(rest, countMax)
+      ? splitWords(rest, rejectsExtraWords ? countMax + 1 : countMax)
       : [quoted.key, ...splitWords(quoted.rest, countMax - 1)];
   if (words.length < countWords(usage.replace(/\[.*\]/, '')) || words.length > countMax) {
     throw usageError(name, usage);
   }
-  const placeholders = usage.replace(/[[\]]/g, '').split(' ');
-  const wordsAt = (wanted: readonly string[]): string[] =>
-    words.filter((_, index) => wanted.includes(placeholders[index]!));
-  return {
-    name,
-    words,
-    nodeIds: name === 'partition' ? parseGroups(words[0]!).flat() : wordsAt(NODE_PLACEHOLDERS),
-    newNodeIds: name === 'join' || name === 'replace' ? wordsAt(NEW_NODE_PLACEHOLDERS) : [],
-  };
+  return { name, words };
 }
 
-/**
- * Parses the argument of `partition`, such as `a,b|c`, into groups of node IDs.
- * @throws {InputError} if nodes are separated by spaces
- */
-export function parseGroups(text: string): string[][] {
-  const groups = text.split('|').map((group) => group.split(',').map((id) => id.trim()));
-  if (groups.flat().some((id) => /\s/.test(id))) {
-    throw new InputError(
-      'Separate the nodes of a group with commas and the groups with `|`, as in `partition a,b|c`.',
-    );
-  }
-  return groups;
+/** Removes a comment that starts with `#` at the beginning of a word. */
+export function withoutComment(text: string): string {
+  return text.replace(/(?:^|\s)#.*/s, '').trim();
+}
+
+/** Splits a line into the name of its command, which has one or two words, and the rest. */
+export function splitCommand(
+  line: string,
+  commands: ReplCommands,
+): { readonly name: string; readonly rest: string } {
+  const [, first = '', rest = '', second = '', afterSecond = ''] =
+    /^(\S*)\s*((\S*)\s*(.*))$/s.exec(line.trim()) ?? [];
+  return subcommandsOf(first, commands).includes(second)
+    ? { name: `${first} ${second}`, rest: afterSecond }
+    : { name: first, rest };
+}
+
+/** Returns the words with which a line can start. */
+export function topLevelNames(commands: ReplCommands): string[] {
+  return [...new Set(Object.keys(commands).map((name) => name.split(' ')[0]!))];
+}
+
+/** Returns the second words of the commands whose first word is `first`. */
+export function subcommandsOf(first: string, commands: ReplCommands): string[] {
+  return Object.keys(commands)
+    .filter((name) => name.startsWith(`${first} `))
+    .map((name) => name.slice(first.length + 1));
+}
+
+function unknownCommandError(name: string, commands: ReplCommands): InputError {
+  const subcommands = subcommandsOf(name, commands);
+  if (subcommands.length > 0) return usageError(name, `${subcommands.join('|')} …`);
+  const advice = suggestion(name, topLevelNames(commands)) || 'Type `help` to list the commands.';
+  return new InputError(`Unknown command \`${name}\`. ${advice}`);
 }
 
 /**

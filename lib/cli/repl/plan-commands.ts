@@ -12,10 +12,15 @@ import {
   type ReplCommands,
   type ReplTarget,
 } from './command.ts';
+import { placedNodesOf, splitNames, Topology } from './node-selection.ts';
 import { parseSettings, parseValue } from './settings.ts';
 
-/** A function that adds one change to a ring plan. */
-type PlanStep = (plan: RingPlan) => RingPlan;
+/** The change of one node. */
+interface PlanStep {
+  addTo(plan: RingPlan): RingPlan;
+  /** The node that the step adds, which later steps of the plan may name. */
+  readonly newId?: string;
+}
 
 /**
  * Creates the commands `join`, `leave`, `replace`, `remove`, `weight`, `rack`, `plan`, `preview`,
@@ -36,7 +41,7 @@ export function planCommands(
    * fails.
    */
   const planOf = (some: readonly PlanStep[]): RingPlan =>
-    some.reduce((plan, step) => step(plan), target.plan());
+    some.reduce((plan, step) => step.addTo(plan), target.plan());
   const stepsBegun = (): readonly PlanStep[] => {
     if (steps === null) throw new InputError('There is no plan. Start one with `plan`.');
     return steps;
@@ -57,17 +62,34 @@ export function planCommands(
     ];
     return { text, result: preview };
   };
+  const topology = (): Topology => {
+    const planned = (steps ?? []).flatMap(({ newId }) =>
+      newId === undefined ? [] : [{ id: newId, rack: null, isLeaving: false }],
+    );
+    return new Topology([...placedNodesOf(target), ...planned]);
+  };
+  const stepsFor = (nodes: string, add: (plan: RingPlan, id: string) => RingPlan): PlanStep[] =>
+    topology()
+      .selectStaying(nodes)
+      .map((id) => ({ addTo: (plan) => add(plan, id) }));
+  const remove = (plan: RingPlan, id: string): RingPlan => {
+    if (target.nodeIds.includes(id) && target.node(id).isUp) {
+      const hint = `Use \`leave ${id}\` to move its data to the other nodes, or \`kill ${id}\` before you remove it.`;
+      throw new InputError(`Node ${id} is still running. ${hint}`);
+    }
+    return plan.remove(id);
+  };
   const change = (
     usage: string,
     about: string,
-    collect: (plan: RingPlan, ...words: string[]) => RingPlan,
+    stepsOf: (...words: string[]) => PlanStep[],
   ): ReplCommand => ({
     usage,
     about,
     async run(...given) {
-      const step: PlanStep = (plan) => collect(plan, ...given);
-      if (steps === null) return commit([step]);
-      const more = [...steps, step];
+      const added = stepsOf(...given);
+      if (steps === null) return commit(added);
+      const more = [...steps, ...added];
       // Building the plan validates the new change before it is added.
       planOf(more);
       steps = more;
@@ -79,38 +101,49 @@ export function planCommands(
   });
   return {
     join: change(
-      'ID [weight=NUMBER] [rack=NAME]',
-      'add a new node to the cluster and move data to it',
-      (plan, id, options) => plan.join(id!, parseJoinOptions(options ?? '')),
+      'IDS [weight=NUMBER] [rack=NAME]',
+      'add new nodes, such as f or f,g,h, and move data to them; rack=zone-2 selects their zone',
+      (ids, options = '') =>
+        splitNames(ids!).map((newId) => ({
+          newId,
+          addTo: (plan) => plan.join(newId, parseJoinOptions(options)),
+        })),
     ),
     leave: change(
-      'NODE',
-      'decommission a node: move its data to the other nodes, then stop it',
-      (plan, id) => plan.leave(id!),
+      'NODES',
+      'decommission nodes: move their data to the other nodes, then stop them',
+      (nodes) => stepsFor(nodes!, (plan, id) => plan.leave(id)),
     ),
-    replace: change('OLD NEW', 'replace a node with a new one', (plan, old, id) =>
-      plan.replace(old!, id!),
-    ),
+    replace: change('OLD NEW', 'replace nodes with the same number of new ones', (old, ids) => {
+      const [oldIds, newIds] = [topology().selectStaying(old!), splitNames(ids!)];
+      if (oldIds.length !== newIds.length) {
+        throw new InputError(
+          `Replacing ${oldIds.join(', ')} needs ${plural(oldIds.length, 'new ID')}, but got ${newIds.length}. Pass one for each node, as in \`replace a,b f,g\`.`,
+        );
+      }
+      return newIds.map((newId, index) => ({
+        newId,
+        addTo: (plan) => plan.replace(oldIds[index]!, newId),
+      }));
+    }),
     remove: change(
-      'NODE',
-      'remove a node that is permanently down; its replicas are rebuilt from the other nodes',
-      (plan, id) => {
-        if (target.nodeIds.includes(id!) && target.node(id!).isUp) {
-          const hint = `Use \`leave ${id}\` to move its data to the other nodes, or \`kill ${id}\` before you remove it.`;
-          throw new InputError(`Node ${id} is still running. ${hint}`);
-        }
-        return plan.remove(id!);
-      },
+      'NODES',
+      'remove nodes that are permanently down; their replicas are rebuilt from the other nodes',
+      (nodes) =>
+        topology()
+          .select(nodes!)
+          .map((id) => ({ addTo: (plan) => remove(plan, id) })),
     ),
     weight: change(
-      'NODE NUMBER',
-      'set how much data a node stores, relative to the other nodes',
-      (plan, id, weight) => plan.setWeight(id!, parseValue(weight!) as number),
+      'NODES NUMBER',
+      'set how much data each of the nodes stores, relative to the other nodes',
+      (nodes, weight) =>
+        stepsFor(nodes!, (plan, id) => plan.setWeight(id, parseValue(weight!) as number)),
     ),
     rack: change(
-      'NODE NAME',
-      'assign a node to a rack, or to `none`; the replicas of a key are spread across racks',
-      (plan, id, rack) => plan.setRack(id!, parseRack(rack!)),
+      'NODES NAME',
+      'assign nodes to a rack or zone, or to `none`; the replicas of a key are spread across racks',
+      (nodes, rack) => stepsFor(nodes!, (plan, id) => plan.setRack(id, parseRack(rack!))),
     ),
     plan: {
       about: 'start a plan, which collects the ring changes above until you `commit` them',
@@ -151,7 +184,7 @@ export function planCommands(
   };
 }
 
-function parseJoinOptions(text: string): JoinOptions {
+export function parseJoinOptions(text: string): JoinOptions {
   return parseSettings(text, (value, name) =>
     name === 'rack' ? parseRack(value) : parseValue(value),
   );
@@ -160,7 +193,7 @@ function parseJoinOptions(text: string): JoinOptions {
 /**
  * Parses a rack name, which stays a string even if it looks like a number. `none` means no rack.
  */
-function parseRack(name: string): string | null {
+export function parseRack(name: string): string | null {
   return name === 'none' ? null : name;
 }
 

@@ -5,32 +5,42 @@
 import { isRingletError, messageOf } from '../../core/errors.ts';
 import type { RingTransition } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
+import { assertCommands } from './assert-commands.ts';
+import { clientCommands } from './client-commands.ts';
 import type {
   CommandOutput,
+  Quorums,
   ReplCommand,
   ReplCommands,
   ReplTarget,
   Screen,
-  Selection,
 } from './command.ts';
+import { type Completion, completeLine } from './completion.ts';
+import { ConvergenceCheck } from './convergence.ts';
 import { entryCommands } from './entry-commands.ts';
-import { faultCommands } from './fault-commands.ts';
+import { faultCommands, freezeCommands } from './fault-commands.ts';
 import { formatHelp } from './help.ts';
 import { jobCommands } from './job-commands.ts';
-import { NODE_PLACEHOLDERS, type ParsedCommand, parseLine } from './parse.ts';
+import { topologyOf } from './node-selection.ts';
+import { type ParsedCommand, parseLine } from './parse.ts';
 import { planCommands } from './plan-commands.ts';
 import { replicasCommand } from './replicas-command.ts';
-import { changeCommands, freezeCommands } from './ring-commands.ts';
+import { changeCommands } from './ring-commands.ts';
+import { Selection } from './selection.ts';
 import { statusCommand } from './status-command.ts';
 import { viewCommands } from './view-commands.ts';
+import { waitCommands } from './wait-commands.ts';
 
 export interface Repl {
-  /** The prompt, which names the current map or bucket. */
+  /** The prompt, which names the current map or bucket, and the location if there is one. */
   readonly prompt: string;
+  /** The settings that `quorum` has changed. */
+  readonly quorums: Quorums;
   /**
    * Runs one input line.
    * @throws {InputError} if the command is unknown or its arguments are invalid
    * @throws {RingletError} if the cluster rejects or fails the operation
+   * @throws {CheckError} if an assertion fails or `converge` times out
    */
   execute(line: string): Promise<CommandOutput>;
   /**
@@ -42,7 +52,7 @@ export interface Repl {
    * Completes the last word of a line for readline. Returns the candidates, each with a trailing
    * space, and that word.
    */
-  complete(line: string): [candidates: string[], word: string];
+  complete(line: string): Completion;
 }
 
 /**
@@ -50,8 +60,13 @@ export interface Repl {
  * the next `put`.
  * @param screen The live view for `transfers`, `wait` and `ring watch`. Without one, these commands
  * print their output once.
+ * @param signal Interrupts `sleep` and `converge`.
  */
-export function createRepl(target: ReplTarget, screen: Screen | null = null): Repl {
+export function createRepl(
+  target: ReplTarget,
+  screen: Screen | null = null,
+  signal: AbortSignal = new AbortController().signal,
+): Repl {
   let committed: RingTransition | null = null;
   /**
    * Returns the latest ring change that this session started, or else the one that the cluster
@@ -86,9 +101,13 @@ export function createRepl(target: ReplTarget, screen: Screen | null = null): Re
     about: 'close the cluster and exit',
     run: () => Promise.reject(new InputError('`quit` must be on a line of its own.')),
   };
-  const selection: Selection = { collection: target.collection };
+  const selection = new Selection(target);
+  const check = new ConvergenceCheck(target, lastChange);
   const sections: Record<string, ReplCommands> = {
-    'Read and write': entryCommands(target, screen, selection),
+    'Read and write': {
+      ...entryCommands(target, screen, selection),
+      ...clientCommands(target, selection),
+    },
     'Job queues': jobCommands(target),
     'Fault injection': { ...faultCommands(target), ...freezeCommands(target) },
     'Add and remove nodes (ring changes)': planCommands(target, (change) => {
@@ -105,25 +124,29 @@ export function createRepl(target: ReplTarget, screen: Screen | null = null): Re
       ...viewCommands(target),
       trace,
     },
+    Scripts: {
+      ...waitCommands(target, check, screen, signal),
+      ...assertCommands({
+        target,
+        selection,
+        check,
+        signal,
+        execute: (line) => repl.execute(line),
+      }),
+    },
     Session: { help, quit },
   };
   const commands: ReplCommands = Object.assign({}, ...Object.values(sections));
-  const names = Object.keys(commands);
   const repl: Repl = {
     get prompt() {
-      return `${selection.collection.kind} ${selection.collection.name}> `;
+      const { kind, name } = selection.collection;
+      const { location } = selection.settings;
+      return `${kind} ${name}${location === null ? '' : ` @${location}`}> `;
     },
-    complete(line) {
-      const [name = '', ...words] = line.trimStart().split(/\s+/);
-      const last = words.at(-1) ?? name;
-      const { usage = '' } =
-        words.length > 0 && Object.hasOwn(commands, name) ? commands[name]! : {};
-      const isCommand = words.length === 0 || (usage === 'COMMAND' && words.length === 1);
-      const known = isCommand
-        ? names.filter((word) => words.length === 0 || word !== 'quit')
-        : wordsFor(usage, words.length, target.nodeIds);
-      return [known.filter((word) => word.startsWith(last)).map((word) => `${word} `), last];
+    get quorums() {
+      return selection.settings.quorums;
     },
+    complete: (line) => completeLine(line, commands, topologyOf(target).names),
     parse: (line) => parseLine(line, commands),
     async execute(line) {
       const { name, words } = parseLine(line, commands);
@@ -134,21 +157,10 @@ export function createRepl(target: ReplTarget, screen: Screen | null = null): Re
 }
 
 /**
- * Checks the command name and the number of arguments of a line, without a cluster. The caller can
- * then check the node IDs in the result.
+ * Checks the command name and the number of arguments of a line, without a cluster.
  * @throws {InputError} if the command is unknown or has the wrong number of arguments
  */
 export function parseCommand(line: string): ParsedCommand {
   // Commands use their target only when they run, so parsing needs none.
   return createRepl({} as ReplTarget).parse(line);
-}
-
-/**
- * Returns the completion candidates for an argument, according to the command's usage string.
- * Argument positions start at 1.
- */
-function wordsFor(usage: string, position: number, nodeIds: readonly string[]): readonly string[] {
-  const word = usage.split(' ')[position - 1]?.replace(/[[\]]/g, '') ?? '';
-  if (NODE_PLACEHOLDERS.includes(word)) return nodeIds;
-  return /^[a-z]+$/.test(word) ? [word] : [];
 }

@@ -1,6 +1,7 @@
 /** The REPL's `replicas` command, which shows the nodes that hold a key and their versions. */
 import type { KeyHolder } from '../../../workers/internal.ts';
-import type { ReplCommand, ReplTarget, Selection } from './command.ts';
+import type { ReplCommand, ReplTarget } from './command.ts';
+import type { Selection } from './selection.ts';
 import { readNodes, shownState } from './status-command.ts';
 
 /** The maximum length of a value in the table. `--json` has the complete values. */

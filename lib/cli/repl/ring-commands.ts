@@ -1,19 +1,17 @@
-/**
- * The REPL commands that show the ring and control its latest change, and those that freeze and
- * thaw a node.
- */
+/** The REPL commands that show the ring and control its latest change. */
 import type { ClusterRing, RingTransfer, RingTransition } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { formatTable, plural } from '../../terminal/output.ts';
 import {
   type CommandOutput,
   done,
-  type ReplCommand,
   type ReplCommands,
   type ReplTarget,
   type Screen,
   usageError,
 } from './command.ts';
+import { freezeCommands } from './fault-commands.ts';
+import { topologyOf } from './node-selection.ts';
 
 const NOTHING_CHANGED = 'No ring change is in progress, and this session has not started one.';
 
@@ -37,29 +35,37 @@ export function changeCommands(
   screen: Screen | null,
   lastChange: () => RingTransition | null,
 ): ReplCommands {
-  /** Applies an action to the transfer of one partition to one node. */
+  /** Applies an action to the transfers of one partition to some nodes. */
   const control = async (
-    id: string,
+    nodes: string,
     partition: string,
     outcome: Outcome,
     act: (transfer: RingTransfer) => Promise<boolean>,
   ): Promise<CommandOutput> => {
     const transfers = (await lastChange()?.transfers()) ?? [];
-    const transfer = transfers.find((t) => t.to === id && String(t.partition) === partition);
-    if (transfer === undefined) {
+    const topology = topologyOf(target);
+    // The target of a transfer may have left the cluster since, so a single ID is not validated.
+    const isGroup = nodes.includes(',') || topology.zones.has(nodes);
+    const ids = isGroup ? topology.select(nodes) : [nodes];
+    const selected = transfers.filter(
+      (t) => ids.includes(t.to) && String(t.partition) === partition,
+    );
+    if (selected.length === 0) {
       throw new InputError(
-        `Partition ${partition} is not being transferred to node ${id}. Use \`transfers\` to list the transfers.`,
+        `Partition ${partition} is not being transferred to node ${ids.join(' or ')}. Use \`transfers\` to list the transfers.`,
       );
     }
-    if (!(await act(transfer))) {
+    const changed: string[] = [];
+    for (const transfer of selected) if (await act(transfer)) changed.push(transfer.to);
+    if (changed.length === 0) {
       return done(
         'This transfer has nothing to copy at the moment.',
         'there is nothing to copy now',
       );
     }
     return done(
-      `transfer of partition ${partition} to ${id} ${outcome}`,
-      `partition ${partition} of ${id} ${transferResults[outcome]}`,
+      `transfer of partition ${partition} to ${changed.join(', ')} ${outcome}`,
+      `partition ${partition} of ${changed.join(', ')} ${transferResults[outcome]}`,
     );
   };
   /** Applies an action to the latest ring change as a whole. */
@@ -213,29 +219,4 @@ async function describeTransfers(change: RingTransition): Promise<ProgressOutput
     ...(rows.length < left.length ? [`and ${left.length - rows.length} more`] : []),
   ];
   return { text, result: { ...progress, transfers }, isDone: stage === 'done' };
-}
-
-/**
- * Creates the commands `freeze` and `thaw`. For compatibility, `pause NODE` and `resume NODE` do
- * the same.
- */
-export function freezeCommands(target: ReplTarget): Record<'freeze' | 'thaw', ReplCommand> {
-  return {
-    freeze: {
-      usage: 'NODE',
-      about: 'suspend a node, as in a long GC pause',
-      async run(id) {
-        await target.node(id!).pause();
-        return done(`${id} paused`);
-      },
-    },
-    thaw: {
-      usage: 'NODE',
-      about: 'let a frozen node continue',
-      async run(id) {
-        await target.node(id!).resume();
-        return done(`${id} resumed`);
-      },
-    },
-  };
 }

@@ -3,7 +3,7 @@
  * the web UI, a server or another process injected.
  */
 import { zonesOf } from '../../core/config/zones.ts';
-import type { LinkSettings, NetworkFault, RingProgress } from '../../index.ts';
+import type { LinkSettings, NetworkFault, RingProgress, RingTransition } from '../../index.ts';
 import { formatCount, plural } from '../../terminal/output.ts';
 import type { ReplCommand, ReplTarget } from './command.ts';
 
@@ -40,7 +40,7 @@ export function statusCommand(target: ReplTarget): ReplCommand {
         readNodes(target),
         target.network.counters(),
         target.network.faults(),
-        readRingChange(target),
+        readRingChange(target, target.transition()),
         readSlowDisks(target),
       ]);
       const findings = [
@@ -101,9 +101,12 @@ async function readSlowDisks({ nodeIds, node }: ReplTarget): Promise<SlowDisk[]>
   return disks.filter(({ delayMs }) => delayMs > 0);
 }
 
-async function readRingChange(target: ReplTarget): Promise<RingChangeStatus | null> {
+export async function readRingChange(
+  target: ReplTarget,
+  change: RingTransition | null,
+): Promise<RingChangeStatus | null> {
   const changes = target.ring().pending.map(({ type, node }) => ({ type, node }));
-  const progress = await target.transition()?.progress();
+  const progress = await change?.progress();
   return progress === undefined || progress.stage === 'done' ? null : { ...progress, changes };
 }
 
@@ -115,7 +118,7 @@ function formatZones(zones: Record<string, readonly string[]>, latencyMs: number
 }
 
 /** Formats network faults. Links that have the same fault share a line. */
-function formatFaults(faults: readonly NetworkFault[]): string[] {
+export function formatFaults(faults: readonly NetworkFault[]): string[] {
   const lines: string[] = [];
   const linksOf = new Map<string, string[]>();
   for (const fault of faults) {
@@ -148,14 +151,14 @@ function formatSettings(settings: Partial<LinkSettings>): string {
   return pairs.join(' ') || 'no delay or loss';
 }
 
-function formatHints(hints: readonly PendingHints[]): string[] {
+export function formatHints(hints: readonly PendingHints[]): string[] {
   return [...Map.groupBy(hints, ({ target }) => target)].map(([target, held]) => {
     const holders = held.map(({ holder, count }) => `${formatCount(count)} on ${holder}`);
     return `Pending hints for ${target}: ${holders.join(', ')}`;
   });
 }
 
-function formatChange(change: RingChangeStatus | null): string[] {
+export function formatChange(change: RingChangeStatus | null): string[] {
   if (change === null) return [];
   const { changes, stage, isPaused, waitingFor, movedCount } = change;
   const names = changes.map(({ type, node }) => (node === null ? type : `${type} ${node}`));

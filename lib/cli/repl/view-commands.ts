@@ -6,6 +6,7 @@ import type { RepairResult } from '../../index.ts';
 import { formatTable, plural, round } from '../../terminal/output.ts';
 import type { ReplCommand, ReplCommands, ReplTarget } from './command.ts';
 import { nameOfItem } from './map-entries.ts';
+import { topologyOf } from './node-selection.ts';
 
 /** The maximum number of corrupt keys that `repair` lists. The rest are only counted. */
 const NAMED_COUNT_MAX = 20;
@@ -56,15 +57,22 @@ export function viewCommands(target: ReplTarget): ReplCommands {
       },
     },
     stats: {
-      usage: '[NODE]',
-      about: 'show the nonzero counters of all nodes, or of one node',
-      async run(id) {
-        if (id === undefined) {
+      usage: '[NODES]',
+      about: 'show the nonzero counters of all nodes, or of some',
+      async run(names) {
+        if (names === undefined) {
           const result = await target.stats();
           return { text: formatStats(result.flatMap(({ nodes }) => nodes)), result };
         }
-        const result = await target.node(id).stats();
-        return { text: result === null ? [`${id} is down`] : formatStats([result]), result };
+        const ids = topologyOf(target).select(names);
+        const all = await Promise.all(ids.map((id) => target.node(id).stats()));
+        const up = all.filter((stats) => stats !== null);
+        const down = ids.filter((_, index) => all[index] === null).map((id) => `${id} is down`);
+        const byId = Object.fromEntries(ids.map((id, index) => [id, all[index]]));
+        return {
+          text: [...(up.length > 0 ? formatStats(up) : []), ...down],
+          result: names === ids[0] ? all[0] : byId,
+        };
       },
     },
   };

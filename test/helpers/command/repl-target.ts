@@ -7,6 +7,7 @@ import type { RingTransition } from '../../../lib/api/cluster/ring/ring-transiti
 import { Trace } from '../../../lib/api/cluster/trace.ts';
 import type { ReplTarget, Screen } from '../../../lib/cli/repl/command.ts';
 import { createRepl } from '../../../lib/cli/repl/repl.ts';
+import { defaultReplication } from '../../../lib/core/config/replication.ts';
 import { SiblingStore } from '../cluster/sibling-store.ts';
 import { planFor } from '../protocol/ring-plan-fixture.ts';
 import { faultTarget } from './fault-target.ts';
@@ -55,6 +56,8 @@ export function createTarget({
   });
   return {
     collection: { kind: 'bucket', name: 'entries' },
+    location: null,
+    replication: defaultReplication(3),
     entries,
     open({ kind, name }) {
       log.push(`open ${kind} ${name}`);
@@ -87,7 +90,15 @@ export function createTarget({
     }),
     transition,
     stats: async () => [{ nodes: ['a', 'b'].map((id) => statsOf(id)) }],
-    verify: async () => ({ keyCount: 3, divergedCount: 0 }),
+    verify: async () => ({
+      keyCount: 3,
+      divergedCount: 0,
+      missingCount: 0,
+      damagedCount: 0,
+      strayCount: 0,
+      hintCount: 0,
+      downCount: 0,
+    }),
     repair: async () => ({
       comparedCount: 3,
       sentCount: 0,

@@ -82,8 +82,8 @@ test('prompt: words are completed', (t) => {
   t.deepEqual(complete('kill '), [['a ', 'b ', 'c ', 'd ', 'e '], '']);
   t.deepEqual(complete('link a b'), [['b '], 'b']);
   t.deepEqual(complete('trace pu'), [['put '], 'pu']);
-  t.deepEqual(complete('q'), [['quit '], 'q']);
-  t.deepEqual(complete('trace q'), [[], 'q'], 'that is no request');
+  t.deepEqual(complete('qui'), [['quit '], 'qui']);
+  t.deepEqual(complete('trace qui'), [[], 'qui'], 'that is no request');
   t.deepEqual(complete('ring w'), [['watch '], 'w']);
   t.deepEqual(complete('get k'), [[], 'k']);
   t.deepEqual(complete('fly '), [[], '']);

@@ -4,7 +4,7 @@ import { suggestion } from '../../../core/base/suggestion.ts';
 import { messageOf, quote } from '../../../core/errors.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { formatCount } from '../../../terminal/output.ts';
-import type { ParsedCommand } from '../../repl/parse.ts';
+import { type ParsedCommand, withoutComment } from '../../repl/parse.ts';
 import { parseCommand } from '../../repl/repl.ts';
 import { readText, type TextFormat } from '../../text/text-input.ts';
 import { benchDefaults, parseSeconds } from '../options.ts';
@@ -25,7 +25,8 @@ interface TimelineArguments {
 
 /** The REPL commands that a timeline accepts. The others only read state or need a user. */
 const COMMAND_NAMES: readonly string[] = [
-  ...['kill', 'restart', 'wipe', 'freeze', 'thaw', 'slow-disk', 'partition', 'link', 'heal'],
+  ...['kill', 'restart', 'wipe', 'freeze', 'thaw', 'slow-disk'],
+  ...['partition', 'isolate', 'link', 'heal', 'quorum'],
   ...['join', 'leave', 'replace', 'remove', 'weight', 'rack', 'plan', 'commit'],
   ...['pause', 'resume', 'cancel', 'repair', 'backup'],
 ];
@@ -63,7 +64,7 @@ export function defaultDurationOf(events: readonly TimelineEvent[]): number {
 async function readFile(file: string): Promise<TimelineEvent[]> {
   const lines = (await readText(file, FORMAT, FILE_BYTES_MAX)).split('\n');
   const events = lines.flatMap((line, index) => {
-    const text = line.replace(/(?:^|\s)#.*/s, '').trim();
+    const text = withoutComment(line);
     return text === '' ? [] : [parseEvent(text, `Line ${index + 1} of ${quote(file)}`)];
   });
   if (events.length === 0) {

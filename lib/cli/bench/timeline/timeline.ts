@@ -5,6 +5,7 @@
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { untilAborted } from '../../../core/base/until-aborted.ts';
+import { resolveReplication } from '../../../core/config/replication.ts';
 import { isRingletError, messageOf } from '../../../core/errors.ts';
 import type { Cluster } from '../../../index.ts';
 import { ExitStatus, InputError } from '../../../terminal/exit.ts';
@@ -12,6 +13,8 @@ import { clusterLine, clusterOptionsOf } from '../../../terminal/options.ts';
 import type { Output } from '../../../terminal/output.ts';
 import { type Terminal, withCluster } from '../../../terminal/with-cluster.ts';
 import { replTargetOf } from '../../repl/cluster-target.ts';
+import type { ReplTarget } from '../../repl/command.ts';
+import { placedNodesOf, topologyOf } from '../../repl/node-selection.ts';
 import { createRepl, type Repl } from '../../repl/repl.ts';
 import { CoreWorkload } from '../../workload/core-workload.ts';
 import { noticesOf } from '../notices.ts';
@@ -20,7 +23,7 @@ import { type BenchArguments, type BenchPlan, quorumsOf, settingsOf } from '../p
 import { writeReportFile } from '../report-file.ts';
 import { type BenchStore, storeOf } from '../store.ts';
 import { announce, describeCpu, hasFailedEntirely, printPhases } from '../summary.ts';
-import { ClusterState } from './cluster-state.ts';
+import { ClusterState, selectedIdsOf } from './cluster-state.ts';
 import type { TimelineEvent } from './events.ts';
 import { LossCheck } from './loss-check.ts';
 import { Player } from './player.ts';
@@ -51,6 +54,7 @@ interface Session {
   readonly plan: BenchPlan;
   readonly cluster: Cluster;
   readonly terminal: Terminal;
+  readonly target: ReplTarget;
   readonly repl: Repl;
   readonly state: ClusterState;
   readonly player: Player;
@@ -78,9 +82,9 @@ export function runTimeline(
       printRow(seriesRow(point, { events: player.reports, durationSeconds }), output),
     );
     const lossCheck = new LossCheck();
-    const [repl, state] = [createRepl(target), new ClusterState(cluster.nodeIds)];
-    const session = { plan, cluster, terminal, repl, state, player, series, lossCheck };
-    const store = lossCheck.track(storeOf(cluster, plan));
+    const [repl, state] = [createRepl(target), new ClusterState(placedNodesOf(target))];
+    const session = { plan, cluster, terminal, target, repl, state, player, series, lossCheck };
+    const store = lossCheck.track(storeWithQuorums(session));
     const source = new CoreWorkload(plan.workload, config.seed);
 
     announce(plan, clusterLine(config, quorumsOf(plan, config.replication)), output);
@@ -127,9 +131,30 @@ export function runTimeline(
   });
 }
 
+/** Returns a store in which each operation uses the quorums of the latest `quorum` event. */
+function storeWithQuorums({ cluster, plan, repl }: Session): BenchStore {
+  let { quorums } = repl;
+  let store = storeOf(cluster, plan);
+  const current = (): BenchStore => {
+    if (quorums !== repl.quorums) {
+      quorums = repl.quorums;
+      const replication = resolveReplication(quorums, cluster.config.replication);
+      store = storeOf(cluster, plan, plan.workload.table, replication);
+    }
+    return store;
+  };
+  return {
+    read: (key) => current().read(key),
+    insert: (key, value) => current().insert(key, value),
+    update: (key, value) => current().update(key, value),
+    readModifyWrite: (key, value) => current().readModifyWrite(key, value),
+    scan: (startKey, limit) => current().scan(startKey, limit),
+  };
+}
+
 /** Runs the measured phase and the events together, and waits for all commands but `repair`. */
 async function runWithEvents(
-  { plan, terminal, repl, state, player, series }: Session,
+  { plan, terminal, target, repl, state, player, series }: Session,
   source: CoreWorkload,
   store: BenchStore,
 ): Promise<PhaseReport> {
@@ -147,8 +172,9 @@ async function runWithEvents(
         () => {},
       ),
     async execute(event) {
+      const ids = selectedIdsOf(event, topologyOf(target));
       await repl.execute(event.command);
-      state.apply(event);
+      state.apply(event, ids);
     },
   });
   const timer = setInterval(() => series.advance(nowSeconds()), TICK_MS);

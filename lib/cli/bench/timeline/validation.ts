@@ -2,16 +2,17 @@
 
 import { resolveCommand } from '../../../../workers/internal.ts';
 import type { ActorAddress } from '../../../core/base/address.ts';
-import { shorten } from '../../../core/base/check.ts';
 import { checkDiskDelay } from '../../../core/config/disk-delay.ts';
 import type { Durability } from '../../../core/config/durability.ts';
 import { InputError } from '../../../terminal/exit.ts';
 import { checkLocalPath } from '../../../terminal/local-paths.ts';
+import { MAP_QUORUM_PROBLEM } from '../../repl/client-commands.ts';
 import type { ReplTarget } from '../../repl/command.ts';
-import { parseDiskDelay, parseGroups } from '../../repl/parse.ts';
-import { createRepl } from '../../repl/repl.ts';
+import { placedNodesOf, type Topology } from '../../repl/node-selection.ts';
+import { parseDiskDelay } from '../../repl/parse.ts';
+import { createRepl, type Repl } from '../../repl/repl.ts';
 import { parseSettings } from '../../repl/settings.ts';
-import { actionOf, ClusterState, isRingChange } from './cluster-state.ts';
+import { actionOf, ClusterState, isRingChange, newIdsOf, selectedIdsOf } from './cluster-state.ts';
 import { eventError, type TimelineEvent } from './events.ts';
 
 /** @throws {InputError} if an event is not before the end of the run */
@@ -29,27 +30,30 @@ export async function checkEvents(
   target: ReplTarget,
   durability: Durability,
 ): Promise<void> {
-  const state = new ClusterState(target.nodeIds);
+  const state = new ClusterState(placedNodesOf(target));
   // While a plan is open, the REPL validates ring changes without starting them.
   const planner = createRepl(target);
   await planner.execute('plan');
   for (const event of events) {
     try {
-      checkNodes(event, state);
-      checkOrder(event, state);
+      const { topology } = state;
+      const ids = selectedIdsOf(event, topology);
+      checkOrder(event, ids, state);
+      if (event.name === 'quorum') await checkQuorum(event, target, planner);
       if (event.name === 'backup') checkLocalPath(event.words[0]!);
       if (event.name === 'slow-disk') checkDiskDelay(parseDiskDelay(event.words[1]!), durability);
-      checkNetworkFault(event, [...state.nodeIds]);
+      checkNetworkFault(event, topology);
       // The planner sees the cluster as it is now, so it would reject removing a node that an
       // earlier event kills, or adding a node again after it has left.
-      const isRejoin = event.newNodeIds.some((id) => state.departing.has(id));
+      const isRejoin = newIdsOf(event).some((id) => state.isDeparting(id));
       if (isRingChange(event) && event.name !== 'remove' && !isRejoin) {
-        await planner.execute(event.command);
+        const words = ids.length > 0 ? event.words.with(0, ids.join(',')) : event.words;
+        await planner.execute([event.name, ...words].join(' '));
       }
+      state.apply(event, ids);
     } catch (error) {
       throw eventError(event.origin, error);
     }
-    state.apply(event);
   }
   if (state.isPlanOpen) {
     const { origin } = events.findLast(({ name }) => name === 'plan')!;
@@ -57,24 +61,29 @@ export async function checkEvents(
   }
 }
 
-function checkNodes({ nodeIds }: TimelineEvent, state: ClusterState): void {
-  const unknown = nodeIds.find((id) => !state.nodeIds.has(id));
-  if (unknown === undefined) return;
-  throw new InputError(
-    `The cluster has no node ${JSON.stringify(shorten(unknown))} at that time. Use one of ${[...state.nodeIds].join(', ')}, or add the node with an earlier \`join\`.`,
-  );
+async function checkQuorum(event: TimelineEvent, target: ReplTarget, planner: Repl): Promise<void> {
+  if (target.collection.kind === 'map') {
+    throw new InputError(`${MAP_QUORUM_PROBLEM} Use --api bucket, or remove the event.`);
+  }
+  if (event.words.length === 0) {
+    throw new InputError('The event sets no quorum. Add a setting, as in `quorum r=1 w=1`.');
+  }
+  await planner.execute(event.command);
 }
 
 /** Rejects a command that depends on an earlier event which the timeline does not have. */
-function checkOrder(event: TimelineEvent, state: ClusterState): void {
+function checkOrder(event: TimelineEvent, ids: readonly string[], state: ClusterState): void {
   const name = actionOf(event);
-  const [id = ''] = event.words;
-  if ((name === 'freeze' || name === 'thaw') && state.down.has(id)) {
-    throw new InputError(`Node ${id} is down at that time. Add an earlier \`restart ${id}\`.`);
-  }
-  if (name === 'remove' && !state.down.has(id)) {
+  const [nodes] = event.words;
+  if ((name === 'freeze' || name === 'thaw') && ids.every((id) => state.down.has(id))) {
     throw new InputError(
-      `Node ${id} is running at that time. Add an earlier \`kill ${id}\`, or use \`leave ${id}\`.`,
+      `Node ${ids[0]} is down at that time. Add an earlier \`restart ${nodes}\`.`,
+    );
+  }
+  const running = ids.find((id) => !state.down.has(id));
+  if (name === 'remove' && running !== undefined) {
+    throw new InputError(
+      `Node ${running} is running at that time. Add an earlier \`kill ${nodes}\`, or use \`leave ${nodes}\`.`,
     );
   }
   if (name === 'commit' && !state.isPlanOpen) {
@@ -93,16 +102,14 @@ function checkOrder(event: TimelineEvent, state: ClusterState): void {
   }
 }
 
-function checkNetworkFault({ name, words }: TimelineEvent, nodeIds: readonly string[]): void {
-  const addressOf = (id: string) => nodeIds.indexOf(id) as ActorAddress;
-  if (name === 'partition') {
-    const groups = parseGroups(words[0]!).map((ids) => ids.map(addressOf));
-    const twice = groups.flat().find((address, index, all) => all.indexOf(address) !== index);
-    if (twice !== undefined) {
-      throw new InputError(`Node ${nodeIds[twice]} appears twice. Put it in only one group.`);
-    }
-  } else if (name === 'link') {
-    const [source, target] = [addressOf(words[0]!), addressOf(words[1]!)];
+function checkNetworkFault({ name, words }: TimelineEvent, topology: Topology): void {
+  if (name === 'partition') topology.selectGroups(words[0]!);
+  else if (name === 'isolate') topology.selectIsolated(words[0]!);
+  else if (name === 'link') {
+    const { nodeIds } = topology;
+    const addressOf = (id: string) => nodeIds.indexOf(id) as ActorAddress;
+    const [from, to] = topology.selectLinks(words[0]!, words[1]!)[0]!;
+    const [source, target] = [addressOf(from), addressOf(to)];
     const settings = parseSettings(words[2]!);
     resolveCommand({ type: 'set-link', source, target, settings }, nodeIds.length);
   }
