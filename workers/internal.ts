@@ -12,6 +12,7 @@ export { probeCluster, searchCluster } from './directory/cluster-search.ts';
 export { checkMounted } from './directory/directory-layout.ts';
 export {
   CLUSTER_FILE,
+  checkDirectory,
   checkName,
   isWritable,
   prepareDirectory,
@@ -51,6 +52,8 @@ export {
   pendingChanges,
   surveyDirectory,
 } from './inspect/inspect.ts';
-export { hasOtherProcesses } from './shared/open-shared.ts';
+export { hasOtherProcesses, isHostProcess } from './shared/open-shared.ts';
+export { ProcessClient } from './shared/process-client.ts';
+export { acceptStopRequests } from './shared/stop-requests.ts';
 export { LatencyRecorder } from './transport/request-latencies.ts';
 export type { StoreSettings } from './transport/thread-messages.ts';

@@ -21,16 +21,17 @@ import {
   writeSpare,
 } from './cluster-file.ts';
 import { ClusterFileWriter } from './cluster-file-writer.ts';
-import { type FoundDirectory, MISSING, OF_OTHER_CLUSTER } from './cluster-search.ts';
+import { MISSING, OF_OTHER_CLUSTER } from './cluster-search.ts';
 import { mountPointOf, shareDevice } from './devices.ts';
 import { directoryError, troubleError } from './directory-error.ts';
 import {
   checkMounted,
+  type DirectoryLayout,
   FIRST_DISK,
   isNumberedDisk,
+  layoutWith,
   newDirectoryId,
   newDirectoryInfo,
-  withNodes,
 } from './directory-layout.ts';
 import type { HeldDirectory, LockOptions } from './directory-lock.ts';
 import { createMarksDirectory, prepareDirectory } from './directory-names.ts';
@@ -249,25 +250,14 @@ export class ClusterDirectories implements DirectoryContext {
 
   // --------------------------------------------------------------------- Adding and removing nodes
 
-  /**
-   * Returns the directories that the cluster would have after adding these nodes, or `null` if it
-   * would still have only one.
-   *
-   * @throws {RingletError} RINGLET_DATADIR, RINGLET_DATADIR_NAME
-   */
-  layoutWith(nodes: readonly NodeConfig[]): FoundDirectory[] | null {
-    const others = (ids: readonly string[]) =>
-      ids.filter((id) => nodes.every((node) => node.id !== id));
-    const members = this.cluster.members.map(({ id }) => id);
-    const known = this.areSeveral
-      ? this.directories.map(({ entry, trouble }) => ({
-          ...entry,
-          nodes: others(entry.nodes),
-          trouble,
-        }))
-      : [newDirectoryInfo(this.home.path, FIRST_DISK, others(members))];
-    const layout = withNodes(known, nodes);
-    return this.areSeveral || layout.length > 1 ? layout : null;
+  get layout(): DirectoryLayout {
+    return {
+      home: this.home.path,
+      nodeIds: this.cluster.members.map(({ id }) => id),
+      several: this.areSeveral
+        ? this.directories.map(({ entry, trouble }) => ({ ...entry, trouble }))
+        : null,
+    };
   }
 
   /**
@@ -278,7 +268,7 @@ export class ClusterDirectories implements DirectoryContext {
    * @throws {RingletError} RINGLET_DATADIR*, RINGLET_STORE_*, RINGLET_DISK_FULL
    */
   async addNode(node: NodeConfig, prepare?: (directory: string) => Promise<void>): Promise<void> {
-    const layout = this.layoutWith([node]);
+    const layout = layoutWith(this.layout, [node]);
     if (layout === null) return;
     const { trouble, ...entry } = directoryOfNode(layout, node.id)!;
     if (trouble !== null) throw troubleError(entry.path, trouble);

@@ -43,6 +43,42 @@ export function newDirectoryId(): string {
   return randomBytes(8).toString('hex');
 }
 
+/** The directories and nodes of an open cluster. It is plain data, so client processes can plan with it. */
+export interface DirectoryLayout {
+  /** The directory through which the cluster was opened. */
+  readonly home: string;
+  readonly nodeIds: readonly string[];
+  /** All directories, or `null` if the cluster has only one. */
+  readonly several: readonly FoundDirectory[] | null;
+}
+
+/**
+ * Returns the directories that a cluster would have after adding these nodes, or `null` if it
+ * would still have only one.
+ *
+ * @throws {RingletError} RINGLET_DATADIR, RINGLET_DATADIR_NAME
+ */
+export function layoutWith(
+  { home, nodeIds, several }: DirectoryLayout,
+  nodes: readonly NodeConfig[],
+): FoundDirectory[] | null {
+  const known = (several ?? [newDirectoryInfo(home, FIRST_DISK, nodeIds)]).map((directory) => ({
+    ...directory,
+    nodes: directory.nodes.filter((id) => nodes.every((node) => node.id !== id)),
+  }));
+  const layout = withNodes(known, nodes);
+  return several !== null || layout.length > 1 ? layout : null;
+}
+
+/** Implements `RingHost.disksWith`. */
+export function disksWith(
+  current: DirectoryLayout,
+  joining: readonly NodeConfig[],
+): ReadonlyMap<string, string> | null {
+  const layout = layoutWith(current, joining);
+  return layout && new Map(layout.flatMap(({ nodes, disk }) => nodes.map((id) => [id, disk])));
+}
+
 /**
  * Returns the directories of a cluster with these nodes added. A node without the `folder` option
  * joins the directory with the fewest nodes, preferably on the disk that its rack names.

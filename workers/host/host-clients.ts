@@ -24,7 +24,7 @@ import { hostTime } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
 import { releaseName } from '../system/release.ts';
 import { ClientEndpoint } from '../transport/client-endpoint.ts';
-import { ItemServer } from '../transport/item-server.ts';
+import { ItemServer, type RunInTrace } from '../transport/item-server.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import type { ClientNotice, ClientStart } from '../transport/thread-messages.ts';
 import type { HostedNodes } from './host-state.ts';
@@ -108,7 +108,7 @@ export class HostClients {
   }
 
   /** Serves the client at the other end of a link, which may be in another thread or process. */
-  serve(port: MessageLink): void {
+  serve(port: MessageLink, runInTrace?: RunInTrace): void {
     const { items } = this;
     assert(items !== null, 'a cluster has items before it has clients');
     const { address, links, ...state } = this.startOf((thread, client) =>
@@ -128,7 +128,7 @@ export class HostClients {
       links.map((one) => one.port),
     );
     for (const notice of this.exclusionNotices()) port.postMessage(notice);
-    const server = new ItemServer(port, items, state.ring.partitionCount);
+    const server = new ItemServer(port, items, state.ring.partitionCount, runInTrace);
     port.once('close', () => {
       this.remotes.delete(address);
       this.options.threads.notifyAll('detachClient', address);

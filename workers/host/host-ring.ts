@@ -37,7 +37,8 @@ export class HostRing {
   /** The latest membership that any node has reported. */
   latest: MembershipState;
   areTransfersPaused = false;
-  private nextAddress: number;
+  /** The lowest address that no node has ever had. */
+  nextAddress: number;
   private readonly listeners = new Set<() => void>();
 
   constructor(options: HostRingOptions) {
@@ -55,32 +56,6 @@ export class HostRing {
     return this.options.nodes.entries.every(
       ([, { state, isRetiring, ringEpoch, isAtRest }]) =>
         !isRetiring && (state !== 'up' || (ringEpoch === epoch && isAtRest)),
-    );
-  }
-
-  /** Returns addresses for joining nodes, preferring those that were never used. */
-  freeAddresses(count: number): ActorAddress[] {
-    const fresh = Array.from(
-      { length: NODE_COUNT_MAX - this.nextAddress },
-      (_, index) => this.nextAddress + index,
-    );
-    const { ring, changes, history } = this.latest;
-    const used = new Set<number>([
-      ...this.options.nodes.addresses,
-      ...ring.members.map(({ address }) => address),
-    ]);
-    // An address in the membership history is not reused. A new node at that address would take the
-    // old node's departure for its own, and would reject all requests.
-    for (const { request } of [...changes, ...history]) {
-      if ('address' in request) used.add(request.address);
-    }
-    const again = Array.from({ length: this.nextAddress }, (_, index) => index);
-    const free = [...fresh, ...again.filter((index) => !used.has(index))];
-    if (free.length >= count) return free.slice(0, count).map(nodeAddress);
-    throw new RingletError(
-      'RINGLET_RING_CHANGE',
-      `A cluster cannot have more than ${NODE_COUNT_MAX} nodes`,
-      { advice: 'Add fewer nodes, or let some nodes leave first.' },
     );
   }
 
@@ -235,6 +210,39 @@ export class HostRing {
   callListeners(): void {
     for (const listener of this.listeners) queueMicrotask(listener);
   }
+}
+
+/** The addresses that a host has given to nodes. */
+export interface UsedAddresses {
+  readonly current: readonly ActorAddress[];
+  /** The lowest address that no node has ever had. */
+  readonly nextAddress: number;
+}
+
+/** Returns addresses for joining nodes, preferring those that were never used. */
+export function findFreeAddresses(
+  { current, nextAddress }: UsedAddresses,
+  { ring, changes, history }: MembershipState,
+  count: number,
+): ActorAddress[] {
+  const fresh = Array.from(
+    { length: NODE_COUNT_MAX - nextAddress },
+    (_, index) => nextAddress + index,
+  );
+  const used = new Set<number>([...current, ...ring.members.map(({ address }) => address)]);
+  // An address in the membership history is not reused. A new node at that address would take the
+  // old node's departure for its own, and would reject all requests.
+  for (const { request } of [...changes, ...history]) {
+    if ('address' in request) used.add(request.address);
+  }
+  const again = Array.from({ length: nextAddress }, (_, index) => index);
+  const free = [...fresh, ...again.filter((index) => !used.has(index))];
+  if (free.length >= count) return free.slice(0, count).map(nodeAddress);
+  throw new RingletError(
+    'RINGLET_RING_CHANGE',
+    `A cluster cannot have more than ${NODE_COUNT_MAX} nodes`,
+    { advice: 'Add fewer nodes, or let some nodes leave first.' },
+  );
 }
 
 /**

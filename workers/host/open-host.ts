@@ -9,6 +9,7 @@ import { availableParallelism } from 'node:os';
 import type { Client } from '../../lib/api/client/client.ts';
 import { WriteQueue } from '../../lib/api/client/write-queue.ts';
 import type { ClusterEnvironment, ClusterItems } from '../../lib/api/cluster/cluster.ts';
+import type { CommitQueue } from '../../lib/api/cluster/ring/ring-commit.ts';
 import type { TraceRecorder } from '../../lib/api/cluster/tracing.ts';
 import { warmUp } from '../../lib/api/cluster/warm-up.ts';
 import type { OwnItems } from '../../lib/api/map/item-access.ts';
@@ -68,6 +69,8 @@ export interface OpenedHost {
    * builds it on top of the client in `environment`.
    */
   readonly items?: ClusterItems;
+  /** Serializes the commits of ring plans, if other cluster objects share the host. */
+  readonly commits?: Pick<CommitQueue, 'run'>;
   /** Registers the object that serves the map operations of clients in other threads. */
   readonly serveItems?: (items: OwnItems) => void;
   /** The events that occurred during opening, before the application could add a listener. */

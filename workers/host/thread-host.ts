@@ -22,6 +22,7 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { HostReadCaches } from '../../lib/api/client/host-read-caches.ts';
 import type { NodeStatus } from '../../lib/api/client/node-selector.ts';
+import { CommitQueue } from '../../lib/api/cluster/ring/ring-commit.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { type ClusterConfig, threadCountOf } from '../../lib/core/config/cluster-config.ts';
 import type { NodeConfig } from '../../lib/core/config/node-options.ts';
@@ -43,12 +44,14 @@ import type {
 } from '../../lib/core/runtime/host.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
 import type { DataDirectory } from '../directory/data-directory.ts';
+import { type DirectoryLayout, disksWith } from '../directory/directory-layout.ts';
 import { removeAbandonedDirectories } from '../directory/held-directory.ts';
 import { hostTime, setImmediate } from '../system/host-time.ts';
 import { randomNumber } from '../system/random.ts';
 import type { ThreadApi } from '../thread/node-thread.ts';
 import type { ClientEndpoint } from '../transport/client-endpoint.ts';
 import type { Control } from '../transport/control.ts';
+import type { RunInTrace } from '../transport/item-server.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import type { StoreSettings, ThreadNotice, ThreadStats } from '../transport/thread-messages.ts';
 import {
@@ -62,7 +65,7 @@ import { watchForForgottenClose } from './forgotten-close.ts';
 import { HostClients } from './host-clients.ts';
 import { HostDisks } from './host-disks.ts';
 import { HostNetwork } from './host-network.ts';
-import { HostRing, isKnownToMembers } from './host-ring.ts';
+import { findFreeAddresses, HostRing, isKnownToMembers, type UsedAddresses } from './host-ring.ts';
 import { HostedNodes, HostPhase } from './host-state.ts';
 import { NodeSupervisor } from './node-supervisor.ts';
 import type { StoreMigrations } from './store-migrations.ts';
@@ -102,6 +105,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   private readonly supervisor: NodeSupervisor;
   private readonly ring: HostRing;
   private readonly disks: HostDisks;
+  private readonly commits = new CommitQueue();
   /** The first error of a thread or node while the host was opening. */
   private openError: Error | null = null;
   /**
@@ -468,15 +472,26 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     return 1 + randomNumber();
   }
 
+  get usedAddresses(): UsedAddresses {
+    return { current: this.hosted.addresses, nextAddress: this.ring.nextAddress };
+  }
+
+  get layout(): DirectoryLayout {
+    return this.options.directory.directories.layout;
+  }
+
   freeAddresses(count: number): ActorAddress[] {
-    return this.ring.freeAddresses(count);
+    return findFreeAddresses(this.usedAddresses, this.membership, count);
   }
 
   disksWith(joining: readonly NodeConfig[]): ReadonlyMap<string, string> | null {
-    const { config, directory } = this.options;
-    checkNodeDirectories(config, joining);
-    const layout = directory.directories.layoutWith(joining);
-    return layout && new Map(layout.flatMap(({ nodes, disk }) => nodes.map((id) => [id, disk])));
+    checkNodeDirectories(this.options.config, joining);
+    return disksWith(this.layout, joining);
+  }
+
+  /** Runs the commit of a ring plan after the earlier commits of all processes have finished. */
+  runCommit<Result>(commit: () => Promise<Result>): Promise<Result> {
+    return this.commits.run(commit);
   }
 
   addNode(member: RingMember, folder?: string): Promise<void> {
@@ -506,6 +521,7 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   async pauseTransfers(isPaused: boolean): Promise<void> {
     this.phase.checkNotClosed();
     this.ring.areTransfersPaused = isPaused;
+    this.ring.callListeners();
     await this.threads.notifyAll('pauseTransfers', isPaused);
   }
 
@@ -524,9 +540,9 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
   }
 
   /** Serves a client in another process. */
-  serveClient(link: MessageLink): void {
+  serveClient(link: MessageLink, runInTrace: RunInTrace): void {
     this.phase.checkNotClosed();
-    this.clients.serve(link);
+    this.clients.serve(link, runInTrace);
   }
 
   /** Opens a port for a client in any thread. The port may be transferred before it is used. */

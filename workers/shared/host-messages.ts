@@ -1,12 +1,18 @@
 /**
  * The control protocol between the host process of a shared cluster and its client processes. It
  * covers everything except frames for nodes and map operations. All processes run the same
- * release. Only the `join` call and its failure also travel between different releases, so their
+ * release. Only the `join` and `stop` calls and their results also travel between different releases, so their
  * encoding must not change.
  */
+
+import type { Observation } from '../../lib/api/cluster/trace-spans.ts';
 import type { ActorAddress, PartitionId, RecordKey } from '../../lib/core/base/address.ts';
+import type { VerdictFilter } from '../../lib/core/network/observers.ts';
+import type { RingMember } from '../../lib/core/ring/ring.ts';
 import type { ClusterHost, HostEvent } from '../../lib/core/runtime/host.ts';
+import type { DirectoryLayout } from '../directory/directory-layout.ts';
 import type { BackupResult } from '../host/cluster-backup.ts';
+import type { UsedAddresses } from '../host/host-ring.ts';
 import type { BackupProgress } from '../transport/thread-messages.ts';
 import type { ForwardedMethod } from './call-validator.ts';
 
@@ -26,6 +32,8 @@ export interface HostView
     'nodes' | 'founders' | 'membership' | 'isRingAtRest' | 'areTransfersPaused'
   > {
   readonly up: readonly ActorAddress[];
+  readonly usedAddresses: UsedAddresses;
+  readonly layout: DirectoryLayout;
 }
 
 export type HostNotification =
@@ -48,10 +56,45 @@ export type HostNotification =
     }
   | { readonly type: 'view'; readonly view: HostView }
   | { readonly type: 'event'; readonly event: HostEvent }
+  /** An event for one of the client's observers, with a time by the host's clock. */
+  | { readonly type: 'observation'; readonly id: number; readonly observation: Observation }
   /** The progress of the backup that this client process requested. */
   | { readonly type: 'backup'; readonly progress: BackupProgress };
 
-export interface HostMethods {
+/** The calls with which a client process commits a ring plan. */
+export interface CommitMethods {
+  /** Waits for the commits of other plans, and blocks new ones until `endCommit`. */
+  beginCommit(request: null): Promise<void>;
+  endCommit(request: null): Promise<void>;
+  /** Starts a joining node. `folder` is an absolute path. */
+  addNode(request: {
+    readonly member: RingMember;
+    readonly folder: string | undefined;
+  }): Promise<void>;
+  discardNode(address: ActorAddress): Promise<void>;
+  /** Passes on the encoded membership state with which a node has accepted a change. */
+  learnRing(state: Uint8Array): Promise<void>;
+}
+
+/** The calls with which a client process observes and traces messages. The client chooses the IDs. */
+export interface ObserverMethods {
+  /** Returns the time of the host's monotonic clock, in milliseconds. */
+  readClock(request: null): Promise<number>;
+  observeNetwork(request: { readonly id: number; readonly filter: VerdictFilter }): Promise<void>;
+  /** Observes what the sequencer does for the map requests that carry this trace ID. */
+  traceSequencer(id: number): Promise<void>;
+  unobserve(id: number): Promise<void>;
+}
+
+export interface StopResponse {
+  readonly pid: number;
+  /** False if the host keeps running, because it does not accept stop requests. */
+  readonly isStopping: boolean;
+}
+
+export interface HostMethods extends CommitMethods, ObserverMethods {
+  /** Asks the host process to exit. It needs no handshake, so it also works after an upgrade. */
+  stop(request: null): Promise<StopResponse>;
   /**
    * The handshake, which must be the first call.
    *

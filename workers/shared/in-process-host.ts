@@ -3,8 +3,6 @@
  * the directory here are its users and share it by reference counting. It also serves the client
  * processes.
  */
-import { AsyncLocalStorage } from 'node:async_hooks';
-import type { TraceRecorder, TraceScope } from '../../lib/api/cluster/tracing.ts';
 import type { OwnItems } from '../../lib/api/map/item-access.ts';
 import { openItems } from '../../lib/api/map/open-items.ts';
 import type { ClusterOptions } from '../../lib/core/config/cluster-options.ts';
@@ -17,6 +15,7 @@ import type { ThreadHost } from '../host/thread-host.ts';
 import { endWorkers, startWorkers } from '../host/thread-worker.ts';
 import type { ClientEndpoint } from '../transport/client-endpoint.ts';
 import { ProcessServer } from './process-server.ts';
+import { SequencerTracers, traceScope } from './sequencer-tracers.ts';
 
 /** A host that is open, or is being opened. */
 interface Opening {
@@ -26,18 +25,6 @@ interface Opening {
    */
   readonly users: { count: number };
 }
-
-const scope = new AsyncLocalStorage<TraceRecorder>();
-
-/**
- * Tells the map sequencer which trace a request belongs to. `disable` does nothing, because the
- * other cluster objects in this process still need the scope after one has closed.
- */
-export const traceScope: TraceScope = {
-  run: (recorder, work) => scope.run(recorder, work),
-  getStore: () => scope.getStore(),
-  disable() {},
-};
 
 /** The hosts in this process, by the real path of their data directory. */
 const openings = new Map<string, Opening>();
@@ -67,7 +54,7 @@ export class InProcessHost {
   readonly items: OwnItems;
   /** The measurements of the sequencer's requests, which it makes for all threads and processes. */
   readonly latencies: ClientEndpoint['latencies'];
-  private readonly client: ClientEndpoint['client'];
+  private readonly tracers: SequencerTracers;
   /**
    * Resolves if another process has taken over the directory's lock. The nodes then stop
    * automatically.
@@ -162,7 +149,7 @@ export class InProcessHost {
       endpoint.isInBackground = true;
       const own = new InProcessHost(directory, opened, users, started, server, endpoint);
       started.listeners.add((event) => server?.onEvent(event, started.host));
-      server?.start(started.host);
+      server?.start(started.host, own.tracers);
       return own;
     } catch (error) {
       // The host is closed first, because the directory must stay locked until no node writes to
@@ -190,7 +177,7 @@ export class InProcessHost {
     this.started = started;
     this.server = server;
     this.host = host;
-    this.client = client;
+    this.tracers = new SequencerTracers(client);
     this.latencies = latencies;
     this.items = openItems({ ...environmentOf(config, ring, client), traceScope });
     host.clients.items = this.items;
@@ -210,7 +197,7 @@ export class InProcessHost {
    */
   async enter(former: ClientEndpoint | null): Promise<ClientEndpoint> {
     const endpoint = await this.host.openClient(former);
-    endpoint.client.helper = this.client;
+    endpoint.client.helper = this.tracers.createSlot();
     return endpoint;
   }
 

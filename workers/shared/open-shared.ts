@@ -61,8 +61,9 @@ import type { ClientEndpoint } from '../transport/client-endpoint.ts';
 import { preloadServices } from '../transport/load-service.ts';
 import { attachClient } from '../transport/remote-client.ts';
 import type { RemoteItems } from '../transport/remote-items.ts';
-import { InProcessHost, traceScope } from './in-process-host.ts';
+import { InProcessHost } from './in-process-host.ts';
 import { ProcessClient } from './process-client.ts';
+import { traceScope } from './sequencer-tracers.ts';
 import { type CurrentHost, SharedHost } from './shared-host.ts';
 import { type ItemSource, SharedItems } from './shared-items.ts';
 
@@ -149,6 +150,8 @@ const IDLE_MS_MAX = 120_000;
 
 const CONTROL_TIMEOUT_MS = 20_000;
 
+const TIMER_MS_MAX = 2 ** 31 - 1;
+
 const AWAIT_FAILOVER = 'Retry when another process has taken over as the host.';
 
 /**
@@ -184,7 +187,15 @@ export async function openShared(options: ClusterOptions): Promise<OpenedHost> {
     host: new SharedHost(shared),
     latencies: endpoint.latencies,
     dataDir: shared.directory,
-    environment: { ...environmentOf(own, endpoint.client.ring, endpoint.client), traceScope },
+    environment: {
+      ...environmentOf(own, endpoint.client.ring, endpoint.client),
+      traceScope,
+      traceSequencer: async (recorder) => {
+        const host = await shared.nextHost('trace');
+        return host instanceof ProcessClient ? host.observers.traceSequencer(recorder) : null;
+      },
+    },
+    commits: { run: async (commit) => (await shared.nextHost('commit')).runCommit(commit) },
     items: shared.sharedItems,
     openEvents,
     listeners: shared.listeners,
@@ -205,6 +216,11 @@ export async function hasOtherProcesses(dataDir: string): Promise<boolean> {
   const directory = realPathOf(dataDir);
   const clientCount = await InProcessHost.countClientProcesses(directory);
   return clientCount === null ? isServed(directory) : clientCount > 0;
+}
+
+/** True if this process runs the nodes of a shared directory. */
+export function isHostProcess(dataDir: string): boolean {
+  return InProcessHost.isIn(realPathOf(dataDir));
 }
 
 /**
@@ -595,6 +611,7 @@ class SharedDirectory implements ItemSource {
       former,
     });
     client.listen(receive);
+    items.currentTrace = client.observers.currentTrace;
     former?.arrive(open);
     // This first request lets the host measure the normal transit time from this process. The host
     // needs that baseline to reject requests that arrive too late.
@@ -727,7 +744,12 @@ class SharedDirectory implements ItemSource {
 
   onRingNews(listener: () => void): () => void {
     this.ringListeners.add(listener);
-    return () => this.ringListeners.delete(listener);
+    // The socket does not keep a client process alive while it waits for a ring change.
+    const keepAlive = setTimeout(() => {}, TIMER_MS_MAX);
+    return () => {
+      clearTimeout(keepAlive);
+      this.ringListeners.delete(listener);
+    };
   }
 
   async close(): Promise<void> {

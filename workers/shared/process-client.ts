@@ -1,16 +1,22 @@
 /**
  * A client process's connection to the host process of a shared data directory. It acts as a proxy
- * for the host: it forwards the calls that client processes may make, and rejects the others with
- * RINGLET_ELSEWHERE.
+ * for the host: it forwards asynchronous calls, and serves synchronous ones from the state that
+ * the host pushes.
  */
 import path from 'node:path';
+import { CommitQueue } from '../../lib/api/cluster/ring/ring-commit.ts';
 import type { ActorAddress } from '../../lib/core/base/address.ts';
 import { isBytes } from '../../lib/core/base/bytes.ts';
 import { readOptions } from '../../lib/core/base/check.ts';
+import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { abortError, RingletError } from '../../lib/core/errors.ts';
+import type { MembershipState } from '../../lib/core/ring/membership.ts';
+import { encodeMembershipState } from '../../lib/core/ring/membership-codec.ts';
 import { CORRUPT } from '../../lib/core/store/partition-store.ts';
+import { disksWith } from '../directory/directory-layout.ts';
 import { checkName } from '../directory/directory-names.ts';
 import { connectIn } from '../directory/socket-path.ts';
+import { findFreeAddresses } from '../host/host-ring.ts';
 import type { HostHandle } from '../host/open-host.ts';
 import { randomNumber } from '../system/random.ts';
 import { releaseName } from '../system/release.ts';
@@ -31,7 +37,9 @@ import {
   type HostView,
   ITEMS_CHANNEL,
   NOTIFICATION_CHANNEL,
+  type StopResponse,
 } from './host-messages.ts';
+import { RemoteObservers } from './remote-observers.ts';
 import type { CurrentHost } from './shared-host.ts';
 import { Wire } from './wire.ts';
 
@@ -71,6 +79,16 @@ export class ProcessClient implements CurrentHost {
   isRingAtRest!: boolean;
   areTransfersPaused!: boolean;
   private up!: HostView['up'];
+  private usedAddresses!: HostView['usedAddresses'];
+  private layout!: HostView['layout'];
+  /** The host allows each connection one commit at a time. */
+  private readonly commits = new CommitQueue();
+  readonly observers = new RemoteObservers({
+    readClock: () => this.call('readClock', null),
+    observeNetwork: (request) => this.call('observeNetwork', request),
+    traceSequencer: (id) => this.call('traceSequencer', id),
+    unobserve: (id) => this.call('unobserve', id),
+  });
   /** The notices after `open`, which are buffered until {@link listen} is called. */
   private waiting: HostMessage[] = [];
   private takeNotice: ((notice: HostMessage) => void) | null = null;
@@ -102,9 +120,8 @@ export class ProcessClient implements CurrentHost {
     timeoutMs: number,
     { mayHost = true, ageMs = 0, signal = null }: JoinOptions = {},
   ): Promise<ProcessClient | null> {
-    const socket = await connectIn(directory);
-    if (socket === null) return null;
-    const client = new ProcessClient(new Wire(socket), timeoutMs);
+    const client = await ProcessClient.connect(directory, timeoutMs);
+    if (client === null) return null;
     try {
       await client.call('join', { version: releaseName, mayHost, ageMs }, { timeoutMs, signal });
       // The send buffer must hold a burst of writes until the host reads it. The limit is doubled,
@@ -116,6 +133,16 @@ export class ProcessClient implements CurrentHost {
       if (error instanceof RingletError && error.code === 'RINGLET_CLOSED') return null;
       throw error;
     }
+  }
+
+  /**
+   * Connects without the handshake, after which only {@link stop} may be called.
+   *
+   * @returns `null` if the directory has no host
+   */
+  static async connect(directory: string, timeoutMs: number): Promise<ProcessClient | null> {
+    const socket = await connectIn(directory);
+    return socket && new ProcessClient(new Wire(socket), timeoutMs);
   }
 
   private constructor(wire: Wire, timeoutMs: number) {
@@ -138,6 +165,7 @@ export class ProcessClient implements CurrentHost {
       if (notification.type === 'view') Object.assign(this, notification.view);
       if (notification.type === 'heirs') this.successorRank = notification.count;
       if (notification.type === 'leaving') this.replacementMs = notification.replacementMs;
+      if (notification.type === 'observation') this.observers.receive(notification);
       if (notification.type === 'backup') this.onBackupProgress(notification.progress);
       if (notification.type === 'view' || notification.type === 'heirs') {
         for (const listener of [...this.ringListeners]) listener();
@@ -179,6 +207,11 @@ export class ProcessClient implements CurrentHost {
           );
     };
     return this.calls.call(method, request, { timeoutMs, signal, errorOf });
+  }
+
+  /** Asks the host process to exit. */
+  stop(): Promise<StopResponse> {
+    return this.call('stop', null);
   }
 
   close(): void {
@@ -259,31 +292,44 @@ export class ProcessClient implements CurrentHost {
     return 1 + randomNumber();
   }
 
-  learnRing(): void {
-    // Nothing needs to be forwarded, because the host learns of ring changes from the nodes.
+  freeAddresses(count: number): ActorAddress[] {
+    return findFreeAddresses(this.usedAddresses, this.membership, count);
   }
 
-  freeAddresses(): never {
-    throw hostOnlyError('plan(): changing the membership');
+  disksWith(joining: readonly NodeConfig[]): ReadonlyMap<string, string> | null {
+    return disksWith(this.layout, joining);
   }
 
-  readonly addNode = hostOnly('plan(): changing the membership');
-  readonly discardNode = hostOnly('plan(): changing the membership');
-  readonly observeNetwork = hostOnly('Observing or tracing messages');
-  readonly openClientPort = hostOnly('client(): opening a port for another thread');
-}
+  runCommit<Result>(commit: () => Promise<Result>): Promise<Result> {
+    return this.commits.run(async () => {
+      try {
+        await this.call('beginCommit', null);
+        return await commit();
+      } finally {
+        // The host also ends the commit when this process disconnects.
+        await this.call('endCommit', null).catch(() => {});
+      }
+    });
+  }
 
-function hostOnly(what: string): () => Promise<never> {
-  return () => Promise.reject(hostOnlyError(what));
-}
+  readonly addNode: HostHandle['addNode'] = (member, folder) =>
+    this.call('addNode', { member, folder: folder && path.resolve(folder) });
 
-function hostOnlyError(what: string): RingletError {
-  return new RingletError(
-    'RINGLET_ELSEWHERE',
-    `${what} is possible only in the host process of a shared cluster`,
-    {
-      advice:
-        'Make this call in the process that runs the nodes, which is normally the one that opened the data directory first.',
-    },
-  );
+  readonly discardNode: HostHandle['discardNode'] = (address) => this.call('discardNode', address);
+
+  async learnRing(state: MembershipState): Promise<void> {
+    // A failure must not fail the commit. The change is durable, and the nodes also report it.
+    await this.call('learnRing', encodeMembershipState(state)).catch(() => {});
+  }
+
+  readonly observeNetwork: HostHandle['observeNetwork'] = (filter, listener) =>
+    this.observers.observeNetwork(filter, listener);
+
+  async openClientPort(): Promise<never> {
+    const problem =
+      'client(): opening a port for another thread is possible only in the host process of a shared cluster';
+    const advice =
+      'Make this call in the process that runs the nodes, which is normally the one that opened the data directory first.';
+    throw new RingletError('RINGLET_ELSEWHERE', problem, { advice });
+  }
 }

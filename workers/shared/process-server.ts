@@ -16,6 +16,8 @@ import { type CallMessage, CallPort } from '../transport/call-port.ts';
 import type { MessageLink } from '../transport/message-link.ts';
 import { nonNegative } from '../transport/schemas.ts';
 import { checkForwardedCall } from './call-validator.ts';
+import { ClientCommits } from './client-commits.ts';
+import { ClientObservers, type ObserverBudget } from './client-observers.ts';
 import { DirectoryListener } from './directory-listener.ts';
 import {
   HOST_CHANNEL,
@@ -26,12 +28,14 @@ import {
   NOTIFICATION_CHANNEL,
 } from './host-messages.ts';
 import { Relay } from './relay.ts';
+import type { SequencerTracers } from './sequencer-tracers.ts';
+import { handleStopRequest } from './stop-requests.ts';
 import { Successors } from './successors.ts';
 import { FRAME_BYTES_MAX, Wire } from './wire.ts';
 
 /**
- * The maximum frame size before the handshake. The only valid frame at that point is the small
- * `join` request.
+ * The maximum frame size before the handshake. The only valid frames at that point are the small
+ * `join` and `stop` requests.
  */
 const JOIN_BYTES_MAX = 4096;
 
@@ -62,6 +66,9 @@ export class ProcessServer {
   private readonly notificationLinks = new Map<Wire, MessageLink>();
   private readonly successors = new Successors<Wire>();
   private isLeaving = false;
+  private readonly observerBudget: ObserverBudget = { usedCount: 0 };
+  /** It is set by the time that a client can join. */
+  private tracers!: SequencerTracers;
   private started = Promise.withResolvers<ThreadHost>();
   private unsubscribe = () => {};
 
@@ -107,7 +114,8 @@ export class ProcessServer {
   }
 
   /** Completes the pending handshakes and accepts future ones. Call this when the nodes are up. */
-  start(host: ThreadHost): void {
+  start(host: ThreadHost, tracers: SequencerTracers): void {
+    this.tracers = tracers;
     this.unsubscribe = host.onRingNews(() => this.broadcast({ type: 'view', view: viewOf(host) }));
     this.started.resolve(host);
   }
@@ -154,7 +162,19 @@ export class ProcessServer {
         { advice: 'Connect with `Cluster.open()` and `shared: true`.' },
       );
     };
+    const notify = (notification: HostNotification) => notifications.postMessage(notification);
+    const sendView = () => notify({ type: 'view', view: viewOf(host()) });
+    const commits = new ClientCommits(host, sendView);
+    const observers = new ClientObservers({
+      host,
+      notify,
+      tracers: () => this.tracers,
+      budget: this.observerBudget,
+    });
     const calls = new CallPort<HostMethods, Record<never, never>>(port, {
+      ...commits.methods,
+      ...observers.methods,
+      stop: async () => handleStopRequest(),
       join: async ({ version, mayHost, ageMs }) => {
         checkVersion(version);
         const openedMs = hostTime.nowMs - (nonNegative(ageMs) ? ageMs : 0);
@@ -168,11 +188,8 @@ export class ProcessServer {
         this.notificationLinks.set(wire, notifications);
         if (mayHost) this.successors.add(wire, openedMs);
         this.rankSuccessors();
-        notifications.postMessage({
-          type: 'view',
-          view: viewOf(started),
-        } satisfies HostNotification);
-        started.serveClient(new Relay(wire, items));
+        sendView();
+        started.serveClient(new Relay(wire, items), observers.runInTrace);
       },
       call: async ({ method, parameters }) => {
         checkForwardedCall(method, parameters, host());
@@ -187,8 +204,7 @@ export class ProcessServer {
       backUp: (name, signal) =>
         host().backUp(name, {
           signal: signal ?? undefined,
-          onProgress: (progress) =>
-            notifications.postMessage({ type: 'backup', progress } satisfies HostNotification),
+          onProgress: (progress) => notify({ type: 'backup', progress }),
         }),
     });
     port.on('message', (message: CallMessage) => calls.receive(message));
@@ -197,6 +213,8 @@ export class ProcessServer {
     });
     void wire.closed.then(() => {
       calls.close();
+      commits.end();
+      observers.close();
       this.wires.delete(wire);
       this.notificationLinks.delete(wire);
       if (this.successors.delete(wire)) this.rankSuccessors();
@@ -256,7 +274,17 @@ function checkVersion(version: string): void {
 }
 
 function viewOf(host: ThreadHost): HostView {
-  const { nodes, founders, membership, isRingAtRest, areTransfersPaused } = host;
+  const { nodes, founders, membership, isRingAtRest, areTransfersPaused, usedAddresses, layout } =
+    host;
   const up = nodes.map(({ address }) => address).filter((address) => host.isUp(address));
-  return { nodes, founders, membership, isRingAtRest, areTransfersPaused, up };
+  return {
+    nodes,
+    founders,
+    membership,
+    isRingAtRest,
+    areTransfersPaused,
+    up,
+    usedAddresses,
+    layout,
+  };
 }

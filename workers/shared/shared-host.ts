@@ -7,13 +7,14 @@ import type { NodeConfig } from '../../lib/core/config/node-options.ts';
 import { isRingletError } from '../../lib/core/errors.ts';
 import type { MembershipState } from '../../lib/core/ring/membership.ts';
 import type { HostHandle } from '../host/open-host.ts';
+import type { ThreadHost } from '../host/thread-host.ts';
 import { stoppedError } from './shared-items.ts';
 
 /**
  * The current host, in this or another process. It has no `close`, because other cluster objects
  * may share it.
  */
-export type CurrentHost = Omit<HostHandle, 'close' | 'isClosed'>;
+export type CurrentHost = Omit<HostHandle, 'close' | 'isClosed'> & Pick<ThreadHost, 'runCommit'>;
 
 /** Provides the current host, and waits for the next one during a failover. */
 interface HostSource {
@@ -26,10 +27,12 @@ interface HostSource {
 }
 
 type AsyncMethod = {
-  [Name in keyof CurrentHost]-?: HostHandle[Name] extends (...given: never[]) => Promise<unknown>
+  [Name in keyof CurrentHost & keyof HostHandle]-?: HostHandle[Name] extends (
+    ...given: never[]
+  ) => Promise<unknown>
     ? Name
     : never;
-}[keyof CurrentHost];
+}[keyof CurrentHost & keyof HostHandle];
 
 /**
  * The methods that change nothing, and are therefore retried on the next host if the current one
@@ -95,8 +98,8 @@ export class SharedHost implements HostHandle {
     return this.source.host.disksWith?.(joining) ?? null;
   }
 
-  learnRing(state: MembershipState): void {
-    this.source.host.learnRing(state);
+  learnRing(state: MembershipState): void | Promise<void> {
+    return this.source.host.learnRing(state);
   }
 
   onRingNews(listener: () => void): () => void {

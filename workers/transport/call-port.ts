@@ -43,7 +43,7 @@ type Methods<Names> = { [Name in keyof Names]: (request: any) => Promise<unknown
  * The implementations of remote methods. For a cancelable call, each also gets a signal that is
  * aborted when the caller stops waiting.
  */
-type Served<Offered extends Methods<Offered>> = {
+export type Served<Offered extends Methods<Offered>> = {
   [Name in keyof Offered]: (
     request: Parameters<Offered[Name]>[0],
     signal: AbortSignal | null,

@@ -150,6 +150,7 @@ function request<Body>(
       optionalText.write(writer, value.coordinator);
       optionalText.write(writer, value.clientLocation);
       writer.varint(value.callbacks);
+      writer.varint(value.trace);
       body.write(writer, value.body);
     },
     read(reader) {
@@ -162,6 +163,7 @@ function request<Body>(
         coordinator: optionalText.read(reader),
         clientLocation: optionalText.read(reader),
         callbacks: reader.varint(),
+        trace: reader.varint(),
         body: body.read(reader),
       };
       const isEndless = value.timeoutMs === Number.POSITIVE_INFINITY && body === serviceCall;

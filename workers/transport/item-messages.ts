@@ -31,6 +31,8 @@ export interface ItemRequest<Body = unknown> {
    * sequencer passes it to the {@link ClientMethods}.
    */
   readonly callbacks: number;
+  /** The ID of the client's trace that records this request, or 0 if it is not traced. */
+  readonly trace: number;
   readonly body: Body;
 }
 

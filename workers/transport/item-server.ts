@@ -45,7 +45,11 @@ import type { MessageLink } from './message-link.ts';
 import type { AbandonReason, CallWait } from './pending-calls.ts';
 import { RemoteDecisions } from './remote-decisions.ts';
 
+/** Runs a request in the scope of one of its client's traces. */
+export type RunInTrace = <Result>(trace: number, work: () => Result) => Result;
+
 export class ItemServer {
+  private readonly runInTrace: RunInTrace;
   private readonly items: OwnItems;
   private readonly link: ItemLink;
   private readonly calls: CallPort<ServerMethods, ClientMethods>;
@@ -61,7 +65,13 @@ export class ItemServer {
   private clockOffsetMs = Number.POSITIVE_INFINITY;
 
   /** Serves a client's map requests until its port closes. An invalid message closes the port. */
-  constructor(port: MessageLink, items: OwnItems, partitionCount: number) {
+  constructor(
+    port: MessageLink,
+    items: OwnItems,
+    partitionCount: number,
+    runInTrace: RunInTrace = (_, work) => work(),
+  ) {
+    this.runInTrace = runInTrace;
     this.items = items;
     setMaxListeners(0, this.connection.signal);
     this.link = new ItemLink(port, partitionCount);
@@ -137,8 +147,12 @@ export class ItemServer {
     work: (request: ItemRequest<Body>, settings: RequestSettings) => Promise<Result>,
   ): (request: ItemRequest<Body>, signal: AbortSignal | null) => Promise<ItemResponse<Result>> {
     const respond = (result: Result) => ({ result, isSettled: this.items.isSettled });
-    return (request, signal) =>
+    const run = (request: ItemRequest<Body>, signal: AbortSignal | null) =>
       work(request, settingsOf(request, this.remainingMs(request), signal)).then(respond);
+    return (request, signal) =>
+      request.trace === 0
+        ? run(request, signal)
+        : this.runInTrace(request.trace, () => run(request, signal));
   }
 
   /**

@@ -117,6 +117,8 @@ export class RemoteItems implements ItemAccess {
    * as those of watches, are not counted.
    */
   inFlightCount = 0;
+  /** Returns the ID of the trace that the running code belongs to, or 0 if there is none. */
+  currentTrace: () => number = () => 0;
 
   constructor(options: RemoteItemsOptions) {
     this.options = options;
@@ -361,7 +363,14 @@ export class RemoteItems implements ItemAccess {
     // no callback. Only a signal and the calls for indexes therefore need a cancellation.
     const isCancelable = signal !== null || method === 'index';
     const wait = { timeoutMs: timeoutMs + GRACE_MS, signal, errorOf, isCancelable };
-    const request = requestOf(operation, locations, body, settings, id) as RequestOf<Method>;
+    const request = requestOf(
+      operation,
+      locations,
+      body,
+      settings,
+      id,
+      this.currentTrace(),
+    ) as RequestOf<Method>;
     // Calls without a deadline do not count toward the limits, and do not delay a failover.
     const count = Number.isFinite(timeoutMs) ? 1 : 0;
     if (callbacks !== null) this.callbacks.set(id, callbacks);
@@ -490,6 +499,7 @@ function requestOf<Body>(
   body: Body,
   { replication, timeoutMs, coordinatorId: coordinator, location: clientLocation }: RequestSettings,
   callbacks = 0,
+  trace = 0,
 ): ItemRequest<Body> {
   const sentMs = hostTime.nowMs;
   return {
@@ -501,6 +511,7 @@ function requestOf<Body>(
     coordinator,
     clientLocation,
     callbacks,
+    trace,
     body,
   };
 }

@@ -42,7 +42,7 @@ import { RingPlan } from './ring/ring-plan.ts';
 import { type ClusterRing, describeRing } from './ring/ring-status.ts';
 import { RingTransition } from './ring/ring-transition.ts';
 import type { Trace } from './trace.ts';
-import { type TraceOptions, type TraceScope, Tracing } from './tracing.ts';
+import { type TraceOptions, type TraceScope, type TraceSequencer, Tracing } from './tracing.ts';
 import {
   type VerifyOptions,
   type VerifyReport,
@@ -69,6 +69,7 @@ export interface ClusterEnvironment extends BucketEnvironment {
       | 'trace'
     >;
   readonly traceScope: TraceScope;
+  readonly traceSequencer?: TraceSequencer;
   readonly onListenerError?: OnListenerError;
 }
 
@@ -91,6 +92,8 @@ interface ClusterParts<NodeStats> {
    * serve the map requests of clients in other threads.
    */
   readonly serveItems?: (items: OwnItems) => void;
+  /** Serializes the commits of ring plans. @default a queue for this cluster object alone */
+  readonly commits?: Pick<CommitQueue, 'run'>;
 }
 
 export type ClusterItems = ItemAccess & Pick<OwnItems, 'close'>;
@@ -117,7 +120,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
   protected readonly mapEnvironment: MapEnvironment;
   private readonly names: NodeNames;
   private readonly tracing: Tracing;
-  private readonly commits = new CommitQueue();
+  private readonly commits: Pick<CommitQueue, 'run'>;
   private lastTransition: RingTransition | null = null;
   private closing: Promise<void> | null = null;
 
@@ -131,6 +134,7 @@ export class RunningCluster<NodeStats> extends MapAccess {
     this.config = parts.config;
     this.dataDir = parts.dataDir;
     this.host = parts.host;
+    this.commits = parts.commits ?? new CommitQueue();
     this.names = new NodeNames(() => parts.host.nodes);
     const { client, time, traceScope: scope, onListenerError } = parts.environment;
     this.events = new ClusterEvents(onListenerError);
@@ -144,7 +148,8 @@ export class RunningCluster<NodeStats> extends MapAccess {
       this.items = items;
     } else this.items = parts.items;
     this.mapEnvironment = { ...this.environment, items: this.items };
-    this.tracing = new Tracing({ client, host: parts.host, time, scope, nameOf });
+    const { traceSequencer } = parts.environment;
+    this.tracing = new Tracing({ client, host: parts.host, time, scope, nameOf, traceSequencer });
     for (const event of parts.openEvents) this.dispatch(event);
   }
 

@@ -54,7 +54,14 @@ export interface TraceScope {
   disable(): void;
 }
 
+/**
+ * Adds the requests of a map sequencer in another process to a trace. It resolves to a function that
+ * stops the recording, or to `null` if the sequencer runs in this process.
+ */
+export type TraceSequencer = (recorder: TraceRecorder) => Promise<(() => Promise<void>) | null>;
+
 export interface TracingOptions {
+  readonly traceSequencer?: TraceSequencer | undefined;
   readonly client: Pick<Client, 'trace'>;
   readonly host: Pick<ClusterHost<unknown>, 'observeNetwork'>;
   readonly time: HostTime;
@@ -125,15 +132,16 @@ export class Tracing implements ClientTracer {
     if (onProgress !== undefined) checkFunction('onProgress', onProgress);
     checkFunction('trace', work);
     const recorder = new TraceRecorder();
+    const { scope, traceSequencer } = this.options;
+    const stopRemote = traceSequencer && (await traceSequencer(recorder));
     try {
       await this.begin(recorder);
-      const { client, scope } = this.options;
-      client.trace(this);
       const [outcome] = await Promise.allSettled([scope.run(recorder, async () => work())]);
       const spans = await this.waitForLateSpans(recorder, { waitMs, onProgress, signal });
       return new Trace(outcome, spans, recorder.omittedCount);
     } finally {
       await this.end(recorder);
+      if (stopRemote) await stopRemote();
     }
   }
 
@@ -145,15 +153,17 @@ export class Tracing implements ClientTracer {
     this.isClosed = true;
   }
 
-  private async begin(recorder: TraceRecorder): Promise<void> {
-    const { host } = this.options;
+  /** Starts recording the requests in a recorder's scope. Call {@link end} even if this fails. */
+  async begin(recorder: TraceRecorder): Promise<void> {
+    const { host, client } = this.options;
     this.recorders.add(recorder);
     const filter = { sources: null, targets: null, kinds: null, isTraced: true };
     this.observation ??= host.observeNetwork(filter, (event) => this.onVerdict(event));
     await this.observation;
+    client.trace(this);
   }
 
-  private async end(recorder: TraceRecorder): Promise<void> {
+  async end(recorder: TraceRecorder): Promise<void> {
     this.recorders.delete(recorder);
     for (const [traceId, request] of this.requests) {
       if (request.recorder === recorder) this.requests.delete(traceId);
@@ -190,10 +200,16 @@ export class Tracing implements ClientTracer {
     }
   }
 
+  /** The recorder of the running code, unless it belongs to another tracer that shares the scope. */
+  private get currentRecorder(): TraceRecorder | undefined {
+    const recorder = this.options.scope.getStore();
+    return recorder !== undefined && this.recorders.has(recorder) ? recorder : undefined;
+  }
+
   onAsked(requestId: RequestId, operation: ClientOperation): void {
     if (operation === 'repair' || operation === 'change') return;
-    const recorder = this.options.scope.getStore();
-    if (recorder === undefined || !this.recorders.has(recorder)) return;
+    const recorder = this.currentRecorder;
+    if (recorder === undefined) return;
     this.requests.set(traceIdOfRequest(requestId), { requestId, recorder, isSent: false });
   }
 
@@ -243,12 +259,12 @@ export class Tracing implements ClientTracer {
   }
 
   onCachedRead(key: RecordKey): void {
-    const { time, scope } = this.options;
-    scope.getStore()?.add({ type: 'cached-read', timeMs: time.nowMs, about: describeKey(key) });
+    const { time } = this.options;
+    this.currentRecorder?.add({ type: 'cached-read', timeMs: time.nowMs, about: describeKey(key) });
   }
 
   readonly onEnded: EndListener = (operation, _latencyMs, hasFailed, requestId, end) => {
-    const { time, scope } = this.options;
+    const { time } = this.options;
     const { nowMs: timeMs } = time;
     const status = describeEnd(end);
     const request = this.requestOf(requestId);
@@ -257,7 +273,7 @@ export class Tracing implements ClientTracer {
     } else if (request !== undefined && operation !== 'repair' && operation !== 'change') {
       request.recorder.add({ type: 'refused', timeMs, operation, status });
     } else if (requestId === 0 && operation !== 'repair' && operation !== 'change') {
-      scope.getStore()?.add({ type: 'refused', timeMs, operation, status });
+      this.currentRecorder?.add({ type: 'refused', timeMs, operation, status });
     }
   };
 

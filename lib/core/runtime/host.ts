@@ -218,7 +218,7 @@ export interface RingHost {
    */
   discardNode(address: ActorAddress): Promise<void>;
   /** Merges a node's membership state into {@link membership}. */
-  learnRing(state: MembershipState): void;
+  learnRing(state: MembershipState): void | Promise<void>;
   /** Returns the ring change progress of every node that is up. */
   ringReports(): Promise<NodeRingReport[]>;
   /** Returns the nodes that stay down because their stores have lost data. */

@@ -107,16 +107,8 @@ test('a process without nodes does what the one with the nodes can do', async (t
   };
   await t.throwsAsync(cluster.backup(`${backup} 2`, { onProgress }), { message: 'enough' });
 
-  // What needs the memory of the process with the nodes.
-  const refused = [
-    () => cluster.client(),
-    () => cluster.plan().join('d').commit(),
-    () => cluster.network.observe({}, () => {}),
-    () => cluster.trace(() => carts.get('a')),
-  ];
-  for (const call of refused) {
-    await t.throwsAsync<RingletError>(async () => call(), { code: 'RINGLET_ELSEWHERE' });
-  }
+  // A message port cannot be transferred to another process.
+  await t.throwsAsync(cluster.client(), { code: 'RINGLET_ELSEWHERE' });
 });
 
 test('errors from the host process and its threads keep their advice exactly once', async (t) => {

@@ -14,6 +14,7 @@ import {
 import { SOCKET_FILE } from '../../../workers/directory/socket-path.ts';
 import { ProcessClient } from '../../../workers/shared/process-client.ts';
 import { ProcessServer } from '../../../workers/shared/process-server.ts';
+import { SequencerTracers } from '../../../workers/shared/sequencer-tracers.ts';
 import { Wire } from '../../../workers/shared/wire.ts';
 import { openThreads } from '../../helpers/cluster/cluster-threads.ts';
 import { askUntil, WAIT_MS_MAX, within } from '../../helpers/runner/ask-until.ts';
@@ -30,7 +31,7 @@ async function serve(t: ExecutionContext) {
     server.hide();
     server.close();
   });
-  server.start(host);
+  server.start(host, new SequencerTracers({ trace() {} }));
   return { dataDir, host, server };
 }
 

@@ -45,6 +45,7 @@ function requestOf(locations: readonly unknown[], body: unknown, changes: object
     sentMs: 1.5,
     coordinator: undefined,
     clientLocation: 'zone-1',
+    trace: 0,
   };
   return { ...header, callbacks: 300, locations, body, ...changes };
 }

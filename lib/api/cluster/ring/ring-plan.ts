@@ -51,7 +51,7 @@ import { RingTransition } from './ring-transition.ts';
 /** The cluster components that a {@link RingPlan} needs. For internal use. */
 export interface RingPlanScope extends ObstacleScope {
   /** The commit queue that all plans of the cluster share. */
-  readonly queue: CommitQueue;
+  readonly queue: Pick<CommitQueue, 'run'>;
   readonly host: PlanHost;
   readonly config: Pick<ClusterConfig, 'replication' | 'requestTimeoutMs' | 'zoneLatencyMs'>;
   readonly client: Pick<Client, 'changeRing' | 'repair'>;

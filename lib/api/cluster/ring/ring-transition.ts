@@ -126,7 +126,7 @@ export class RingTransition {
     const settings = { timeoutMs: config.requestTimeoutMs, signal: null };
     const state = await client.changeRing(changes, settings);
     this.changes = [...this.changes, ...changes];
-    host.learnRing(state);
+    await host.learnRing(state);
     if (isFirst) this.follow();
   }
 
