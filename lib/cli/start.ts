@@ -3,19 +3,16 @@
  * one per line. With `--json`, their results are printed together at the end.
  */
 import { fstatSync } from 'node:fs';
-import { createInterface } from 'node:readline';
-import { shorten } from '../core/base/check.ts';
-import { adviceOf, isRingletError, messageOf } from '../core/errors.ts';
-import { ExitStatus } from '../terminal/exit.ts';
+import { messageOf } from '../core/errors.ts';
+import type { ExitStatus } from '../terminal/exit.ts';
 import { type ClusterArguments, clusterLine, clusterOptionsOf } from '../terminal/options.ts';
 import { openPage } from '../terminal/page.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import { replTargetOf } from './repl/cluster-target.ts';
-import type { CollectionRef, ReplTarget } from './repl/command.ts';
-import { LineScreen } from './repl/line-screen.ts';
-import { createRepl, type Repl } from './repl/repl.ts';
+import type { CollectionRef } from './repl/command.ts';
+import { runSession } from './repl-session.ts';
 import { openServers, type ServerArguments, serverOptionsOf } from './start-servers.ts';
-import { openScript, type Script } from './text/script.ts';
+import { openScript } from './text/script.ts';
 
 /** The options of `ringlet start`, as parsed by Commander. */
 export interface StartArguments extends ClusterArguments, ServerArguments {
@@ -27,16 +24,6 @@ export interface StartArguments extends ClusterArguments, ServerArguments {
 
 /** The maximum number of existing maps and buckets that the REPL lists at startup. */
 const SHOWN_COUNT_MAX = 10;
-
-/** Replaces the library's advice after a timeout, which names calls that the REPL does not have. */
-const TIMEOUT_ADVICE = 'Type `status` to see the nodes that are down and the network faults.';
-
-/** The result of one REPL command, as `--json` prints it. */
-interface CommandRecord {
-  readonly command: string;
-  readonly result?: unknown;
-  readonly error?: string;
-}
 
 export async function start(given: StartArguments, terminal: Terminal): Promise<ExitStatus> {
   // If stdin is a file, it is checked before the cluster opens. A pipe is read only afterwards,
@@ -90,12 +77,7 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
         output.say(`This cluster also has: ${others.join(', ')}. Switch with \`use NAME\`.`);
       output.say('Type `help` to list the commands, or `quit` to exit.');
     }
-    const records = await readCommands(target, script, terminal);
-    output.result({ commands: records });
-    const hasFailed = records.some((record) => record.error !== undefined);
-    // A failed command makes a script fail. An interactive user has already seen the error, so the
-    // session succeeds.
-    return hasFailed && !isInteractive ? ExitStatus.Failed : ExitStatus.Ok;
+    return runSession(target, script, terminal);
   });
 }
 
@@ -117,100 +99,4 @@ function initialCollection(
     return { kind: isBucket ? 'bucket' : 'map', name };
   }
   return { kind: maps.includes(name) && !buckets.includes(name) ? 'map' : 'bucket', name };
-}
-
-/**
- * Runs commands until the input ends or contains `quit`.
- * @param script The open script, or `null` if stdin is a terminal or has not been opened yet.
- */
-async function readCommands(
-  target: ReplTarget,
-  script: Script | null,
-  terminal: Terminal,
-): Promise<CommandRecord[]> {
-  const isInteractive = process.stdin.isTTY === true && !terminal.output.isJson;
-  if (isInteractive) return readInteractively(target, terminal);
-  const { output, signal } = terminal;
-  const repl = createRepl(target, null);
-  const records: CommandRecord[] = [];
-  const lines = script ?? (await openScript());
-  signal.addEventListener('abort', () => lines.close());
-  for await (const { text, problem } of lines.commands) {
-    if (text === 'quit' || text === 'exit') break;
-    if (problem !== null) output.remark(problem);
-    const record =
-      problem === null
-        ? await runCommand(repl, text, terminal, false)
-        : { command: text, error: problem };
-    if (output.isJson || record.error !== undefined) records.push(record);
-  }
-  lines.close();
-  return records;
-}
-
-/** Runs the commands that a user types in a terminal, with line editing and tab completion. */
-async function readInteractively(target: ReplTarget, terminal: Terminal): Promise<CommandRecord[]> {
-  const { output, signal } = terminal;
-  const completer = (line: string) => repl.complete(line);
-  const lines = createInterface({
-    input: process.stdin,
-    output: process.stdout,
-    completer,
-  });
-  signal.addEventListener('abort', () => lines.close());
-  const closing = new AbortController();
-  lines.once('close', () => closing.abort());
-  const screen = new LineScreen(lines, closing.signal);
-  // Readline intercepts Ctrl-C. It stops the live view if one is active, or else clears the typed
-  // line. On an empty line, it closes the cluster.
-  lines.on('SIGINT', () => {
-    if (screen.interrupt()) return;
-    if (lines.line !== '') {
-      lines.write(null, { ctrl: true, name: 'e' });
-      lines.write(null, { ctrl: true, name: 'u' });
-      return;
-    }
-    output.say();
-    process.kill(process.pid, 'SIGINT');
-  });
-  const repl = createRepl(target, screen);
-  const records: CommandRecord[] = [];
-  const prompt = (): void => {
-    lines.setPrompt(repl.prompt);
-    lines.prompt();
-  };
-  prompt();
-  for await (const line of lines) {
-    const command = line.trim();
-    if (command === 'quit' || command === 'exit') break;
-    if (command !== '' && !command.startsWith('#')) {
-      const record = await runCommand(repl, command, terminal, true);
-      if (record.error !== undefined) records.push(record);
-    }
-    // The user may have closed the input with Ctrl-D while the command was running.
-    if (!closing.signal.aborted) prompt();
-  }
-  lines.close();
-  return records;
-}
-
-async function runCommand(
-  repl: Repl,
-  command: string,
-  { output, signal }: Terminal,
-  isInteractive: boolean,
-): Promise<CommandRecord> {
-  try {
-    const { text, ...outcome } = await repl.execute(command);
-    for (const line of text) output.say(line);
-    return { command, ...outcome };
-  } catch (error) {
-    const advice = isRingletError(error, 'RINGLET_TIMEOUT') ? adviceOf(error) : undefined;
-    const text = messageOf(error);
-    const message = advice === undefined ? text : text.replace(advice, TIMEOUT_ADVICE);
-    // A script's error names its command, which an interactive user can already see. After Ctrl-C,
-    // errors only result from the shutdown and are not printed.
-    if (!signal.aborted) output.remark(isInteractive ? message : `${shorten(command)}: ${message}`);
-    return { command, error: message };
-  }
 }
