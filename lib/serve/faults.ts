@@ -110,6 +110,15 @@ export function lagsOf(options: FaultOptions): Lags {
   return { readMs, tableMs: tableLagMs, expiryMs: expiryLagMs };
 }
 
+/** Lists the active faults, except those of nodes and links, which the cluster reports itself. */
+function describeRequestFaults(options: FaultOptions): string {
+  const { killed: _killed, cutOff: _cutOff, latencyMs: _latencyMs, ...faults } = options;
+  return Object.entries(faults)
+    .filter(([name, value]) => value || (name === 'burstSeconds' && value === 0))
+    .map(([name, value]) => `${name}=${value}`)
+    .join(' ');
+}
+
 const LATENCY_MS_MAX = 60_000;
 const BURST_SECONDS_MAX = 300;
 /** The maximum of `expiryLagMs`. DynamoDB itself may take a few days to delete an expired item. */
@@ -146,6 +155,8 @@ export class Faults implements FaultDraws {
    * application or the REPL killed are not restarted.
    */
   private readonly killed = new Set<string>();
+  /** Receives a description of the request faults whenever they change. */
+  onRequestFaults: (description: string) => Promise<void> = async () => {};
   private changing: Promise<void> = Promise.resolve();
 
   constructor(
@@ -266,6 +277,9 @@ export class Faults implements FaultDraws {
         unsubscribe();
       });
     }
+    const description = describeRequestFaults(selector);
+    if (description !== describeRequestFaults(this.options))
+      await this.onRequestFaults(description);
     this.options = selector;
     const perRequest = [...drawnFaults, 'indexLagMs', 'tableLagMs'] as const;
     this.isOn = selector.burstSeconds !== undefined || perRequest.some((name) => selector[name]);

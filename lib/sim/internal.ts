@@ -8,6 +8,7 @@
 
 export { decodeHint } from '../../actors/replica/hint-table.ts';
 export type { ClientWrite, RequestSettings } from '../api/client/client.ts';
+export type { LoggedEvent } from '../api/cluster/events.ts';
 export {
   decodeVersionSet,
   replicationFactorOf,

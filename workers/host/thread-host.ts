@@ -38,6 +38,7 @@ import type {
   ClusterHost,
   DiskReport,
   HostEvent,
+  HostFault,
   HostNode,
   LostStore,
   NodeRingReport,
@@ -321,6 +322,14 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     if (type === 'down') this.ring.onChanged();
   }
 
+  private onFault(fault: HostFault): void {
+    this.options.onEvent({ type: 'fault', fault });
+  }
+
+  async reportRequestFaults(description: string): Promise<void> {
+    this.onFault({ type: 'request-faults', description });
+  }
+
   private async callAll<Name extends keyof ThreadApi>(
     name: Name,
     ...parameters: Parameters<ThreadApi[Name]>
@@ -394,22 +403,28 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
     } while (node.life !== life);
     this.phase.checkNotClosed();
     directory.removeFiles(node.id);
+    this.onFault({ type: 'wipe', member: address });
     await directory.directories.saved();
   }
 
   async pauseNode(address: ActorAddress): Promise<void> {
     await this.supervisor.threadOf(address).control.call('pauseNode', address);
     this.memory.setPaused(address, true);
+    this.onFault({ type: 'pause', member: address });
     this.clients.clearCaches();
   }
 
   async resumeNode(address: ActorAddress): Promise<void> {
     await this.supervisor.threadOf(address).control.call('resumeNode', address);
     this.memory.setPaused(address, false);
+    this.onFault({ type: 'resume', member: address });
   }
 
   async skewClock(address: ActorAddress, skewMs: number): Promise<void> {
     this.phase.checkNotClosed();
+    if (this.hosted.get(address).skewMs !== skewMs) {
+      this.onFault({ type: 'skew-clock', member: address, ms: skewMs });
+    }
     this.hosted.get(address).skewMs = skewMs;
     // A node that is down also gets the call, because it may be starting.
     const thread = this.threads.get(this.hosted.get(address).threadIndex);
@@ -418,6 +433,9 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
 
   async slowDisk(address: ActorAddress, delayMs: number): Promise<void> {
     this.phase.checkNotClosed();
+    if (this.hosted.get(address).diskDelayMs !== delayMs) {
+      this.onFault({ type: 'slow-disk', member: address, ms: delayMs });
+    }
     await this.supervisor.slowDisk(address, delayMs);
   }
 
@@ -557,7 +575,10 @@ export class ThreadHost implements ClusterHost<ThreadStats[]> {
 
   async applyNetwork(command: NetworkCommand): Promise<void> {
     this.phase.checkNotClosed();
+    // A server heals the network whenever its faults are set, even if there is nothing to heal.
+    const isRedundant = command.type === 'heal' && this.network.activeFaultCommands().length === 0;
     await this.network.apply(command, () => this.clients.notify({ type: 'network', command }));
+    if (!isRedundant) this.onFault(command);
     this.clients.clearCaches();
   }
 

@@ -60,6 +60,7 @@ const parameterSchemas = {
   skewClock: tuple(node, skewMs),
   slowDisk: tuple(node, (value) => isNumber(value, 0, DISK_DELAY_MS_MAX)),
   diskDelayMs: tuple(node),
+  reportRequestFaults: tuple(text),
   applyNetwork: tuple((value) => typeof value === 'object' && value !== null),
   networkCounters: tuple(),
   networkFaults: tuple(),

@@ -239,6 +239,7 @@ export class ProcessClient implements CurrentHost {
   readonly pauseNode = this.forward('pauseNode');
   readonly resumeNode = this.forward('resumeNode');
   readonly skewClock = this.forward('skewClock');
+  readonly reportRequestFaults = this.forward('reportRequestFaults');
   readonly slowDisk = this.forward('slowDisk');
   readonly diskDelayMs = this.forward('diskDelayMs');
   readonly applyNetwork = this.forward('applyNetwork');

@@ -121,7 +121,7 @@ export class ProcessServer {
   }
 
   onEvent(event: HostEvent, host: ThreadHost): void {
-    this.broadcast({ type: 'view', view: viewOf(host) });
+    if (event.type !== 'fault') this.broadcast({ type: 'view', view: viewOf(host) });
     this.broadcast({ type: 'event', event });
   }
 

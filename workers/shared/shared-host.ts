@@ -112,6 +112,7 @@ export class SharedHost implements HostHandle {
   readonly pauseNode = this.withFailover('pauseNode');
   readonly resumeNode = this.withFailover('resumeNode');
   readonly skewClock = this.withFailover('skewClock');
+  readonly reportRequestFaults = this.withFailover('reportRequestFaults');
   readonly slowDisk = this.withFailover('slowDisk');
   readonly diskDelayMs = this.withFailover('diskDelayMs');
   readonly applyNetwork = this.withFailover('applyNetwork');

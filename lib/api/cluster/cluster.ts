@@ -32,6 +32,7 @@ import { ClusterNetwork } from './cluster-network.ts';
 import { ClusterNode, type HostThreadStats } from './cluster-node.ts';
 import { ClusterEvents, underReplicationListener } from './events.ts';
 import { type ExportOptions, exportLines, type HintStats } from './export.ts';
+import { faultEventOf } from './fault-events.ts';
 import { type ImportOptions, type ImportResult, importLines } from './import.ts';
 import type { OnListenerError } from './listener-guard.ts';
 import { NodeNames } from './node-names.ts';
@@ -453,8 +454,18 @@ export class RunningCluster<NodeStats> extends MapAccess {
    * For internal use. Emits an event that the nodes reported, such as a node stopping, to the
    * listeners of `cluster.events`.
    */
-  dispatch({ member, ...event }: HostEvent): void {
+  dispatch(reported: HostEvent): void {
+    if (reported.type === 'fault') {
+      this.events.log(faultEventOf(reported.fault, this.names));
+      return;
+    }
+    const { member, ...event } = reported;
     this.events.publish({ ...event, node: this.names.idOf(member) });
+  }
+
+  /** For internal use. Adds a server's request faults to the event logs of all processes. */
+  reportRequestFaults(description: string): Promise<void> {
+    return this.host.reportRequestFaults(description);
   }
 
   /**

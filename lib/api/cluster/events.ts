@@ -7,6 +7,7 @@ import { inspect } from '../../core/base/console.ts';
 import { queueMicrotask } from '../../core/base/time.ts';
 import type { FolderReport } from '../../core/runtime/host.ts';
 import type { UnderReplicatedKey } from '../bucket/bucket.ts';
+import type { FaultEvent } from './fault-events.ts';
 import { guardListener, type OnListenerError } from './listener-guard.ts';
 
 /** An event about a node, store, disk or bucket. The `type` field identifies the kind of event. */
@@ -107,6 +108,12 @@ export type ClusterEvent =
 type EventOf<Type extends ClusterEvent['type']> = Extract<ClusterEvent, { readonly type: Type }>;
 type Listener = (event: ClusterEvent) => void;
 
+/**
+ * For internal use. An event for the web UI's event log. Faults are not `ClusterEvent`s, because
+ * applications rely on each of those having a `node`.
+ */
+export type LoggedEvent = ClusterEvent | FaultEvent;
+
 const eventTypes = [
   'up',
   'down',
@@ -134,6 +141,8 @@ const REPORTED_BUCKET_COUNT_MAX = 1000;
 export class ClusterEvents {
   private readonly listeners = new Set<Listener>();
   private readonly latest: ClusterEvent[] = [];
+  private readonly followers = new Set<(event: LoggedEvent) => void>();
+  private readonly logged: LoggedEvent[] = [];
   private readonly onListenerError: OnListenerError | undefined;
 
   /** For internal use. Applications use `cluster.events`. */
@@ -186,17 +195,41 @@ export class ClusterEvents {
     return { recent: this.recent };
   }
 
+  /** For internal use. Returns the recent events and faults, and subscribes to further ones. */
+  follow(listener: (event: LoggedEvent) => void): {
+    readonly earlier: readonly LoggedEvent[];
+    readonly stop: () => void;
+  } {
+    const guarded = guardListener(listener, this.onListenerError);
+    this.followers.add(guarded);
+    return { earlier: [...this.logged], stop: () => void this.followers.delete(guarded) };
+  }
+
+  /** For internal use. Records an event, and passes it only to the listeners of {@link follow}. */
+  log(event: LoggedEvent): void {
+    emit(event, this.logged, this.followers);
+  }
+
   /** Records an event and passes it to the listeners. For internal use. */
   publish(event: ClusterEvent): void {
-    this.latest.push(event);
-    if (this.latest.length > RECENT_COUNT_MAX) this.latest.shift();
-    // Each listener runs in its own microtask, so that an exception cannot interrupt the host in
-    // the middle of a state change.
-    for (const listener of this.listeners) {
-      queueMicrotask(() => {
-        if (this.listeners.has(listener)) listener(event);
-      });
-    }
+    emit(event, this.latest, this.listeners);
+    this.log(event);
+  }
+}
+
+function emit<Event>(
+  event: Event,
+  recent: Event[],
+  listeners: ReadonlySet<(event: Event) => void>,
+): void {
+  recent.push(event);
+  if (recent.length > RECENT_COUNT_MAX) recent.shift();
+  // Each listener runs in its own microtask, so that an exception cannot interrupt the host in the
+  // middle of a state change.
+  for (const listener of listeners) {
+    queueMicrotask(() => {
+      if (listeners.has(listener)) listener(event);
+    });
   }
 }
 

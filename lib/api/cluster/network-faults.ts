@@ -53,16 +53,12 @@ export function describeFaults(
   names: NodeNames,
 ): NetworkFault[] {
   const { ids } = names;
-  const idsOf = (addresses: readonly ActorAddress[]): string[] =>
-    addresses.map((address) => names.idOf(address)).filter((id) => ids.includes(id));
   const linksOf = (sources: readonly ActorAddress[], targets: readonly ActorAddress[]) =>
-    idsOf(sources).flatMap((from) =>
-      idsOf(targets).flatMap((to) => (to === from ? [] : [{ from, to }])),
-    );
+    linksBetween(sources, targets, names);
   return commands.flatMap((command): NetworkFault[] => {
     switch (command.type) {
       case 'partition': {
-        const listed = command.groups.map(idsOf);
+        const listed = command.groups.map((group) => idsOf(group, names));
         const others = ids.filter((id) => !listed.some((group) => group.includes(id)));
         const groups = [...listed, others].filter((group) => group.length > 0);
         return groups.length > 1 ? [{ type: 'partition', groups }] : [];
@@ -92,7 +88,24 @@ export function describeFaults(
   });
 }
 
-function withoutDefaults(settings: LinkSettings): Partial<LinkSettings> {
+function idsOf(addresses: readonly ActorAddress[], names: NodeNames): string[] {
+  const { ids } = names;
+  return addresses.map((address) => names.idOf(address)).filter((id) => ids.includes(id));
+}
+
+/** Returns the links from each source to each other target. */
+export function linksBetween(
+  sources: readonly ActorAddress[],
+  targets: readonly ActorAddress[],
+  names: NodeNames,
+): { readonly from: string; readonly to: string }[] {
+  const ends = idsOf(targets, names);
+  return idsOf(sources, names).flatMap((from) =>
+    ends.flatMap((to) => (to === from ? [] : [{ from, to }])),
+  );
+}
+
+export function withoutDefaults(settings: LinkSettings): Partial<LinkSettings> {
   return Object.fromEntries(
     Object.entries(settings).filter(
       ([name, value]) => value !== defaultLinkSettings[name as keyof LinkSettings],

@@ -15,8 +15,20 @@ import type { Digest } from '../store/digest.ts';
 import type { StoredRecord } from '../store/partition-store.ts';
 import type { TransferAction, TransferStatus } from './transfer.ts';
 
-/** An internal event about a node, which the cluster publishes as a `ClusterEvent`. */
+/** A fault that was injected or removed, other than the kill or restart of a node. */
+export type HostFault =
+  | NetworkCommand
+  | { readonly type: 'wipe' | 'pause' | 'resume'; readonly member: ActorAddress }
+  | {
+      readonly type: 'skew-clock' | 'slow-disk';
+      readonly member: ActorAddress;
+      readonly ms: number;
+    }
+  | { readonly type: 'request-faults'; readonly description: string };
+
+/** An internal event, which the cluster publishes as a `ClusterEvent` or a `FaultEvent`. */
 export type HostEvent =
+  | { readonly type: 'fault'; readonly fault: HostFault }
   | {
       readonly type: 'up' | 'down';
       readonly member: ActorAddress;
@@ -265,6 +277,8 @@ export interface ClusterHost<Stats> extends RingHost {
   skewClock(address: ActorAddress, skewMs: number): Promise<void>;
   slowDisk(address: ActorAddress, delayMs: number): Promise<void>;
   diskDelayMs(address: ActorAddress): Promise<number>;
+  /** Tells all processes which faults a server now injects into requests. */
+  reportRequestFaults(description: string): Promise<void>;
   isUp(address: ActorAddress): boolean;
   applyNetwork(command: NetworkCommand): Promise<void>;
   networkCounters(): Promise<LinkCounters[]>;
