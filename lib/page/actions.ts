@@ -4,7 +4,9 @@
  *
  * Invariant: for each action, `code` shows the same calls that `run` makes.
  */
+import type { LoggedEvent } from '../sim/internal.ts';
 import type { LinkSettings } from '../simulator.ts';
+import { quoted } from './code-text.ts';
 
 /**
  * The subset of a cluster that actions use. A simulated cluster implements it too, and its node
@@ -27,7 +29,7 @@ export interface ActionTarget {
 }
 
 interface Plan {
-  join(id: string): Plan;
+  join(id: string, options?: { readonly rack: string }): Plan;
   leave(id: string): Plan;
   commit(): Promise<unknown>;
 }
@@ -35,44 +37,49 @@ interface Plan {
 type NodeMethod = 'kill' | 'restart' | 'wipe' | 'pause' | 'resume';
 
 interface ActionKind {
-  code(ids: readonly string[], settings: Partial<LinkSettings>, delayMs: number): string;
-  run(
-    target: ActionTarget,
-    ids: readonly string[],
-    settings: Partial<LinkSettings>,
-    delayMs: number,
-  ): Promise<unknown>;
+  /** The types of the events that the action causes. */
+  readonly effects: readonly LoggedEvent['type'][];
+  code(action: Action): string;
+  run(target: ActionTarget, action: Action): Promise<unknown>;
 }
 
-const kinds = {
-  kill: onEachNode('kill'),
-  restart: onEachNode('restart'),
-  wipe: onEachNode('wipe'),
-  pause: onEachNode('pause'),
-  resume: onEachNode('resume'),
+export type ActionType =
+  | NodeMethod
+  | 'slowDisk'
+  | 'resetDisk'
+  | 'isolate'
+  | 'block'
+  | 'unblock'
+  | 'slow'
+  | 'heal'
+  | 'join'
+  | 'leave';
+
+const kinds: Readonly<Record<ActionType, ActionKind>> = {
+  kill: onEachNode('kill', ['down']),
+  restart: onEachNode('restart', ['down', 'up']),
+  wipe: onEachNode('wipe', ['down', 'wipe']),
+  pause: onEachNode('pause', ['pause']),
+  resume: onEachNode('resume', ['resume']),
   slowDisk: diskDelay(),
   resetDisk: diskDelay(0),
   /** Partitions the given nodes from all other nodes. */
   isolate: {
-    code: (ids) => `await cluster.network.partition([${listOf(ids)}]);`,
-    run: ({ network }, ids) => network.partition([ids]),
+    effects: ['partition'],
+    code: ({ nodes }) => `await cluster.network.partition([${listOf(nodes)}]);`,
+    run: ({ network }, { nodes }) => network.partition([nodes]),
   },
-  /** Blocks the links among the given nodes. */
-  block: {
-    code: (ids) => `await cluster.network.block(${listOf(ids)}, ${listOf(ids)});`,
-    run: ({ network }, ids) => network.block(ids, ids),
-  },
-  unblock: {
-    code: (ids) => `await cluster.network.unblock(${listOf(ids)}, ${listOf(ids)});`,
-    run: ({ network }, ids) => network.unblock(ids, ids),
-  },
+  /** Blocks the links among the given nodes, or only those between the given groups. */
+  block: onLinksAmong('block'),
+  unblock: onLinksAmong('unblock'),
   /** Applies the link settings to all links of the given nodes, in both directions. */
   slow: {
-    code: (ids, settings) => `for (const from of cluster.nodeIds)
+    effects: ['set-link'],
+    code: ({ nodes: ids, settings = {} }) => `for (const from of cluster.nodeIds)
   for (const to of cluster.nodeIds)
     if (from !== to && [from, to].some((id) => ${listOf(ids)}.includes(id)))
       await cluster.network.link(from, to).set(${objectOf(settings)});`,
-    async run({ network, nodeIds }, ids, settings) {
+    async run({ network, nodeIds }, { nodes: ids, settings = {} }) {
       for (const from of nodeIds) {
         for (const to of nodeIds) {
           if (from === to || ![from, to].some((id) => ids.includes(id))) continue;
@@ -83,6 +90,7 @@ const kinds = {
   },
   /** Removes all network faults, including those that the application injected. */
   heal: {
+    effects: ['heal'],
     code: () => 'await cluster.network.heal();',
     run: ({ network }) => network.heal(),
   },
@@ -90,9 +98,7 @@ const kinds = {
   join: changeOfRing('join'),
   /** Transfers the partitions of the given nodes to the other nodes, then stops the given nodes. */
   leave: changeOfRing('leave'),
-} satisfies Record<string, ActionKind>;
-
-export type ActionType = keyof typeof kinds;
+};
 
 export interface Action {
   readonly type: ActionType;
@@ -102,11 +108,22 @@ export interface Action {
   readonly settings?: Partial<LinkSettings>;
   /** The fsync delay of a `slowDisk` action. */
   readonly delayMs?: number;
+  /** The zone to which a `join` action adds its nodes. The default is the smallest zone. */
+  readonly zone?: string;
+  /** Groups of the nodes, such as zones, whose internal links `block` and `unblock` leave alone. */
+  readonly groups?: readonly (readonly string[])[];
 }
 
 /** Returns the application code that is equivalent to an action. */
-export function codeOf({ type, nodes, settings = {}, delayMs = 0 }: Action): string {
-  return kinds[type].code(nodes, settings, delayMs);
+export function codeOf(action: Action): string {
+  return kinds[action.type].code(action);
+}
+
+/** True if an event is one that the action causes. */
+export function isEffectOf({ type, nodes }: Action, event: LoggedEvent): boolean {
+  return (
+    kinds[type].effects.includes(event.type) && (!('node' in event) || nodes.includes(event.node))
+  );
 }
 
 /**
@@ -115,11 +132,8 @@ export function codeOf({ type, nodes, settings = {}, delayMs = 0 }: Action): str
  * @throws {RingletError} RINGLET_NODE_UNKNOWN, RINGLET_NODE_ID, RINGLET_FAULT_SPEC,
  * RINGLET_RING_CHANGE, or any other error from the cluster.
  */
-export async function runAction(
-  target: ActionTarget,
-  { type, nodes, settings = {}, delayMs = 0 }: Action,
-): Promise<void> {
-  await kinds[type].run(target, nodes, settings, delayMs);
+export async function runAction(target: ActionTarget, action: Action): Promise<void> {
+  await kinds[action.type].run(target, action);
 }
 
 export function isAction(value: unknown): value is Action {
@@ -128,17 +142,22 @@ export function isAction(value: unknown): value is Action {
     nodes,
     settings = {},
     delayMs,
+    zone = '',
+    groups = [],
   } = Object(value) as Partial<Record<keyof Action, unknown>>;
-  const isList = Array.isArray(nodes) && nodes.every((id) => typeof id === 'string');
+  const isList = (ids: unknown) => Array.isArray(ids) && ids.every((id) => typeof id === 'string');
+  if (typeof zone !== 'string' || !Array.isArray(groups) || !groups.every(isList)) return false;
   const isKnown = typeof type === 'string' && Object.hasOwn(kinds, type);
   if (type === 'slowDisk' && typeof delayMs !== 'number') return false;
-  return isList && isKnown && typeof settings === 'object' && settings !== null;
+  return isList(nodes) && isKnown && typeof settings === 'object' && settings !== null;
 }
 
-function onEachNode(method: NodeMethod): ActionKind {
+function onEachNode(method: NodeMethod, effects: ActionKind['effects']): ActionKind {
   return {
-    code: (ids) => ids.map((id) => `await cluster.node('${id}').${method}();`).join('\n'),
-    async run(target, ids) {
+    effects,
+    code: ({ nodes: ids }) =>
+      ids.map((id) => `await cluster.node('${id}').${method}();`).join('\n'),
+    async run(target, { nodes: ids }) {
       for (const id of ids) await target.node(id)[method]();
     },
   };
@@ -147,23 +166,44 @@ function onEachNode(method: NodeMethod): ActionKind {
 /** @param fixedMs The delay to set instead of the action's own. */
 function diskDelay(fixedMs?: number): ActionKind {
   return {
-    code: (ids, _, delayMs) =>
+    effects: ['slow-disk'],
+    code: ({ nodes: ids, delayMs = 0 }) =>
       ids.map((id) => `await cluster.node('${id}').slowDisk(${fixedMs ?? delayMs});`).join('\n'),
-    async run(target, ids, _, delayMs) {
+    async run(target, { nodes: ids, delayMs = 0 }) {
       for (const id of ids) await target.node(id).slowDisk(fixedMs ?? delayMs);
+    },
+  };
+}
+
+function onLinksAmong(method: 'block' | 'unblock'): ActionKind {
+  const endsOf = ({ nodes, groups }: Action): (readonly [readonly string[], readonly string[]])[] =>
+    groups?.map((group) => [group, nodes.filter((id) => !group.includes(id))]) ?? [[nodes, nodes]];
+  return {
+    effects: [method],
+    code: (action) =>
+      endsOf(action)
+        .map((ends) => `await cluster.network.${method}(${ends.map(listOf).join(', ')});`)
+        .join('\n'),
+    async run({ network }, action) {
+      for (const ends of endsOf(action)) await network[method](...ends);
     },
   };
 }
 
 function changeOfRing(method: 'join' | 'leave'): ActionKind {
   return {
-    code: (ids) =>
-      `await cluster.plan()${ids.map((id) => `.${method}('${id}')`).join('')}.commit();`,
-    async run(target, ids) {
+    // A ring change can take long, so the events during it get entries of their own.
+    effects: [],
+    code({ nodes, zone }) {
+      const options = method === 'join' && zone !== undefined ? `, { rack: ${quoted(zone)} }` : '';
+      return `await cluster.plan()${nodes.map((id) => `.${method}('${id}'${options})`).join('')}.commit();`;
+    },
+    async run(target, { nodes, zone }) {
       if (target.plan === undefined) {
         throw new Error('A simulated cluster does not support adding or removing nodes.');
       }
-      await ids.reduce((plan, id) => plan[method](id), target.plan()).commit();
+      const options = zone === undefined ? undefined : { rack: zone };
+      await nodes.reduce((plan, id) => plan[method](id, options), target.plan()).commit();
     },
   };
 }

@@ -2,9 +2,11 @@
  * The remote procedure calls that the web UI can make to a cluster. With a server, each call is a
  * POST request. With the in-browser simulator, it is a plain function call.
  */
+
 import type { Clocks } from '../core/base/time.ts';
 import { RingletError } from '../core/errors.ts';
-import { type Action, type ActionTarget, isAction, runAction } from './actions.ts';
+import type { LoggedEvent } from '../sim/internal.ts';
+import { type Action, type ActionTarget, isAction, isEffectOf, runAction } from './actions.ts';
 import {
   createFaultCalls,
   type FaultCalls,
@@ -85,6 +87,14 @@ export function createCalls(
       load.switch(isOn === true);
     },
   };
+}
+
+/** Returns a function that recognizes the events that a call causes, for the activity log. */
+export function effectsOf(name: string, argument: unknown): (event: LoggedEvent) => boolean {
+  if (name === 'act' && isAction(argument)) return (event) => isEffectOf(argument, event);
+  // A server's faults include network faults, kills and restarts.
+  return (event) =>
+    name === 'setFaults' && (!('node' in event) || event.type === 'down' || event.type === 'up');
 }
 
 function invalidInput(problem: string): RingletError {

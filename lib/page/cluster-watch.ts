@@ -21,6 +21,7 @@ import {
   ratesBetween,
   requestTotals,
 } from './request-window.ts';
+import { listZones, sidesOf } from './topology.ts';
 import type { ClusterView, NodeView, TransferView } from './view.ts';
 
 export interface WatchedNode {
@@ -39,14 +40,14 @@ export interface WatchedThread {
 
 /** The subset of a cluster from which views are built. A real `Cluster` implements it directly. */
 export interface WatchedCluster<Thread extends WatchedThread> {
-  readonly config: Pick<ClusterConfig, 'replication'>;
-  readonly events: Pick<ClusterEvents, 'on'>;
-  readonly network: Pick<ClusterNetwork, 'counters'>;
+  readonly config: Pick<ClusterConfig, 'replication' | 'zoneLatencyMs'>;
+  readonly events: Pick<ClusterEvents, 'follow'>;
+  readonly network: Pick<ClusterNetwork, 'counters' | 'faults'>;
   readonly nodeIds: readonly string[];
   node(id: string): { readonly isUp: boolean; diskDelayMs(): number | Promise<number> };
   ring(): {
     readonly owners: readonly (readonly string[])[];
-    readonly members?: readonly Pick<ClusterRingMember, 'id' | 'status'>[];
+    readonly members?: readonly Pick<ClusterRingMember, 'id' | 'status' | 'rack'>[];
   };
   stats(): Promise<readonly Thread[]>;
   disks?(): Promise<DiskReport>;
@@ -104,7 +105,14 @@ export class ClusterWatch<Thread extends WatchedThread> {
     const running = cluster.nodeIds
       .flatMap((id) => stats.get(id) ?? [])
       .filter(({ id, state }) => state !== 'stopped' && cluster.node(id).isUp);
-    const links = await this.links.read(running);
+    const faults = await cluster.network.faults();
+    const { zoneLatencyMs } = cluster.config;
+    const racks = new Map(cluster.ring().members?.map(({ id, rack }) => [id, rack]));
+    const links = await this.links.read(running, {
+      faults,
+      sides: sidesOf(cluster.nodeIds, faults),
+      roundTripMs: (a, b) => (racks.get(a) === racks.get(b) ? 0 : 2 * zoneLatencyMs),
+    });
     const runningIds = running.map(({ id }) => id);
     const { owners, members = [] } = cluster.ring();
     const statuses = new Map(members.map(({ id, status }) => [id, status]));
@@ -137,6 +145,9 @@ export class ClusterWatch<Thread extends WatchedThread> {
     return {
       replication: { n, r, w },
       nodes,
+      zones: listZones(members.filter(({ id }) => nodes.some((node) => node.id === id))),
+      zoneLatencyMs,
+      sides: sidesOf(cluster.nodeIds, faults),
       owners,
       awaited: isChanging ? awaited.map(({ id }) => id) : [],
       ...(disks !== undefined && disks.folders.length > 1 && { disks }),

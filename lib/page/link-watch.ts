@@ -1,5 +1,6 @@
 /** Measures the health of the links between nodes: response time, message loss and reachability. */
-import type { ClusterNetwork, LinkStats, NamedPeerStats } from '../simulator.ts';
+import type { ClusterNetwork, LinkStats, NamedPeerStats, NetworkFault } from '../simulator.ts';
+import { type Sides, separatedBy } from './topology.ts';
 import type { LinkView } from './view.ts';
 
 /** With more nodes than this, only the links that are down, slow or lossy are reported. */
@@ -21,7 +22,27 @@ interface WatchedPeers {
   readonly peers: readonly NamedPeerStats[];
 }
 
+/** What is known about the links without measuring them. */
+interface LinkConditions {
+  readonly faults: readonly NetworkFault[];
+  readonly sides: Sides;
+  /** Returns the part of a link's response time that is due to the latency between zones. */
+  roundTripMs(a: string, b: string): number;
+}
+
+const noConditions: LinkConditions = { faults: [], sides: [], roundTripMs: () => 0 };
+
+/**
+ * The number of reads after a partition during which its links are not reported as down or slow.
+ * The failure detectors need a few seconds to notice that the partition has ended.
+ */
+const RECOVERY_READ_COUNT = 15;
+
 export class LinkWatch {
+  /** The faults at the previous read, as JSON. */
+  private faults = '[]';
+  /** For each link that was recently partitioned, the number of reads that it has left to recover. */
+  private recovering: ReadonlyMap<string, number> = new Map();
   private readonly network: Pick<ClusterNetwork, 'counters'>;
   /** The link counters from earlier reads, oldest first. */
   private earlier: readonly ReadonlyMap<string, LinkStats>[] = [];
@@ -35,7 +56,10 @@ export class LinkWatch {
    *
    * @param nodes The nodes that are running or paused.
    */
-  async read(nodes: readonly WatchedPeers[]): Promise<readonly LinkView[]> {
+  async read(
+    nodes: readonly WatchedPeers[],
+    { faults, sides, roundTripMs }: LinkConditions = noConditions,
+  ): Promise<readonly LinkView[]> {
     const counters = new Map(
       (await this.network.counters()).map((link) => [keyOf(link.from, link.to), link]),
     );
@@ -43,7 +67,10 @@ export class LinkWatch {
     const isCounting = [...counters].some(([key, { sent }]) => sent !== last?.get(key)?.sent);
     // The message counters of the links advance only while a network fault is active. If they have
     // stopped, all faults are healed, so the earlier readings are discarded and no loss is shown.
-    if (!isCounting) this.earlier = [];
+    // They are also discarded when the faults change, because zone latency keeps the counters going.
+    const faultsNow = JSON.stringify(faults);
+    if (!isCounting || faultsNow !== this.faults) this.earlier = [];
+    this.faults = faultsNow;
     const [oldest = counters] = this.earlier;
     const lossOf = (from: string, to: string) =>
       lossBetween(oldest.get(keyOf(from, to)), counters.get(keyOf(from, to)));
@@ -68,14 +95,30 @@ export class LinkWatch {
       ),
     );
     this.earlier = [...this.earlier, counters].slice(-LOSS_CALL_COUNT);
-    const quickMs = lowerQuartile(links.map(({ nodes }) => msOf(...nodes, 'replyMs')));
+    const quickMs = lowerQuartile(
+      links.map(({ nodes }) => msOf(...nodes, 'replyMs') - roundTripMs(...nodes)),
+    );
     const slowMs = Math.max(SLOW_MS, SLOW_FACTOR * quickMs);
+    const isAcross = separatedBy(sides);
+    const mayRecover = faults.every(({ type }) => type === 'partition');
+    const recovering = new Map<string, number>();
     // Both the latest and the mean response time must be high. The latest alone would flag a single
     // outlier, and the mean decays slowly after a link heals.
     const judged = links.map((link) => {
       const steadyMs = Math.min(link.replyMs, msOf(...link.nodes, 'replyMs'));
-      return { ...link, isSlow: steadyMs >= slowMs };
+      const key = keyOf(...link.nodes);
+      if (isAcross(...link.nodes)) {
+        recovering.set(key, RECOVERY_READ_COUNT);
+        return { ...link, isCut: true };
+      }
+      const readCount = this.recovering.get(key) ?? 0;
+      if (readCount > 0 && mayRecover) {
+        recovering.set(key, readCount - 1);
+        return { ...link, isCut: false };
+      }
+      return { ...link, isSlow: steadyMs - roundTripMs(...link.nodes) >= slowMs };
     });
+    this.recovering = recovering;
     if (nodes.length <= ALL_LINKS_NODE_COUNT_MAX) return judged;
     return judged.filter(({ isCut, isSlow, loss }) => isCut || isSlow || loss > 0);
   }

@@ -25,7 +25,7 @@ import type { ThreadStats } from '../index.ts';
 import type { QueueSource } from '../jobs/find-queues.ts';
 import type { MapSource } from '../serve/redis/keyspace.ts';
 import { ActivityLog } from './activity-log.ts';
-import { type CallName, type Calls, type CallTarget, createCalls } from './calls.ts';
+import { type CallName, type Calls, type CallTarget, createCalls, effectsOf } from './calls.ts';
 import { ClusterWatch, type WatchedCluster } from './cluster-watch.ts';
 import type { FaultInjectingServer } from './faults/fault-calls.ts';
 import { pageFiles } from './files.ts';
@@ -33,6 +33,7 @@ import { openServedStores } from './items/served-stores.ts';
 import { createJobCalls } from './jobs/job-calls.ts';
 import { LoadGenerator } from './load-generator.ts';
 import { HttpError, LocalHttpServer, requireMethod } from './local-http-server.ts';
+import { listZones } from './topology.ts';
 
 /**
  * The bounds of the interval between views. The interval grows for large clusters, whose views take
@@ -103,7 +104,9 @@ export class PageServer {
     });
     this.isServed = server !== null;
     this.local = local;
-    this.activityLog = new ActivityLog(cluster.events, hostTime);
+    this.activityLog = new ActivityLog(cluster.events, hostTime, () =>
+      listZones(cluster.ring().members ?? []),
+    );
   }
 
   /** The URL of the web UI, such as `http://127.0.0.1:40123/`. */
@@ -135,7 +138,7 @@ export class PageServer {
     const run = this.calls[call as CallName] as (argument: unknown) => Promise<unknown>;
     const { argument, code } = Object(await readJson(request)) as Record<string, unknown>;
     const result = await (typeof code === 'string'
-      ? this.activityLog.record(code, () => run(argument))
+      ? this.activityLog.record(code, () => run(argument), effectsOf(call, argument))
       : run(argument));
     const body = JSON.stringify({ result });
     response.writeHead(200, { 'content-type': 'application/json' }).end(`${body}\n`);

@@ -7,6 +7,7 @@ import type { DiskReport } from '../simulator.ts';
 import type { ActionType } from './actions.ts';
 import type { ActivityEntry } from './activity-log.ts';
 import type { CallName, Calls } from './calls.ts';
+import type { Sides, Zone } from './topology.ts';
 
 /** A connection to a cluster, which supplies views and accepts calls. */
 export interface ViewSource {
@@ -35,6 +36,11 @@ export interface ViewSource {
 export interface ClusterView {
   readonly replication: { readonly n: number; readonly r: number; readonly w: number };
   readonly nodes: readonly NodeView[];
+  /** The cluster's zones, if it has any. */
+  readonly zones: readonly Zone[];
+  /** The configured one-way latency between zones. */
+  readonly zoneLatencyMs: number;
+  readonly sides: Sides;
   /** The replica nodes of each partition, in preference list order. */
   readonly owners: readonly (readonly string[])[];
   /** The nodes that block a membership change because they are not running. */
@@ -95,11 +101,11 @@ export interface NodeView {
 /** The health of a link between two nodes. Each value is that of the worse direction. */
 export interface LinkView {
   readonly nodes: readonly [a: string, b: string];
-  /** True if either node's failure detector considers the other down. */
+  /** True if a partition separates the nodes, or if either one considers the other down. */
   readonly isCut: boolean;
   /** The latest response time on the link. */
   readonly replyMs: number;
-  /** True if the response time is much higher than on the fast links. */
+  /** True if the response time is much higher than on the fast links, apart from zone latency. */
   readonly isSlow: boolean;
   /** The fraction of recent messages that were lost, from 0 to 1. */
   readonly loss: number;

@@ -4,6 +4,7 @@
  */
 import { DISK_DELAY_MS_MAX } from '../../core/config/disk-delay.ts';
 import { type Action, type ActionType, codeOf } from '../actions.ts';
+import { splitByZone, type Zone } from '../topology.ts';
 import type { ClusterView, NodeView } from '../view.ts';
 import { html, setAttribute, setText } from './dom.ts';
 
@@ -99,7 +100,8 @@ const groups: readonly { readonly name: string; readonly buttons: readonly Butto
       {
         type: 'join',
         label: 'Add node',
-        title: 'Start a new node and move some of the ring partitions to it',
+        title:
+          'Start a new node, in the selected zone if there is one, and move ring partitions to it',
         countMin: 1,
         of: (_, all, coming) => [freeId([...idsOf(all), ...coming])],
       },
@@ -125,7 +127,7 @@ const groups: readonly { readonly name: string; readonly buttons: readonly Butto
       {
         type: 'block',
         label: 'Block',
-        title: 'Drop all messages between the selected nodes (select at least two)',
+        title: 'Drop all messages between the selected nodes or zones (select at least two)',
         of: idsOf,
         countMin: 2,
       },
@@ -166,6 +168,8 @@ export function createActionBar(
   impossible: readonly ActionType[] = [],
 ) {
   let chosen: readonly NodeView[] = [];
+  /** The selected zones. It is empty unless the selection consists of complete zones. */
+  let chosenZones: readonly Zone[] = [];
   let all: readonly NodeView[] = [];
   let coming: readonly string[] = [];
   const heading = html('h2');
@@ -191,6 +195,11 @@ export function createActionBar(
     const actionNow = (): Action => {
       const nodes = nodesNow();
       if (type === 'slowDisk') return { type, nodes, delayMs: diskDelay.read() };
+      if (type === 'join' && chosenZones.length === 1)
+        return { type, nodes, zone: chosenZones[0]!.name };
+      if (type === 'block' && chosenZones.length > 1) {
+        return { type, nodes, groups: chosenZones.map((zone) => zone.nodes) };
+      }
       if (type !== 'slow') return { type, nodes };
       return { type, nodes, settings: { latencyMs: latency.read(), loss: loss.read() / 100 } };
     };
@@ -239,17 +248,26 @@ export function createActionBar(
     get isChoosingSeveral() {
       return several.checked;
     },
-    update({ nodes, awaited }: ClusterView, ids: ReadonlySet<string>): void {
+    update({ nodes, zones, awaited }: ClusterView, ids: ReadonlySet<string>): void {
       all = nodes;
       coming = coming.filter((id) => !idsOf(nodes).includes(id));
       chosen = nodes.filter(({ id }) => ids.has(id));
       setText(waiting, awaited.length === 0 ? '' : describeWaiting(nodes, awaited));
-      const names = idsOf(chosen).join(', ');
-      const word = chosen.length > 1 ? 'Nodes' : 'Node';
-      setText(heading, names === '' ? 'Select a node' : `${word} ${names}`);
+      const { complete, others } = splitByZone(idsOf(chosen), zones);
+      chosenZones = others.length === 0 ? complete : [];
+      const prompt = zones.length === 0 ? 'Select a node' : 'Select a node or a zone';
+      setText(
+        heading,
+        chosen.length === 0 ? prompt : describeSelection(idsOf(chosen), chosenZones),
+      );
       for (const { buttons } of rows) for (const { update } of buttons) update();
     },
   };
+}
+
+function describeSelection(ids: readonly string[], zones: readonly Zone[]): string {
+  if (zones.length === 0) return `${ids.length > 1 ? 'Nodes' : 'Node'} ${ids.join(', ')}`;
+  return zones.map(({ name, nodes }) => `${name} (${nodes.join(', ')})`).join(', ');
 }
 
 /**

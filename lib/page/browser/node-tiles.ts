@@ -1,7 +1,9 @@
 /**
  * The list of nodes as clickable tiles, which also serves keyboard users and small screens. The
- * list is a single Tab stop, and the arrow keys move between nodes.
+ * list is a single Tab stop, and the arrow keys move between nodes. Each zone has a row, with a
+ * button that selects all of its nodes.
  */
+import { type Sides, splitByZone, type Zone } from '../topology.ts';
 import type { ClusterView, NodeView } from '../view.ts';
 import { enableArrowKeys } from './arrow-keys.ts';
 import { html, setAttribute, setText } from './dom.ts';
@@ -16,24 +18,68 @@ const LARGE_TILES_NODE_COUNT_MAX = 12;
 const WAITING_COUNT_MIN = 100;
 
 export function createNodeTiles(container: HTMLElement, choose: SelectNodes) {
-  const list = html('div', { class: 'tiles' });
-  container.append(list);
   let shape = '';
   let tiles: readonly ReturnType<typeof createTile>[] = [];
-  enableArrowKeys(list, () => tiles.map(({ button }) => button));
+  let zoneButtons: readonly ReturnType<typeof createZoneButton>[] = [];
+  enableArrowKeys(container, () => [...container.querySelectorAll('button')]);
+  const rebuild = (ids: readonly string[], zones: readonly Zone[]): void => {
+    tiles = ids.map((id, index) => createTile(id, index, choose));
+    zoneButtons = zones.map((zone) => createZoneButton(zone, choose));
+    const listOf = (members: readonly string[]) =>
+      html(
+        'div',
+        { class: ids.length > LARGE_TILES_NODE_COUNT_MAX ? 'tiles many' : 'tiles' },
+        ...members.map((id) => tiles[ids.indexOf(id)]!.button),
+      );
+    const { others } = splitByZone(ids, zones);
+    container.replaceChildren(
+      ...zones.map(({ name, nodes }, index) =>
+        html(
+          'div',
+          { class: 'zone-row', role: 'group', 'aria-label': name },
+          zoneButtons[index]!.button,
+          listOf(nodes),
+        ),
+      ),
+      ...(others.length > 0 ? [listOf(others)] : []),
+    );
+  };
   return {
-    update({ nodes }: ClusterView, chosen: ReadonlySet<string>): void {
-      const next = nodes.map(({ id }) => id).join();
-      if (next !== shape) {
-        shape = next;
-        tiles = nodes.map(({ id }, index) => createTile(id, index, choose));
-        list.replaceChildren(...tiles.map(({ button }) => button));
-        list.classList.toggle('many', nodes.length > LARGE_TILES_NODE_COUNT_MAX);
-      }
+    update({ nodes, zones, sides }: ClusterView, chosen: ReadonlySet<string>): void {
+      const ids = nodes.map(({ id }) => id);
+      const next = JSON.stringify([ids, zones]);
+      if (next !== shape) rebuild(ids, zones);
+      shape = next;
+      for (const button of zoneButtons) button.update(nodes, sides, chosen);
       const fullLoad = fullLoadOf(nodes);
       for (const [index, node] of nodes.entries()) {
         tiles[index]!.update(node, fullLoad, chosen.has(node.id));
       }
+    },
+  };
+}
+
+function createZoneButton({ name, nodes: ids }: Zone, choose: SelectNodes) {
+  const state = html('small');
+  const title = `Select all nodes of ${name}`;
+  const button = html(
+    'button',
+    { type: 'button', class: 'zone-button', tabindex: -1, 'data-zone': name, title },
+    name,
+    ' ',
+    state,
+  );
+  button.addEventListener('click', ({ shiftKey, ctrlKey, metaKey }) =>
+    choose(ids, shiftKey || ctrlKey || metaKey),
+  );
+  return {
+    button,
+    update(nodes: readonly NodeView[], sides: Sides, chosen: ReadonlySet<string>): void {
+      const states = [...new Set(nodes.filter(({ id }) => ids.includes(id)).map(stateOf))];
+      const common = states.length === 1 && states[0] !== 'running' ? states[0]! : '';
+      const isSplit = sides.filter((side) => ids.some((id) => side.includes(id))).length > 1;
+      setText(state, isSplit ? 'split' : common);
+      setAttribute(button, 'aria-pressed', String(ids.every((id) => chosen.has(id))));
     },
   };
 }

@@ -5,11 +5,13 @@
 import { messageOf } from '../../core/errors.ts';
 import { type Action, codeOf } from '../actions.ts';
 import type { ActivityEntry } from '../activity-log.ts';
+import { nameNodes, splitByZone } from '../topology.ts';
 import type { ClusterView, ViewSource } from '../view.ts';
 import { createActionBar } from './action-bar.ts';
 import { createCharts } from './charts.ts';
 import { byId, html, setAttribute, setText } from './dom.ts';
 import { createFaultsPanel } from './faults/faults-panel.ts';
+import { plural } from './format.ts';
 import { createJobsPanel } from './jobs/jobs-panel.ts';
 import { createKeysPanel } from './keys/keys-panel.ts';
 import { createNodeTiles } from './node-tiles.ts';
@@ -87,6 +89,10 @@ export function showCluster(source: ViewSource): void {
       return;
     }
     const isFirst = view === null;
+    // A selected zone stays selected when a node joins it.
+    const { complete } = splitByZone([...chosen], view?.zones ?? []);
+    const selected = next.zones.filter(({ name }) => complete.some((zone) => zone.name === name));
+    chosen = new Set([...chosen, ...selected.flatMap(({ nodes }) => nodes)]);
     view = next;
     // Users of `ringlet serve` are testing an application, so the Keys and Faults panels matter
     // most to them and are placed before the ring and its nodes.
@@ -116,11 +122,20 @@ function describeDisks({ folders, isOnOneDisk }: NonNullable<ClusterView['disks'
   return [` · ${state}`, ...texts].join(', ');
 }
 
-function summaryOf({ nodes, owners, disks, replication: { n, r, w } }: ClusterView): string {
+function summaryOf({
+  nodes,
+  zones,
+  zoneLatencyMs,
+  owners,
+  disks,
+  replication: { n, r, w },
+}: ClusterView): string {
   const upCount = nodes.filter(({ state }) => state === 'running').length;
   const cutOff = nodes.filter((node) => stateOf(node) === 'isolated').map(({ id }) => id);
-  const exception = cutOff.length === 0 ? '' : ` (isolated: ${cutOff.join(', ')})`;
-  return `${upCount} of ${nodes.length} nodes running${exception} · ${owners.length} partitions · N=${n}, R=${r}, W=${w}${disks === undefined ? '' : describeDisks(disks)}`;
+  const exception = cutOff.length === 0 ? '' : ` (isolated: ${nameNodes(cutOff, zones)})`;
+  const distance = zoneLatencyMs === 0 ? '' : `, ${zoneLatencyMs} ms apart`;
+  const layout = zones.length === 0 ? '' : ` · ${plural(zones.length, 'zone')}${distance}`;
+  return `${upCount} of ${nodes.length} nodes running${exception}${layout} · ${owners.length} partitions · N=${n}, R=${r}, W=${w}${disks === undefined ? '' : describeDisks(disks)}`;
 }
 
 /** Renders the activity log, newest entry first. */
@@ -128,23 +143,36 @@ function showActivityLog(list: HTMLElement, entries: readonly ActivityEntry[]): 
   list.replaceChildren(...entries.map(createItem).reverse());
 }
 
-function createItem({ atMs, text, isCode, problem }: ActivityEntry): HTMLElement {
-  const time = html('time', {}, new Date(atMs).toLocaleTimeString('en-GB'));
-  if (!isCode) return html('li', {}, time, text);
+function createItem({
+  atMs,
+  isEarlier,
+  text,
+  isCode,
+  problem,
+  effects = [],
+}: ActivityEntry): HTMLElement {
+  const time = html('time', {}, isEarlier ? 'earlier' : new Date(atMs).toLocaleTimeString('en-GB'));
+  if (!isCode) return html('li', {}, time, html('p', {}, text));
   const isFailed = typeof problem === 'string';
   const outcome = problem === undefined ? '…' : (problem ?? 'done');
   return html(
     'li',
     {},
     time,
-    html('code', {}, text),
-    html('span', { class: `outcome${isFailed ? ' failed' : ''}` }, outcome),
+    html(
+      'div',
+      {},
+      ...effects.map((effect) => html('p', {}, effect)),
+      html('code', {}, text),
+      html('span', { class: `outcome${isFailed ? ' failed' : ''}` }, outcome),
+    ),
   );
 }
 
-const CODE = `const carts = cluster.bucket('ringlet-load', { codec: json(), ttlMs: 60_000 });
+const CODE = `// 12 clients repeat this with random carts.
+const carts = cluster.bucket('ringlet-load', { codec: json(), ttlMs: 60_000 });
 const { siblings, context } = await carts.get('cart:7');
-await carts.put('cart:7', [...siblings.flat(), 'tea'], { context }); // 12 clients repeat this with random carts.`;
+await carts.put('cart:7', [...siblings.flat(), 'tea'], { context });`;
 
 /**
  * Creates the button that starts and stops the sample load, which gives the charts data when no

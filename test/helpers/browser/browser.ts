@@ -149,6 +149,12 @@ export class TestBrowser {
     await this.send('Emulation.setDeviceMetricsOverride', metrics);
   }
 
+  async setColorScheme(value: 'light' | 'dark'): Promise<void> {
+    await this.send('Emulation.setEmulatedMedia', {
+      features: [{ name: 'prefers-color-scheme', value }],
+    });
+  }
+
   /** Takes a PNG screenshot of the window. */
   async takePicture(): Promise<Buffer> {
     const { data } = await this.send('Page.captureScreenshot', { format: 'png' });

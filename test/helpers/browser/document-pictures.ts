@@ -23,6 +23,8 @@ try {
   await browser.resize({ width: 1366, height: 740 });
   await takeRequests();
   await takeNodes();
+  await cluster.close();
+  await takeZones();
 } finally {
   await browser.close();
 }
@@ -63,6 +65,27 @@ async function takeNodes(): Promise<void> {
     else await entries.get(`key ${index % 100}`);
   }
   await save('nodes');
+}
+
+/** Captures nine nodes in three zones under load, with `zone-1` isolated. */
+async function takeZones(): Promise<void> {
+  await using zoned = await Cluster.open({
+    threads: 1,
+    durability: 'memory',
+    seed: 1,
+    nodes: 9,
+    zones: 3,
+    zoneLatencyMs: 40,
+  });
+  await using zonedPage = await openPage(zoned);
+  await browser.goTo(zonedPage.url);
+  await browser.until(`document.querySelector('.zone')`);
+  await browser.evaluate(`document.querySelector('#load').click()`);
+  // The charts need some time to fill, before and after the fault.
+  await browser.until('performance.now() > 20_000');
+  await zoned.network.partition([['a', 'd', 'g']]);
+  await browser.until(`performance.now() > 35_000 && document.querySelector('.boundary')`);
+  await save('zones');
 }
 
 async function save(name: string): Promise<void> {

@@ -1,7 +1,7 @@
 /**
  * Takes screenshots of the web UI for visual review: `npx node
- * test/helpers/browser/page-pictures.ts DIRECTORY`. They show, at three screen sizes, a small and a
- * large cluster under load with one node killed and one paused, and the timeline of a failing seed.
+ * test/helpers/browser/page-pictures.ts DIRECTORY [SCENE…]`. They show, at three screen sizes and in
+ * both color schemes, clusters under load with faults, zones, and the timeline of a failing seed.
  */
 import fs from 'node:fs';
 import path from 'node:path';
@@ -20,12 +20,21 @@ const sizes: Readonly<Record<string, PictureSize>> = {
 };
 const REQUEST_COUNT = 10_000;
 
-const folder = process.argv[2] ?? 'pictures';
+const scenes = {
+  5: () => showCluster(5),
+  12: () => showCluster(12),
+  50: () => showCluster(50),
+  zones: showZones,
+  story: showStory,
+};
+
+const [folder = 'pictures', ...wanted] = process.argv.slice(2);
 fs.mkdirSync(folder, { recursive: true });
 const browser = await TestBrowser.open(findBrowser()!);
 try {
-  for (const nodes of [5, 50]) await showCluster(nodes);
-  await showStory();
+  for (const [name, show] of Object.entries(scenes)) {
+    if (wanted.length === 0 || wanted.includes(name)) await show();
+  }
 } finally {
   await browser.close();
 }
@@ -35,6 +44,7 @@ async function showCluster(nodes: number): Promise<void> {
   await using page = await PageServer.open(cluster);
   await browser.goTo(page.url);
   await browser.until(`document.querySelectorAll('.tile').length === ${nodes}`);
+  await takePictures(`${nodes}-healthy`);
   const entries = cluster.bucket('entries', { codec: string });
   for (let index = 0; index < REQUEST_COUNT; index++) {
     if (index === REQUEST_COUNT / 2) await cluster.node('b').kill();
@@ -45,6 +55,44 @@ async function showCluster(nodes: number): Promise<void> {
   await browser.evaluate(`document.querySelector('[data-node=c]').click()`);
   await browser.until(`document.querySelector('.tile.paused')`);
   await takePictures(String(nodes));
+  await cluster.network.partition([['a', 'c']]);
+  await browser.until(`document.querySelector('.boundary')`);
+  await takePictures(`${nodes}-partitioned`);
+}
+
+async function showZones(): Promise<void> {
+  await using cluster = await Cluster.open({
+    nodes: 9,
+    zones: 3,
+    zoneLatencyMs: 40,
+    threads: 1,
+    durability: 'memory',
+    seed: 1,
+  });
+  await using page = await PageServer.open(cluster);
+  const click = (selector: string) =>
+    browser.evaluate(`document.querySelector('${selector}').click()`);
+  const show = async (title: string, selector: string, count: number): Promise<void> => {
+    await browser.until(`document.querySelectorAll('${selector}').length === ${count}`);
+    await takePictures(`zones-${title}`);
+  };
+  await browser.goTo(page.url);
+  await click('#load');
+  await browser.until(`parseFloat(document.querySelector('figure b').textContent) > 10`);
+  await show('healthy', '.zone', 3);
+  await click('[data-zone=zone-1]');
+  await click('[data-action=isolate]');
+  await browser.until(`document.querySelector('#nodes').textContent.includes('hints')`);
+  await show('isolated', '.boundary', 1);
+  await click('[data-zone=zone-1]');
+  await cluster.network.heal();
+  await show('healed', '.boundary', 0);
+  await (await cluster.plan().join('j').commit()).done;
+  await show('joined', '.tile.running', 10);
+  await (await cluster.plan().join('k').join('l').commit()).done;
+  await show('12', '.segment.moved', 0);
+  await cluster.network.partition([['a', 'e', 'h'], ['c']]);
+  await show('split', '.boundary', 2);
 }
 
 async function showStory(): Promise<void> {
@@ -60,8 +108,11 @@ async function takePictures(title: string): Promise<void> {
     // Phone screenshots show the full height of the page, not only the first screen.
     const height = await browser.evaluate<number>('document.documentElement.scrollHeight');
     if (size.isPhone) await browser.resize({ ...size, height });
-    const file = path.join(folder, `${title}-${name}.png`);
-    fs.writeFileSync(file, await browser.takePicture());
-    console.log(file);
+    for (const scheme of ['light', 'dark'] as const) {
+      await browser.setColorScheme(scheme);
+      const file = path.join(folder, `${title}-${name}-${scheme}.png`);
+      fs.writeFileSync(file, await browser.takePicture());
+      console.log(file);
+    }
   }
 }

@@ -204,12 +204,12 @@ testWithBrowser('a person breaks the cluster by keyboard and mouse, and mends it
   await click('#several');
   await click('[data-node=c]');
   await click('[data-action=isolate]');
-  await browser.until(`${count('.link.broken')} === 6`);
+  await browser.until(`${count('.boundary')} === 1 && ${count('.link.broken')} === 0`);
   await browser.until(`${count('.tile.cut-off')} === 2`);
   const summary = `document.querySelector('#summary').textContent`;
   t.regex(await browser.evaluate(summary), /^5 of 5 nodes running \(isolated: b, c\) · /);
   await click('[data-action=heal]');
-  await browser.until(`${count('.link.broken')} === 0`);
+  await browser.until(`${count('.boundary, .link.broken')} === 0`);
 
   await click('#several');
   await click('[data-node=c]');

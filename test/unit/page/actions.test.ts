@@ -21,7 +21,7 @@ function recordCalls(log: string[]): ActionTarget {
       ReturnType<typeof note>
     >;
   const planOf = (steps: string): ReturnType<NonNullable<ActionTarget['plan']>> => ({
-    join: (id) => planOf(`${steps} join ${id}`),
+    join: (id, options) => planOf(`${steps} join ${id} ${options?.rack}`),
     leave: (id) => planOf(`${steps} leave ${id}`),
     commit: note(`commit${steps}`),
   });
@@ -60,8 +60,13 @@ const AsyncFunction = (async () => {}).constructor as new (
 ) => (cluster: ActionTarget) => Promise<void>;
 
 test('the code of an action makes the same calls', async (t) => {
-  for (const type of types) {
+  const ofZones = [
+    { type: 'join', zone: 'zone-2' },
+    { type: 'block', groups: [['a'], ['n-27']] },
+  ] as const;
+  for (const { type, ...rest } of [...types.map((type) => ({ type })), ...ofZones]) {
     const action = {
+      ...rest,
       type,
       nodes: ['a', 'n-27'],
       settings: { latencyMs: 50, loss: 0.1 },
@@ -87,6 +92,8 @@ test('only actions are taken for actions', (t) => {
     { type: 'kill', nodes: [1] },
     { type: 'slow', nodes: ['a'], settings: 5 },
     { type: 'slowDisk', nodes: ['a'] },
+    { type: 'join', nodes: ['a'], zone: 1 },
+    { type: 'block', nodes: ['a'], groups: ['a'] },
   ]) {
     t.false(isAction(value), JSON.stringify(value));
   }

@@ -18,7 +18,13 @@ function createLinks([from, to]: readonly [string, string] = ['a', 'b']) {
   const read = async (
     replyMs: number,
     latestReplyMs: number,
-    { state = 'running' as 'running' | 'paused', verdict = 'up', usualMs = 1 } = {},
+    {
+      state = 'running' as 'running' | 'paused',
+      verdict = 'up',
+      usualMs = 1,
+      zoneMs = 0,
+      sides = [] as string[][],
+    } = {},
   ) => {
     const peerOf = (id: string, other: string) =>
       ({
@@ -32,6 +38,11 @@ function createLinks([from, to]: readonly [string, string] = ['a', 'b']) {
     const stateOf = (id: string) => (id === 'a' ? state : 'running');
     const [link] = await watch.read(
       ids.map((id) => ({ id, state: stateOf(id), peers: peersOf(id) })),
+      {
+        faults: sides.length === 0 ? [] : [{ type: 'partition', groups: sides }],
+        sides,
+        roundTripMs: (...ends) => (ends.includes('a') ? zoneMs : 0),
+      },
     );
     return link!;
   };
@@ -46,6 +57,21 @@ test('a link is slow while its answers are, and not for a single late one', asyn
   t.like(await read(175, 1), { isSlow: false, replyMs: 1 });
   // On a busy machine all links are slow at times.
   t.like(await read(200, 200, { usualMs: 100 }), { isSlow: false });
+});
+
+test('zone latency alone does not make a link slow', async (t) => {
+  const { read } = createLinks();
+  t.like(await read(82, 82, { zoneMs: 80 }), { isSlow: false, replyMs: 82 });
+  t.true((await read(200, 200, { zoneMs: 80 })).isSlow);
+});
+
+test('a link follows a partition at once, and is down again if it does not recover', async (t) => {
+  const { counts, read } = createLinks();
+  t.true((await read(1, 1, { sides: [['a'], ['b', 'c']] })).isCut);
+  Object.assign(counts, { sent: 10, lost: 10 });
+  t.like(await read(1, 1, { verdict: 'down' }), { isCut: false, loss: 0 });
+  for (let index = 0; index < 20; index++) await read(1, 1, { verdict: 'down' });
+  t.true((await read(1, 1, { verdict: 'down' })).isCut);
 });
 
 for (const direction of [

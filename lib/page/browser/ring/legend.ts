@@ -14,6 +14,14 @@ const signs: readonly (readonly [draw: () => SVGElement, meaning: string])[] = [
     'Hints: writes that a node stores for an unreachable node until it is back.',
   ],
   [() => line('owed'), 'Connects a node that stores hints to the node that they are for.'],
+  [
+    () => svg('g', { class: 'zone' }, svg('path', { d: 'M6 6h20v8h-20z' })),
+    'A zone. Click it to select all of its nodes.',
+  ],
+  [
+    () => line('boundary'),
+    'A network partition. No message crosses this line, and a shaded side has no majority of the nodes.',
+  ],
   [() => line('link poor'), 'A link with high latency or message loss.'],
   [() => line('link broken'), 'A link that is down.'],
   [() => line('transfer'), 'A ring partition that is being transferred to another node.'],

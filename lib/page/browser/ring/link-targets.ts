@@ -6,12 +6,8 @@
 import type { LinkView } from '../../view.ts';
 import { enableArrowKeys } from '../arrow-keys.ts';
 import { setAttribute, svg } from '../dom.ts';
+import type { Point } from './geometry.ts';
 import type { SelectNodes } from './node-mark.ts';
-
-export interface Point {
-  readonly x: number;
-  readonly y: number;
-}
 
 export function createLinkTargets(choose: SelectNodes) {
   const group = svg('g', { class: 'link-targets', role: 'group', 'aria-label': 'Links' });

@@ -6,6 +6,7 @@
 import type { NodeView } from '../../view.ts';
 import { setAttribute, setText, svg } from '../dom.ts';
 import { formatShort, plural } from '../format.ts';
+import type { Point } from './geometry.ts';
 
 /**
  * Called when the user clicks a node, or a link between two nodes.
@@ -15,8 +16,7 @@ import { formatShort, plural } from '../format.ts';
 export type SelectNodes = (ids: readonly string[], hasModifierKey: boolean) => void;
 
 /**
- * The smallest radius at which a node is drawn in full detail. A smaller node gets smaller icons
- * and no hint count, which its tile in the node list still shows.
+ * The smallest radius at which a node is drawn in full detail. A smaller node gets smaller icons.
  */
 const FULL_RADIUS = 20;
 
@@ -29,7 +29,7 @@ const FULL_MESSAGES_PER_SECOND_MIN = 100;
 
 /**
  * Returns the display name of a node's state. An isolated node is still running and reachable by
- * clients.
+ * clients on its side of the partition.
  */
 export function stateOf({ state, isCutOff }: NodeView): string {
   return state === 'running' && isCutOff ? 'isolated' : state;
@@ -53,11 +53,11 @@ export function fullLoadOf(nodes: readonly NodeView[]): number {
 }
 
 /**
- * Returns the CSS color class of a node. Colors repeat after eight nodes, which then differ only by
+ * Returns the CSS color class of a node. Colors repeat after 16 nodes, which then differ only by
  * name and selection.
  */
 export function colorOf(index: number): string {
-  return `c${index % 8}`;
+  return `c${index % 16}`;
 }
 
 export interface NodeMark {
@@ -73,7 +73,12 @@ export interface NodeMark {
 export function createNodeMark(
   id: string,
   index: number,
-  { x, y, radius }: { readonly x: number; readonly y: number; readonly radius: number },
+  {
+    x,
+    y,
+    radius,
+    hasHintCount,
+  }: Point & { readonly radius: number; readonly hasHintCount: boolean },
   choose: SelectNodes,
 ): NodeMark {
   const isFull = radius >= FULL_RADIUS;
@@ -101,7 +106,7 @@ export function createNodeMark(
     { class: 'hints', transform: `translate(${corner} ${-corner - 3})${scale}` },
     meaning,
     svg('path', { d: 'M-8 -5.5h16v11h-16zl8 6.5l8 -6.5' }),
-    ...(isFull ? [hintCount] : []),
+    ...(hasHintCount ? [hintCount] : []),
   );
   const disc = svg('circle', { class: 'disc', r: radius });
   const at = { transform: `translate(${x} ${y})` };

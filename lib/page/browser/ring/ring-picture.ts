@@ -1,17 +1,23 @@
 /**
- * The ring diagram. Partitions form the circle, with one track for each replica. The nodes and
- * their links are drawn inside it.
+ * The ring diagram. Partitions form the circle, with one track for each replica. The nodes, their
+ * zones, their links and the boundaries of a network partition are drawn inside it.
  *
  * A segment has the color of the node that stores the replica, and is hollow while that node is
  * down. This shows which replicas a node failure takes offline and which remain.
  */
+
+import { nameSides, separatedBy, splitByZone } from '../../topology.ts';
 import type { ClusterView, LinkView, NodeView } from '../../view.ts';
 import { enableArrowKeys } from '../arrow-keys.ts';
 import { setAttribute, setText, svg } from '../dom.ts';
 import { formatMs, formatPercent } from '../format.ts';
-import { createLinkTargets, type Point } from './link-targets.ts';
+import { type Point, pointAt, sectorPath } from './geometry.ts';
+import { createLinkTargets } from './link-targets.ts';
+import { CIRCLE_COUNT_MAX, layOutNodes, type ZoneSector } from './node-layout.ts';
 import type { SelectNodes } from './node-mark.ts';
 import { colorOf, createNodeMark, fullLoadOf, type NodeMark, stateOf } from './node-mark.ts';
+import { createZoneMark, drawPartition, type ZoneMark } from './regions.ts';
+import { drawZoneLinks, isFaulty } from './zone-links.ts';
 
 const RADIUS = 250;
 /**
@@ -23,9 +29,7 @@ const FIRST_TRACK_WIDTH = 28;
 const OTHER_TRACKS_WIDTH = 34;
 const TRACK_GAP = 2;
 const NAME_WIDTH_MIN = 15;
-/** With more nodes than this, the nodes are arranged in two circles. */
-const CIRCLE_COUNT_MAX = 16;
-/** With more nodes than this, links have no labels, for lack of space. */
+/** With more nodes than this, links and hints have no labels, for lack of space. */
 const LABELS_NODE_COUNT_MAX = 8;
 /**
  * The position of a link's label as a fraction of the link's length. At this value, labels do not
@@ -71,6 +75,9 @@ export function createRingPicture(container: HTMLElement, choose: SelectNodes) {
   let marks: ReadonlyMap<string, NodeMark> = new Map();
   let positions: ReadonlyMap<string, Point> = new Map();
   let nodeRadius = 0;
+  let zoneSectors: readonly ZoneSector[] = [];
+  let zoneMarks: readonly ZoneMark[] = [];
+  enableArrowKeys(picture, () => zoneMarks.map(({ group }) => group));
   const links = svg('g', { class: 'links', 'aria-hidden': 'true' });
   const linkTargets = createLinkTargets(choose);
   enableArrowKeys(picture, () => [...marks.values()].map(({ group }) => group));
@@ -83,26 +90,28 @@ export function createRingPicture(container: HTMLElement, choose: SelectNodes) {
   });
 
   /**
-   * Recreates the SVG elements if the set of nodes, the partition count or the replica count has
-   * changed.
+   * Recreates the SVG elements if the nodes, their grouping, the partition count or the replica
+   * count has changed.
    */
-  const rebuild = ({ nodes, owners }: ClusterView): void => {
+  const rebuild = ({ nodes, owners, zones, sides }: ClusterView): void => {
     const replicaCount = Math.max(1, ...owners.map((list) => list.length));
     const ids = nodes.map(({ id }) => id);
-    const next = [...ids, owners.length, replicaCount].join();
+    const next = JSON.stringify([ids, zones, sides, owners.length, replicaCount]);
     if (next === shape) return;
     shape = next;
     if (segments.length !== owners.length) moves = new RecentMoves();
     segments = owners.map((_, partition) => createSegments(partition, owners.length, replicaCount));
-    const { points, radius } = placeNodes(ids.length);
-    nodeRadius = radius;
-    positions = new Map(ids.map((id, index) => [id, points[index]!]));
+    const focused = [...marks].find(([, { group }]) => group === document.activeElement)?.[0];
+    const layout = layOutNodes(ids, zones, sides);
+    ({ nodeRadius, positions, zones: zoneSectors } = layout);
+    const hasHintCount = ids.length <= LABELS_NODE_COUNT_MAX && zones.length === 0;
     marks = new Map(
-      ids.map((id, index) => [
+      [...positions].map(([id, point]) => [
         id,
-        createNodeMark(id, index, { ...points[index]!, radius }, choose),
+        createNodeMark(id, ids.indexOf(id), { ...point, radius: nodeRadius, hasHintCount }, choose),
       ]),
     );
+    zoneMarks = layout.zones.map((sector, index) => createZoneMark(sector, index, choose));
     picture.classList.toggle('many', ids.length > CIRCLE_COUNT_MAX);
     picture.replaceChildren(
       svg(
@@ -112,12 +121,15 @@ export function createRingPicture(container: HTMLElement, choose: SelectNodes) {
           tracks.flatMap(({ path, name }) => (name === null ? [path] : [path, name])),
         ),
       ),
+      ...zoneMarks.map(({ group }) => group),
       links,
+      svg('g', { class: 'partition', 'aria-hidden': 'true' }, ...drawPartition(layout)),
       ...[...marks.values()].map(({ group }) => group),
       // The invisible click targets of the links are appended after the nodes, so that the nodes
       // come first in the Tab order.
       linkTargets.group,
     );
+    if (focused !== undefined) marks.get(focused)?.group.focus();
   };
 
   return {
@@ -149,24 +161,28 @@ export function createRingPicture(container: HTMLElement, choose: SelectNodes) {
       owned = ownerOf;
       const fullLoad = fullLoadOf(nodes);
       for (const node of nodes) marks.get(node.id)?.update(node, fullLoad, chosen.has(node.id));
-      const lines = [drawHints, drawTransfers].flatMap((draw) => draw(nodes, positions));
-      const drawn = [...drawLinks(view.links, positions, chosen), ...lines];
+      for (const mark of zoneMarks) mark.update(chosen);
+      const zoneLinks = drawZoneLinks(zoneSectors, view);
+      const shown = visibleLinks(view, chosen).filter((link) => !zoneLinks.covered.has(link));
+      const lines = [...drawHints(view, positions), ...drawTransfers(nodes, positions)];
+      const drawn = [...zoneLinks.lines, ...drawLinks(shown, positions, chosen), ...lines];
       const isText = (element: SVGElement) => element.tagName === 'text';
       // Labels are appended last so that they are painted over the lines.
       links.replaceChildren(
         ...drawn.filter((element) => !isText(element)),
         ...drawn.filter(isText),
       );
-      linkTargets.update(view.links, positions, nodeRadius, chosen);
-      setAttribute(picture, 'aria-label', describe(nodes));
+      linkTargets.update(shown, positions, nodeRadius, chosen);
+      setAttribute(picture, 'aria-label', describe(view));
     },
   };
 }
 
-function describe(nodes: readonly NodeView[]): string {
+function describe({ nodes, zones, sides }: ClusterView): string {
   const others = nodes.filter((node) => stateOf(node) !== 'running');
   const states = others.map((node) => `${node.id} is ${stateOf(node)}`);
-  return `${nodes.length} nodes; ${states.length === 0 ? 'all running' : states.join(', ')}`;
+  const partition = sides.length === 0 ? '' : `network partition: ${nameSides(sides, zones)}; `;
+  return `${nodes.length} nodes; ${partition}${states.length === 0 ? 'all running' : states.join(', ')}`;
 }
 
 // ------------------------------------------------------------ Drawing the partitions of the ring
@@ -191,40 +207,24 @@ function createSegments(
   });
 }
 
-function sectorPath(from: number, to: number, inner: number, outer: number): string {
-  const [a, b, c, d] = [
-    pointAt(from, outer),
-    pointAt(to, outer),
-    pointAt(to, inner),
-    pointAt(from, inner),
-  ].map(({ x, y }) => `${x.toFixed(2)} ${y.toFixed(2)}`);
-  const isLarge = to - from > 0.5 ? 1 : 0;
-  return `M${a}A${outer} ${outer} 0 ${isLarge} 1 ${b}L${c}A${inner} ${inner} 0 ${isLarge} 0 ${d}Z`;
-}
+// ---------------------------------------------- Drawing links, hints and transfers between nodes
 
 /**
- * Returns a point on a circle around the center.
- *
- * @param share The fraction of a full turn, clockwise from the top.
+ * Returns the links that get a line. A boundary stands for all links across a partition. Beside zones
+ * or a boundary, healthy links are drawn only for a selected node or pair of nodes.
  */
-function pointAt(share: number, radius: number): Point {
-  const angle = 2 * Math.PI * share;
-  return { x: radius * Math.sin(angle), y: -radius * Math.cos(angle) };
+function visibleLinks(
+  { links, zones, sides }: ClusterView,
+  chosen: ReadonlySet<string>,
+): readonly LinkView[] {
+  if (zones.length === 0 && sides.length === 0) return links;
+  const isAcross = separatedBy(sides);
+  return links.filter((link) => {
+    const { nodes } = link;
+    const isChosen = chosen.size > 0 && [...chosen].every((id) => nodes.includes(id));
+    return !isAcross(...nodes) && (isFaulty(link) || isChosen);
+  });
 }
-
-// ---------------------------------------------------------- Positioning the nodes inside the ring
-
-function placeNodes(count: number): { points: Point[]; radius: number } {
-  const isOneCircle = count <= CIRCLE_COUNT_MAX;
-  const circles = isOneCircle ? [130] : [163, 121];
-  const points = Array.from({ length: count }, (_, index) =>
-    pointAt(index / count, count === 1 ? 0 : circles[index % circles.length]!),
-  );
-  const room = (2 * Math.PI * circles.at(-1)!) / Math.ceil(count / circles.length);
-  return { points, radius: Math.min(isOneCircle ? 26 : 14, 0.36 * room) };
-}
-
-// ---------------------------------------------- Drawing links, hints and transfers between nodes
 
 /**
  * Draws the links. A link gets a label with its latency and loss if it is slow, loses messages or
@@ -264,16 +264,19 @@ function describeLink({ isCut, replyMs, loss }: LinkView): string {
 /**
  * Draws the pending hints. A line goes from the node that stores a hint to the hint's target, if
  * the target is down or paused. A running target needs no line. It receives its hints immediately
- * unless the link is broken, and the diagram already shows broken links.
+ * unless the link is broken, and the diagram already shows broken links. No line crosses a boundary, or
+ * leads to a zone that is completely down, for which nearly every node has hints.
  */
 function drawHints(
-  nodes: readonly NodeView[],
+  { nodes, zones, sides }: ClusterView,
   positions: ReadonlyMap<string, Point>,
 ): SVGElement[] {
   const silent = nodes.filter(({ state }) => state !== 'running').map(({ id }) => id);
+  const targets = splitByZone(silent, zones).others;
+  const isAcross = separatedBy(sides);
   return nodes.flatMap(({ id, hintsFor }) =>
-    silent
-      .filter((other) => hintsFor.includes(other))
+    targets
+      .filter((other) => hintsFor.includes(other) && !isAcross(id, other))
       .map((other) => drawLine('owed', positions.get(id)!, positions.get(other)!)),
   );
 }

@@ -6,7 +6,7 @@ import { nodeAddress, splitRecordKey } from '../../../core/base/address.ts';
 import { storedKeys } from '../../../sim/internal.ts';
 import { SimulatedCluster, type TraceOptions } from '../../../simulator.ts';
 import { ActivityLog } from '../../activity-log.ts';
-import { type CallTarget, createCalls } from '../../calls.ts';
+import { type CallTarget, createCalls, effectsOf } from '../../calls.ts';
 import {
   ClusterWatch,
   type WatchedCluster,
@@ -59,7 +59,7 @@ export function openSimulatedSource(): ViewSource {
     },
     call(name, argument, code) {
       const run = () => calls[name](argument as never) as Promise<never>;
-      return code === undefined ? run() : activityLog.record(code, run);
+      return code === undefined ? run() : activityLog.record(code, run, effectsOf(name, argument));
     },
   };
 }

@@ -5,6 +5,7 @@
 import type { RecordKey } from '../../../core/base/address.ts';
 import { describeAddress, describeKey } from '../../../sim/internal.ts';
 import { isCutOff } from '../../link-watch.ts';
+import { findSides } from '../../topology.ts';
 import type { ClusterView, LinkView, NodeView } from '../../view.ts';
 import type { Entry, FaultSpan, Recording, WriteView } from './recording.ts';
 import { CORRUPT_REPLICA, type KeyLocation, RunState } from './run-state.ts';
@@ -161,7 +162,7 @@ export class RecordingCursor {
     const { n, r, w } = this.recording.report.plan;
     const idOf = (node: number) => nodes.get(node)?.id ?? '';
     const counts = this.countMessages();
-    const { links } = this;
+    const { links, cut } = this;
     const running = [...nodes.values()]
       .filter(({ state }) => state === 'running')
       .map(({ id }) => id);
@@ -173,6 +174,11 @@ export class RecordingCursor {
       replication: { n, r, w },
       nodes: [...nodes.keys()].sort((a, b) => a - b).map(viewOf),
       owners: owners.map((list) => list.map(idOf)),
+      zones: [],
+      zoneLatencyMs: 0,
+      sides: findSides([...nodes.keys()], (from, to) => cut.has(`${from} ${to}`)).map((side) =>
+        side.map(idOf),
+      ),
       awaited: [],
       links,
       requests: null,
@@ -195,12 +201,17 @@ export class RecordingCursor {
     };
   }
 
+  /** The directed links that let no message through. */
+  private get cut(): ReadonlySet<string> {
+    return new Set(this.state.linkFaults.flatMap(({ cut }) => cut.map(([a, b]) => `${a} ${b}`)));
+  }
+
   /**
    * The links between nodes that are up. For a large cluster, only the broken links are included.
    */
   private get links(): LinkView[] {
-    const { nodes, linkFaults } = this.state;
-    const cut = new Set(linkFaults.flatMap((fault) => fault.cut.map(([a, b]) => `${a} ${b}`)));
+    const { nodes } = this.state;
+    const { cut } = this;
     const living = [...nodes].filter(([, { state }]) => state !== 'down');
     return living.flatMap(([a, { id }], index) =>
       living.slice(index + 1).flatMap(([b, other]) => {

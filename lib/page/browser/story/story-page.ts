@@ -7,7 +7,7 @@ import type { SeedReport, Violation } from '../../../simulator.ts';
 import type { ClusterView } from '../../view.ts';
 import { byId, html, setText, svg } from '../dom.ts';
 import { formatCount, plural } from '../format.ts';
-import type { Point } from '../ring/link-targets.ts';
+import type { Point } from '../ring/geometry.ts';
 import { colorOf } from '../ring/node-mark.ts';
 import { createRingPicture } from '../ring/ring-picture.ts';
 import type { Entry, Recording } from './recording.ts';

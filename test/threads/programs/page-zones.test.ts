@@ -1,0 +1,125 @@
+/** Zones, network partitions and node colors in the web UI, in a real browser. */
+import test, { type ExecutionContext } from 'ava';
+import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
+import { openPage } from '../../../lib/page/entry.ts';
+import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
+import { needing } from '../../helpers/runner/wanting.ts';
+
+const command = findBrowser();
+const testWithBrowser = needing('chromium', command !== null, test.serial);
+
+const all = (selector: string) => `[...document.querySelectorAll('${selector}')]`;
+const count = (selector: string) => `${all(selector)}.length`;
+
+/** An expression for the IDs of the nodes that are drawn inside each matching shape. */
+const nodesIn = (selector: string) => `${all(selector)}.map((shape) =>
+  ${all('#ring .node')}.filter((node) => {
+    const { e, f } = node.transform.baseVal[0].matrix;
+    return shape.isPointInFill(new DOMPoint(e, f));
+  }).map((node) => node.querySelector('.name').textContent).sort().join('')).join(' ')`;
+
+async function open(t: ExecutionContext, options: ClusterOptions) {
+  const cluster = await Cluster.open({ threads: 1, durability: 'memory', ...options });
+  t.teardown(() => cluster.close());
+  const page = await openPage(cluster);
+  t.teardown(() => page.close());
+  const browser = await TestBrowser.open(command!);
+  t.teardown(() => browser.close());
+  await browser.goTo(page.url);
+  await browser.until(`${count('.tile')} === ${cluster.nodeIds.length}`);
+  return {
+    cluster,
+    browser,
+    click: (selector: string) => browser.evaluate(`${all(selector)}[0].click()`),
+    texts: (selector: string) =>
+      browser.evaluate<string[]>(`${all(selector)}.map((one) => one.textContent.trim())`),
+  };
+}
+
+testWithBrowser('a user isolates, heals, extends, blocks and kills a zone', async (t) => {
+  const { cluster, browser, click, texts } = await open(t, {
+    nodes: 9,
+    zones: 3,
+    zoneLatencyMs: 40,
+  });
+  t.deepEqual(await texts('#ring .zone'), ['zone-1', 'zone-2', 'zone-3']);
+  t.is(await browser.evaluate(nodesIn('#ring .zone path')), 'adg beh cfi');
+  t.deepEqual(await texts('[aria-label=zone-2] .swatch'), ['b', 'e', 'h']);
+  t.deepEqual(await texts('.zone-link'), ['40 ms', '40 ms', '40 ms']);
+
+  await browser.evaluate(`document.querySelector('header a').focus()`);
+  for (const key of ['Tab', 'ArrowRight', 'Enter'] as const) await browser.press(key);
+  t.deepEqual(await texts('#actions h2'), ['zone-2 (b, e, h)']);
+  await click('[data-action=isolate]');
+  await browser.until(`${nodesIn('.minority')} === 'beh'`);
+  t.is(await browser.evaluate(count('.boundary')), 1);
+  t.is(await browser.evaluate(count('.zone-link')), 1);
+  await browser.until(`${count('.link.broken')} === 0`);
+  t.deepEqual(await texts('[data-zone=zone-2]'), ['zone-2 isolated']);
+  t.regex((await texts('#summary'))[0]!, /\(isolated: zone-2\) · 3 zones, 40 ms apart/);
+
+  await cluster.network.heal();
+  await browser.until(`${count('.boundary')} === 0 && ${count('#journal p')} >= 2`);
+  t.deepEqual(await texts('#journal p'), [
+    'Network healed',
+    'Network partition: zone-2 | zone-1, zone-3',
+  ]);
+  t.is(await browser.evaluate(count('#journal li')), 2);
+
+  await click('[data-action=join]');
+  await browser.until(`${nodesIn('#ring .zone path')} === 'adg behj cfi'`);
+  await click('#several');
+  await click('[data-zone=zone-3]');
+  await click('[data-action=block]');
+  await browser.until(
+    `${all('#journal p')}.some((one) => one.textContent === 'Links blocked: zone-2 ↔ zone-3')`,
+  );
+  t.is((await cluster.network.faults()).length, 2 * 4 * 3);
+  await browser.until(`${count('.zone-link.down')} === 1 && ${count('.link.broken')} === 0`);
+
+  await click('[data-zone=zone-2]');
+  await click('[data-action=kill]');
+  await browser.until(`${all('[data-zone=zone-3]')}[0].textContent === 'zone-3 down'`);
+  t.deepEqual(
+    cluster.nodeIds.filter((id) => !cluster.node(id).isUp),
+    ['c', 'f', 'i'],
+  );
+
+  await browser.resize({ width: 360, height: 800 });
+  t.true(await browser.evaluate('document.documentElement.scrollWidth <= innerWidth'));
+});
+
+for (const zones of [3, undefined]) {
+  testWithBrowser(
+    `any partition is a boundary in a cluster with ${zones ?? 'no'} zones`,
+    async (t) => {
+      const { cluster, browser } = await open(t, { nodes: 9, zones });
+      for (const [groups, shaded] of [
+        [['aei'], 'aei'],
+        [['ac', 'bh'], 'ac bh'],
+      ] as const) {
+        await cluster.network.partition(groups.map((ids) => [...ids]));
+        await browser.until(
+          `${nodesIn('.minority')} === '${shaded}' && ${count('.link.broken')} === 0`,
+        );
+        t.is(await browser.evaluate(count('.boundary')), groups.length);
+      }
+    },
+  );
+}
+
+testWithBrowser('the colors of 12 nodes are perceptibly different', async (t) => {
+  const { browser } = await open(t, { nodes: 12 });
+  const colors = await browser.evaluate<string[]>(`${all('.tile .swatch')}.map((swatch) => {
+    swatch.style.color = 'color-mix(in oklab, var(--fill), var(--fill))';
+    return getComputedStyle(swatch).color;
+  })`);
+  const points = colors.map((color) => color.slice('oklab('.length, -1).split(' ').map(Number));
+  for (const [index, one] of points.entries()) {
+    for (const other of points.slice(index + 1)) {
+      // A distance of 0.02 in Oklab is just noticeable.
+      const distance = Math.hypot(...one.map((value, axis) => value - other[axis]!));
+      t.true(distance > 0.1, `${one} and ${other} are ${distance} apart`);
+    }
+  }
+});

@@ -1,0 +1,58 @@
+/** How the web UI finds the sides of a network partition, and lays out zones and sides. */
+import test from 'ava';
+import { layOutNodes } from '../../../lib/page/browser/ring/node-layout.ts';
+import { describeEvent } from '../../../lib/page/event-text.ts';
+import { listZones, sidesOf } from '../../../lib/page/topology.ts';
+
+const ids = [...'abcdef'];
+const zones = listZones(ids.map((id, index) => ({ id, rack: `zone-${(index % 3) + 1}` })));
+const linksOf = (text: string) => text.split(' ').map(([from, to]) => ({ from: from!, to: to! }));
+
+test('blocked links form a partition only if no message can cross them', (t) => {
+  const sides = (text: string) =>
+    sidesOf(
+      [...'abc'],
+      linksOf(text).map((link) => ({ type: 'block', ...link })),
+    );
+  t.deepEqual(sides('ab ba'), []);
+  t.deepEqual(sides('ab ba cb'), []);
+  t.deepEqual(sides('ab ba cb bc'), [['a', 'c'], ['b']]);
+});
+
+test('each sector contains exactly its nodes, for every partition into up to three sides', (t) => {
+  for (let number = 0; number < 3 ** ids.length; number++) {
+    const groups = [
+      ...Map.groupBy(ids, (_, index) => Math.floor(number / 3 ** index) % 3).values(),
+    ];
+    for (const given of [zones, []]) {
+      const layout = layOutNodes(ids, given, sidesOf(ids, [{ type: 'partition', groups }]));
+      t.is(layout.sides.length, groups.length === 1 ? 0 : groups.length);
+      for (const { nodes, from, to } of [...layout.sides, ...layout.zones]) {
+        const inside = ids.filter((id) => {
+          const { x, y } = layout.positions.get(id)!;
+          return (Math.atan2(x, -y) / (2 * Math.PI) - from + 2) % 1 < to - from;
+        });
+        t.is(inside.join(), nodes.join(), groups.join('|'));
+      }
+    }
+  }
+});
+
+test('isolating a zone moves no node', (t) => {
+  for (const { nodes } of zones) {
+    const sides = [nodes, ids.filter((id) => !nodes.includes(id))];
+    t.deepEqual(layOutNodes(ids, zones, sides).positions, layOutNodes(ids, zones, []).positions);
+  }
+});
+
+test('links are named by zone and direction', (t) => {
+  for (const [links, text] of [
+    ['ab', 'a → b'],
+    ['ab ba ce', 'a ↔ b; c → e'],
+    ['ab ac ba ca', 'a ↔ b, c'],
+    ['ab ae db de', 'zone-1 → zone-2'],
+    ['ab ac ba bc ca cb', 'a, b, c ↔ a, b, c'],
+  ]) {
+    t.is(describeEvent({ type: 'block', links: linksOf(links!) }, zones), `Links blocked: ${text}`);
+  }
+});
