@@ -68,16 +68,62 @@ With --port or --redis-port, applications can use the cluster through the
 DynamoDB API and the Redis protocol while you inject faults. Either option
 starts both servers, and the other server gets a free port.
 
+With --background there is no REPL. The command prints the process ID and the
+addresses when the cluster and its servers are ready, and later output goes to
+ringlet.log in the data directory. Use "ringlet ctl" to control the cluster, and
+"ringlet stop" to shut it down.
+
 Examples:
   ringlet start --page
   ringlet start --port --redis-port
   ringlet start --nodes 6 --zones 3 --zone-latency 40ms
   ringlet start --data ./data --map users
+  ringlet start --data ./data --background --redis-port
   printf 'set tea green\\nkill b\\nget tea\\n' | ringlet start
 
 ${exitStatuses({
   0: 'the session ended, or every command of the script succeeded',
   1: 'a command of the script failed, or the cluster failed',
+})}`,
+};
+
+export const ctlHelp: CommandHelp = {
+  summary: 'Run REPL commands on a running cluster',
+  description:
+    'Run a REPL command on a cluster that another process runs, such as "ringlet start --background" or an application with the option shared: true. Faults and ring changes stay in effect after the command exits. The command "help" lists all commands.',
+  details: `
+Without a command, stdin is run as a script with one command per line, or as a
+REPL if it is a terminal. Commands that affect later ones, such as "plan", "use"
+and "quorum", must be in the same script as those.
+
+Keys and values are used exactly as the shell passes them. If one starts with a
+dash, put -- before the command.
+
+Examples:
+  ringlet ctl --data ./data status
+  ringlet ctl --data ./data partition 'a,b|c,d,e'
+  ringlet ctl --data ./data --map users set ann 'Ann Lee'
+  printf 'join f\\nwait\\n' | ringlet ctl --data ./data
+
+${exitStatuses({
+  0: 'every command succeeded',
+  1: 'a command failed, or the cluster stopped',
+  2: 'invalid arguments, or no cluster is running in the directory',
+})}`,
+};
+
+export const stopHelp: CommandHelp = {
+  summary: 'Stop a cluster that runs in the background',
+  description:
+    'Shut down a cluster that "ringlet start --background" has started, and wait until it has closed its files and ports. The data stays in the directory. This command never stops an application or a foreground command.',
+  details: `
+Examples:
+  ringlet stop --data ./data
+
+${exitStatuses({
+  0: 'the cluster has stopped',
+  1: 'the cluster did not respond',
+  2: 'invalid arguments, or the directory has no background cluster',
 })}`,
 };
 

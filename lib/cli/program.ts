@@ -89,6 +89,7 @@ const delayMs = durationMs('0ms', '1m', 'ms');
 const fraction = number(0, 1);
 
 const PAGE_DESCRIPTION = 'also serve the web UI on localhost (default port: any free port)';
+const RUNNING_DATA_DESCRIPTION = 'data directory of the running cluster (required)';
 const FAULT_SEED_DESCRIPTION = 'random seed that selects the requests that get faults';
 const HELP_COMMAND = ['help [command]', 'Show the help of a command'] as const;
 
@@ -165,8 +166,28 @@ function createProgram({ signal, onStatus, simHelp }: ProgramContext): Command {
       port,
     )
     .option('--page [port]', PAGE_DESCRIPTION, port)
+    .addOption(
+      new Option(
+        '--background',
+        'run the cluster in a background process, and return when it is ready; requires --data',
+      ).conflicts(['map', 'bucket']),
+    )
     .action(run(async () => (await import('./start.ts')).start));
   addLocationOption(addClusterOptions(start), 'the servers and the REPL');
+
+  addCommand(program, 'ctl', help.ctlHelp)
+    .argument('[command...]', 'REPL command and its arguments (default: read commands from stdin)')
+    .requiredOption('--data <dir>', RUNNING_DATA_DESCRIPTION)
+    .addOption(new Option('--map <name>', 'map that commands read and write').conflicts('bucket'))
+    .option('--bucket <name>', 'bucket that commands read and write (default: entries)')
+    .option('--location <zone|node>', 'zone or node from which commands read and write')
+    .option('--json', JSON_DESCRIPTION)
+    .action(run(async () => (await import('./ctl.ts')).ctl));
+
+  addCommand(program, 'stop', help.stopHelp)
+    .requiredOption('--data <dir>', RUNNING_DATA_DESCRIPTION)
+    .option('--json', JSON_DESCRIPTION)
+    .action(run(async () => (await import('./stop.ts')).stop));
 
   const bench = addBenchOptions(addCommand(program, 'bench', benchHelp)).action(
     run(async () => (await import('./bench.ts')).bench),

@@ -10,6 +10,7 @@ import type { Terminal } from '../terminal/with-cluster.ts';
 import type { ReplTarget } from './repl/command.ts';
 import { LineScreen } from './repl/line-screen.ts';
 import { createRepl, type Repl } from './repl/repl.ts';
+import { shownLine } from './repl/shell-arguments.ts';
 import { openScript, type Script } from './text/script.ts';
 
 /** Replaces the library's advice after a timeout, which names calls that the REPL does not have. */
@@ -50,7 +51,7 @@ async function runScript(
   terminal: Terminal,
 ): Promise<CommandRecord[]> {
   const { output, signal } = terminal;
-  const repl = createRepl(target, null);
+  const repl = createRepl(target, null, signal);
   const records: CommandRecord[] = [];
   signal.addEventListener('abort', () => lines.close());
   for await (const { text, problem } of lines.commands) {
@@ -91,7 +92,7 @@ async function readInteractively(target: ReplTarget, terminal: Terminal): Promis
     output.say();
     process.kill(process.pid, 'SIGINT');
   });
-  const repl = createRepl(target, screen);
+  const repl = createRepl(target, screen, signal);
   const records: CommandRecord[] = [];
   const prompt = (): void => {
     lines.setPrompt(repl.prompt);
@@ -114,12 +115,13 @@ async function readInteractively(target: ReplTarget, terminal: Terminal): Promis
 
 async function runCommand(
   repl: Repl,
-  command: string,
+  input: string,
   { output, signal }: Terminal,
   isInteractive: boolean,
 ): Promise<CommandRecord> {
+  const command = shownLine(input);
   try {
-    const { text, ...outcome } = await repl.execute(command);
+    const { text, ...outcome } = await repl.execute(input);
     for (const line of text) output.say(line);
     return { command, ...outcome };
   } catch (error) {

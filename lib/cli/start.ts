@@ -16,6 +16,7 @@ import { openScript } from './text/script.ts';
 
 /** The options of `ringlet start`, as parsed by Commander. */
 export interface StartArguments extends ClusterArguments, ServerArguments {
+  readonly background?: boolean;
   readonly bucket?: string;
   readonly map?: string;
   /** The port of the web UI, or `true` for any free port. */
@@ -26,6 +27,8 @@ export interface StartArguments extends ClusterArguments, ServerArguments {
 const SHOWN_COUNT_MAX = 10;
 
 export async function start(given: StartArguments, terminal: Terminal): Promise<ExitStatus> {
+  if (given.background === true)
+    return (await import('./background/launch.ts')).startInBackground(given, terminal);
   // If stdin is a file, it is checked before the cluster opens. A pipe is read only afterwards,
   // because the process that writes to it may be waiting for the cluster to open.
   const isFile = process.stdin.isTTY !== true && fstatSync(process.stdin.fd).isFile();

@@ -20,6 +20,7 @@ import {
 import type { ConvergenceCheck } from './convergence.ts';
 import { topologyOf } from './node-selection.ts';
 import type { Selection } from './selection.ts';
+import { shownLine } from './shell-arguments.ts';
 import { readNodes, shownState } from './status-command.ts';
 
 /** The maximum length of a value in the message of a failed assertion. */
@@ -114,7 +115,8 @@ export function assertCommands({
       about: 'check that the cluster fails a command; an invalid command does not count',
       async run(line) {
         const failure = await execute(line!).then(({ error }) => error, describeFailure);
-        if (failure === undefined) throw failed(`\`${shorten(line!)}\` to fail`, 'it succeeded.');
+        if (failure === undefined)
+          throw failed(`\`${shorten(shownLine(line!))}\` to fail`, 'it succeeded.');
         return done(`ok, it failed: ${failure}`, 'ok');
       },
     },

@@ -6,6 +6,7 @@ import { DISK_DELAY_MS_MAX } from '../../core/config/disk-delay.ts';
 import { parseDurationMs } from '../../terminal/duration.ts';
 import { InputError } from '../../terminal/exit.ts';
 import { type ReplCommands, usageError } from './command.ts';
+import { argumentsOfLine, wordsOfArguments } from './shell-arguments.ts';
 
 /** Matches the usage of a command whose arguments are arbitrary text, in which `#` is no comment. */
 const TEXT_USAGE = /(?<!=)\b(?:KEY|PREFIX|INDEX|NAME|DIR|QUEUE|COMMAND)\b(?!=)/;
@@ -21,20 +22,31 @@ export interface ParsedCommand {
  * @throws {InputError} if the command is unknown or has the wrong number of arguments
  */
 export function parseLine(line: string, commands: ReplCommands): ParsedCommand {
-  const { name, rest: text } = splitCommand(line, commands);
+  const args = argumentsOfLine(line);
+  const { name, rest } = splitCommand(args?.join(' ') ?? line, commands);
   if (!Object.hasOwn(commands, name)) throw unknownCommandError(name, commands);
   const { usage = '', rejectsExtraWords = false } = commands[name]!;
-  const rest = TEXT_USAGE.test(usage) ? text : withoutComment(text);
   const countMax = countWords(usage);
-  const quoted = /^\[?(?:KEY|PREFIX)\b/.test(usage) ? readQuoted(rest) : null;
+  const splitCountMax = rejectsExtraWords ? countMax + 1 : countMax;
+  const nameLength = name.split(' ').length;
+  // In `ctl 'set tea' green`, the first argument has more than the command's name.
+  if (args !== null && args.slice(0, nameLength).join(' ') !== name) throw usageError(name, usage);
   const words =
-    quoted === null
-      ? splitWords(rest, rejectsExtraWords ? countMax + 1 : countMax)
-      : [quoted.key, ...splitWords(quoted.rest, countMax - 1)];
+    args === null
+      ? wordsOfText(rest, usage, splitCountMax)
+      : wordsOfArguments(args.slice(nameLength), usage, splitCountMax);
   if (words.length < countWords(usage.replace(/\[.*\]/, '')) || words.length > countMax) {
     throw usageError(name, usage);
   }
   return { name, words };
+}
+
+function wordsOfText(text: string, usage: string, countMax: number): string[] {
+  const rest = TEXT_USAGE.test(usage) ? text : withoutComment(text);
+  const quoted = /^\[?(?:KEY|PREFIX)\b/.test(usage) ? readQuoted(rest) : null;
+  return quoted === null
+    ? splitWords(rest, countMax)
+    : [quoted.key, ...splitWords(quoted.rest, countMax - 1)];
 }
 
 /** Removes a comment that starts with `#` at the beginning of a word. */

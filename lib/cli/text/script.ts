@@ -13,7 +13,7 @@ interface ScriptLine {
 
 export interface Script {
   /** The commands of the script, which can be iterated only once. */
-  readonly commands: AsyncIterable<ScriptLine>;
+  readonly commands: AsyncIterable<ScriptLine> | Iterable<ScriptLine>;
   close(): void;
 }
 
@@ -31,6 +31,11 @@ const FORM: TextFormat = {
 export async function openScript(): Promise<Script> {
   const input = await openText(undefined, FORM);
   return { commands: readCommands(input), close: () => input.close() };
+}
+
+/** Returns a script that consists of one command. */
+export function scriptOf(text: string): Script {
+  return { commands: [{ text, problem: null }], close() {} };
 }
 
 async function* readCommands(input: TextInput): AsyncGenerator<ScriptLine> {

@@ -1,0 +1,82 @@
+/**
+ * `ringlet ctl`: runs REPL commands on a cluster that another process runs.
+ *
+ * Invariant: this process never runs the nodes, even if the host process exits.
+ */
+import { quote, RingletError } from '../core/errors.ts';
+import { type ExitStatus, InputError } from '../terminal/exit.ts';
+import type { Output } from '../terminal/output.ts';
+import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
+import { replTargetOf } from './repl/cluster-target.ts';
+import type { CollectionRef } from './repl/command.ts';
+import { parseCommand } from './repl/repl.ts';
+import { lineOfArguments } from './repl/shell-arguments.ts';
+import { runSession } from './repl-session.ts';
+import { connectToHost } from './running-host.ts';
+import { scriptOf } from './text/script.ts';
+
+/** The options of `ringlet ctl`, as parsed by Commander. */
+interface CtlArguments {
+  readonly data: string;
+  readonly map?: string;
+  readonly bucket?: string;
+  readonly location?: string;
+}
+
+/** The advice for each command whose setting ends with its session. */
+const SESSION_ADVICE: ReadonlyMap<string, string> = new Map([
+  ['use', 'Pass --map or --bucket to each command instead.'],
+  ['location', 'Pass --location to each command instead.'],
+  ['quorum', 'Put it in a script on stdin, before the commands that need it.'],
+]);
+
+export async function ctl(
+  args: readonly string[],
+  given: CtlArguments,
+  { output, signal }: Terminal,
+): Promise<ExitStatus> {
+  const { data, map, bucket = 'entries', location = null } = given;
+  const line = args.length === 0 ? null : lineOfArguments(args);
+  if (line !== null) checkCommand(line, output);
+  // The default does not depend on the stored data, because a listing fails during many faults.
+  const collection: CollectionRef =
+    map === undefined ? { kind: 'bucket', name: bucket } : { kind: 'map', name: map };
+  const host = await connectToHost(data);
+  const hostExit = new AbortController();
+  void host.closed.then(() => hostExit.abort(hostExitError(data)));
+  const terminal = { output, signal: AbortSignal.any([signal, hostExit.signal]) };
+  try {
+    return await withCluster(
+      { dataDir: data, shared: true, host: false, create: false, location: given.location },
+      terminal,
+      (cluster) =>
+        runSession(
+          replTargetOf(cluster, collection, location),
+          line === null ? null : scriptOf(line),
+          terminal,
+        ),
+    );
+  } finally {
+    host.close();
+  }
+}
+
+/** @throws {InputError} if the command is invalid, or misleading outside a script */
+function checkCommand(line: string, output: Output): void {
+  const { name, words } = parseCommand(line);
+  // The next `ctl join` would start immediately, although the user expects it to be only planned.
+  if (name === 'plan') {
+    throw new InputError(
+      "A plan lasts only for one call of `ringlet ctl`. Pass all of its commands on stdin, as in `printf 'plan\\njoin f\\npreview\\ncommit\\n' | ringlet ctl --data DIR`.",
+    );
+  }
+  const advice = SESSION_ADVICE.get(name);
+  if (advice === undefined || words.length === 0) return;
+  output.remark(`Warning: \`${name}\` does not affect later calls of \`ringlet ctl\`. ${advice}`);
+}
+
+function hostExitError(dataDir: string): RingletError {
+  const problem = `The process that ran the cluster in ${quote(dataDir)} has stopped`;
+  const advice = 'Start the cluster again, and check whether the last command took effect.';
+  return new RingletError('RINGLET_NODE_STOPPED', problem, { advice });
+}

@@ -1,0 +1,182 @@
+/** `ringlet ctl` runs REPL commands on the cluster of an application, which is this process. */
+import fs from 'node:fs';
+import path from 'node:path';
+import type { ExecutionContext } from 'ava';
+import { JobQueue } from '../../lib/adapters/jobs.ts';
+import { parseCommand } from '../../lib/cli/repl/repl.ts';
+import { Cluster, string } from '../../lib/index.ts';
+import { runBriefly, runCommand } from '../helpers/command/command.ts';
+import { askUntil } from '../helpers/runner/ask-until.ts';
+import test from '../helpers/runner/serial.ts';
+import { quickFolder } from '../helpers/store/quick-folder.ts';
+
+async function start(t: ExecutionContext) {
+  const dataDir = path.join(quickFolder(t), 'data');
+  const cluster = await Cluster.open({
+    dataDir,
+    shared: true,
+    nodes: 6,
+    zones: 3,
+    zoneLatencyMs: 1,
+    partitions: 16,
+    durability: 'normal',
+  });
+  t.teardown(() => cluster.close());
+  const run = (args: readonly string[], input = '') =>
+    runBriefly(['ctl', '--data', dataDir, ...args], { input });
+  const ctl = async (...args: string[]): Promise<string> => {
+    const { status, stdout, stderr } = await run(args);
+    t.is(status, 0, `${args.join(' ')}: ${stderr}`);
+    return stdout;
+  };
+  return { dataDir, cluster, run, ctl };
+}
+
+/** Each step is one session. A step with several lines is passed on stdin. */
+const STEPS: readonly (readonly [commands: string, output: RegExp])[] = [
+  ['set tea green', /stored/],
+  ['put tea black', /siblings/],
+  ['assert siblings tea 2', /ok/],
+  ['get tea\nput tea white', /stored\n$/],
+  ['assert value tea white', /ok/],
+  ['keys', /^tea$/m],
+  ['replicas tea', /white/],
+  ['trace get tea', /get entries.tea.* read /s],
+  ['use map users\nfind city Ulm\ntrace delete ann', /^ann$.* put .*ann/ms],
+  ['delete tea', /deleted/],
+  ['assert missing tea', /ok/],
+  ['buckets', /carts/],
+  ['maps', /mails/],
+  ['location zone-2\nquorum r=1 w=1\nset milk fresh', /stored/],
+  ['jobs', /mails/],
+  ['job mails one', /waiting/],
+  ['job-cancel mails one', /1|one/],
+  ['job-retry mails one', /1|one/],
+  ['job-pause mails', /paused/i],
+  ['job-resume mails', /resumed/i],
+  ['job-remove mails one', /1|one/],
+  ['kill b', /killed/],
+  ['assert down b', /ok/],
+  ['assert fails freeze b', /ok/],
+  ['wipe b', /wiped/],
+  ['restart b', /restarted/],
+  ['slow-disk a 7ms', /7 ms/],
+  ['link a b latencyMs=9', /latencyMs=9/],
+  ['partition zone-1|zone-2,zone-3', /partitioned/],
+  ['status', /^(?=.*zone-3)(?=.*\b1 ms)(?=.*7 ms)(?=.*partition)/is],
+  ['isolate a', /isolated/],
+  ['heal\nslow-disk a 0', /healed/],
+  ['converge', /converged/i],
+  ['repair', /isComplete/],
+  ['verify', /divergedCount +0/],
+  ['assert converged', /ok/],
+  ['stats', /recordCount/],
+  ['freeze f', /paused/],
+  ['thaw f', /resumed/],
+  // The node that is down keeps the join in progress.
+  ['kill f', /killed/],
+  ['join x', /Ring change started/],
+  ['pause', /paused/],
+  ['transfers', /paused until/],
+  ['ring', /pending: join x/],
+  ['resume', /resumed/],
+  ['cancel', /canceled/],
+  ['restart f', /restarted/],
+  ['wait', /./],
+  ['assert up a,b,f', /ok/],
+  ['plan\nleave a\npreview\ndiscard', /1 change planned/],
+  ['kill c\nplan\nremove c\nreplace d g\nweight a 2\nrack b zone-3\ncommit', /started/],
+  ['wait', /./],
+  ['sleep 1ms\nhelp\nquit', /Fault injection/],
+];
+
+test('every REPL command works from another process', async (t) => {
+  const { dataDir, cluster, run, ctl } = await start(t);
+  await cluster.map('users', { indexes: { city: ['city'] } }).set('ann', { city: 'Ulm' });
+  await cluster.bucket('carts', { codec: string }).put('ann', 'tea');
+  await new JobQueue(cluster, 'mails').add('hello', { id: 'one' });
+  for (const [commands, output] of STEPS) {
+    const result = await (commands.includes('\n') ? run([], commands) : run(commands.split(' ')));
+    t.like(result, { status: 0, stderr: '' }, commands);
+    t.regex(result.stdout, output, commands);
+  }
+  t.deepEqual(cluster.nodeIds, [...'abefg']);
+  await ctl('backup', `${dataDir} backup`);
+  t.true(fs.existsSync(path.join(`${dataDir} backup`, 'cluster.json')));
+  t.regex((await run(['--map', 'users', 'watch'])).stderr, /needs an interactive terminal/);
+
+  const lines = STEPS.flatMap(([commands]) => commands.split('\n'));
+  const tested = ['backup', 'watch', ...lines.map((line) => parseCommand(line).name)];
+  const table: { usage: string }[] = JSON.parse(await ctl('--json', 'help')).commands[0].result;
+  t.deepEqual(
+    table.filter(({ usage }) => !tested.some((name) => `${usage} `.startsWith(`${name} `))),
+    [],
+  );
+});
+
+test('an attached script stays alive until its ring change has finished', async (t) => {
+  const { dataDir, cluster } = await start(t);
+  t.is((await runCommand(['start', '--data', dataDir], { input: 'join g\nwait\n' })).status, 0);
+  t.like(cluster.ring().members.at(-1), { id: 'g', rack: 'zone-1' });
+});
+
+test('wait in a later process returns only when the old replicas are gone', async (t) => {
+  const { cluster, ctl } = await start(t);
+  await cluster
+    .map('items')
+    .setMany(Array.from({ length: 500 }, (_, index) => [`${index}`, index]));
+  await ctl('join', 'g');
+  await askUntil(() => cluster.ring().pending.length === 0);
+  await ctl('wait');
+  t.is((await cluster.verify()).strayCount, 0);
+});
+
+test('shell arguments are stored exactly as they were passed', async (t) => {
+  const { cluster, ctl, run } = await start(t);
+  const bucket = cluster.bucket('entries', { codec: string });
+  for (const text of [
+    'a  b',
+    ' padded ',
+    `it's "quoted"`,
+    '"a b"',
+    'two\nlines',
+    '# \\n',
+    '--json',
+  ]) {
+    await ctl('--', 'set', text, text);
+    t.deepEqual((await bucket.get(text)).siblings, [text]);
+    await ctl('--', 'assert', 'value', text, text);
+  }
+  await ctl('trace', 'set', 'green tea', '');
+  t.deepEqual((await bucket.get('green tea')).siblings, ['']);
+  await ctl('set "one argument" is a line');
+  t.deepEqual(JSON.parse(await ctl('get', 'one argument', '--json')), {
+    commands: [{ command: 'get "one argument"', result: ['is a line'] }],
+  });
+  await ctl('--map', 'users', 'set', 'ann lee', '{"city": "New York"}');
+  t.deepEqual(await cluster.map('users').get('ann lee'), { city: 'New York' });
+  await new JobQueue(cluster, 'my mails').add('hello', { id: 'first job' });
+  t.regex(await ctl('job', 'my mails', 'first job'), /hello/);
+  t.regex(
+    (await run(['assert', 'fails', 'get', 'a  b'])).stderr,
+    /^assert fails get "a {2}b": .*`get "a {2}b"`/,
+  );
+});
+
+test('the exit status distinguishes failed commands from invalid ones', async (t) => {
+  const { run } = await start(t);
+  const cases = [
+    [['assert', 'down', 'a'], 1, /Assertion failed/],
+    [['statuss'], 2, /Did you mean `status`/],
+    [['set', 'tea'], 2, /Usage: set KEY VALUE/],
+    [['set tea', 'green', 'leaves'], 2, /Usage: set KEY VALUE/],
+    [['plan'], 2, /lasts only for one call/],
+    [['--location', 'zone-9', 'status'], 2, /zone-1.*zone-2.*zone-3/],
+    [['use', 'users'], 0, /does not affect later calls/],
+  ] as const;
+  for (const [args, status, message] of cases) {
+    const result = await run(args);
+    t.is(result.status, status, args.join(' '));
+    t.regex(result.stderr, message);
+  }
+});
