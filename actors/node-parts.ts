@@ -35,6 +35,7 @@ import { OwnRecords } from './replica/own-records.ts';
 import { PageReader } from './replica/page-reader.ts';
 import { PartitionMetadata } from './replica/partition-metadata.ts';
 import { PeerMonitor } from './replica/peer-monitor.ts';
+import { PeerZones } from './replica/peer-zones.ts';
 import { PendingWrites } from './replica/pending-writes.ts';
 import { RangeTrees } from './replica/range-trees.ts';
 import { type NodeMemory, ReadCachePublisher } from './replica/read-cache-publisher.ts';
@@ -102,6 +103,7 @@ export class NodeParts {
   // Membership and failure detection.
   /** The ring that this node uses to route its requests. */
   readonly ring: RingView;
+  protected readonly zones: PeerZones;
   readonly detector: FailureDetector;
   protected readonly losses: LossDetector;
 
@@ -148,8 +150,10 @@ export class NodeParts {
     const known = new KnownRing(self, options.membership, store.notes, options.rings);
     const { membership, view: ring } = known;
     this.ring = ring;
+    this.zones = new PeerZones(self, ring.members, config.zoneLatencyMs);
     this.detector = new FailureDetector({
       self,
+      zones: this.zones,
       members: addressesOf(ring),
       probeMs: background.probeMs,
       probeIdleMs: background.idleProbeMs,
@@ -191,6 +195,7 @@ export class NodeParts {
       ids,
       pages,
       progress,
+      zones: this.zones,
       readRepair: this.readRepair,
       needsOtherThread: options.needsOtherThread,
       isDurable: config.durability !== 'memory',
@@ -321,6 +326,7 @@ export class NodeParts {
 
   private readonly onRingChanged = (context: Context): void => {
     this.readCache?.close();
+    this.zones.setMembers(this.ring.members);
     this.detector.setMembers(addressesOf(this.ring));
     this.trees.onRingChanged();
     this.metadata.onRingChanged();

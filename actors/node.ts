@@ -327,19 +327,23 @@ export class Node extends NodeParts implements Actor {
 
   /**
    * Returns this node if it is a replica node of the request's key or if all of those are down.
-   * Otherwise returns the first one that is up.
+   * Otherwise returns the first one that is up, preferably in this node's zone. For a local quorum,
+   * only the replica nodes in the request's zone are considered.
    */
   private firstOwnerOf(message: RoutedRequest['request']): ActorAddress {
     const { address } = this.options;
     const request = message.kind === MessageKind.TracedRequest ? message.request : message;
     const isScan = request.kind === MessageKind.ClientScan;
     const partition = isScan ? request.wanted.partition : request.partition;
-    const owners = this.ring[request.kind === MessageKind.ClientPut ? 'owners' : 'readers'](
-      partition,
-      request.replicationFactor,
-    );
+    const { replicationFactor: n, zone } = request;
+    const { ring, zones } = this;
+    const owners =
+      request.kind === MessageKind.ClientPut
+        ? (ring.localOwners(partition, n, zone)?.voters ?? ring.owners(partition, n))
+        : (ring.localReaders(partition, n, zone)?.voters ?? ring.readers(partition, n));
     if (owners.includes(address)) return address;
-    return owners.find((owner) => !this.detector.isDown(owner)) ?? address;
+    const up = owners.filter((owner) => !this.detector.isDown(owner));
+    return up.find((owner) => zones.neighbors.has(owner)) ?? up[0] ?? address;
   }
 
   // ------------------------------------------------------------ reporting and pausing ring changes

@@ -6,7 +6,7 @@
  * The verdict `down` is an accrual estimate: the time since a request without a response, divided
  * by the peer's expected response time. The expected time is learned, so a slow or lossy link gets
  * a longer timeout. The verdict `slow` is relative: the peer's replies have taken several times as
- * long as those of the other peers for a while.
+ * long as those of the other peers for a while. The round trip to another zone counts toward neither.
  *
  * Invariants:
  * 1. Any message from a peer clears the suspicion against it. The exception is a peer that the host
@@ -24,6 +24,7 @@
  */
 import { type ActorAddress, NODE_COUNT_MAX } from '../../lib/core/base/address.ts';
 import { assert } from '../../lib/core/base/assert.ts';
+import type { PeerZones } from './peer-zones.ts';
 
 /**
  * The failure detector's verdict on a peer. Coordinators query `slow` peers last, and replace
@@ -52,6 +53,8 @@ interface FailureDetectorOptions {
    * rejected.
    */
   readonly downMs: number;
+  /** The zone latency to each peer. @default none */
+  readonly zones?: Pick<PeerZones, 'roundTripTo'>;
 }
 
 export interface HealthChange {
@@ -266,6 +269,12 @@ export class FailureDetector {
     return this.health[peer] === DOWN;
   }
 
+  /** True if the peer is up, or is slow but has recently responded within `limitMs`. */
+  respondsWithin(peer: ActorAddress, limitMs: number): boolean {
+    if (this.health[peer] !== SLOW) return this.health[peer] === UP;
+    return this.latestReplyMs[peer] !== NO_REPLY && this.latestReplyMs[peer]! < limitMs;
+  }
+
   /** True if the host has reported that the peer has stopped. */
   isStopped(peer: ActorAddress): boolean {
     return this.hostDownMs[peer] !== NEVER;
@@ -286,7 +295,7 @@ export class FailureDetector {
     if (this.isDown(peer)) return true;
     // If this node was paused, the replies may still be waiting in its mailbox.
     const knownMs = Math.min(nowMs, this.checkedMs + CHECK_GAP_MS_MAX);
-    const silenceMs = knownMs - this.unansweredSinceMs[peer]!;
+    const silenceMs = this.excessMs(peer, knownMs - this.unansweredSinceMs[peer]!);
     return (
       silenceMs >= Math.min(UNRESPONSIVE_MS_MAX, UNRESPONSIVE_SUSPICION * this.expectedMs(peer))
     );
@@ -333,7 +342,7 @@ export class FailureDetector {
   private markAlive(peer: ActorAddress, nowMs: number): HealthChange | null {
     this.lastMessageMs[peer] = nowMs;
     if (this.silentSinceMs[peer] !== NOT_SET) {
-      this.learnSilence(peer, nowMs - this.silentSinceMs[peer]!);
+      this.learnSilence(peer, this.excessMs(peer, nowMs - this.silentSinceMs[peer]!));
       this.silentSinceMs[peer] = NOT_SET;
     }
     return this.health[peer] === DOWN ? this.change(peer, UP) : null;
@@ -455,11 +464,13 @@ export class FailureDetector {
    * suspected peer is probed at every check because probes can be lost.
    */
   private needsProbe(peer: ActorAddress, nowMs: number): boolean {
-    const isInterval = nowMs - this.probedMs[peer]! >= this.options.probeMs;
-    if (this.health[peer] === DOWN) return isInterval;
-    if (this.health[peer] === SLOW && isInterval) return true;
+    const { probeMs } = this.options;
+    const elapsedMs = nowMs - this.probedMs[peer]!;
+    if (this.health[peer] === DOWN) return elapsedMs >= probeMs;
+    // Only the latest probe is timed, so a slow peer recovers only if it replies before the next one.
+    if (this.health[peer] === SLOW && this.excessMs(peer, elapsedMs) >= probeMs) return true;
     const sinceMs = this.unansweredSinceMs[peer]!;
-    return sinceMs !== NOT_SET && nowMs - sinceMs >= this.expectedMs(peer);
+    return sinceMs !== NOT_SET && this.excessMs(peer, nowMs - sinceMs) >= this.expectedMs(peer);
   }
 
   /** True if the peer's health cannot change merely because time passes. */
@@ -475,9 +486,14 @@ export class FailureDetector {
 
   // ------------------------------------------------------- estimating suspicion and response times
 
+  /** Returns the part of a wait for the peer that zone latency does not explain. */
+  private excessMs(peer: ActorAddress, waitMs: number): number {
+    return Math.max(0, waitMs - (this.options.zones?.roundTripTo(peer) ?? 0));
+  }
+
   private suspicionOf(peer: ActorAddress, nowMs: number): number {
     const sinceMs = this.silentSinceMs[peer]!;
-    return sinceMs === NOT_SET ? 0 : (nowMs - sinceMs) / this.expectedMs(peer);
+    return sinceMs === NOT_SET ? 0 : this.excessMs(peer, nowMs - sinceMs) / this.expectedMs(peer);
   }
 
   /** Returns the expected time from a request to the peer's next message. */
@@ -514,7 +530,7 @@ export class FailureDetector {
       earlierMs === NO_REPLY ? meanMs : earlierMs + (meanMs - earlierMs) * MEAN_GAIN;
     this.replyCounts[peer] = 0;
     this.replySumsMs[peer] = 0;
-    this.addVote(peer, meanMs > this.lateMs);
+    this.addVote(peer, this.excessMs(peer, meanMs) > this.lateMs);
   }
 
   private addVote(peer: ActorAddress, isLate: boolean): void {
@@ -531,7 +547,8 @@ export class FailureDetector {
     let count = 0;
     for (const peer of this.peers) {
       const replyMs = this.replyMs[peer]!;
-      if (replyMs !== NO_REPLY && this.health[peer] !== DOWN) this.sorted[count++] = replyMs;
+      if (replyMs === NO_REPLY || this.health[peer] === DOWN) continue;
+      this.sorted[count++] = this.excessMs(peer, replyMs);
     }
     if (count < 2) return NOT_SET;
     const medianMs = this.sorted.subarray(0, count).sort()[(count - 1) >> 1]!;

@@ -25,24 +25,50 @@ export function countUp(peers: FailureDetector, nodes: readonly ActorAddress[]):
 }
 
 /**
- * Returns the replica nodes to query next: the healthy ones that were not queried yet, or else the
- * slow ones.
+ * Returns the best replica nodes that were not queried yet. Nodes in this node's zone come first,
+ * unless they are slower than a round trip to another zone. Healthy nodes come before slow ones.
+ * @param queriesAll True to also consider the nodes that cannot help to meet a local quorum.
  */
 export function unqueriedOwners(
-  { self, peers }: RequestServices,
+  services: RequestServices,
   owners: readonly ActorAddress[],
-  { states }: Tally,
+  tally: Tally,
+  nowMs: number,
+  queriesAll = false,
 ): readonly ActorAddress[] {
+  const { self, peers, zones } = services;
   const up: ActorAddress[] = [];
   const slow: ActorAddress[] = [];
-  for (let owner = 0; owner < owners.length; owner++) {
+  const needsVoter = !queriesAll && tally.primariesSucceeded < tally.primariesNeeded;
+  const count = needsVoter ? tally.voterCount : owners.length;
+  for (let owner = 0; owner < count; owner++) {
     const node = owners[owner]!;
-    if (states[owner] !== ReplyState.unsent || node === self) continue;
+    if (tally.states[owner] !== ReplyState.unsent || node === self) continue;
     const health = peers.healthOf(node);
     if (health === 'up') up.push(node);
     else if (health === 'slow') slow.push(node);
   }
+  if (zones.neighbors.size > 1) {
+    for (const nodes of [up, slow]) {
+      const near = nearOf(services, nodes, nowMs);
+      if (near.length > 0) return near;
+    }
+  }
   return up.length > 0 ? up : slow;
+}
+
+/** Returns the nodes of this zone that should respond sooner than those of another zone. */
+function nearOf(
+  { peers, zones, delays }: RequestServices,
+  nodes: readonly ActorAddress[],
+  nowMs: number,
+): ActorAddress[] {
+  return nodes.filter(
+    (node) =>
+      zones.neighbors.has(node) &&
+      peers.respondsWithin(node, zones.roundTripMs) &&
+      delays.of(node, nowMs) <= zones.roundTripMs,
+  );
 }
 
 /**

@@ -6,6 +6,9 @@
  * Each node has a slot. The primaries (replica nodes) come first, in the order of the preference
  * list, followed by the fallback nodes in the order in which they were contacted.
  *
+ * The **voters** are the primaries that count toward the primary quorum, normally all of them. A local
+ * quorum is a primary quorum whose voters are the primaries in one zone, which get the first slots.
+ *
  * Invariants:
  * 1. Only a node's first reply counts. A duplicate changes nothing.
  * 2. Once the quorum is met, further replies do not change the outcome.
@@ -30,6 +33,8 @@ export type ReplyState = (typeof ReplyState)[keyof typeof ReplyState];
 
 export interface Tally {
   readonly primaryCount: number;
+  /** The number of voters. The three counts of primaries below include only voters. */
+  readonly voterCount: number;
   /** The number of successful replies needed, and how many of them must come from primaries. */
   readonly needed: number;
   readonly primariesNeeded: number;
@@ -44,12 +49,18 @@ export interface Tally {
   failed: number;
 }
 
-export function createTally(primaryCount: number, needed: number, primariesNeeded: number): Tally {
+export function createTally(
+  primaryCount: number,
+  needed: number,
+  primariesNeeded: number,
+  voterCount = primaryCount,
+): Tally {
   assert(primaryCount >= 1 && primaryCount <= OWNER_COUNT_MAX, 'number of primaries');
   assert(needed >= 1 && primariesNeeded >= 0, 'something is needed');
   assert(primariesNeeded <= Math.min(needed, primaryCount), 'no more primaries than there are');
   return {
     primaryCount,
+    voterCount,
     needed,
     primariesNeeded,
     states: createSlots<ReplyState>(primaryCount, ReplyState.unsent),
@@ -108,14 +119,19 @@ export function countReply(tally: Tally, slot: number, hasSucceeded: boolean): b
   if (!hasSucceeded) tally.failed++;
   else {
     tally.succeeded++;
-    if (slot < tally.primaryCount) tally.primariesSucceeded++;
+    if (slot < tally.voterCount) tally.primariesSucceeded++;
   }
   return true;
 }
 
+/** Returns the number of successful replies that count toward the quorum. */
+export function receivedCount(tally: Tally): number {
+  return tally.voterCount < tally.primaryCount ? tally.primariesSucceeded : tally.succeeded;
+}
+
 function addOutstanding(tally: Tally, slot: number, change: 1 | -1): void {
   tally.outstanding += change;
-  if (slot < tally.primaryCount) tally.primariesOutstanding += change;
+  if (slot < tally.voterCount) tally.primariesOutstanding += change;
 }
 
 /**
@@ -139,8 +155,10 @@ export function quorumOutcome(tally: Tally): QuorumOutcome {
  * @param behindCount The number of successful replies from nodes that may have lost records.
  */
 export function isReliableQuorum(
-  { needed, succeeded, primaryCount }: Tally,
+  { needed, succeeded, primaryCount, voterCount, primariesOutstanding }: Tally,
   behindCount: number,
 ): boolean {
+  // Another zone may not have a local write yet, so its replies cannot replace that of a voter.
+  if (behindCount > 0 && voterCount < primaryCount && primariesOutstanding > 0) return false;
   return succeeded - behindCount >= needed || succeeded >= primaryCount;
 }

@@ -18,6 +18,7 @@ import type { RequestServices } from './request-services.ts';
 /**
  * Returns the reason to reject a request before anything is stored or sent, or `null` if it can
  * start.
+ * @param owners The replica nodes that count toward the quorum.
  * @param needed The number of nodes that must reply.
  * @param primariesNeeded How many of those must be replica nodes.
  */
@@ -65,7 +66,7 @@ export function isStalled(
       continue;
     }
     missing--;
-    if (slot < tally.primaryCount) primariesMissing--;
+    if (slot < tally.voterCount) primariesMissing--;
   }
   return missing > 0 || primariesMissing > 0;
 }

@@ -11,6 +11,7 @@ import type { FailureDetector } from '../replica/failure-detector.ts';
 import type { MemberProgress } from '../replica/member-progress.ts';
 import type { PageReader } from '../replica/page-reader.ts';
 import type { PartitionMetadata } from '../replica/partition-metadata.ts';
+import type { PeerZones } from '../replica/peer-zones.ts';
 import type { PendingWrites } from '../replica/pending-writes.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { RequestIds } from '../replica/request-ids.ts';
@@ -26,6 +27,7 @@ export interface CoordinatorOptions {
   readonly pages: PageReader;
   readonly readRepair: ReadRepair;
   readonly peers: FailureDetector;
+  readonly zones: PeerZones;
   readonly admission: Admission;
   readonly ids: RequestIds;
   readonly progress: MemberProgress;

@@ -57,6 +57,7 @@ import {
   markSent,
   quorumOutcome,
   ReplyState,
+  receivedCount,
   type Tally,
 } from './quorum.ts';
 import { awaitsOwner, isStalled, rejectionReason } from './request-policy.ts';
@@ -90,6 +91,8 @@ interface ScanRequest {
   /** True if a replica node uses a newer ring, which this node is about to receive. */
   awaitsRing: boolean;
   owners: readonly ActorAddress[];
+  /** The number of leading `owners` that count toward the quorum (see `quorum.ts`). */
+  voterCount: number;
   tally: Tally;
   /** The pages that the replica nodes have returned, in any order. */
   pages: OwnerPage[];
@@ -135,8 +138,10 @@ export class ScanCoordinator {
     }
     counters.scanCount++;
     const { wanted, replicationFactor, readQuorum: needed, timeoutMs } = message;
-    const owners = ring.readers(wanted.partition, replicationFactor);
-    const rejection = rejectionReason(context, this.shared, message, owners, needed, 0);
+    const local = ring.localReaders(wanted.partition, replicationFactor, message.zone);
+    const owners = local?.owners ?? ring.readers(wanted.partition, replicationFactor);
+    const voters = local?.voters ?? owners;
+    const rejection = rejectionReason(context, this.shared, message, voters, needed, 0);
     if (rejection !== null) {
       counters.refusedCount++;
       const load = ownLoad.report(context.nowMs);
@@ -159,7 +164,8 @@ export class ScanCoordinator {
       view: ring.current,
       awaitsRing: false,
       owners,
-      tally: createTally(owners.length, needed, 0),
+      voterCount: voters.length,
+      tally: createScanTally(owners.length, needed, voters.length),
       pages: [],
       behind: [],
       overloadedCount: 0,
@@ -338,8 +344,10 @@ export class ScanCoordinator {
     for (const scan of [...this.scans.values()]) {
       if (!scan.awaitsRing) continue;
       context.probe.sometimes('coordinator: a scan begins anew for another ring', true);
-      const { wanted, replicationFactor } = scan.message;
-      scan.owners = ring.readers(wanted.partition, replicationFactor);
+      const { wanted, replicationFactor, zone } = scan.message;
+      const local = ring.localReaders(wanted.partition, replicationFactor, zone);
+      scan.owners = local?.owners ?? ring.readers(wanted.partition, replicationFactor);
+      scan.voterCount = (local?.voters ?? scan.owners).length;
       scan.view = ring.current;
       scan.awaitsRing = false;
       this.restart(context, scan);
@@ -353,7 +361,7 @@ export class ScanCoordinator {
   private restart(context: Context, scan: ScanRequest): void {
     this.scans.delete(scan.id);
     scan.id = this.shared.ids.take();
-    scan.tally = createTally(scan.owners.length, scan.tally.needed, 0);
+    scan.tally = createScanTally(scan.owners.length, scan.tally.needed, scan.voterCount);
     scan.pages = [];
     scan.expected = null;
     scan.behind = [];
@@ -367,7 +375,7 @@ export class ScanCoordinator {
    */
   private queryNext(context: Context, scan: ScanRequest): boolean {
     const { load, delays, needsOtherThread } = this.shared;
-    const unqueried = unqueriedOwners(this.shared, scan.owners, scan.tally);
+    const unqueried = unqueriedOwners(this.shared, scan.owners, scan.tally, context.nowMs);
     const candidates = delays.withoutSlow(unqueried, context.nowMs);
     if (candidates.length === 0) return false;
     const node = load.choose(candidates, context.random, needsOtherThread);
@@ -377,9 +385,11 @@ export class ScanCoordinator {
   }
 
   private send(context: Context, scan: ScanRequest, node: ActorAddress): void {
-    const { load, peers, ring } = this.shared;
+    const { load, peers, ring, zones } = this.shared;
     const { id: requestId, wanted, epoch, passesDeleted, expected } = scan;
     const ringEpoch = ring.ring.epoch;
+    const roundTripMs = zones.roundTripTo(node);
+    if (roundTripMs > 0) scan.nextHedgeMs = context.nowMs + roundTripMs + scan.hedgeDelayMs;
     load.onSent(node);
     peers.onSent(node, context.nowMs);
     context.send(
@@ -447,7 +457,7 @@ export class ScanCoordinator {
         requestId: message.requestId,
         status,
         needed: message.readQuorum,
-        received: tally.succeeded,
+        received: receivedCount(tally),
         isWhole: isRead && isReliableQuorum(tally, scan.behind.length),
         page,
         pages: [],
@@ -456,4 +466,9 @@ export class ScanCoordinator {
       }),
     );
   }
+}
+
+/** A scan uses no fallback nodes, so all the replies that it needs must come from voters. */
+function createScanTally(ownerCount: number, needed: number, voterCount: number): Tally {
+  return createTally(ownerCount, needed, Math.min(needed, ownerCount), voterCount);
 }

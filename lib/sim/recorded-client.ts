@@ -66,6 +66,10 @@ export class RecordedClient {
     return this.client.ring;
   }
 
+  get zoneRoundTripMs(): number {
+    return this.client.zoneRoundTripMs;
+  }
+
   get outageCount(): number {
     return this.client.outageCount;
   }

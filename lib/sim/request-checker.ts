@@ -160,11 +160,11 @@ export class RequestChecker {
     partition: PartitionId,
     key: RecordKey,
     { value, context, lastWriterWins, expiresMs = NO_EXPIRY }: ClientWrite,
-    { replication: { n, w, strict } }: RequestSettings,
+    { replication: { n, w, strict, local = false } }: RequestSettings,
   ): TrackedWrite {
     const tracked = this.track(key, partition, n, lastWriterWins);
     tracked.w = Math.min(tracked.w, w);
-    tracked.isStrict &&= strict;
+    tracked.isStrict &&= strict || local;
     if (w < (this.world?.config.replication.w ?? 1))
       this.waive(key, "a write used a lower W than the cluster's");
     if (expiresMs !== NO_EXPIRY) this.waive(key, 'a value was written with a TTL');

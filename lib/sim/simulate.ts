@@ -405,6 +405,7 @@ function planOf<Result>(options: SimulateOptions<Result>, seed: number): Plan {
   const config = resolveConfig(
     {
       ...(nodes !== undefined && { nodes }),
+      zones: options.zones,
       ...(replication !== undefined && { replication }),
       ...(durability !== undefined && { durability }),
     },
@@ -413,6 +414,7 @@ function planOf<Result>(options: SimulateOptions<Result>, seed: number): Plan {
   return drawPlan(seed, {
     ...config.replication,
     nodes: config.nodes.length,
+    zones: options.zones ?? 0,
     durability: config.durability === 'full' ? 'full' : 'normal',
     isWithinModel: true,
     ...(syncMs !== undefined && { syncMs }),

@@ -73,11 +73,11 @@ export interface SimulatedClusterHooks {
 }
 
 /**
- * Options for {@link SimulatedCluster.open}: those of a real cluster except `dataDir` and
- * `zoneLatencyMs`, plus the settings of the simulation.
+ * Options for {@link SimulatedCluster.open}: those of a real cluster except `dataDir`,
+ * plus the settings of the simulation.
  */
 export interface SimulatedClusterOptions
-  extends Omit<ClusterOptions, 'dataDir' | 'zoneLatencyMs'>,
+  extends Omit<ClusterOptions, 'dataDir'>,
     Pick<WorldOptions, 'clients' | 'scheduler' | 'syncMs' | 'readsDirectly'>,
     SimulatedClusterHooks {
   /** The seed for all random choices. The same seed and calls give the same run. @default 1 */

@@ -38,11 +38,11 @@ export async function listen(
 
 /** Tells the user if the cluster's R and W differ from the majority quorums that the servers use. */
 export function remarkOnQuorums({ replication, nodes }: ClusterConfig, output: Output): void {
-  const { n, r, w } = replication;
+  const { n, r, w, local } = replication;
   const replicaCount = Math.min(n, nodes.length);
   const majority = Math.floor(replicaCount / 2) + 1;
-  if (r === majority && w === majority) return;
+  if (r === majority && w === majority && !local) return;
   output.remark(
-    `R=${r} and W=${w} do not apply to DynamoDB and Redis requests. Their writes and consistent reads always use a majority of the replicas (${majority} of ${replicaCount}).`,
+    `${local ? 'The local quorums ' : ''}R=${r} and W=${w} do not apply to DynamoDB and Redis requests. Their writes and consistent reads always use a majority of the replicas (${majority} of ${replicaCount}).`,
   );
 }

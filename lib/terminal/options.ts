@@ -65,7 +65,7 @@ export function addClusterOptionsWithoutData(
     )
     .option(
       '--replication <n,r,w>',
-      'replication factor N, read quorum R and write quorum W (default: 3,2,2)',
+      'replication factor N, read quorum R and write quorum W; append ",local" to count R and W in one zone (default: 3,2,2)',
       parseReplication,
     )
     .addOption(
@@ -154,8 +154,13 @@ export function clusterLine(
   ].join(', ');
 }
 
-export function replicationText({ n, r, w }: Pick<Replication, 'n' | 'r' | 'w'>): string {
-  return `N=${n} R=${r} W=${w}`;
+export function replicationText({
+  n,
+  r,
+  w,
+  local,
+}: Pick<Replication, 'n' | 'r' | 'w' | 'local'>): string {
+  return `N=${n} R=${r} W=${w}${local ? ' local' : ''}`;
 }
 
 /** Returns a parser for integers from `min` to `max`. */
@@ -182,15 +187,19 @@ export function splitList(text: string): readonly string[] {
 }
 
 /**
- * Parses N, R and W from a text such as `3,2,2`. The cluster checks that they are consistent when
- * it opens.
+ * Parses N, R and W from a text such as `3,2,2` or `6,2,2,local`. The cluster checks that they are
+ * consistent when it opens.
  */
 export function parseReplication(text: string): Replication {
-  const [n, r, w, ...rest] = text.split(',').map(integer(1, REPLICATION_FACTOR_MAX));
-  if (n === undefined || r === undefined || w === undefined || rest.length > 0) {
-    throw new InvalidArgumentError('Expected three numbers for N, R and W, such as 3,2,2.');
+  const local = text.endsWith(',local');
+  const parts = text.split(',').slice(0, local ? -1 : undefined);
+  const [n, r, w] = parts.slice(0, 3).map(integer(1, REPLICATION_FACTOR_MAX));
+  if (n === undefined || r === undefined || w === undefined || parts.length > 3) {
+    throw new InvalidArgumentError(
+      'Expected three numbers for N, R and W, such as 3,2,2 or 6,2,2,local.',
+    );
   }
-  return { n, r, w, pr: 0, pw: 0, strict: false };
+  return { n, r, w, pr: 0, pw: 0, strict: false, ...(local && { local }) };
 }
 
 /**

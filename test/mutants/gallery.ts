@@ -20,6 +20,7 @@ import { requestMutants } from './gallery/requests.ts';
 import { ringMutants } from './gallery/ring.ts';
 import { storeMutants } from './gallery/stores.ts';
 import { versionMutants } from './gallery/versions.ts';
+import { zoneMutants } from './gallery/zones.ts';
 import type { Mutant } from './mutant.ts';
 
 export const gallery: readonly Mutant[] = [
@@ -37,5 +38,6 @@ export const gallery: readonly Mutant[] = [
   ...locationMutants,
   ...directWriteMutants,
   ...diskMutants,
+  ...zoneMutants,
   ...jobMutants,
 ];

@@ -30,7 +30,8 @@ async function runAll(): Promise<{ found: Found | null; seedCount: number }> {
   const { drawPlan, runSeed } = await import('../../lib/simulator.ts');
   const { runSeedTwice } = await import('../../lib/sim/swarm/determinism.ts');
   for (const [index, { seed, plan, isTwice }] of runs.entries()) {
-    const { violation } = (isTwice ? runSeedTwice : runSeed)(drawPlan(seed, plan));
+    // A mutant runs with zones only if its plan asks for them.
+    const { violation } = (isTwice ? runSeedTwice : runSeed)(drawPlan(seed, { zones: 0, ...plan }));
     if (violation === null) continue;
     const { checker, message, step } = violation;
     return { found: { seed, checker, message, step }, seedCount: index + 1 };

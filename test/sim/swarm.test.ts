@@ -4,6 +4,7 @@
  */
 import test from 'ava';
 import { drawPlan } from '../../lib/sim/plan/draw-plan.ts';
+import { faultKinds } from '../../lib/sim/plan/plan.ts';
 import { runSeed } from '../../lib/sim/swarm/run-seed.ts';
 import { seed as sweepSeed } from '../helpers/runner/seed.ts';
 import { describeViolation } from '../helpers/runner/swarm.ts';
@@ -49,6 +50,17 @@ test('no promise is broken while whole disks fail: two disks, and three [slow]',
     t.true(seen.has(`disks: a whole disk is ${kind}`), kind);
   }
   t.true(seen.has('disks: one of two is gone for good'));
+});
+
+test('the invariants hold with zones, zone latency and local quorums [slow]', (t) => {
+  const size = { nodes: 6, zones: 2, n: 4, durationMs: 2_000, rounds: 1, operationsPerSecond: 100 };
+  for (const [seed, zoneLatencyMs] of [2, 40, 40, 250].entries()) {
+    const report = runSeed(
+      drawPlan(seed, { ...size, zoneLatencyMs, local: seed !== 1, faults: faultKinds }),
+    );
+    t.is(describeViolation(report), null);
+    t.is(report.sometimes['zones: a healthy cluster is checked'], 1);
+  }
 });
 
 test('no store believes that it has lost something while only links fail and nodes are slow [slow]', (t) => {

@@ -337,10 +337,14 @@ function optionsOf(
     partitions,
     nodes,
     // The stored replication factor applies, regardless of the current number of nodes.
-    replication: resolveReplication(replication, {
-      ...defaultReplication(nodes.length),
-      n: shape.replicationFactor,
-    }),
+    replication: resolveReplication(
+      replication,
+      {
+        ...defaultReplication(nodes.length),
+        n: shape.replicationFactor,
+      },
+      nodes,
+    ),
     // The thread count is capped, because nodes may have left since the application set the option.
     ...(threads !== undefined && { threads: Math.min(threads, nodes.length) }),
   };

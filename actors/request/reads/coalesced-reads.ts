@@ -73,6 +73,7 @@ function isEqual(a: ClientGet, b: ClientGet): boolean {
     a.readQuorum === b.readQuorum &&
     a.primaryQuorum === b.primaryQuorum &&
     a.isStrict === b.isStrict &&
+    a.zone === b.zone &&
     a.fanout === b.fanout &&
     a.timeoutMs === b.timeoutMs &&
     b.required.length === 0

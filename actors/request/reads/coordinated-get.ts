@@ -33,6 +33,8 @@ export interface CoordinatedGet extends Linked<CoordinatedGet> {
    */
   readonly queriesAll: boolean;
   owners: readonly ActorAddress[];
+  /** The number of leading `owners` that count toward the quorum (see `quorum.ts`). */
+  voterCount: number;
   /** The view of the ring from which the replica nodes were chosen. */
   view: MembershipView;
   /** True if a queried node uses a newer ring, which this node is about to receive. */
@@ -46,6 +48,8 @@ export interface CoordinatedGet extends Linked<CoordinatedGet> {
   readonly startedMs: number;
   /** When the read last sent a request to a node. */
   sentMs: number;
+  /** The round-trip time between zones once the read has queried another zone, and 0 until then. */
+  roundTripMs: number;
   /** The time without a reply after which the requests are resent. It doubles with each resend. */
   resendDelayMs: number;
   /**

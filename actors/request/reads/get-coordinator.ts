@@ -46,7 +46,7 @@ import { RequestList } from '../../../lib/core/runtime/request-list.ts';
 import { mayMissSoleReplicas } from '../excluded-disk-reads.ts';
 import { LatencyQuantile } from '../latency-quantile.ts';
 import { slotOf } from '../node-selection.ts';
-import { abandon, quorumOutcome, ReplyState } from '../quorum.ts';
+import { abandon, quorumOutcome, ReplyState, receivedCount } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';
 import { awaitsOwner, isStalled, rejectionReason, resendDelayMs } from '../request-policy.ts';
 import type { RequestServices } from '../request-services.ts';
@@ -120,8 +120,10 @@ export class GetCoordinator {
     counters.getCount++;
 
     // 1. Reject the read immediately if it cannot succeed.
-    const owners = ring.readers(partition, replicationFactor);
-    const rejection = rejectionReason(context, shared, message, owners, readQuorum, primaryQuorum);
+    const local = ring.localReaders(partition, replicationFactor, message.zone);
+    const owners = local?.owners ?? ring.readers(partition, replicationFactor);
+    const voters = local?.voters ?? owners;
+    const rejection = rejectionReason(context, shared, message, voters, readQuorum, primaryQuorum);
     if (rejection !== null) {
       counters.refusedCount++;
       const load = ownLoad.report(context.nowMs);
@@ -141,7 +143,7 @@ export class GetCoordinator {
     const isSampled = fanout !== 'copy' && context.random.chance(readRepairSample);
     const queriesAll =
       fanout === 'all' || isSampled || context.probe.buggify('coordinator: ask all');
-    const request = this.createRequest(context, client, message, owners, queriesAll);
+    const request = this.createRequest(context, client, message, owners, voters.length, queriesAll);
     this.targets.readLocally(context, request);
     if (queriesAll) this.targets.queryAll(context, request);
 
@@ -158,6 +160,7 @@ export class GetCoordinator {
     client: ActorAddress,
     message: ClientGet,
     owners: readonly ActorAddress[],
+    voterCount: number,
     queriesAll: boolean,
   ): CoordinatedGet {
     const { ring, ids, replica } = this.shared;
@@ -170,13 +173,15 @@ export class GetCoordinator {
       joined: null,
       queriesAll,
       owners,
+      voterCount,
       view: ring.current,
       awaitsRing: false,
       epoch: replica.epochOf(partition),
       fallbacks: NO_FALLBACKS,
-      core: createGetCore(owners.length, readQuorum, primaryQuorum),
+      core: createGetCore(owners.length, readQuorum, primaryQuorum, voterCount),
       startedMs: context.nowMs,
       sentMs: context.nowMs,
+      roundTripMs: 0,
       deadlineMs: context.nowMs + message.timeoutMs,
       state: 'unanswered',
       fastest: null,
@@ -226,7 +231,7 @@ export class GetCoordinator {
       request.hasLoss ||= answer.isBehind;
       if (!answer.isCorrupt) request.fastest ??= source;
     }
-    this.latency.add(context.nowMs - request.startedMs);
+    this.latency.add(context.nowMs - request.startedMs - this.shared.zones.roundTripTo(source));
     this.advance(context, request);
   }
 
@@ -287,8 +292,10 @@ export class GetCoordinator {
     for (const request of this.unanswered.all()) {
       if (!request.awaitsRing) continue;
       context.probe.sometimes('coordinator: a read begins anew for another ring', true);
-      const { partition, replicationFactor } = request.message;
-      request.owners = ring.readers(partition, replicationFactor);
+      const { partition, replicationFactor, zone } = request.message;
+      const local = ring.localReaders(partition, replicationFactor, zone);
+      request.owners = local?.owners ?? ring.readers(partition, replicationFactor);
+      request.voterCount = (local?.voters ?? request.owners).length;
       request.view = ring.current;
       request.awaitsRing = false;
       this.startOver(context, request);
@@ -296,13 +303,22 @@ export class GetCoordinator {
   }
 
   private startOver(context: Context, request: CoordinatedGet): void {
-    const { message, owners } = request;
-    const { readQuorum, primaryQuorum } = message;
+    const { message, owners, voterCount } = request;
+    const { readQuorum } = message;
+    // A new ring may have too few replica nodes. A strict read then fails for lack of R replies.
+    const primaryQuorum = Math.min(
+      message.primaryQuorum,
+      message.isStrict ? owners.length : readQuorum,
+    );
     request.epoch = this.shared.replica.epochOf(message.partition);
     request.firstRound = null;
     request.isSearching = false;
     request.isHedged = false;
-    this.restart(context, request, createGetCore(owners.length, readQuorum, primaryQuorum));
+    this.restart(
+      context,
+      request,
+      createGetCore(owners.length, readQuorum, primaryQuorum, voterCount),
+    );
     this.advance(context, request);
   }
 
@@ -417,7 +433,7 @@ export class GetCoordinator {
       requestId: message.requestId,
       status,
       needed: core.tally.needed,
-      received: core.tally.succeeded,
+      received: receivedCount(core.tally),
       fastest: request.fastest ?? context.self,
       isWhole: isReliable(core),
       isAgreed: isOnQuorum(core, record) && this.isOnTwoDisks(context, request, record),
@@ -474,7 +490,7 @@ export class GetCoordinator {
       context.probe.sometimes('coordinator: the oldest late read gives way', true);
       this.end(context, this.answered.first!);
     }
-    request.deadlineMs = context.nowMs + LATE_REPLY_MS;
+    request.deadlineMs = context.nowMs + LATE_REPLY_MS + this.shared.zones.roundTripMs;
     request.state = 'answered';
     this.answered.add(request);
   }
@@ -498,6 +514,7 @@ export class GetCoordinator {
       // The next link is saved first, because the read may finish and leave the list below.
       following = request.next;
       if (request.isSearching ? request.sentMs > beforeMs : request.isHedged) continue;
+      if (request.roundTripMs > 0 && request.sentMs + request.roundTripMs > beforeMs) continue;
       request.isHedged = true;
       const isQueried = this.targets.queryOneMore(context, request);
       context.probe.sometimes('coordinator: a read is hedged', isQueried);
@@ -538,7 +555,7 @@ export class GetCoordinator {
       if (quorumOutcome(request.core.tally) === 'met') this.advance(context, request);
       if (request.state !== 'unanswered') continue;
       if (context.nowMs < request.deadlineMs) {
-        if (context.nowMs - request.sentMs >= request.resendDelayMs) {
+        if (context.nowMs - request.sentMs >= request.resendDelayMs + request.roundTripMs) {
           request.resendDelayMs *= 2;
           this.targets.resend(context, request);
         }

@@ -50,9 +50,9 @@ export interface GetCore {
   readonly behind: number[];
 }
 
-export function createGetCore(n: number, r: number, pr: number): GetCore {
+export function createGetCore(n: number, r: number, pr: number, voterCount = n): GetCore {
   return {
-    tally: createTally(n, r, pr),
+    tally: createTally(n, r, pr, voterCount),
     records: createSlots<StoredRecord | undefined>(n, undefined),
     expected: null,
     epoch: Number.MAX_SAFE_INTEGER,
@@ -147,7 +147,7 @@ export function getStatus(core: GetCore): GetStatus | 'pending' {
     case 'short':
       // The read fails as `corrupt` only if too few intact replicas remain for a quorum. Otherwise,
       // it could succeed once the other replica nodes respond.
-      if (corruptCount > tally.primaryCount - tally.needed) return 'corrupt';
+      if (corruptCount > tally.voterCount - tally.needed) return 'corrupt';
       return overloadedCount > 0 && overloadedCount === tally.failed
         ? 'overloaded'
         : 'quorum-unmet';

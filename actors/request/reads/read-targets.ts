@@ -106,7 +106,8 @@ export class ReadTargets {
    * @returns `false` if there is none
    */
   queryOwner(context: Context, request: CoordinatedGet): boolean {
-    const unqueried = unqueriedOwners(this.shared, request.owners, request.core.tally);
+    const { owners, core, queriesAll } = request;
+    const unqueried = unqueriedOwners(this.shared, owners, core.tally, context.nowMs, queriesAll);
     const eligible = this.preferSecondDisk(request, unqueried);
     const candidates = this.shared.delays.withoutSlow(eligible, context.nowMs);
     if (candidates.length === 0) return false;
@@ -200,9 +201,10 @@ export class ReadTargets {
     slot: number,
     node: ActorAddress,
   ): void {
-    const { replica, ring } = this.shared;
+    const { replica, ring, zones } = this.shared;
     const { partition, key } = request.message;
     request.sentMs = context.nowMs;
+    request.roundTripMs ||= zones.roundTripTo(node);
     const digest = request.core.expected?.digest ?? null;
     const read = { partition, key, epoch: replica.epochOf(partition), digest };
     // The request carries the ring epoch, so that the node can report that it has a newer ring.

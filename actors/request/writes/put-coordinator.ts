@@ -27,6 +27,7 @@
  * 5. After its response, a write continues only briefly, and does not count against the limit for
  *    new requests.
  * 6. In a cluster on several disks, a write also waits for a second disk (see `second-disk.ts`).
+ * 7. A write with a local quorum goes to all replica nodes, but only those in its zone count.
  */
 import type { ActorAddress } from '../../../lib/core/base/address.ts';
 import { EMPTY_VECTOR } from '../../../lib/core/clock/version-vector.ts';
@@ -50,7 +51,7 @@ import { RequestList } from '../../../lib/core/runtime/request-list.ts';
 import type { CoordinateResult } from '../../replica/replica.ts';
 import { LatencyQuantile } from '../latency-quantile.ts';
 import { countUp, slotOf } from '../node-selection.ts';
-import { abandon, markSent } from '../quorum.ts';
+import { abandon, markSent, receivedCount } from '../quorum.ts';
 import { RequestBatches } from '../request-batches.ts';
 import { isStalled, rejectionReason, resendDelayMs } from '../request-policy.ts';
 import type { RequestServices } from '../request-services.ts';
@@ -137,13 +138,15 @@ export class PutCoordinator {
   onClientPut(context: Context, client: ActorAddress, message: ClientPut): void {
     const { ring, replica, ownLoad, counters } = this.shared;
     counters.putCount++;
-    const owners = ring.owners(message.partition, message.replicationFactor);
-    const quorum = putQuorum(message, owners.length);
+    const local = ring.localOwners(message.partition, message.replicationFactor, message.zone);
+    const owners = local?.owners ?? ring.owners(message.partition, message.replicationFactor);
+    const voters = local?.voters ?? owners;
+    const quorum = putQuorum(message, voters.length, local?.replicationFactor);
     const ownSlot = owners.indexOf(context.self);
     const isOwner = ownSlot >= 0;
 
     // 1. Reject a write that cannot succeed before anything is stored or sent.
-    const rejection = this.rejectionOf(context, message, owners, quorum, isOwner);
+    const rejection = this.rejectionOf(context, message, voters, quorum, isOwner);
     if (rejection !== null) {
       context.send(client, rejectionOfPut(message, rejection, ownLoad.report(context.nowMs)));
       return;
@@ -161,7 +164,7 @@ export class PutCoordinator {
       context.send(client, rejectionOfPut(message, own.status, ownLoad.report(context.nowMs)));
       return;
     }
-    const core = createPutCore(owners.length, quorum);
+    const core = createPutCore(owners.length, quorum, voters.length);
     const request = this.createRequest(context, client, message, owners, core, own);
     context.probe.sometimes('coordinator: a write begins at a fallback', !isOwner);
     // The local replica counts before its commit, because the outbox holds the response until the
@@ -240,7 +243,8 @@ export class PutCoordinator {
     this.lastMs = context.nowMs;
     if (gapMs >= IDLE_GAP_MS || !this.shared.isDurable) return false;
     let nearCount = 1;
-    for (const node of owners) {
+    for (let slot = 0; slot < core.tally.voterCount; slot++) {
+      const node = owners[slot]!;
       if (node !== context.self && this.isPrompt(context, node, owners)) nearCount++;
     }
     const mayDefer = nearCount >= core.quorum.needed;
@@ -248,15 +252,16 @@ export class PutCoordinator {
     return mayDefer;
   }
 
-  /** True if the node runs on this thread and is healthy, so it should reply soon. */
+  /** True if the node is healthy, runs on this thread and has no zone latency. */
   private isPrompt(
     { nowMs }: Context,
     node: ActorAddress,
     owners: readonly ActorAddress[],
   ): boolean {
-    const { needsOtherThread, peers, delays } = this.shared;
+    const { needsOtherThread, peers, delays, zones } = this.shared;
     return (
       !needsOtherThread(node) &&
+      zones.roundTripTo(node) === 0 &&
       peers.healthOf(node) === 'up' &&
       !delays.isSlow(node, owners, nowMs)
     );
@@ -299,7 +304,8 @@ export class PutCoordinator {
       reply.answer === 'early',
     );
     if (message === null) return;
-    if (!isLate) this.latency.add(context.nowMs - message.sentMs);
+    const roundTripMs = this.shared.zones.roundTripTo(source);
+    if (!isLate) this.latency.add(context.nowMs - message.sentMs - roundTripMs);
     const { waiters } = message;
     const { disks } = this.shared.ring;
     for (let index = 0; index < waiters.length; index++) {
@@ -379,7 +385,7 @@ export class PutCoordinator {
   private respond(context: Context, request: CoordinatedPut, status: PutStatus): void {
     const { ownLoad, admission, peers } = this.shared;
     const { client, clientRequestId: requestId, owners, core, after, dot } = request;
-    const { needed, succeeded } = core.tally;
+    const { needed } = core.tally;
     this.unanswered.remove(request);
     this.answered.add(request);
     request.state = 'answered';
@@ -396,7 +402,7 @@ export class PutCoordinator {
         requestId,
         status,
         needed,
-        received: succeeded,
+        received: receivedCount(core.tally),
         context: isStored ? after : EMPTY_VECTOR,
         dot: isStored && after.length === 0 ? dot : null,
         load: ownLoad.report(context.nowMs),
@@ -461,7 +467,10 @@ export class PutCoordinator {
     const { ring, ids, progress } = this.shared;
     const { nowMs } = context;
     const resendMs = resendDelayMs(message);
-    const silenceMs = Math.max(HANDOFF_MS_MIN, this.latency.value * HANDOFF_FACTOR);
+    // The wait for a late reply starts after the round trip to another zone. Its minimum grows with
+    // that round trip, because a hint in this zone would otherwise beat a reply with a little jitter.
+    const { roundTripMs } = this.shared.zones;
+    const silenceMs = Math.max(HANDOFF_MS_MIN, roundTripMs, this.latency.value * HANDOFF_FACTOR);
     const handOffMs = Math.min(HANDOFF_MS_MAX, silenceMs, resendMs);
     return {
       id: ids.take(),
@@ -482,11 +491,11 @@ export class PutCoordinator {
       deadlineMs: nowMs + message.timeoutMs,
       state: 'unanswered',
       responseCommit: 0,
-      handOffMs: nowMs + handOffMs,
+      handOffMs: nowMs + roundTripMs + handOffMs,
       handOffDelayMs: handOffMs,
       hasUnresponsive: false,
       isStalled: false,
-      resendMs: nowMs + resendMs,
+      resendMs: nowMs + (message.zone === null ? roundTripMs : 0) + resendMs,
       resendDelayMs: resendMs,
       resent: NOT_RESENT,
       previous: null,
@@ -570,7 +579,8 @@ export class PutCoordinator {
    * would only add to that node's writes, and would disable direct reads until its handoff.
    */
   private expectsLateReply({ nowMs }: Context, request: CoordinatedPut, owner: number): boolean {
-    if (request.state !== 'answered' || nowMs - request.startedMs >= HANDOFF_MS_MAX) return false;
+    const waitMsMax = HANDOFF_MS_MAX + this.shared.zones.roundTripMs;
+    if (request.state !== 'answered' || nowMs - request.startedMs >= waitMsMax) return false;
     return this.shared.delays.of(request.owners[owner]!, nowMs) > 0;
   }
 

@@ -51,12 +51,15 @@ export interface PutCore {
  * Computes the quorums of a write. During a ring change, a key has the replica nodes of both rings,
  * so there are more than N. The write waits for all but N - W of them, which guarantees W in each
  * ring. If some are unresponsive, W acknowledgments are enough unless the write is strict.
+ *
+ * For a local quorum, `ownerCount` and `replicationFactor` are those of the zone.
  */
 export function putQuorum(
   requested: Pick<ClientPut, 'replicationFactor' | 'writeQuorum' | 'primaryQuorum' | 'isStrict'>,
   ownerCount: number,
+  replicationFactor = requested.replicationFactor,
 ): PutQuorum {
-  const { replicationFactor, writeQuorum, primaryQuorum, isStrict } = requested;
+  const { writeQuorum, primaryQuorum, isStrict } = requested;
   const extraCount = Math.max(0, ownerCount - replicationFactor);
   const needed = writeQuorum + extraCount;
   const primariesNeeded = primaryQuorum === 0 ? 0 : primaryQuorum + extraCount;
@@ -68,8 +71,12 @@ export function putQuorum(
   };
 }
 
-export function createPutCore(ownerCount: number, quorum: PutQuorum): PutCore {
-  const tally = createTally(ownerCount, quorum.needed, quorum.primariesNeeded);
+export function createPutCore(
+  ownerCount: number,
+  quorum: PutQuorum,
+  voterCount = ownerCount,
+): PutCore {
+  const tally = createTally(ownerCount, quorum.needed, quorum.primariesNeeded, voterCount);
   return { quorum, tally, ownerSlots: [], safeMask: 0 };
 }
 

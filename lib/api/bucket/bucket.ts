@@ -174,7 +174,11 @@ export class Bucket<T> {
     this.requests = new BucketRequests(environment, lastWriterWins);
     this.ttlMs = checkTtl(ttlMs);
     this.settings = Object.freeze({
-      replication: resolveReplication(replication, environment.replication),
+      replication: resolveReplication(
+        replication,
+        environment.replication,
+        environment.client.ring.members,
+      ),
       timeoutMs: environment.requestTimeoutMs,
       countsWaiting: false,
       signal: null,
@@ -546,13 +550,13 @@ export class Bucket<T> {
 
   /** Returns the summary that `console.log()` prints for the bucket. */
   [inspect](): string {
-    const { n, r, w } = this.settings.replication;
-    return `Bucket(${this.name}, codec ${this.codec.name}, N=${n} R=${r} W=${w})`;
+    const { n, r, w, local } = this.settings.replication;
+    return `Bucket(${this.name}, codec ${this.codec.name}, N=${n} R=${r} W=${w}${local ? ' local' : ''})`;
   }
 
   private settingsOf(given: RequestOptions): Settings {
     if (given === noOptions) return this.settings;
-    return requestSettings(given, this.settings, this.environment.ring);
+    return requestSettings(given, this.settings, this.environment.client.ring);
   }
 
   /**

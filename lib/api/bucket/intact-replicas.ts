@@ -45,7 +45,7 @@ export async function readIntactReplicas(
   const fewer = Array.from({ length: replication.r - 1 }, (_, index) => replication.r - 1 - index);
   const quorums = [
     ...fewer.map((r) => ({ r, pr: Math.min(r, replication.pr) })),
-    { r: ownerCount, pr: ownerCount, strict: true },
+    { r: ownerCount, pr: ownerCount, strict: true, local: false },
   ];
   for (const quorum of quorums) {
     const timeoutMs = Math.max(1, endMs - time.nowMs);

@@ -113,6 +113,13 @@ export interface RequestOptions {
    */
   readonly strict?: boolean | undefined;
   /**
+   * Whether `r` and `w` count only the replica nodes in one zone. If this differs from the bucket's
+   * setting, they default to a majority of the nodes that count. See {@link Replication.local}.
+   *
+   * @default the bucket's `replication.local`
+   */
+  readonly local?: boolean | undefined;
+  /**
    * The request's timeout in milliseconds, counted from the call. A method that reads and then
    * writes gets this much time for each step.
    *
@@ -247,11 +254,13 @@ export interface Settings extends RequestSettings {
  */
 export function requestSettings(given: RequestOptions, defaults: Settings, ring: Ring): Settings {
   const { r, w, pr, pw, dw, strict, timeoutMs, signal, session, coordinator } = given;
-  const quorum = { r, w, pr, pw, dw, strict };
+  const quorum = { r, w, pr, pw, dw, strict, local: given.local };
   const isUsual = Object.values(quorum).every((value) => value === undefined);
   if (session !== undefined) checkSession(session, ring);
   return {
-    replication: isUsual ? defaults.replication : resolveReplication(quorum, defaults.replication),
+    replication: isUsual
+      ? defaults.replication
+      : resolveReplication(quorum, defaults.replication, ring.members),
     timeoutMs: timeoutMs === undefined ? defaults.timeoutMs : checkTimeout('timeoutMs', timeoutMs),
     countsWaiting: timeoutMs !== undefined,
     signal: checkSignal(signal),
@@ -300,6 +309,7 @@ export const requestOptionNames = {
   pw: true,
   dw: true,
   strict: true,
+  local: true,
   timeoutMs: true,
   signal: true,
   session: true,

@@ -71,6 +71,12 @@ export interface ScanOptions {
    */
   readonly r?: number | undefined;
   /**
+   * Whether `r` counts only the replica nodes in one zone. See {@link Replication.local}.
+   *
+   * @default the bucket's `replication.local`
+   */
+  readonly local?: boolean | undefined;
+  /**
    * The timeout in milliseconds for each page of keys.
    *
    * @default the cluster's `requestTimeoutMs`
@@ -152,6 +158,7 @@ export const scanOptionNames: Record<keyof ScanOptions, true> = {
   limit: true,
   reverse: true,
   r: true,
+  local: true,
   timeoutMs: true,
   signal: true,
 };
@@ -226,7 +233,7 @@ export function readAllBucketsSettings(
 ): RequestSettings {
   const { r = Math.min(replication.n, memberCount), timeoutMs = requestTimeoutMs, signal } = given;
   return {
-    replication: resolveReplication({ r, pr: 0, strict: true }, replication),
+    replication: resolveReplication({ r, pr: 0, strict: true, local: false }, replication),
     timeoutMs: checkTimeout('timeoutMs', timeoutMs),
     signal: checkSignal(signal),
     required: EMPTY_VECTOR,

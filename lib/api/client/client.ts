@@ -273,6 +273,7 @@ export class Client {
 
   /** Returns the cache reader, or `null` if a read with these settings must go to a node. */
   private directFor({
+    replication,
     required,
     signal,
     coordinatorId,
@@ -280,7 +281,7 @@ export class Client {
   }: RequestSettings): DirectReads | null {
     if (this.nodes.downCount > 0 || this.isClosed) return null;
     if (required.length > 0 || signal?.aborted === true || coordinatorId !== undefined) return null;
-    return location === undefined ? this.direct : null;
+    return location === undefined && replication.local !== true ? this.direct : null;
   }
 
   /** Reads from the shared-memory cache. Returns `null` if the read must go to a coordinator. */
@@ -503,9 +504,15 @@ export class Client {
     this.nodes.updateRing(ring);
   }
 
-  /** Sets the one-way latency between zones, which forwarded writes pay. */
+  /** Sets the one-way latency between zones, which forwarded writes pay and timeouts allow for. */
   setZoneLatency(latencyMs: number): void {
     this.nodes.locations.zoneLatencyMs = latencyMs;
+    this.nodes.health.zoneRoundTripMs = 2 * latencyMs;
+  }
+
+  /** The time that a healthy coordinator needs to consult another zone. */
+  get zoneRoundTripMs(): number {
+    return this.nodes.health.zoneRoundTripMs;
   }
 
   /** Records changes to the links between nodes, which determine what each location reaches. */

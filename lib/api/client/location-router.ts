@@ -81,8 +81,8 @@ export class LocationRouter {
   /** Returns the possible coordinators in groups, from the best to the worst. */
   private tiersOf(route: LocatedRoute): readonly Nodes[] {
     const { nodes, links } = this;
-    const { location, operation, partition, replication, mayRelocate } = route;
-    const all = nodes.lists.of(partition, replication.n);
+    const { location, operation, replication, mayRelocate } = route;
+    const all = this.votersOf(route);
     const owners = nodes.upOf(all).filter((node) => this.hasQuorum(node, route));
     const here = this.addressesAt(location);
     const entries = nodes.upOf(here).filter((node) => this.hasQuorum(node, route));
@@ -96,23 +96,36 @@ export class LocationRouter {
       (node) => !here.includes(node) && links.reachedFrom(node, others).length > 0,
     );
     const near = remote.filter((node) => this.rackOf(node) === this.rackOf(entries[0]!));
-    if (replication.strict) return [replicas, near, remote];
+    if (replication.strict || replication.local === true) return [replicas, near, remote];
     // A fallback node stands in for a replica node at the location. If the location has no replica
     // node, that would store hints in a healthy cluster.
     const hasReplica = all.some((node) => here.includes(node));
     return hasReplica ? [replicas, others] : [near, remote, others];
   }
 
+  /** Returns the replica nodes that count toward a request's quorum. */
+  private votersOf({ location, partition, replication: { n, local } }: LocatedRoute): Nodes {
+    const { lists } = this.nodes;
+    return local === true
+      ? lists.inRack(partition, n, this.zoneOf(location))
+      : lists.of(partition, n);
+  }
+
+  /** Returns the zone that a location is in, or `null` if there is none. */
+  zoneOf(location: string): string | null {
+    return nodesAt(location, this.nodes.lists.ring.members)[0]?.rack ?? null;
+  }
+
   /** Returns true if a node reaches enough live nodes to coordinate a request. */
   private hasQuorum(node: ActorAddress, route: LocatedRoute): boolean {
     const { nodes, links } = this;
-    const { n, r, w, pr, pw, strict } = route.replication;
+    const { r, w, pr, pw, strict, local } = route.replication;
     const isRead = route.operation === 'get';
     const needed = isRead ? r : w;
-    const all = nodes.lists.of(route.partition, n);
+    const all = this.votersOf(route);
     const ownerCount = links.reachedFrom(node, nodes.upOf(all)).length;
     if (ownerCount >= needed) return true;
-    if (strict || ownerCount < (isRead ? pr : pw)) return false;
+    if (strict || local === true || ownerCount < (isRead ? pr : pw)) return false;
     // As without a location, a read waits for a restarting replica node instead of using a fallback.
     if (isRead && this.liveOf(all).length > nodes.upOf(all).length) return false;
     return links.reachedFrom(node, nodes.membersUp).length >= needed;
@@ -181,6 +194,6 @@ export class LocationRouter {
   }
 
   private rackOf(node: ActorAddress): string | null {
-    return this.nodes.lists.ring.members.find(({ address }) => address === node)?.rack ?? null;
+    return this.nodes.lists.rackOf(node);
   }
 }

@@ -147,7 +147,7 @@ export class NodeSelector {
   coordinator(
     operation: 'get' | 'put',
     partition: PartitionId,
-    { n, r, w, pr, pw, strict }: Replication,
+    { n, r, w, pr, pw, strict, local }: Replication,
     preferred: ActorAddress | 'first' | null,
     avoided: readonly ActorAddress[],
     nowMs: number,
@@ -156,11 +156,12 @@ export class NodeSelector {
     const needed = operation === 'get' ? r : w;
     const primariesNeeded = operation === 'get' ? pr : pw;
     const all = lists.of(partition, n);
-    const owners = this.downCount === 0 ? all : this.upOf(all);
+    const up = this.upOf(all);
+    const owners = local === true ? this.localVotersOf(operation, up, needed, avoided, nowMs) : up;
     if (owners.length < primariesNeeded) return null;
     if (owners.length < needed) {
       if (operation === 'get' && all.some((owner) => this.returning.has(owner))) return null;
-      const fallbacks = strict ? [] : this.upOf(lists.fallbacks(partition, n));
+      const fallbacks = strict || local === true ? [] : this.upOf(lists.fallbacks(partition, n));
       if (owners.length + fallbacks.length < needed) return null;
       if (owners.length === 0) {
         const isFallback = preferred !== 'first' && fallbacks.includes(preferred!);
@@ -194,6 +195,30 @@ export class NodeSelector {
 
   isUpOrReturning(node: ActorAddress): boolean {
     return this.isDown[node] === 0 || this.returning.has(node);
+  }
+
+  /**
+   * Chooses the zone of a local quorum for a client without a location, and returns its nodes among
+   * `owners`. The first healthy zone with a quorum wins, so a key's reads and writes normally meet.
+   */
+  private localVotersOf(
+    operation: 'get' | 'put',
+    owners: readonly ActorAddress[],
+    needed: number,
+    avoided: readonly ActorAddress[],
+    nowMs: number,
+  ): readonly ActorAddress[] {
+    const byZone = Map.groupBy(owners, (node) => this.lists.rackOf(node));
+    byZone.delete(null);
+    const zones = [...byZone.values()].filter(({ length }) => length >= needed);
+    const healthy = this.healthiestOf(operation, zones.flat(), avoided, nowMs);
+    const countHealthy = (voters: readonly ActorAddress[]) =>
+      voters.filter((node) => healthy.includes(node)).length;
+    return (
+      zones.find((voters) => countHealthy(voters) >= needed) ??
+      zones.find((voters) => countHealthy(voters) > 0) ??
+      []
+    );
   }
 
   /** True while the host is restarting a node, so a request without a quorum may wait for it. */
@@ -296,14 +321,16 @@ const NOT_SET = Number.POSITIVE_INFINITY;
 
 /** Tracks which nodes are unresponsive, and which are isolated from their peers. */
 export class NodeHealth {
-  /** For each node, the send time of the first request since the node's last message. */
+  /** The time that a healthy coordinator needs to consult another zone. It does not count as silence. */
+  zoneRoundTripMs = 0;
+  /** For each node, the send time of the first request since its last message, plus that round trip. */
   private readonly sinceMs = new Float64Array(NODE_COUNT_MAX).fill(NOT_SET);
   /** For each node, the time until which it is considered isolated. */
   private readonly isolatedUntilMs = new Float64Array(NODE_COUNT_MAX);
 
   onSent(node: ActorAddress, nowMs: number): void {
     const sinceMs = this.sinceMs[node]!;
-    if (sinceMs === NOT_SET) this.sinceMs[node] = nowMs;
+    if (sinceMs === NOT_SET) this.sinceMs[node] = nowMs + this.zoneRoundTripMs;
     // This request probes an unresponsive node. The node must stay marked as unresponsive, or all
     // other requests would go to it too.
     else if (nowMs - sinceMs >= READ_RETRY_MS) this.sinceMs[node] = nowMs - UNRESPONSIVE_MS;
@@ -314,7 +341,7 @@ export class NodeHealth {
    * since it was sent. Returns the node's {@link silenceMs}.
    */
   onAwaited(node: ActorAddress, nowMs: number): number {
-    if (this.sinceMs[node] === NOT_SET) this.sinceMs[node] = nowMs;
+    if (this.sinceMs[node] === NOT_SET) this.sinceMs[node] = nowMs + this.zoneRoundTripMs;
     return this.silenceMs(node, nowMs);
   }
 

@@ -95,6 +95,9 @@ export function needOf({ operation, subject, settings: { replication } }: Failed
   if (replication === undefined) return 'a replica node of the partition';
   const { n, r, w, pr, pw, strict } = replication;
   const [count, primaryCount] = operation === 'put' ? [w, pw] : [r, pr];
+  if (replication.local === true) {
+    return `${count} of ${operation === 'scan' ? "each partition's" : "the key's"} replica nodes in the local zone`;
+  }
   if (strict) {
     const ofKey = subject !== null && isBucketKey(subject) ? "the key's" : "the item's";
     return `${count} of ${operation === 'scan' ? "each partition's" : ofKey} ${n} replica nodes`;

@@ -76,6 +76,8 @@ export abstract class Request implements Linked<Request> {
   /** The part of the remaining timeout that the coordinator may use. */
   timeoutMs = 0;
   ringEpoch = 0;
+  /** The zone whose replica nodes count toward a local quorum, or `null` for any other quorum. */
+  zone: string | null = null;
 
   /** The node that the request was last sent to. After a response, it is the node that sent it. */
   coordinator = 0 as ActorAddress;
@@ -168,6 +170,15 @@ export abstract class Request implements Linked<Request> {
   /** Returns what determines the request's coordinators, or `null` if it has no location. */
   locatedRoute(_: NodeSelector): LocatedRoute | null {
     return null;
+  }
+
+  /** Sets the zone of a local quorum: that of the client's location, or else the coordinator's. */
+  fitZone({ lists, locations }: NodeSelector, coordinator: ActorAddress): void {
+    const { replication, location } = this.settings;
+    if (replication?.local !== true) return;
+    const zone = location === undefined ? lists.rackOf(coordinator) : locations.zoneOf(location);
+    // If a ring change has removed the zone, the empty name matches no node, so the request fails.
+    this.zone = zone ?? '';
   }
 
   /**
@@ -293,7 +304,7 @@ abstract class ReadRequest extends Request {
     const { replication, reader = null } = settings;
     this.replicationFactor = replication.n;
     this.readQuorum = replication.r;
-    this.primaryQuorum = replication.pr;
+    this.primaryQuorum = replication.local === true ? replication.r : replication.pr;
     this.countsExcused = settings.countsExcused === true;
     this.routingPartition = partition;
     this.replication = replication;
@@ -328,9 +339,9 @@ abstract class ReadRequest extends Request {
   }
 
   override fitQuorums(nodes: NodeSelector): void {
-    const { r, pr } = this.quorumsBy(nodes);
+    const { r, pr, local } = this.quorumsBy(nodes);
     this.readQuorum = r;
-    this.primaryQuorum = pr;
+    this.primaryQuorum = local === true ? r : pr;
     this.isLowered ||= r < this.replication.r;
   }
 
@@ -367,7 +378,7 @@ export class GetRequest extends ReadRequest implements ClientGet {
     this.partition = partition;
     this.key = key;
     this.fanout = settings.reader === undefined ? fanout : 'copy';
-    this.isStrict = replication.strict;
+    this.isStrict = replication.strict || replication.local === true;
     this.required = settings.required;
     this.onDone = onDone;
   }
@@ -534,9 +545,9 @@ export class PutRequest extends Request implements ClientPut {
     this.context = write.context;
     this.replicationFactor = replication.n;
     this.writeQuorum = replication.w;
-    this.primaryQuorum = replication.pw;
+    this.primaryQuorum = replication.local === true ? replication.w : replication.pw;
     this.durableQuorum = replication.dw ?? replication.w;
-    this.isStrict = replication.strict;
+    this.isStrict = replication.strict || replication.local === true;
     this.lastWriterWins = write.lastWriterWins;
     this.isReplacing = isReplacing;
     this.isImport = isImport;
@@ -572,9 +583,9 @@ export class PutRequest extends Request implements ClientPut {
   }
 
   override fitQuorums(nodes: NodeSelector): void {
-    const { w, pw, dw = w } = nodes.quorumsOf(this.partition, this.replication);
+    const { w, pw, dw = w, local } = nodes.quorumsOf(this.partition, this.replication);
     this.writeQuorum = w;
-    this.primaryQuorum = pw;
+    this.primaryQuorum = local === true ? w : pw;
     this.durableQuorum = dw;
     this.isLowered ||= w < this.replication.w;
   }

@@ -346,6 +346,7 @@ export class ClientRequests {
     request.timeoutMs = Math.max(leftMs * COORDINATOR_SHARE, leftMs - REPLY_MS_MAX);
     request.ringEpoch = nodes.lists.ring.epoch;
     if (nodes.downCount > 0 || request.isLowered) request.fitQuorums(nodes);
+    request.fitZone(nodes, coordinator);
     const message = this.tracer === null ? request : this.tracer.onSend(coordinator, request);
     const isNamed = request.settings.coordinatorId !== undefined;
     const sent = isNamed ? routedTo(address, message) : message;
@@ -467,7 +468,8 @@ export class ClientRequests {
     }
     if (request.coordinator === source && request.isThrottled) {
       const latencyMs = nowMs - request.lastSentMs;
-      this.window.onResponse(request.bytes, latencyMs, request.settings.timeoutMs);
+      const queuedMs = latencyMs - (request.zone === null ? nodes.health.zoneRoundTripMs : 0);
+      this.window.onResponse(request.bytes, queuedMs, request.settings.timeoutMs);
       if (request.operation === 'get') nodes.load.onLatency(source, latencyMs);
     }
 

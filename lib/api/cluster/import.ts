@@ -322,7 +322,7 @@ function checkRecord(record: LineRecord, taker: LineLimits): Omit<ImportedWrite,
   if (kind === 'map') return { ...written, replication: whole };
   if (n === null) return { ...written, replication };
   const { r, w } = whole;
-  return { ...written, replication: resolveReplication({ n, r, w }, replication) };
+  return { ...written, replication: resolveReplication({ n, r, w, local: false }, replication) };
 }
 
 function locationOf({ kind, name, key }: LineRecord, taker: LineLimits): ItemLocation {

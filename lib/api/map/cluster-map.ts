@@ -85,6 +85,7 @@ import {
   type WatchOptions,
   watchOptionNames,
 } from './options.ts';
+import { rejectQuorums } from './quorum.ts';
 import type { StoredChange } from './watch/change-feed.ts';
 import type { ItemRange } from './watch/change-source.ts';
 import { type ItemChange, type ItemChanges, readChanges } from './watch/changes.ts';
@@ -150,6 +151,7 @@ export class ClusterMap<T> {
 
   /** For internal use. Applications open a map with `cluster.map(name, options)`. */
   constructor(name: string, options: MapOptions<T>, environment: StoreEnvironment) {
+    rejectQuorums(options);
     const given = readOptions('map option', options, mapOptionNames);
     const { codec = json<T>(), ttlMs = Number.POSITIVE_INFINITY, indexes = noOptions } = given;
     this.name = name;

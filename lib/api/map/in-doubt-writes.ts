@@ -35,7 +35,7 @@ import type { ItemLocation, ItemRequests, TimedSettings } from './item-requests.
 import { run, runInBackground, type Steps, sleep, wait } from './steps.ts';
 
 interface InDoubtWritesOptions {
-  readonly client: Pick<Client, 'startRepair'>;
+  readonly client: Pick<Client, 'startRepair'> & Partial<Pick<Client, 'zoneRoundTripMs'>>;
   readonly requests: ItemRequests;
   readonly time: StepTime;
   readonly ring: Ring;
@@ -101,7 +101,8 @@ export class InDoubtWrites {
     const { requests, time } = this.options;
     const { nowMs } = time;
     if (nowMs < this.unresponsiveUntilMs) return null;
-    const endMs = Math.min(nowMs + REPLICA_TIMEOUT_MS, (nowMs + settings.endMs) / 2);
+    const timeoutMs = REPLICA_TIMEOUT_MS + (this.options.client.zoneRoundTripMs ?? 0);
+    const endMs = Math.min(nowMs + timeoutMs, (nowMs + settings.endMs) / 2);
     try {
       // The read includes nodes that are excluded from quorums after a disk failure. Such a node
       // has no acknowledged write that the others lack, but it may have an in-doubt write.

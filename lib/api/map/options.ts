@@ -140,7 +140,7 @@ export interface EntryTransactionOptions extends ItemOptions {
  */
 export interface ListOptions
   extends Omit<ReadOptions, 'coordinator'>,
-    Omit<ScanOptions, 'r' | 'timeoutMs' | 'signal'> {
+    Omit<ScanOptions, 'r' | 'local' | 'timeoutMs' | 'signal'> {
   /**
    * Includes only the items in this group. `prefix` and the range bounds then apply to the keys
    * within the group.

@@ -79,7 +79,9 @@ export interface SequencerEnvironment {
     Client,
     'startGet' | 'startPut' | 'startScan' | 'startRepair' | 'ring' | 'outageCount' | 'minorityError'
   > &
-    Partial<Pick<Client, 'recall' | 'mayRecall' | 'drainWrites' | 'collectedExpiryMs'>>;
+    Partial<
+      Pick<Client, 'recall' | 'mayRecall' | 'drainWrites' | 'collectedExpiryMs' | 'zoneRoundTripMs'>
+    >;
   readonly time: StepTime;
   readonly ring: Ring;
   readonly replication: Replication;
@@ -589,7 +591,7 @@ export class Sequencer {
   /** Records a clean shutdown, and lets the replicas that no write waited for catch up. */
   *recordCleanShutdown(): Steps<void> {
     const { client, time } = this.environment;
-    const settings = this.backgroundSettings(CLOSE_TIMEOUT_MS);
+    const settings = this.backgroundSettings(CLOSE_TIMEOUT_MS + 2 * (client.zoneRoundTripMs ?? 0));
     yield* this.sequenceNumbers.close(settings);
     if (client.drainWrites === undefined) return;
     const drained = new Promise<void>((resolve) => client.drainWrites!(resolve));

@@ -32,7 +32,7 @@ export class SingleReplicaReads {
   constructor(client: SingleReplicaReads['client'], replication: Replication, random: Prng) {
     this.client = client;
     this.random = random;
-    this.replication = resolveReplication({ r: 1, pr: 0, strict: true }, replication);
+    this.replication = resolveReplication({ r: 1, pr: 0, strict: true, local: false }, replication);
     this.lists = new PreferenceLists(client.ring);
   }
 

@@ -60,8 +60,10 @@ export function parseComparison(
 
 function parseSetting(word: string): ComparedSetting {
   const setting: Record<string, unknown> = {};
-  // A comma separates the parts of a setting, except between the numbers of N, R and W.
-  for (const part of word.split(/,(?=[a-z])|(?<=(?:nodes|threads|durability)=[^,]*),/i)) {
+  // A comma separates the parts of a setting, except within `N,R,W` and `N,R,W,local`.
+  for (const part of word.split(
+    /,(?!local\b)(?=[a-z])|(?<=(?:nodes|threads|durability)=[^,]*),/i,
+  )) {
     const [, name = 'replication', value = ''] = /^(?:([^=]*)=)?(.*)$/.exec(part)!;
     const parse = parsers.get(name);
     if (parse === undefined || (!part.includes('=') && !/^\d/.test(part))) {
@@ -106,5 +108,7 @@ export function clusterPartsOf({ nodes, threads, durability }: ComparedSetting):
 export function settingText(setting: ComparedSetting): string {
   const { replication } = setting;
   const quorums = replication === undefined ? [] : [replication.n, replication.r, replication.w];
-  return [...quorums, ...clusterPartsOf(setting)].join(',');
+  return [...quorums, ...(replication?.local ? ['local'] : []), ...clusterPartsOf(setting)].join(
+    ',',
+  );
 }

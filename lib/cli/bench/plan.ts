@@ -236,7 +236,8 @@ export function describeClients({ clients, targetPerSecond }: BenchPlan): string
 export function quorumsOf({ api }: Pick<BenchPlan, 'api'>, replication: Replication): Replication {
   if (api === 'bucket') return replication;
   const majority = Math.floor(replication.n / 2) + 1;
-  return { ...replication, r: majority, w: majority };
+  const { local: _, ...clusterWide } = replication;
+  return { ...clusterWide, r: majority, w: majority };
 }
 
 /** Returns the benchmark settings that `--json` prints. */

@@ -237,6 +237,7 @@ class MeasuredCluster {
       readQuorum: r,
       primaryQuorum: pr,
       isStrict: strict,
+      zone: null,
       fanout: 'quorum',
       timeoutMs: settings.timeoutMs,
       required: [],

@@ -183,7 +183,8 @@ export interface ClusterOptions {
   readonly readRepairSample?: number | undefined;
   /**
    * The delay in milliseconds after which a slow read is also sent to another replica (a hedged
-   * request), from 0.1 to one hour. `'auto'` uses the recent p95 response time.
+   * request), from 0.1 to one hour. `'auto'` uses the recent p95 response time. A read that waits for
+   * another zone also gets the round trip to that zone.
    *
    * @default 'auto'
    */

@@ -4,7 +4,9 @@
 
 import { checkBoolean, checkInteger, readOptions } from '../base/check.ts';
 import { RingletError } from '../errors.ts';
+import { checkLocalQuorum, localMajority, zoneShares } from './local-quorums.ts';
 import { type Given, pathsOf } from './option-group.ts';
+import type { PlacedNode } from './zones.ts';
 
 /**
  * The replication factor (N) and the read and write quorums (R and W).
@@ -69,6 +71,15 @@ export interface Replication {
    * @default false
    */
   readonly strict: boolean;
+  /**
+   * Whether buckets use [local quorums](zones.md#quorums-across-zones), like Cassandra's
+   * `LOCAL_QUORUM`. R and W then count only the replica nodes in one zone, and default to a majority
+   * of them. That zone is the client's, or the coordinator's if the client has no location. Writes
+   * still replicate to all zones. A local quorum is always strict, and does not apply to maps.
+   *
+   * @default false
+   */
+  readonly local?: boolean;
 }
 
 /** The maximum replication factor (N). */
@@ -82,6 +93,7 @@ const replicationOptionNames = {
   pw: true,
   dw: true,
   strict: true,
+  local: true,
 } as const;
 
 /** The full paths of the replication options, which errors suggest for a misplaced option. */
@@ -96,18 +108,32 @@ export function defaultReplication(nodeCount: number): Replication {
 
 /**
  * Validates replication options and applies the defaults. The default R and W are capped at N, and
- * the default PR and PW at R and W.
+ * the default PR and PW at R and W. Local and cluster-wide quorums count different nodes, so
+ * neither inherits R and W from the other. They default to a majority instead.
  *
+ * @param nodes The cluster's nodes, or `null` to accept a local quorum without checking it.
  * @throws {RingletError} RINGLET_OPTION_UNKNOWN, RINGLET_OPTION_N, RINGLET_QUORUM_IMPOSSIBLE
  */
 export function resolveReplication(
   replication: Given<Replication>,
   defaults: Replication,
+  nodes: readonly PlacedNode[] | null = null,
 ): Replication {
   const given = readOptions('replication option', replication, replicationOptionNames);
   const n = checkReplicaCount('n', given.n === undefined ? defaults.n : given.n);
-  const r = checkReplicaCount('r', given.r === undefined ? Math.min(defaults.r, n) : given.r);
-  const w = checkReplicaCount('w', given.w === undefined ? Math.min(defaults.w, n) : given.w);
+  const { local: wasLocal = false } = defaults;
+  const local = checkBoolean('local', given.local === undefined ? wasLocal : given.local);
+  const shares = local && nodes !== null ? zoneShares(n, nodes) : null;
+  const inherits = local ? wasLocal && n === defaults.n : !wasLocal;
+  const majority =
+    shares === null ? Math.floor(Math.min(n, nodes?.length ?? n) / 2) + 1 : localMajority(shares);
+  const defaultOf = (inherited: number) => (inherits ? Math.min(inherited, n) : majority);
+  const r = checkReplicaCount('r', given.r === undefined ? defaultOf(defaults.r) : given.r);
+  const w = checkReplicaCount('w', given.w === undefined ? defaultOf(defaults.w) : given.w);
+  if (shares !== null) {
+    checkLocalQuorum('r', r, shares);
+    checkLocalQuorum('w', w, shares);
+  }
   if (r > n) throw impossibleQuorum('r', r, 'n', n);
   if (w > n) throw impossibleQuorum('w', w, 'n', n);
   const pr = checkPrimaries('pr', given.pr === undefined ? Math.min(defaults.pr, r) : given.pr);
@@ -119,7 +145,7 @@ export function resolveReplication(
     'strict',
     given.strict === undefined ? defaults.strict : given.strict,
   );
-  return Object.freeze({ n, r, w, pr, pw, dw, strict });
+  return Object.freeze({ n, r, w, pr, pw, dw, strict, ...(local && { local }) });
 }
 
 /**

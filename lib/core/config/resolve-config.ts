@@ -93,6 +93,10 @@ export function resolveConfig(
   if (dataDir !== undefined && typeof dataDir !== 'string') {
     throw invalidOption('dataDir', dataDir, 'a path');
   }
+  // An existing data directory may have more nodes than the default. The host then checks a local
+  // quorum against the stored nodes.
+  const mayHaveOtherNodes =
+    dataDir !== undefined && given.nodes === undefined && given.zones !== undefined;
   const config: ClusterConfig = {
     dataDir: dataDir ?? null,
     nodes,
@@ -100,7 +104,11 @@ export function resolveConfig(
     location: checkLocationType(given.location),
     threads: checkInteger('threads', threads, 0, THREAD_COUNT_MAX),
     partitions: checkPartitionCount('partitions', partitions),
-    replication: resolveReplication(replication, defaultReplication(nodes.length)),
+    replication: resolveReplication(
+      replication,
+      defaultReplication(nodes.length),
+      mayHaveOtherNodes ? null : nodes,
+    ),
     durability: checkOneOf('durability', durability, durabilities),
     requestTimeoutMs: checkTimeout('requestTimeoutMs', requestTimeoutMs),
     controlTimeoutMs: checkTimeout('controlTimeoutMs', controlTimeoutMs),

@@ -10,14 +10,18 @@ import { diskOf } from '../ring/disks.ts';
 import type { NodeConfig } from './node-options.ts';
 
 /**
- * The maximum one-way latency between zones. The failure detector expects a response within 500 ms,
- * so it would suspect healthy nodes after a longer round trip.
+ * The maximum one-way latency between zones. The rejoin check and the background tasks have fixed
+ * timeouts of a second or more, which must cover a round trip.
  */
 export const ZONE_LATENCY_MS_MAX = 250;
 
 const ZONE_NAME = /^zone-[1-9]\d*$/;
 
-type PlacedNode = Pick<NodeConfig, 'id' | 'rack' | 'weight'>;
+export type PlacedNode = Pick<NodeConfig, 'id' | 'rack' | 'weight'>;
+
+export function isZone(rack: string | null): rack is string {
+  return rack !== null && ZONE_NAME.test(rack);
+}
 
 /**
  * Returns the IDs of the nodes in each zone, ignoring nodes that are leaving. The result is empty
@@ -25,7 +29,7 @@ type PlacedNode = Pick<NodeConfig, 'id' | 'rack' | 'weight'>;
  */
 export function zonesOf(nodes: readonly PlacedNode[]): ReadonlyMap<string, readonly string[]> {
   const staying = nodes.filter(({ weight }) => weight > 0);
-  if (!staying.every(({ rack }) => ZONE_NAME.test(rack ?? ''))) return new Map();
+  if (!staying.every(({ rack }) => isZone(rack))) return new Map();
   const zones = [...Map.groupBy(staying, ({ rack }) => rack!)];
   zones.sort(([one], [other]) => one.length - other.length || (one < other ? -1 : 1));
   return new Map(zones.map(([name, members]) => [name, members.map(({ id }) => id)]));

@@ -40,6 +40,7 @@ import { MessageKind } from './message-kind.ts';
 import { TRACE_ID_COUNT } from './trace-ids.ts';
 
 const fanout = oneOf('quorum', 'all', 'copy');
+const quorumZone = optional(binaryString);
 
 /**
  * A client's request to a coordinator to read a key (Dynamo §4.5). The reply is
@@ -79,6 +80,8 @@ export const clientGet = fastMessage('client', 'coordinator', 'data', {
      * empty without a session.
      */
     required: readVector(from),
+    /** The zone of a local quorum, or `null`. Only its replica nodes count toward `primaryQuorum`. */
+    zone: quorumZone.read(from),
   }),
   write: (to, get) => {
     to.float64(get.requestId);
@@ -92,6 +95,7 @@ export const clientGet = fastMessage('client', 'coordinator', 'data', {
     to.varint(get.ringEpoch);
     to.binaryString(get.key);
     writeVector(to, get.required);
+    quorumZone.write(to, get.zone);
   },
   size: ({ key, required }) => key.length + versionVector.size!(required),
   create: (get) => ({
@@ -107,6 +111,7 @@ export const clientGet = fastMessage('client', 'coordinator', 'data', {
     ringEpoch: get.ringEpoch,
     key: get.key,
     required: get.required,
+    zone: get.zone,
   }),
 });
 
@@ -206,8 +211,8 @@ const versionedWrite = structOf((from) => ({
 const optionalVersionedWrite = optional(versionedWrite);
 
 /** The flag bits in the first byte of an encoded {@link ClientPut}. */
-const [IS_STRICT, LAST_WRITER_WINS, REPLACES, EXPIRES, IS_VERSIONED, IS_IMPORT] = [
-  1, 2, 4, 8, 16, 32,
+const [IS_STRICT, LAST_WRITER_WINS, REPLACES, EXPIRES, IS_VERSIONED, IS_IMPORT, IS_LOCAL] = [
+  1, 2, 4, 8, 16, 32, 64,
 ];
 
 /**
@@ -267,6 +272,8 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
        * makes a retry idempotent.
        */
       made: (bits & IS_VERSIONED) === 0 ? null : versionedWrite.read(from),
+      /** The zone of a local quorum, or `null`. Only its replica nodes count toward `primaryQuorum`. */
+      zone: (bits & IS_LOCAL) === 0 ? null : from.binaryString(),
     };
   },
   write: (to, put) => {
@@ -276,6 +283,7 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
         (put.lastWriterWins ? LAST_WRITER_WINS : 0) |
         (put.isReplacing ? REPLACES : 0) |
         (put.isImport ? IS_IMPORT : 0) |
+        (put.zone === null ? 0 : IS_LOCAL) |
         (isExpiring ? EXPIRES : 0) |
         (put.made === null ? 0 : IS_VERSIONED),
     );
@@ -292,6 +300,7 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
     to.optionalBlob(put.value);
     if (isExpiring) to.varint(put.expiresMs);
     if (put.made !== null) versionedWrite.write(to, put.made);
+    if (put.zone !== null) to.binaryString(put.zone);
   },
   size: ({ key, context, value, made }) =>
     key.length +
@@ -318,6 +327,7 @@ export const clientPut = fastMessage('client', 'coordinator', 'data', {
     value: put.value,
     expiresMs: put.expiresMs,
     made: put.made,
+    zone: put.zone,
   }),
 });
 
@@ -402,6 +412,8 @@ export const clientScan = message('client', 'coordinator', 'data', (from) => ({
   timeoutMs: from.read(timeLimit),
   /** The epoch of the ring that the client knows, or 0 to skip the epoch check. */
   ringEpoch: from.read(varint),
+  /** The zone of a local quorum, or `null` if the replica nodes of all zones count. */
+  zone: from.read(quorumZone),
 }));
 
 /**

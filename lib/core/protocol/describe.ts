@@ -193,7 +193,8 @@ function contentOf(message: Message): string {
     }
     case MessageKind.ClientScan: {
       const { requestId, wanted, replicationFactor, readQuorum, timeoutMs } = message;
-      const quorum = `n=${replicationFactor} r=${readQuorum}`;
+      const local = message.zone === null ? '' : ` local=${message.zone}`;
+      const quorum = `n=${replicationFactor} r=${readQuorum}${local}`;
       return `${idOf(requestId)} ${describePageRequest(wanted)} ${quorum} ${describeMs(timeoutMs)}`;
     }
     case MessageKind.ClientScanReply: {
@@ -236,9 +237,10 @@ export function describeChange(request: ChangeRequest): string {
 }
 
 /**
- * Formats a request's primary quorum and strictness, or returns an empty string if it has neither.
+ * Formats a request's zone, primary quorum and strictness, or returns an empty string if it has none.
  */
-function describePrimaries({ primaryQuorum, isStrict }: ClientGet | ClientPut): string {
+function describePrimaries({ primaryQuorum, isStrict, zone }: ClientGet | ClientPut): string {
+  if (zone !== null) return ` local=${zone}`;
   return `${primaryQuorum > 0 ? ` primaries=${primaryQuorum}` : ''}${isStrict ? ' strict' : ''}`;
 }
 

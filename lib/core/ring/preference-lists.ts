@@ -90,9 +90,11 @@ export class PreferenceLists {
    */
   private readonly fallbackLists = new Map<number, readonly ActorAddress[]>();
   private fallbackAddressCount = 0;
+  private readonly racks: ReadonlyMap<ActorAddress, string | null>;
 
   constructor(ring: Ring) {
     this.ring = ring;
+    this.racks = new Map(ring.members.map(({ address, rack }) => [address, rack]));
     for (let n = 0; n <= PRIMARY_COUNT_MAX; n++) this.primaries.push([]);
   }
 
@@ -104,6 +106,16 @@ export class PreferenceLists {
    */
   of(partition: PartitionId, n: number): readonly ActorAddress[] {
     return this.primaries[n]?.[partition] ?? this.walkPrimaries(partition, n);
+  }
+
+  /** Returns the primaries of a partition that are in one rack or zone. */
+  inRack(partition: PartitionId, n: number, rack: string | null): readonly ActorAddress[] {
+    return this.of(partition, n).filter((node) => this.rackOf(node) === rack);
+  }
+
+  /** Returns the rack or zone of a node, or `null` if it has none or is not a member. */
+  rackOf(node: ActorAddress): string | null {
+    return this.racks.get(node) ?? null;
   }
 
   private walkPrimaries(partition: PartitionId, n: number): readonly ActorAddress[] {

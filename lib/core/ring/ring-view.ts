@@ -16,6 +16,7 @@ import type { MembershipView } from './membership.ts';
 import { PRIMARY_COUNT_MAX, type PreferenceLists } from './preference-lists.ts';
 import type { Ring, RingMember } from './ring.ts';
 import type { RingCache } from './ring-cache.ts';
+import { type ZoneReplicas, zoneReplicas } from './zone-replicas.ts';
 
 type List = readonly ActorAddress[];
 
@@ -99,6 +100,18 @@ export class RingView {
   readers(partition: PartitionId, n: number): List {
     if (this.isPlain) return this.settled.of(partition, n);
     return this.merge(partition, n).readers;
+  }
+
+  /** Returns the {@link owners} for a local quorum in `zone`, or `null` without a zone. */
+  localOwners(partition: PartitionId, n: number, zone: string | null): ZoneReplicas | null {
+    if (zone === null) return null;
+    return zoneReplicas(this.owners(partition, n), this.all, partition, n, zone);
+  }
+
+  /** Returns the {@link readers} for a local quorum in `zone`, or `null` without a zone. */
+  localReaders(partition: PartitionId, n: number, zone: string | null): ZoneReplicas | null {
+    if (zone === null) return null;
+    return zoneReplicas(this.readers(partition, n), [this.read], partition, n, zone);
   }
 
   /**

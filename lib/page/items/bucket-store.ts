@@ -23,16 +23,15 @@ interface StoreEnvironment {
   readonly replication: Replication;
   /** Returns the cluster's current Unix time in milliseconds. */
   wallMs(): number;
+  /** The timeout of best-effort reads from all replica nodes, which fail while any node is down. */
+  readonly allOwnersTimeoutMs: number;
 }
-
-/** The timeout of best-effort reads from all replica nodes, which fail while any node is down. */
-export const ALL_OWNERS_TIMEOUT_MS = 500;
 
 type OpenBucket = (options: BucketOptions<Uint8Array>) => Bucket<Uint8Array>;
 
 export function openBucketStore(
   open: OpenBucket,
-  { replication, wallMs }: StoreEnvironment,
+  { replication, wallMs, allOwnersTimeoutMs }: StoreEnvironment,
   copy?: ReadMode,
 ): Store {
   const r = copy === undefined ? undefined : 1;
@@ -45,7 +44,7 @@ export function openBucketStore(
    */
   async function openOwn(): Promise<Bucket<Uint8Array>> {
     const usual = open({ codec: bytes });
-    const fromAll = { limit: 1, r: replication.n, timeoutMs: ALL_OWNERS_TIMEOUT_MS };
+    const fromAll = { limit: 1, r: replication.n, local: false, timeoutMs: allOwnersTimeoutMs };
     const found =
       (await first(usual.items({ limit: 1, r }))) ??
       // Reading from all replica nodes fails while a node is down, so errors are ignored.
@@ -55,7 +54,8 @@ export function openBucketStore(
 
   function openAs({ lastWriterWins, n }: ListedKey<Uint8Array>): Bucket<Uint8Array> {
     const quorum = Math.floor(n / 2) + 1;
-    const own = n === replication.n ? {} : { replication: { n, r: quorum, w: quorum } };
+    const own =
+      n === replication.n ? {} : { replication: { n, r: quorum, w: quorum, local: false } };
     return open({ codec: bytes, lastWriterWins, ...own });
   }
 

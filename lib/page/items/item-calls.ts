@@ -13,7 +13,7 @@ import type {
   MapOptions,
 } from '../../simulator.ts';
 import { isOwnBucket } from '../own-buckets.ts';
-import { ALL_OWNERS_TIMEOUT_MS, openBucketStore } from './bucket-store.ts';
+import { openBucketStore } from './bucket-store.ts';
 import type {
   ItemPage,
   ItemRequest,
@@ -44,7 +44,7 @@ export interface ItemCalls {
 
 /** The subset of a real or simulated cluster that the Keys panel's calls use. */
 export interface ItemTarget {
-  readonly config: Pick<ClusterConfig, 'replication'>;
+  readonly config: Pick<ClusterConfig, 'replication' | 'zoneLatencyMs'>;
   /** The current Unix time on the clock that decides expiry. Defaults to the machine's clock. */
   readonly wallMs?: number;
   buckets(options: BucketsOptions): Promise<readonly string[]>;
@@ -85,8 +85,13 @@ const STALE_READ_NOTE =
   'This value was read from a single replica and may be stale. You can edit it when more nodes are reachable.';
 
 export function createItemCalls(cluster: ItemTarget, time: Clocks, served = noneServed): ItemCalls {
-  const { replication } = cluster.config;
-  const environment = { replication, wallMs: () => cluster.wallMs ?? time.wallMs };
+  const { replication, zoneLatencyMs } = cluster.config;
+  const allOwnersTimeoutMs = 500 + 2 * zoneLatencyMs;
+  const environment = {
+    replication,
+    allOwnersTimeoutMs,
+    wallMs: () => cluster.wallMs ?? time.wallMs,
+  };
   const removals = new Map<number, () => Promise<void>>();
   let removalCount = 0;
 
@@ -114,7 +119,7 @@ export function createItemCalls(cluster: ItemTarget, time: Clocks, served = none
       // is down, so it falls back to a quorum of `r`.
       const r = copy === undefined ? replication.r : 1;
       const buckets = await cluster
-        .buckets({ timeoutMs: ALL_OWNERS_TIMEOUT_MS })
+        .buckets({ timeoutMs: allOwnersTimeoutMs })
         .catch(() => cluster.buckets({ r }));
       const allMaps = await cluster.maps({ r });
       const { served: others, maps } = await served.split(allMaps, copy);

@@ -14,7 +14,7 @@
  * | I5 | Siblings are concurrent. | always | `lib/sim/checkers/oracle.ts` |
  * | I6 | A dot is never reused for another write. | always | same as above |
  * | I7 | Sessions provide read-your-writes and monotonic reads. | always | same as above |
- * | I8 | With strict quorums and R + W > N, a get or scan sees every write acknowledged before it began. | always | same as above |
+ * | I8 | With strict quorums and R + W > N, a get or scan sees every write acknowledged before it began. For local quorums, this holds within a zone. | always | same as above |
  * | I9 | Counters apply every increment exactly once. | in a test | `test/sim/counters.test.ts` |
  * | I10 | Replication is idempotent: a redelivered write changes nothing. | after recovery | `lib/sim/checkers/redundant-write-checker.ts` |
  * | I11 | Every Merkle tree matches the stored records. | after recovery | `lib/sim/checkers/hash-trees.ts` |
@@ -31,6 +31,9 @@
  * | I22 | A watch delivers every change exactly once and in order. | always | `lib/sim/checkers/watch-checker.ts` |
  * | I23 | The indexes of a map contain every item. | always | `lib/sim/checkers/index-entries.ts` |
  * | I24 | A disk that the host considers safe to lose never holds the sole replica of an acknowledged write. | always | `lib/sim/checkers/disk-redundancy.ts` |
+ * | I25 | Zone latency alone causes no hint, hedged request, failover or suspicion of a peer. | without faults | `lib/sim/swarm/healthy-zones.ts` |
+ * | I26 | A read does not wait for another zone if its own has R replicas. | without faults | same as above |
+ * | I27 | A local quorum takes less than one crossing between zones, and its writes reach all zones. | without faults, and while the zones are partitioned | same as above |
  */
 import { isBucketKey } from '../../core/base/address.ts';
 import { decodeVersionSet } from '../../core/clock/version-set.ts';

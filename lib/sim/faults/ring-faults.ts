@@ -8,6 +8,7 @@ import { describeAddress, describeChange } from '../../core/protocol/describe.ts
 import { addressIn, type ChangeRequest } from '../../core/ring/ring-change.ts';
 import { plannedDiskOf } from '../plan/disks.ts';
 import type { FaultKind } from '../plan/plan.ts';
+import { plannedZoneOf } from '../plan/zones.ts';
 import type { FaultScope } from './fault-scope.ts';
 
 const ringKinds: ReadonlySet<FaultKind> = new Set(['join', 'leave', 'reweigh', 'remove']);
@@ -70,7 +71,8 @@ export class RingFaults {
     const id = `m${world.stepCount}`;
     const address = world.addNode(id);
     const weight = random.pick([1, 1, 2, 0.5]);
-    const rack = plannedDiskOf(this.scope.plan, address);
+    const rack = this.rackOf(address);
+    if (rack !== null) world.setZone(address, rack);
     const request: ChangeRequest = { type: 'join', member: { address, id, weight, rack } };
     this.joined.set(address, request);
     this.submit('join', request);
@@ -92,7 +94,7 @@ export class RingFaults {
       type: 'adjust',
       address,
       weight: scope.random.pick([0.5, 1, 2, 4]),
-      rack: plannedDiskOf(scope.plan, address) ?? scope.random.pick([null, null, 'x', 'y', 'z']),
+      rack: this.rackOf(address) ?? scope.random.pick([null, null, 'x', 'y', 'z']),
     });
   }
 
@@ -108,6 +110,11 @@ export class RingFaults {
     const request: ChangeRequest = { type: 'remove', address };
     this.removed.set(address, request);
     this.submit('remove', request);
+  }
+
+  private rackOf(address: ActorAddress): string | null {
+    const { plan } = this.scope;
+    return plannedDiskOf(plan, address) ?? plannedZoneOf(plan, address);
   }
 
   /** The minimum number of members that can still satisfy the plan's quorums. */

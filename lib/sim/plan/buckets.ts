@@ -5,10 +5,11 @@
  * Requests can also override their bucket's quorums, except N, as applications can with
  * `RequestOptions`. Each bucket has a second set of quorums for these requests.
  *
- * Invariant: a bucket depends only on the seed, its index, and the plan's quorums, `strict`,
+ * Invariant: a bucket depends only on the seed, its index, and the plan's quorums, zones, `strict`,
  * `lastWriterWins` and `ownQuorumShare`.
  */
 import {
+  type ActorAddress,
   bucketPrefix,
   type PartitionId,
   type RecordKey,
@@ -17,11 +18,15 @@ import {
 import type { KeyHash } from '../../core/base/hash.ts';
 import { Prng } from '../../core/base/prng.ts';
 import type { Replication } from '../../core/config/replication.ts';
+import type { PreferenceLists } from '../../core/ring/preference-lists.ts';
 import { drawPrimaries, drawSynced } from './draw-plan.ts';
 import type { Plan } from './plan.ts';
+import { localize, plannedZoneOf } from './zones.ts';
 
 interface PlannedBucket {
   readonly prefix: string;
+  /** The zone from which all requests come, if the bucket uses local quorums. */
+  readonly location: string | undefined;
   readonly replication: Replication;
   /** The quorums of requests that override those of the bucket. */
   readonly ownReplication: Replication;
@@ -67,14 +72,16 @@ export function planKeys(plan: Plan): readonly PlannedKey[] {
 function createBucket(plan: Plan, index: number): PlannedBucket {
   const random = new Prng(plan.seed).split(`bucket ${index}`);
   const { n, r, w, pr, pw, dw = w, strict } = plan;
-  const replication =
+  const drawn =
     index === 0
       ? { n, r, w, pr, pw, dw, strict }
       : drawReplication(1 + random.split('n').int(n), random.split('replication'));
-  const ownReplication = drawOwn(replication, random.split('own replication'));
+  const replication = localize(plan, drawn);
+  const ownReplication = localize(plan, drawOwn(drawn, random.split('own replication')));
   const used = plan.ownQuorumShare > 0 ? [replication, ownReplication] : [replication];
   return {
     prefix: bucketPrefix(`b${index}`),
+    location: replication.local ? plannedZoneOf(plan, index)! : undefined,
     replication,
     ownReplication,
     replicaCountMin: Math.min(...used.map((each) => each.w)),
@@ -107,16 +114,28 @@ function drawOwn(own: Replication, random: Prng): Replication {
 /**
  * Returns true if a read quorum of `r` overlaps the write quorum of every acknowledged write to the
  * bucket.
+ * @param voterCount The number of replica nodes that count toward its quorums.
  */
 export function isQuorumRead(
   { replication, replicaCountMin, isStrict }: PlannedBucket,
   r: number,
+  voterCount = replication.n,
 ): boolean {
-  return isStrict && r + replicaCountMin > replication.n;
+  return isStrict && r + replicaCountMin > voterCount;
 }
 
 /** A key with its hash and ring partition. */
 export interface LocatedKey extends PlannedKey {
   readonly hash: KeyHash;
   readonly partition: PartitionId;
+}
+
+/** Returns the replica nodes of a key that count toward its bucket's quorums. */
+export function votersOf(
+  lists: PreferenceLists,
+  { partition, bucket: { replication, location } }: LocatedKey,
+): readonly ActorAddress[] {
+  return location === undefined
+    ? lists.of(partition, replication.n)
+    : lists.inRack(partition, replication.n, location);
 }

@@ -96,6 +96,22 @@ export interface Plan
    * @default 0
    */
   readonly disks?: number;
+  /**
+   * The number of zones. The cluster has none if this is below 2 or above the number of nodes, or if
+   * it has {@link disks}.
+   *
+   * @default 0
+   */
+  readonly zones?: number;
+  /** The one-way latency between {@link zones}, from 0 to 250 milliseconds. @default 0 */
+  readonly zoneLatencyMs?: number;
+  /**
+   * If true, each bucket with a replica in all {@link zones} uses local quorums in one of them. R and
+   * W are lowered to fit.
+   *
+   * @default false
+   */
+  readonly local?: boolean;
   /** The number of clients, each with its own network address. */
   readonly clients: number;
   /** The number of ring partitions (Q in the Dynamo paper), a power of two from 8 to 65536. */

@@ -12,7 +12,7 @@ import { isRingletError, type RingletError } from '../../core/errors.ts';
 import { describeAddress, describeKey } from '../../core/protocol/describe.ts';
 import { CORRUPT } from '../../core/store/partition-store.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';
-import type { LocatedKey } from '../plan/buckets.ts';
+import { type LocatedKey, votersOf } from '../plan/buckets.ts';
 import type { World } from '../world/world.ts';
 import type { Workload } from './workload.ts';
 
@@ -66,15 +66,12 @@ export function checkIsolatedNode(options: FinalPhase): void {
  * Returns true if the key's other replica nodes form both a read and a write quorum. A corrupt
  * replica does not count, because the isolated node may be the only one that can repair it.
  */
-function isServable(
-  world: World,
-  { partition, key, bucket }: LocatedKey,
-  isolated: ActorAddress,
-): boolean {
-  const { n, r, w } = bucket.replication;
-  const owners = world.preferenceLists
-    .of(partition, n)
-    .filter((node) => node !== isolated && world.store(node).get(partition, key) !== CORRUPT);
+function isServable(world: World, located: LocatedKey, isolated: ActorAddress): boolean {
+  const { partition, key, bucket } = located;
+  const { r, w } = bucket.replication;
+  const owners = votersOf(world.preferenceLists, located).filter(
+    (node) => node !== isolated && world.store(node).get(partition, key) !== CORRUPT,
+  );
   return owners.length >= Math.max(r, w);
 }
 
@@ -87,15 +84,19 @@ function checkUpdate(
   located: LocatedKey,
   isolated: ActorAddress,
 ): void {
-  const { replication } = located.bucket;
-  const settings = { replication, timeoutMs: TIMEOUT_MS, signal: null, required: [] };
+  const { replication, location } = located.bucket;
+  const settings = { replication, location, timeoutMs: TIMEOUT_MS, signal: null, required: [] };
   let end: RingletError | 'done' | null = null;
   const onEnded = (error: RingletError | null) => {
     end = error ?? 'done';
   };
   workload.update(located, settings, onEnded, isolated);
   const beganMs = world.nowMs;
-  world.runUntil(beganMs + UPDATE_MS_MAX, () => end !== null || isOver());
+  // Both requests may need a round trip between zones on each of three coordinators.
+  world.runUntil(
+    beganMs + UPDATE_MS_MAX + 12 * world.config.zoneLatencyMs,
+    () => end !== null || isOver(),
+  );
   // A corruption error is acceptable, because the reachable replicas may be beyond repair.
   const isCorrupt = isRingletError(end, 'RINGLET_RECORD_CORRUPT');
   if (end === 'done' || isCorrupt || isOver()) return;

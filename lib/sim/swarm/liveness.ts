@@ -13,7 +13,7 @@ import type { Prng } from '../../core/base/prng.ts';
 import type { RingletError } from '../../core/errors.ts';
 import { describeAddress, describeKey } from '../../core/protocol/describe.ts';
 import { CORRUPT } from '../../core/store/partition-store.ts';
-import type { LocatedKey } from '../plan/buckets.ts';
+import { type LocatedKey, votersOf } from '../plan/buckets.ts';
 import type { World } from '../world/world.ts';
 import type { FinalPhase } from './isolated-node.ts';
 
@@ -117,8 +117,8 @@ function drawCore(world: World, located: LocatedKey, random: Prng): ActorAddress
   return [...chosen, ...others.slice(0, count - chosen.length)];
 }
 
-function primariesOf({ preferenceLists }: World, { partition, bucket }: LocatedKey) {
-  return preferenceLists.of(partition, bucket.replication.n);
+function primariesOf({ preferenceLists }: World, located: LocatedKey) {
+  return votersOf(preferenceLists, located);
 }
 
 /**
@@ -142,10 +142,11 @@ export function checkServed(
   { world, workload, report, restartStopped, isOver }: LivenessOptions,
   located: LocatedKey,
 ): void {
-  const { replication } = located.bucket;
+  const { replication, location } = located.bucket;
   const settings: RequestSettings = {
     replication,
-    timeoutMs: TIMEOUT_MS,
+    location,
+    timeoutMs: TIMEOUT_MS + 4 * world.config.zoneLatencyMs,
     signal: null,
     required: [],
   };

@@ -72,6 +72,7 @@ export class MapProcess {
           whileAlive(onFailed),
         ),
       minorityError: (...request) => client.minorityError(...request),
+      zoneRoundTripMs: client.zoneRoundTripMs,
       directReaders: (partition, settings) => client.directReaders(partition, settings),
       startScan: (wanted, settings, onDone, onFailed) =>
         client.startScan(wanted, { ...settings, signal }, whileAlive(onDone), whileAlive(onFailed)),

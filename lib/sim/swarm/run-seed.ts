@@ -18,6 +18,8 @@
  *    for which they form a quorum (`liveness.ts`). In a plan with shared disks, one whole disk
  *    fails instead (`lost-disk.ts`).
  *
+ * A plan with zone latency is first checked without any faults (`healthy-zones.ts`).
+ *
  * The oracle and the other checkers are in `lib/sim/checkers/`.
  *
  * Invariant: a run depends only on its plan. Hooks do not affect it.
@@ -42,9 +44,11 @@ import { SharedDiskFaults } from '../faults/shared-disk-faults.ts';
 import { type LocatedKey, type PlannedKey, planKeys } from '../plan/buckets.ts';
 import { hasDisks, nodesOnDisksOf, plannedDiskOf } from '../plan/disks.ts';
 import { clusterOptionsOf, type FaultKind, type Plan } from '../plan/plan.ts';
+import { zoneOptionsOf } from '../plan/zones.ts';
 import { withForbiddenGlobals } from '../world/forbidden-globals.ts';
 import { joinObservers } from '../world/observers.ts';
 import { type NodeEvent, World, type WorldObserver, type WorldOptions } from '../world/world.ts';
+import { checkHealthyZones } from './healthy-zones.ts';
 import { checkIsolatedNode } from './isolated-node.ts';
 import { checkLiveness } from './liveness.ts';
 import { checkLostDisk } from './lost-disk.ts';
@@ -266,6 +270,7 @@ class Run {
       this.diskFaults = new SharedDiskFaults(nemesis.scope, this.split('shared disks'), sometimes);
     }
     invariants.checkStart();
+    checkHealthyZones(shared);
     const random = this.split('liveness');
     // In half of the runs, the final liveness check starts right after the faults are healed,
     // without waiting for the replicas to converge.
@@ -515,6 +520,7 @@ function partitionReplicasOf(
 function worldOptionsOf(plan: Plan): WorldOptions {
   return {
     ...clusterOptionsOf(plan),
+    ...zoneOptionsOf(plan),
     ...(hasDisks(plan) && { nodes: nodesOnDisksOf(plan) }),
     seed: plan.seed,
     clients: plan.clients,

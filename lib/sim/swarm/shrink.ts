@@ -87,6 +87,7 @@ const moves: readonly Move[] = [
   set({ faults: [] }),
   ...faultKinds.map(without),
   set({ buggify: false }),
+  set({ zones: 0 }),
   ...downTo('nodes', 1),
   ...downTo('n', 1),
   ...downTo('threads', 1),

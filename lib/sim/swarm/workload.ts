@@ -38,7 +38,7 @@ import { describeKey } from '../../core/protocol/describe.ts';
 import type { SharedRun } from '../checkers/checked-run.ts';
 import type { DotBinder } from '../checkers/dot-binder.ts';
 import type { Read, Write } from '../checkers/oracle.ts';
-import { isQuorumRead, type LocatedKey } from '../plan/buckets.ts';
+import { isQuorumRead, type LocatedKey, votersOf } from '../plan/buckets.ts';
 import { listedRecord } from './listed-record.ts';
 
 interface WorkloadOptions extends SharedRun {
@@ -100,6 +100,8 @@ export class Workload {
   inFlightCount = 0;
   private sharedCount = 0;
   private writeCount = 0;
+  /** For each key with local quorums, the most replicas that any ring has given its zone. */
+  private readonly voterCounts = new Map<LocatedKey, number>();
   private readonly sessions: readonly SwarmSession[];
 
   constructor(options: WorkloadOptions) {
@@ -165,6 +167,15 @@ export class Workload {
       );
     };
     client.startGet(partition, key, 'quorum', settings, onRead, onEnded);
+  }
+
+  /** Returns true if a read quorum of `r` overlaps the quorum of every acknowledged write of a key. */
+  overlaps(located: LocatedKey, r: number): boolean {
+    if (located.bucket.location === undefined) return isQuorumRead(located.bucket, r);
+    const { length } = votersOf(this.options.world.preferenceLists, located);
+    const voterCount = Math.max(length, this.voterCounts.get(located) ?? 0);
+    this.voterCounts.set(located, voterCount);
+    return isQuorumRead(located.bucket, r, voterCount);
   }
 
   /** Returns a value that is unique within the run. */
@@ -259,11 +270,11 @@ class SwarmSession {
 
   private read(located: LocatedKey, isWriteNext: boolean): void {
     const { oracle, world, model } = this.workload.options;
-    const { key, partition, bucket } = located;
+    const { key, partition } = located;
     const state = this.stateOf(located);
     const required = state === null ? EMPTY_VECTOR : state.known.required;
     const settings = this.drawSettings(located, required);
-    const isQuorum = isQuorumRead(bucket, settings.replication.r);
+    const isQuorum = this.workload.overlaps(located, settings.replication.r);
     const isRegular = isQuorum && model.isIntact(partition);
     const isToken = state !== null;
     const read = oracle.beginRead(key, isRegular, world.nowMs, this.index, isToken);
@@ -274,7 +285,14 @@ class SwarmSession {
       key,
       fanout,
       settings,
-      (result) => this.onRead(located, read, result, required, isWriteNext),
+      (result) =>
+        this.onRead(
+          located,
+          this.downgradeIfDegraded(located, read, settings),
+          result,
+          required,
+          isWriteNext,
+        ),
       (error) => this.onReadFailed(read, error),
     );
   }
@@ -282,16 +300,17 @@ class SwarmSession {
   /** Looks for a key in a scan, whose result the oracle checks like that of a get. */
   private scan(located: LocatedKey): void {
     const { oracle, world, model, sometimes } = this.workload.options;
-    const { key, partition, bucket } = located;
+    const { key, partition } = located;
     const settings = this.drawSettings(located, EMPTY_VECTOR);
-    const isRegular = isQuorumRead(bucket, settings.replication.r) && model.isIntact(partition);
+    const isRegular =
+      this.workload.overlaps(located, settings.replication.r) && model.isIntact(partition);
     const read = oracle.beginRead(key, isRegular, world.nowMs);
     const end = (record: Uint8Array | null | 'omitted' | 'failed') => {
       this.workload.inFlightCount--;
       const isRead = typeof record !== 'string';
       sometimes('sessions: a scan is checked', isRead);
       if (isRead) {
-        const checked = this.downgradeIfDegraded(located, read);
+        const checked = this.downgradeIfDegraded(located, read, settings);
         if (record === null) oracle.endUnlisted(checked, world.nowMs);
         else oracle.endRead(checked, decodeVersionSet(record), world.nowMs);
       } else oracle.failRead(read, world.nowMs);
@@ -316,7 +335,7 @@ class SwarmSession {
     const { oracle, world, sometimes } = this.workload.options;
     this.end('get');
     const set = record === null ? null : decodeVersionSet(record);
-    const seen = oracle.endRead(this.downgradeIfDegraded(located, read), set, world.nowMs);
+    const seen = oracle.endRead(read, set, world.nowMs);
     sometimes('sessions: a read returned siblings', seen.length > 1);
     const count = set?.siblings.length ?? 0;
     this.log(() => `read ${describeKey(located.key)}: ${count} siblings`);
@@ -342,12 +361,18 @@ class SwarmSession {
 
   /**
    * Returns the oracle's record of a read. A replica may have lost data while the read was in
-   * flight. In that case, the result is a weaker record, which does not require the read to see all
-   * acknowledged writes.
+   * flight, or a ring change may have given its zone more replicas. In that case, the result is a
+   * weaker record, which does not require the read to see all acknowledged writes.
    */
-  private downgradeIfDegraded(located: LocatedKey, read: Read): Read {
+  private downgradeIfDegraded(
+    located: LocatedKey,
+    read: Read,
+    { replication }: RequestSettings,
+  ): Read {
     const { oracle, model } = this.workload.options;
-    if (!read.isRegular || model.isIntact(located.partition)) return read;
+    if (!read.isRegular) return read;
+    if (model.isIntact(located.partition) && this.workload.overlaps(located, replication.r))
+      return read;
     return oracle.beginRead(located.key, false, read.beganMs, read.session, read.isToken);
   }
 
@@ -476,7 +501,14 @@ class SwarmSession {
     const { ownQuorumShare, timeoutMs } = this.workload.options.plan;
     const isOwn = this.random.chance(ownQuorumShare);
     const replication = isOwn ? bucket.ownReplication : bucket.replication;
-    return { replication, timeoutMs, countsWaiting: this.countsWaiting, signal: null, required };
+    return {
+      replication,
+      location: bucket.location,
+      timeoutMs,
+      countsWaiting: this.countsWaiting,
+      signal: null,
+      required,
+    };
   }
 
   private begin(): void {

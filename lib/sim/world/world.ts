@@ -40,7 +40,6 @@ import { type ClusterConfig, threadCountOf } from '../../core/config/cluster-con
 import type { ClusterOptions } from '../../core/config/cluster-options.ts';
 import type { Durability } from '../../core/config/durability.ts';
 import { resolveConfig } from '../../core/config/resolve-config.ts';
-import { RingletError } from '../../core/errors.ts';
 import { Network } from '../../core/network/network.ts';
 import type { VerdictEvent, VerdictFilter } from '../../core/network/observers.ts';
 import { resolveCommand } from '../../core/network/resolve-command.ts';
@@ -159,6 +158,7 @@ export class World {
   private readonly probe: Probe;
   private readonly diskRandom: Prng;
   private readonly network: Network;
+  private readonly zones = new Map<ActorAddress, string>();
   private readonly runQueue: RunQueue;
   private readonly router: SimulatedRouter;
   private readonly threads: readonly VirtualThread[];
@@ -191,12 +191,7 @@ export class World {
       ...clusterOptions
     } = options;
     const config = resolveConfig(clusterOptions, { coreCount: 1, randomSeed: options.seed });
-    if (config.zoneLatencyMs > 0) {
-      throw new RingletError('RINGLET_OPTION_INVALID', 'The simulator has no `zoneLatencyMs`', {
-        advice: 'Set the latency of each link with `network.link(from, to).set()` instead.',
-      });
-    }
-    const { nodes, seed, partitions, replication, limits } = config;
+    const { nodes, seed, partitions, replication, limits, zoneLatencyMs } = config;
     this.config = config;
     this.observer = observer;
     this.probe = probe;
@@ -209,11 +204,13 @@ export class World {
       replicationFactor: replication.n,
       hashSeed: createHashSeed(seed),
     });
-    this.network = new Network({ seed, heldCountMax: limits.networkHeldCountMax });
+    this.network = new Network({ seed, heldCountMax: limits.networkHeldCountMax, zoneLatencyMs });
+    for (const { address, rack } of ring.members) if (rack !== null) this.setZone(address, rack);
     if (observer.onVerdict !== undefined) {
       this.observeNetwork(everything, (event) => observer.onVerdict?.(event));
     }
     this.memory = new HostReadCaches(readsDirectly ? READ_CACHE_BYTES : null);
+    if (zoneLatencyMs > 0) this.memory.setWatched(true);
     this.router = this.createRouter(clients);
     this.threads = Array.from({ length: threadCountOf(config) }, (_, index) =>
       this.createThread(index),
@@ -620,6 +617,11 @@ export class World {
     this.host.start(address);
     this.host.announce(address, 'up');
     return address;
+  }
+
+  /** Places a node in a zone of the simulated network. This affects its latency, but not the ring. */
+  setZone(node: ActorAddress, zone: string): void {
+    this.network.setZones(this.zones.set(node, zone));
   }
 
   /** Removes a node permanently, together with all data on its disk. */

@@ -81,6 +81,7 @@ const wanted: messages.PageRequest = {
 };
 
 const clientPut = messages.clientPut({
+  zone: null,
   ...write,
   lastWriterWins: false,
   isReplacing: false,
@@ -96,6 +97,7 @@ const clientPut = messages.clientPut({
 
 export const samples = {
   ClientGet: messages.clientGet({
+    zone: null,
     ...read,
     fanout: 'quorum',
     timeoutMs: 100,
@@ -248,6 +250,7 @@ export const samples = {
     page,
   }),
   ClientScan: messages.clientScan({
+    zone: null,
     requestId,
     wanted,
     replicationFactor: 3,

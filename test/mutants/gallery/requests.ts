@@ -202,7 +202,7 @@ export const requestMutants: readonly Mutant[] = [
     changes: [
       {
         file: putCore,
-        replace: 'createTally(ownerCount, quorum.needed, quorum.primariesNeeded);',
+        replace: 'createTally(ownerCount, quorum.needed, quorum.primariesNeeded, voterCount);',
         by: 'createTally(ownerCount, ownerCount, quorum.primariesNeeded);',
       },
     ],

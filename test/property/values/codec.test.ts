@@ -150,6 +150,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       timeoutMs,
       required: vector,
       ringEpoch: fewer,
+      zone: fc.constantFrom(null, 'zone-1'),
     })
     .map(messages.clientGet),
   ClientGetReply: fc
@@ -185,6 +186,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       isReplacing: fc.boolean(),
       isImport: fc.boolean(),
       made: versioned,
+      zone: fc.constantFrom(null, 'zone-1'),
     })
     .map(messages.clientPut),
   ClientPutReply: fc
@@ -393,6 +395,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
       readQuorum: count,
       timeoutMs,
       ringEpoch: epoch,
+      zone: fc.constantFrom(null, 'zone-1'),
     })
     .map(messages.clientScan),
   ClientScanReply: fc
@@ -443,6 +446,7 @@ const arbitraries: Record<keyof typeof MessageKind, fc.Arbitrary<Message>> = {
     .map(messages.replicaScanReply),
   TracedRequest: fc.tuple(fc.nat(TRACE_ID_COUNT - 1), requestId, key).map(([mark, id, name]) => {
     const read = messages.clientGet({
+      zone: null,
       requestId: id,
       partition: 7 as PartitionId,
       key: name,
@@ -553,6 +557,7 @@ testProp(
 
 test('deadlines travel rounded up', (t) => {
   const get = messages.clientGet({
+    zone: null,
     requestId: 1 as RequestId,
     partition: 0 as PartitionId,
     key: 'k' as RecordKey,

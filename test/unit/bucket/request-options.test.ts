@@ -56,6 +56,7 @@ const shared: Readonly<
   pw: [1, null, { primaryQuorum: 1 }],
   dw: [1, null, { durableQuorum: 1 }],
   strict: [true, { isStrict: true }, { isStrict: true }],
+  local: [true, { zone: 'zone-1', isStrict: true }, { zone: 'zone-1', isStrict: true }],
   timeoutMs: [1234, { timeoutMs: 1184 }, { timeoutMs: 1184 }],
 };
 
@@ -63,7 +64,7 @@ const open = () => new VirtualFixture({ seed: 1, nodes: 5, replication: { n: 3, 
 
 for (const [name, [value, ofGet, ofPut]] of Object.entries(shared)) {
   test(`${name} counts in all methods`, async (t) => {
-    const fixture = open();
+    const fixture = name === 'local' ? new VirtualFixture({ seed: 1, nodes: 5, zones: 1 }) : open();
     await fixture.putEverywhere('k', 'v');
     const matches = (message: object, expected: object) =>
       Object.entries(expected).every(([field, wanted]) => {

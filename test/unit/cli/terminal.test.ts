@@ -46,7 +46,9 @@ test('option values', (t) => {
   t.is(integer(1, 5)('5'), 5);
   for (const text of ['', ' ', '0', '6', '1.5', 'x']) t.throws(() => integer(1, 5)(text));
   t.like(parseReplication('3,2,1'), { n: 3, r: 2, w: 1 });
-  for (const text of ['3', '3,2', '3,2,2,2', '3,2,x']) t.throws(() => parseReplication(text));
+  t.like(parseReplication('6,2,1,local'), { n: 6, r: 2, w: 1, local: true });
+  for (const text of ['3', '3,2', '6,2,local', '6,2,2,near', '3,2,2,2', '3,2,x'])
+    t.throws(() => parseReplication(text));
   t.is(parsePercent('50%'), 0.5);
   t.is(parsePercent('12.5'), 0.125);
   t.is(parsePercent('never'), Number.POSITIVE_INFINITY);

@@ -132,7 +132,7 @@ const manyBuckets = fc
 test('keys are dealt out to all buckets, and the first one is as the plan says', (t) => {
   fc.assert(
     fc.property(manyBuckets, (plan) => {
-      const keys = planKeys(plan);
+      const keys = planKeys({ ...plan, local: false });
       t.is(new Set(keys.map(({ key }) => key)).size, plan.keys);
       t.is(new Set(keys.map(({ bucket }) => bucket)).size, Math.min(plan.keys, plan.buckets));
       const { n, r, w, pr, pw, strict, lastWriterWins } = plan;

@@ -72,9 +72,9 @@ export function checkSettings(plan: BenchPlan, given: BenchArguments): void {
     }
     const { n, r, w } = replication;
     const used = quorumsOf(plan, replication);
-    if (r !== used.r || w !== used.w) {
+    if (r !== used.r || w !== used.w || replication.local !== used.local) {
       throw new InputError(
-        `A map always reads and writes a majority of its replicas, so it cannot use ${n},${r},${w}. Compare ${n},${used.r},${used.w} instead, or use --api bucket.`,
+        `A map always reads and writes a majority of its replicas, so it cannot use ${settingText({ replication })}. Compare ${n},${used.r},${used.w} instead, or use --api bucket.`,
       );
     }
   }

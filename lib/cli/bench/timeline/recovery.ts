@@ -83,7 +83,7 @@ export async function* readBack(
     location: null,
   });
   const { n } = cluster.config.replication;
-  for await (const [key, { siblings }] of bucket.entries({ r: n, signal })) {
+  for await (const [key, { siblings }] of bucket.entries({ r: n, local: false, signal })) {
     yield [String(key), siblings];
   }
 }

@@ -1,0 +1,185 @@
+/**
+ * Checks how a cluster treats zone latency, from its first request on (I25, I26, I27).
+ *
+ * The checks use a separate world with the plan's topology and timers, but with instant disks and
+ * the default limits. Zone latency is then the only possible cause of a delay, a hint or a retry.
+ */
+import type { RequestSettings } from '../../api/client/client.ts';
+import { isClientAddress, keyAfter } from '../../core/base/address.ts';
+import { defaultReplication } from '../../core/config/replication.ts';
+import type { RingletError } from '../../core/errors.ts';
+import { describeKey } from '../../core/protocol/describe.ts';
+import { MessageKind, type PageRequest } from '../../core/protocol/messages.ts';
+import type { SharedRun } from '../checkers/checked-run.ts';
+import type { LocatedKey } from '../plan/buckets.ts';
+import { clusterOptionsOf } from '../plan/plan.ts';
+import { zoneOptionsOf } from '../plan/zones.ts';
+import { areReplicasEqual } from '../world/stored-keys.ts';
+import { type ObservedEnvelope, World } from '../world/world.ts';
+
+const KEY_COUNT_MAX = 4;
+const TIMEOUT_MS = 1_200;
+const operations = ['put', 'get', 'scan'] as const;
+type Operation = (typeof operations)[number];
+
+export function checkHealthyZones(run: SharedRun): void {
+  if (run.world.config.zoneLatencyMs > 0) new HealthyZones(run).check();
+}
+
+class HealthyZones {
+  private readonly run: SharedRun;
+  private readonly world: World;
+  /** The numbers of client messages and of page requests since the latest request began. */
+  private attemptCount = 0;
+  private pageCount = 0;
+
+  constructor(run: SharedRun) {
+    const { plan } = run;
+    this.run = run;
+    this.world = new World({
+      ...clusterOptionsOf(plan),
+      ...zoneOptionsOf(plan),
+      seed: plan.seed,
+      limits: {},
+      observer: { onMessage: (envelope) => this.count(envelope) },
+    });
+  }
+
+  private count({ source, message }: ObservedEnvelope): void {
+    if (isClientAddress(source)) this.attemptCount++;
+    if (message.kind === MessageKind.ReplicaScan) this.pageCount++;
+  }
+
+  check(): void {
+    const { world, run } = this;
+    const keys = run.keys.slice(0, KEY_COUNT_MAX);
+    const zones = Map.groupBy(world.nodes, (node) => world.preferenceLists.rackOf(node)!);
+    for (const located of keys) {
+      this.checkAcrossZones(located);
+      for (const zone of zones.keys()) {
+        this.checkWithinZone(located, zone, false);
+        this.checkWithinZone(located, zone, true);
+      }
+      this.checkReplicated(located);
+    }
+    this.checkNodes();
+    world.applyNetwork({ type: 'partition', groups: [...zones.values()] });
+    for (const located of keys) {
+      for (const zone of zones.keys()) this.checkWithinZone(located, zone, true);
+    }
+    run.sometimes('zones: a healthy cluster is checked', true);
+  }
+
+  /** Sends requests that need all replicas, so that they must wait for the other zones. */
+  private checkAcrossZones(located: LocatedKey): void {
+    const { length } = this.ownersOf(located);
+    // The read with a smaller quorum leaves a replica node to which it could be hedged.
+    this.send('get', located, settingsOf(located, Math.max(1, length - 1)), 'I25 zone latency');
+    for (const operation of operations) {
+      this.send(operation, located, settingsOf(located, length), 'I25 zone latency');
+    }
+  }
+
+  /** Sends requests from a zone, with a quorum of all replicas in that zone. */
+  private checkWithinZone(located: LocatedKey, location: string, local: boolean): void {
+    const { preferenceLists, config } = this.world;
+    const { length } = preferenceLists.inRack(
+      located.partition,
+      located.bucket.replication.n,
+      location,
+    );
+    if (length === 0) return;
+    const settings = { ...settingsOf(located, length, local), location };
+    const checker = local ? 'I27 local quorum' : 'I26 nearest replicas';
+    for (const operation of operations) {
+      if (operation === 'put' && !local) continue;
+      const tookMs = this.send(operation, located, settings, checker);
+      if (tookMs < config.zoneLatencyMs) continue;
+      this.run.report(
+        checker,
+        `a ${operation} of ${describeKey(located.key)} in ${location} took ${tookMs} ms, although that zone has enough replicas`,
+      );
+    }
+  }
+
+  private checkReplicated(located: LocatedKey): void {
+    const { world } = this;
+    const { partition, key } = located;
+    world.runUntil(world.nowMs + TIMEOUT_MS / 2);
+    if (
+      areReplicasEqual(this.ownersOf(located).map((node) => world.store(node).get(partition, key)))
+    )
+      return;
+    this.run.report('I27 local quorum', `a write of ${describeKey(key)} did not reach all zones`);
+  }
+
+  private checkNodes(): void {
+    for (const address of this.world.nodes) {
+      const { id, counters, peers } = this.world.node(address);
+      const { fallbackCount, hedgeCount } = counters;
+      const suspected = peers.filter(({ slowCount, downCount }) => slowCount + downCount > 0);
+      if (fallbackCount + hedgeCount + suspected.length === 0) continue;
+      this.run.report(
+        'I25 zone latency',
+        `without any fault, node ${id} sent ${fallbackCount} hints, hedged ${hedgeCount} reads and marked ${suspected.length} peers as slow or down`,
+      );
+    }
+  }
+
+  private ownersOf({ partition, bucket }: LocatedKey) {
+    return this.world.preferenceLists.of(partition, bucket.replication.n);
+  }
+
+  /** Runs a request, which must succeed on its first attempt. Returns its duration. */
+  private send(
+    operation: Operation,
+    located: LocatedKey,
+    settings: RequestSettings,
+    checker: string,
+  ): number {
+    const { world, run } = this;
+    const { partition, key } = located;
+    const client = world.clients[0]!;
+    const name = `a ${operation} of ${describeKey(key)}`;
+    const beganMs = world.nowMs;
+    const onDone = () => {};
+    const onFailed = (error: RingletError) =>
+      run.report(checker, `${name} failed: ${error.message}`);
+    this.attemptCount = 0;
+    this.pageCount = 0;
+    if (operation === 'get') client.startGet(partition, key, 'quorum', settings, onDone, onFailed);
+    else if (operation === 'scan') client.startScan(pageOf(located), settings, onDone, onFailed);
+    else {
+      const write = { value: Uint8Array.of(1), context: [], preferred: null, lastWriterWins: true };
+      client.startPut(partition, key, write, settings, onDone, onFailed);
+    }
+    world.runUntil(beganMs + 2 * TIMEOUT_MS, () => client.pendingCount === 0);
+    if (this.attemptCount > 1 || this.pageCount >= settings.replication.r) {
+      run.report(
+        checker,
+        `${name} was hedged or retried, although the nodes that it needs are healthy`,
+      );
+    }
+    return world.nowMs - beganMs;
+  }
+}
+
+function settingsOf({ bucket }: LocatedKey, quorum: number, local = false): RequestSettings {
+  const { n } = bucket.replication;
+  const replication = { ...defaultReplication(n), n, r: quorum, w: quorum, local };
+  return { replication, timeoutMs: TIMEOUT_MS, signal: null, required: [] };
+}
+
+function pageOf({ partition, key }: LocatedKey): PageRequest {
+  return {
+    partition,
+    from: key,
+    to: keyAfter(key),
+    order: 'ascending',
+    countMax: 1,
+    bytesMax: 1024,
+    content: 'values',
+    wallMs: 0,
+    listed: [],
+  };
+}

@@ -1,0 +1,166 @@
+/** Mutants of zones: timeouts that ignore their latency, the choice of replicas, and local quorums. */
+import type { Plan } from '../../../lib/sim/plan/plan.ts';
+import { type Mutant, ringChanges } from '../mutant.ts';
+
+/** Each zone has two replicas of a key and one fallback node. */
+const threeZones: Partial<Plan> = { nodes: 9, zones: 3, partitions: 16, n: 6, buckets: 1, keys: 4 };
+const healthy: Partial<Plan> = {
+  ...threeZones,
+  zoneLatencyMs: 250,
+  hedgeAfterMs: -1,
+  readRepairSample: 0,
+  faults: [],
+  durationMs: 100,
+};
+
+/** Links have random delays, so another zone often replies before the coordinator's own. */
+const localQuorums: Partial<Plan> = {
+  ...ringChanges,
+  ...threeZones,
+  local: true,
+  r: 1,
+  w: 2,
+  zoneLatencyMs: 0,
+  jitterMs: 30,
+  mapSessions: 0,
+  faults: ['delay'],
+};
+
+export const zoneMutants: readonly Mutant[] = [
+  {
+    id: 'zone-latency-causes-hints',
+    bug: 'A write turns to fallback nodes before another zone can have replied.',
+    checkers: ['I25'],
+    changes: [
+      {
+        file: 'actors/request/writes/put-coordinator.ts',
+        replace: 'const { roundTripMs } = this.shared.zones;',
+        by: 'const roundTripMs = 0;',
+      },
+    ],
+    plan: healthy,
+    seedCountMax: 3,
+  },
+  {
+    id: 'zone-latency-hedges-gets',
+    bug: 'A get is hedged before another zone can have replied.',
+    checkers: ['I25'],
+    changes: [
+      {
+        file: 'actors/request/reads/read-targets.ts',
+        replace: 'request.roundTripMs ||= zones.roundTripTo(node);',
+        by: '',
+      },
+    ],
+    plan: healthy,
+    seedCountMax: 3,
+  },
+  {
+    id: 'zone-latency-hedges-scans',
+    bug: 'A scan is hedged before another zone can have replied.',
+    checkers: ['I25'],
+    changes: [
+      { file: 'actors/request/scan-coordinator.ts', replace: 'zones.roundTripTo(node)', by: '0' },
+    ],
+    plan: healthy,
+    seedCountMax: 3,
+  },
+  {
+    id: 'zone-latency-is-suspected',
+    bug: 'The failure detector counts zone latency against a peer.',
+    checkers: ['I25'],
+    changes: [
+      {
+        file: 'actors/replica/failure-detector.ts',
+        replace: 'this.options.zones?.roundTripTo(peer) ?? 0',
+        by: '0',
+      },
+    ],
+    plan: healthy,
+    seedCountMax: 3,
+  },
+  {
+    id: 'zone-latency-causes-failover',
+    bug: 'A client abandons a coordinator that is waiting for another zone.',
+    checkers: ['I25'],
+    changes: [
+      {
+        file: 'lib/api/client/client.ts',
+        replace: 'zoneRoundTripMs = 2 * latencyMs',
+        by: 'zoneRoundTripMs = 0',
+      },
+    ],
+    plan: healthy,
+    seedCountMax: 3,
+  },
+  {
+    id: 'reads-ignore-zones',
+    bug: 'A read chooses its replicas without regard to their zones.',
+    checkers: ['I26'],
+    changes: [
+      {
+        file: 'actors/request/node-selection.ts',
+        replace: 'zones.neighbors.size > 1',
+        by: 'false',
+      },
+    ],
+    plan: healthy,
+    seedCountMax: 3,
+  },
+  {
+    id: 'local-quorum-crosses-zones',
+    bug: 'A local quorum waits for the first replica nodes of a key, whatever their zones.',
+    checkers: ['I27'],
+    changes: [
+      {
+        file: 'lib/core/ring/zone-replicas.ts',
+        replace: '[...voters, ...owners.filter((node) => !voters.includes(node))]',
+        by: 'owners',
+      },
+    ],
+    plan: healthy,
+    seedCountMax: 3,
+  },
+  {
+    id: 'local-write-stays-in-zone',
+    bug: 'A write with a local quorum is not sent to the other zones.',
+    checkers: ['I27'],
+    changes: [
+      {
+        file: 'actors/request/writes/put-coordinator.ts',
+        replace: 'local?.owners ??',
+        by: 'local?.voters ??',
+      },
+    ],
+    plan: healthy,
+    seedCountMax: 3,
+  },
+  {
+    id: 'local-write-counts-other-zones',
+    bug: 'Acknowledgments from other zones count toward a local quorum.',
+    checkers: ['I8', 'I7', 'I2'],
+    changes: [
+      {
+        file: 'actors/request/writes/put-core.ts',
+        replace: 'quorum.primariesNeeded, voterCount',
+        by: 'quorum.primariesNeeded',
+      },
+    ],
+    plan: localQuorums,
+    seedCountMax: 10,
+  },
+  {
+    id: 'local-write-ignores-ring-change',
+    bug: 'During a ring change, a local write does not wait for a quorum in both rings.',
+    checkers: ['I8', 'I7', 'I2'],
+    changes: [
+      {
+        file: 'actors/request/writes/put-coordinator.ts',
+        replace: ', local?.replicationFactor',
+        by: '',
+      },
+    ],
+    plan: { ...localQuorums, faults: ['delay', 'join'] },
+    seedCountMax: 20,
+  },
+];
