@@ -18,9 +18,9 @@ import { remarkOnLostData } from '../terminal/lost-data.ts';
 import { remarkOnMigration } from '../terminal/migration-progress.ts';
 import { plural } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
+import { waitForHints } from '../terminal/repair.ts';
 import { useOrCopy } from '../terminal/use-or-copy.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
-import { waitForHints } from './chaos/repair.ts';
 import { surveyDataDirectory } from './data-directory-survey.ts';
 import { ServiceCaller } from './tables/service-caller.ts';
 

@@ -13,6 +13,7 @@ import {
 } from '../terminal/options.ts';
 import { formatCount, formatTable, type Output, plural, round } from '../terminal/output.ts';
 import { showProgress } from '../terminal/progress.ts';
+import { isRepaired, type Repair, waitUntilRepaired } from '../terminal/repair.ts';
 import { type Terminal, withCluster } from '../terminal/with-cluster.ts';
 import { cartCodec, mergeCarts } from './carts/cart.ts';
 import { type CartCheck, CartReplay } from './carts/cart-replay.ts';
@@ -26,7 +27,6 @@ import {
   REPAIR_MS_MAX,
 } from './chaos/chaos.ts';
 import { FaultInjector } from './chaos/fault-injector.ts';
-import { isRepaired, type Repair, waitUntilRepaired } from './chaos/repair.ts';
 
 /** The options of `ringlet replay carts`, as parsed by Commander. */
 export interface ReplayArguments extends ClusterArguments {

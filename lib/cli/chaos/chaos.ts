@@ -11,10 +11,10 @@ import { hostTime } from '../../../workers/system/host-time.ts';
 import { Prng } from '../../core/base/prng.ts';
 import type { Cluster, ClusterConfig } from '../../index.ts';
 import { InputError } from '../../terminal/exit.ts';
+import { isRepaired, waitUntilRepaired } from '../../terminal/repair.ts';
 import { CHAOS_NODES_MIN, type ChaosAction, type ChaosStep, drawChaosPlan } from './chaos-plan.ts';
 import type { FaultInjector } from './fault-injector.ts';
 import { corruptFile, wipeFiles } from './file-faults.ts';
-import { isRepaired, waitUntilRepaired } from './repair.ts';
 
 /**
  * The minimum and maximum durations of injected faults. Faults start and end at positions in the

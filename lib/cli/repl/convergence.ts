@@ -6,7 +6,7 @@
  */
 import type { RingTransition } from '../../index.ts';
 import { plural } from '../../terminal/output.ts';
-import { isRepaired } from '../chaos/repair.ts';
+import { isRepaired } from '../../terminal/repair.ts';
 import type { ReplTarget } from './command.ts';
 import {
   formatChange,

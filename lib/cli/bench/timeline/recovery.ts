@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { bytes, type Cluster } from '../../../index.ts';
 import { round } from '../../../terminal/output.ts';
-import { isRepaired, waitUntilRepaired } from '../../chaos/repair.ts';
+import { isRepaired, waitUntilRepaired } from '../../../terminal/repair.ts';
 import type { BenchPlan } from '../plan.ts';
 import type { ClusterState } from './cluster-state.ts';
 import type { StoredRecord } from './loss-check.ts';

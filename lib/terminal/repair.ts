@@ -4,10 +4,10 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Backoff, backoffMs } from '../../core/base/backoff.ts';
-import type { Cluster, VerifyReport } from '../../index.ts';
-import { plural } from '../../terminal/output.ts';
-import { showProgress } from '../../terminal/progress.ts';
+import { type Backoff, backoffMs } from '../core/base/backoff.ts';
+import type { Cluster, VerifyReport } from '../index.ts';
+import { plural } from './output.ts';
+import { showProgress } from './progress.ts';
 
 /** The backoff between polls of the nodes' counters. */
 const POLL_BACKOFF: Backoff = { firstMs: 100, maxMs: 2000 };
