@@ -9,6 +9,7 @@ import { ExitStatus } from '../terminal/exit.ts';
 import type { Terminal } from '../terminal/with-cluster.ts';
 import type { ReplTarget } from './repl/command.ts';
 import { LineScreen } from './repl/line-screen.ts';
+import { withoutComment } from './repl/parse.ts';
 import { createRepl, type Repl } from './repl/repl.ts';
 import { shownLine } from './repl/shell-arguments.ts';
 import { openScript, type Script } from './text/script.ts';
@@ -55,7 +56,7 @@ async function runScript(
   const records: CommandRecord[] = [];
   signal.addEventListener('abort', () => lines.close());
   for await (const { text, problem } of lines.commands) {
-    if (text === 'quit' || text === 'exit') break;
+    if (signal.aborted || isQuit(text)) break;
     if (problem !== null) output.remark(problem);
     const record =
       problem === null
@@ -101,7 +102,7 @@ async function readInteractively(target: ReplTarget, terminal: Terminal): Promis
   prompt();
   for await (const line of lines) {
     const command = line.trim();
-    if (command === 'quit' || command === 'exit') break;
+    if (isQuit(command)) break;
     if (command !== '' && !command.startsWith('#')) {
       const record = await runCommand(repl, command, terminal, true);
       if (record.error !== undefined) records.push(record);
@@ -133,4 +134,8 @@ async function runCommand(
     if (!signal.aborted) output.remark(isInteractive ? message : `${shorten(command)}: ${message}`);
     return { command, error: message };
   }
+}
+
+function isQuit(line: string): boolean {
+  return ['quit', 'exit'].includes(withoutComment(line));
 }

@@ -50,7 +50,6 @@ test.serial(
         'cancel % 7',
       ],
       ...['leave %', 'remove %', 'replace % g,h', 'weight % 2', 'rack % x', 'assert down %'],
-      'location zone-4',
     ]) {
       await rejects(
         line.replace('%', 'a,zone-4'),
@@ -113,7 +112,7 @@ test.serial('Tab completes zones, lists and assertions', async (t) => {
 
 test.serial('`quorum` applies to buckets until it is reset', async (t) => {
   const { run, rejects } = await openReplCluster(t, { nodes: 3 });
-  t.deepEqual(await run('quorum r=1', 'quorum W=1'), ['n=3 r=1 w=1']);
+  t.deepEqual(await run('quorum r=1', 'quorum W=1', 'quorum'), ['n=3 r=1 w=1']);
   await t.throwsAsync(run('quorum r=2 w=4'), { code: 'RINGLET_QUORUM_IMPOSSIBLE' });
   await rejects('quorum n=1', /^Invalid quorum setting "n=1"/);
   await run('use map users');
@@ -121,4 +120,30 @@ test.serial('`quorum` applies to buckets until it is reset', async (t) => {
   await run('use bucket carts', 'kill a,b', 'put k v', 'assert value k v');
   t.deepEqual(await run('quorum default'), ['n=3 r=2 w=2']);
   await run('assert fails get k');
+});
+
+test.serial(
+  'one session writes on both sides of a partition and merges the siblings',
+  async (t) => {
+    const { repl, run } = await openReplCluster(t, ZONED);
+    await run('isolate zone-1', 'location zone-1', 'put k x');
+    t.is(repl.prompt, 'bucket entries @zone-1> ');
+    await run('location zone-2', 'assert missing k', 'put k y', 'assert value k y');
+    // The first location still has its context, so this write replaces x.
+    await run('location zone-1', 'put k z', 'assert value k z');
+    t.deepEqual((await run('heal', 'converge', 'get k')).sort(), ['y', 'z']);
+    t.deepEqual(await run('put k merged', 'location none', 'converge', 'get k'), ['merged']);
+    t.is(repl.prompt, 'bucket entries> ');
+  },
+);
+
+test.serial('`location` overrides the location with which the cluster was opened', async (t) => {
+  const options = { ...ZONED, location: 'zone-1' };
+  const { repl, run, rejects } = await openReplCluster(t, options, { kind: 'map', name: 'users' });
+  await rejects('location zone-4', /zone-1, zone-2, zone-3/);
+  t.is(repl.prompt, 'map users @zone-1> ');
+  await run('set k v', 'isolate zone-1', 'assert fails get k', 'assert fails jobs');
+  for (const location of ['zone-2', 'b', 'none']) {
+    t.deepEqual(await run(`location ${location}`, 'assert value k v', 'jobs', 'maps'), ['users']);
+  }
 });

@@ -5,6 +5,7 @@
 import { type RecordKey, splitRecordKey } from '../../core/base/address.ts';
 import { readOptions } from '../../core/base/check.ts';
 import { publicKey } from '../../core/base/key.ts';
+import { resolveLocation } from '../../core/config/location.ts';
 import {
   type AllBucketsEnvironment,
   allKeys,
@@ -29,11 +30,17 @@ export interface BucketsOptions {
    * @default the cluster's `requestTimeoutMs`
    */
   readonly timeoutMs?: number | undefined;
+  /**
+   * The zone or node from which the listing is requested, or `null` for no location.
+   *
+   * @default the cluster's `location`
+   */
+  readonly location?: string | null | undefined;
   /** A signal that cancels the listing with RINGLET_ABORTED. @default none */
   readonly signal?: AbortSignal | undefined;
 }
 
-const namesOptionNames = { r: true, timeoutMs: true, signal: true } as const;
+const namesOptionNames = { r: true, timeoutMs: true, location: true, signal: true } as const;
 
 export async function listNames(
   kind: 'buckets' | 'maps',
@@ -41,7 +48,12 @@ export async function listNames(
   options: BucketsOptions,
 ): Promise<string[]> {
   const given = readOptions(`${kind} option`, options, namesOptionNames);
-  const settings = readAllBucketsSettings(environment, given);
+  const location = resolveLocation(
+    given.location,
+    environment.client.ring.members,
+    environment.location,
+  );
+  const settings = { ...readAllBucketsSettings(environment, given), location };
   const names: string[] = [];
   const all = allKeys[kind];
   let from: RecordKey | null = all.from;

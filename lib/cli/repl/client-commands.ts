@@ -3,7 +3,6 @@ import { show } from '../../core/base/check.ts';
 import { resolveReplication } from '../../core/config/replication.ts';
 import { InputError } from '../../terminal/exit.ts';
 import type { Quorums, ReplCommands, ReplTarget } from './command.ts';
-import { topologyOf } from './node-selection.ts';
 import type { Selection } from './selection.ts';
 import { parseSettings } from './settings.ts';
 
@@ -21,17 +20,13 @@ export function clientCommands(target: ReplTarget, selection: Selection): ReplCo
       about:
         'show or set where your requests come from; they reach only the nodes that this zone or node reaches',
       async run(name) {
-        if (name === 'none') selection.configure({ location: null });
-        else if (name !== undefined) {
-          topologyOf(target).nodesNamed(name);
-          selection.configure({ location: name });
-        }
+        if (name !== undefined) selection.configure({ location: name === 'none' ? null : name });
         const { location } = selection.settings;
         return { text: [`location ${location ?? 'none'}`], result: { location } };
       },
     },
     quorum: {
-      usage: '[r=NUMBER] [w=NUMBER] [local=true] …',
+      usage: '[r=NUMBER] [w=NUMBER] [local=true]',
       about:
         'show or set the quorums of your requests to buckets, including pr, pw, dw and strict; `quorum default` resets them',
       async run(text) {

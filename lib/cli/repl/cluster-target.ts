@@ -14,15 +14,19 @@ import { shownBytes, shownValue } from './map-values.ts';
 export function replTargetOf(
   cluster: Cluster,
   collection: CollectionRef,
-  location: string | null = null,
+  location: string | null = cluster.config.location,
 ): ReplTarget {
   // Listing with a quorum of R is enough to see the REPL's own writes. Reading all replicas would
   // fail while a node is down.
   const { r } = cluster.config.replication;
   const open = ({ kind, name }: CollectionRef, settings: ClientSettings) =>
     kind === 'bucket'
-      ? cluster.bucket(name, { codec: string, replication: settings.quorums })
-      : mapEntries(cluster.map(name, { codec: bytes }));
+      ? cluster.bucket(name, {
+          codec: string,
+          location: settings.location,
+          replication: settings.quorums,
+        })
+      : mapEntries(cluster.map(name, { codec: bytes, location: settings.location }));
   return {
     collection,
     zoneLatencyMs: cluster.config.zoneLatencyMs,
@@ -33,10 +37,15 @@ export function replTargetOf(
     get nodeIds() {
       return cluster.nodeIds;
     },
-    buckets: (options) => cluster.buckets({ r, ...options }),
-    maps: (options) => cluster.maps({ r, ...options }),
+    buckets: (options) => cluster.buckets({ r, location: null, ...options }),
+    maps: (options) => cluster.maps({ r, location: null, ...options }),
     replicas: (selected, key) => readReplicas(cluster, selected, key),
-    queues: cluster,
+    queuesAt: (from) => ({
+      config: cluster.config,
+      map: (name, options) => cluster.map(name, { ...options, location: from }),
+      maps: (options) => cluster.maps({ ...options, location: from }),
+      transaction: cluster.transaction.bind(cluster),
+    }),
     network: cluster.network,
     node: (id) => cluster.node(id),
     plan: () => cluster.plan(),

@@ -92,8 +92,8 @@ export interface ReplTarget {
   maps(options?: ListOptions): Promise<readonly string[]>;
   /** Reads what each node stores for a key, without triggering read repair. */
   replicas(collection: CollectionRef, key: string): Promise<KeyReport<string>>;
-  /** The source of the maps in which the job commands look for queues. */
-  readonly queues: QueueSource;
+  /** Returns the source of the maps in which the job commands look for queues. */
+  queuesAt(location: string | null): QueueSource;
   readonly network: {
     partition(groups: readonly (readonly string[])[]): Promise<void>;
     heal(): Promise<void>;

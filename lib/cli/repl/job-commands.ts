@@ -10,9 +10,11 @@ import {
   showQueues,
   showState,
 } from './job-handlers.ts';
+import type { Selection } from './selection.ts';
 
 /** Creates the commands `jobs` and `job`, and those that start with `job-`. */
-export function jobCommands({ queues }: ReplTarget): ReplCommands {
+export function jobCommands(target: ReplTarget, session: Selection): ReplCommands {
+  const queues = () => target.queuesAt(session.settings.location);
   const changing = (change: JobChange, about: string): ReplCommand => ({
     usage: 'QUEUE IDS|state=STATE',
     about,
@@ -24,7 +26,7 @@ export function jobCommands({ queues }: ReplTarget): ReplCommands {
         throw usageError(`job-${change}`, 'QUEUE IDS|state=STATE');
       }
       const selection = state === undefined ? words.map(unquote) : { state };
-      return changeJobs(queues, unquote(name!), change, selection);
+      return changeJobs(queues(), unquote(name!), change, selection);
     },
   });
   const pausing = (change: 'pause' | 'resume', about: string): ReplCommand => ({
@@ -33,7 +35,7 @@ export function jobCommands({ queues }: ReplTarget): ReplCommands {
     async run(...given) {
       const [name, ...others] = splitNames(given).map(unquote);
       if (name === undefined || others.length > 0) throw usageError(`job-${change}`, 'QUEUE');
-      return changeQueue(queues, name, change);
+      return changeQueue(queues(), name, change);
     },
   });
   return {
@@ -44,8 +46,8 @@ export function jobCommands({ queues }: ReplTarget): ReplCommands {
       async run(...given) {
         const [name, state, ...others] = splitNames(given).map(unquote);
         if (others.length > 0) throw usageError('jobs', '[QUEUE] [STATE]');
-        if (name === undefined) return showQueues(queues);
-        return state === undefined ? showQueue(queues, name) : showState(queues, name, state);
+        if (name === undefined) return showQueues(queues());
+        return state === undefined ? showQueue(queues(), name) : showState(queues(), name, state);
       },
     },
     job: {
@@ -54,7 +56,7 @@ export function jobCommands({ queues }: ReplTarget): ReplCommands {
       async run(...given) {
         const [name, ...words] = splitNames(given).map(unquote);
         if (words.length === 0) throw usageError('job', 'QUEUE ID');
-        return showJob(queues, name!, words.join(' '));
+        return showJob(queues(), name!, words.join(' '));
       },
     },
     'job-retry': changing(

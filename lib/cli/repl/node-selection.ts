@@ -92,7 +92,7 @@ export class Topology {
   }
 
   /** @throws {InputError} if no node or zone has this name */
-  nodesNamed(name: string): readonly string[] {
+  private nodesNamed(name: string): readonly string[] {
     const ids = this.nodeIds.includes(name) ? [name] : this.zones.get(name);
     if (ids !== undefined) return ids;
     const zones = [...this.zones.keys()];

@@ -108,7 +108,7 @@ export function createRepl(
       ...entryCommands(target, screen, selection),
       ...clientCommands(target, selection),
     },
-    'Job queues': jobCommands(target),
+    'Job queues': jobCommands(target, selection),
     'Fault injection': { ...faultCommands(target), ...freezeCommands(target) },
     'Add and remove nodes (ring changes)': planCommands(target, (change) => {
       committed = change;

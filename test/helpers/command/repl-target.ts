@@ -8,6 +8,7 @@ import { Trace } from '../../../lib/api/cluster/trace.ts';
 import type { ReplTarget, Screen } from '../../../lib/cli/repl/command.ts';
 import { createRepl } from '../../../lib/cli/repl/repl.ts';
 import { defaultReplication } from '../../../lib/core/config/replication.ts';
+import type { QueueSource } from '../../../lib/jobs/find-queues.ts';
 import { SiblingStore } from '../cluster/sibling-store.ts';
 import { planFor } from '../protocol/ring-plan-fixture.ts';
 import { faultTarget } from './fault-target.ts';
@@ -32,7 +33,7 @@ interface TargetOptions {
   readonly log?: string[];
   readonly entries?: ReplTarget['entries'];
   /** A real cluster, for the job queue commands. */
-  readonly queues?: ReplTarget['queues'];
+  readonly queues?: QueueSource;
   readonly plan?: ReplTarget['plan'];
   readonly transition?: ReplTarget['transition'];
 }
@@ -40,7 +41,7 @@ interface TargetOptions {
 export function createTarget({
   log = [],
   entries = openEntries(),
-  queues = {} as ReplTarget['queues'],
+  queues = {} as QueueSource,
   plan = () => planFor(3),
   transition = () => null,
 }: TargetOptions = {}): ReplTarget {
@@ -66,7 +67,7 @@ export function createTarget({
     buckets: async () => ['carts', 'entries'],
     maps: async () => ['users'],
     replicas: async () => ({ partition: 0, preferenceList: [], holders: [] }),
-    queues,
+    queuesAt: () => queues,
     nodeIds: faults.nodeIds,
     network: {
       ...faults.network,
