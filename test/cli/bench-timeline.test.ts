@@ -153,6 +153,7 @@ test.serial('recovery removes the faults of whole zones', async (t) => {
 
 test.serial('a `quorum` event changes the quorums of the running workload', async (t) => {
   const options = ['--nodes', '3', '--replication', '3,1,1', '--duration', '2', '-P', 'workloadc'];
-  t.is((await bench(options, ['0s kill b'])).errors, 0);
+  const local = await bench([...options, '--zones', '3'], ['0s quorum local=true', '0s kill b']);
+  t.is(local.errors, 0);
   t.true((await bench(options, ['0s quorum r=3', '0s kill b'])).errors > 0);
 });

@@ -2,6 +2,7 @@
 import test from 'ava';
 import { createRepl } from '../../lib/cli/repl/repl.ts';
 import { string } from '../../lib/index.ts';
+import { runCommand } from '../helpers/command/command.ts';
 import { openReplCluster } from '../helpers/command/repl-cluster.ts';
 import { createTarget, openRepl } from '../helpers/command/repl-target.ts';
 
@@ -91,4 +92,20 @@ test('a comment can follow a command, but keys and values keep their #', async (
   t.deepEqual(log, ['heal', 'kill a', 'a>b {"loss":1}']);
   await run('put #k v # text');
   t.deepEqual(await run('get #k'), ['v # text']);
+});
+
+test.serial('in a client process, a failed assertion and Ctrl-C set the exit status', async (t) => {
+  const { cluster, run } = await openReplCluster(t, { nodes: 3, zones: 3, shared: true });
+  const args = ['start', '--data', cluster.dataDir];
+  const failed = await runCommand(args, {
+    input: 'put k x\nassert value k y\nconverge\nkill zone-1\nquit # done\nkill b\n',
+  });
+  t.is(failed.status, 1);
+  t.regex(failed.stderr, /^assert value k y: Assertion failed: .*"y".*"x"\.\n$/);
+  const interrupted = await runCommand(args, {
+    input: 'heal\nsleep 1h\nkill b\n',
+    signalAfter: { text: 'network healed', signal: 'SIGINT' },
+  });
+  t.is(interrupted.status, 130);
+  await run('assert down a', 'assert up b');
 });

@@ -41,7 +41,11 @@ export function clientCommands(target: ReplTarget, selection: Selection): ReplCo
             quorums: { ...selection.settings.quorums, ...parseQuorums(text) },
           });
         }
-        const result = resolveReplication(selection.settings.quorums, target.replication);
+        const result = resolveReplication(
+          selection.settings.quorums,
+          target.replication,
+          target.ring().members,
+        );
         // Settings that have no effect are omitted.
         const shown = Object.entries(result).filter(([name, value]) =>
           name === 'dw' ? value !== result.w : Boolean(value),

@@ -7,7 +7,7 @@
  */
 import { show } from '../../core/base/check.ts';
 import { suggestion } from '../../core/base/suggestion.ts';
-import { zonesOf } from '../../core/config/zones.ts';
+import { isZone, zonesOf } from '../../core/config/zones.ts';
 import { InputError } from '../../terminal/exit.ts';
 import type { ReplTarget } from './command.ts';
 
@@ -32,7 +32,7 @@ export class Topology {
     this.nodeIds = nodes.map(({ id }) => id);
     const weighted = nodes.map((node) => ({ ...node, weight: 1 }));
     // A node outside the zones must not hide the zones of the other nodes.
-    this.zones = zonesOf(weighted.filter((node) => zonesOf([node]).size > 0));
+    this.zones = zonesOf(weighted.filter((node) => isZone(node.rack)));
   }
 
   /** All node IDs and zone names. */

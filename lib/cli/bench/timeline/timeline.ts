@@ -138,7 +138,11 @@ function storeWithQuorums({ cluster, plan, repl }: Session): BenchStore {
   const current = (): BenchStore => {
     if (quorums !== repl.quorums) {
       quorums = repl.quorums;
-      const replication = resolveReplication(quorums, cluster.config.replication);
+      const replication = resolveReplication(
+        quorums,
+        cluster.config.replication,
+        cluster.ring().members,
+      );
       store = storeOf(cluster, plan, plan.workload.table, replication);
     }
     return store;
