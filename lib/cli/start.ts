@@ -80,7 +80,8 @@ export async function start(given: StartArguments, terminal: Terminal): Promise<
         output.say(`This cluster also has: ${others.join(', ')}. Switch with \`use NAME\`.`);
       output.say('Type `help` to list the commands, or `quit` to exit.');
     }
-    return runSession(target, script, terminal);
+    // Without `await`, the servers and the web UI would close before the session ends.
+    return await runSession(target, script, terminal);
   });
 }
 
