@@ -67,6 +67,8 @@ const START_MS = 5;
 const IDLE_COLLECT_MS_MAX = 75;
 const IDLE_PERIOD_COUNT = 8;
 const RETRY_DELAY_MS = 50;
+/** An operation sends several requests in sequence, so its timeout allows for this many zone round trips. */
+const ROUND_TRIP_COUNT = 10;
 /**
  * The fraction of nodes that restart immediately after a process crash. The fault injector restarts
  * the rest later.
@@ -183,7 +185,7 @@ export class MapSessions {
     const { world, plan } = this.options;
     return {
       replication: majorityOf(world.config.replication, world.clients[0]!.ring),
-      timeoutMs: plan.timeoutMs,
+      timeoutMs: plan.timeoutMs + ROUND_TRIP_COUNT * 2 * world.config.zoneLatencyMs,
       signal: null,
       required: EMPTY_VECTOR,
       location: this.drawLocation(),

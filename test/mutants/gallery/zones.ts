@@ -147,7 +147,7 @@ export const zoneMutants: readonly Mutant[] = [
       },
     ],
     plan: localQuorums,
-    seedCountMax: 10,
+    seedCountMax: 20,
   },
   {
     id: 'local-write-ignores-ring-change',
@@ -161,6 +161,6 @@ export const zoneMutants: readonly Mutant[] = [
       },
     ],
     plan: { ...localQuorums, faults: ['delay', 'join'] },
-    seedCountMax: 20,
+    seedCountMax: 40,
   },
 ];

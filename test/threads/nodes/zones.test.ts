@@ -113,3 +113,23 @@ test('impossible zone options are rejected', async (t) => {
     await t.throwsAsync(Cluster.open(options), { code: 'RINGLET_OPTION_INVALID', message });
   }
 });
+
+test('a local quorum is checked against the stored nodes of a data directory', async (t) => {
+  const replication = { n: 6, w: 2, local: true };
+  const options = {
+    dataDir: path.join(directory, 'local'),
+    durability: 'normal',
+    zones: 3,
+    replication,
+  } as const;
+  {
+    await using created = await Cluster.open({ ...options, nodes: 6 });
+    await created.bucket('notes').put('key', Uint8Array.of(1));
+  }
+  await t.throwsAsync(Cluster.open({ ...options, replication: { ...replication, w: 3 } }), {
+    message: /Set `w` to 1 or 2/,
+  });
+  await using cluster = await Cluster.open(options);
+  t.like(cluster.config.replication, { r: 2, w: 2, local: true });
+  t.true(await cluster.bucket('notes').has('key'));
+});
