@@ -95,8 +95,11 @@ export function showCluster(source: ViewSource): void {
     chosen = new Set([...chosen, ...selected.flatMap(({ nodes }) => nodes)]);
     view = next;
     // Users of `ringlet serve` are testing an application, so the Keys and Faults panels matter
-    // most to them and are placed before the ring and its nodes.
-    if (isFirst && next.isServed === true) {
+    // most to them and are placed before the ring and its nodes. A cluster with zones keeps the
+    // ring first, because its users are testing the topology.
+    if (isFirst && next.isServed === true && next.zones.length > 0) {
+      panels.lead(['nodes', 'faults']);
+    } else if (isFirst && next.isServed === true) {
       panels.lead(['keys', 'faults']);
       document.querySelector('main')!.prepend(byId('panels').parentElement!);
     }

@@ -14,7 +14,7 @@ const options = {
   // Short intervals make the failure detector notice a killed node quickly.
   background: { probeMs: 50, idleProbeMs: 100, downMs: 300 },
 } as const;
-const REQUEST_COUNT = 60_000;
+const [KILL_AT_MS, LOAD_MS] = [35_000, 50_000];
 
 await using cluster = await Cluster.open(options);
 await using page = await openPage(cluster);
@@ -59,8 +59,10 @@ async function takeRequests(): Promise<void> {
 async function takeNodes(): Promise<void> {
   await browser.goTo(`${page.url}#nodes`);
   const entries = cluster.bucket('entries', { codec: string });
-  for (let index = 0; index < REQUEST_COUNT; index++) {
-    if (index === REQUEST_COUNT * 0.8) await cluster.node('b').kill();
+  const startMs = performance.now();
+  const node = cluster.node('b');
+  for (let index = 0; performance.now() < startMs + LOAD_MS; index++) {
+    if (node.isUp && performance.now() > startMs + KILL_AT_MS) await node.kill();
     if (index % 3 === 0) await entries.set(`key ${index}`, 'value');
     else await entries.get(`key ${index % 100}`);
   }

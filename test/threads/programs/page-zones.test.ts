@@ -2,6 +2,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { Cluster, type ClusterOptions } from '../../../lib/index.ts';
 import { openPage } from '../../../lib/page/entry.ts';
+import { serve } from '../../../lib/serve/serve.ts';
 import { findBrowser, TestBrowser } from '../../helpers/browser/browser.ts';
 import { needing } from '../../helpers/runner/wanting.ts';
 
@@ -21,7 +22,9 @@ const nodesIn = (selector: string) => `${all(selector)}.map((shape) =>
 async function open(t: ExecutionContext, options: ClusterOptions) {
   const cluster = await Cluster.open({ threads: 1, durability: 'memory', ...options });
   t.teardown(() => cluster.close());
-  const page = await openPage(cluster);
+  const server = await serve(cluster, { port: 0 });
+  t.teardown(() => server.close());
+  const page = await openPage(cluster, { server });
   t.teardown(() => page.close());
   const browser = await TestBrowser.open(command!);
   t.teardown(() => browser.close());
@@ -42,10 +45,13 @@ testWithBrowser('a user isolates, heals, extends, blocks and kills a zone', asyn
     zones: 3,
     zoneLatencyMs: 40,
   });
+  t.deepEqual(await texts('#panels [aria-current=true]'), ['Nodes']);
   t.deepEqual(await texts('#ring .zone'), ['zone-1', 'zone-2', 'zone-3']);
   t.is(await browser.evaluate(nodesIn('#ring .zone path')), 'adg beh cfi');
   t.deepEqual(await texts('[aria-label=zone-2] .swatch'), ['b', 'e', 'h']);
-  t.deepEqual(await texts('.zone-link'), ['40 ms', '40 ms', '40 ms']);
+  await browser.until(
+    `${all('.zone-link')}.filter((one) => one.textContent === '40 ms').length === 3`,
+  );
 
   await browser.evaluate(`document.querySelector('header a').focus()`);
   for (const key of ['Tab', 'ArrowRight', 'Enter'] as const) await browser.press(key);
@@ -87,6 +93,12 @@ testWithBrowser('a user isolates, heals, extends, blocks and kills a zone', asyn
 
   await browser.resize({ width: 360, height: 800 });
   t.true(await browser.evaluate('document.documentElement.scrollWidth <= innerWidth'));
+
+  // Two zones still have a quorum for every item.
+  await click('[href="#keys"]');
+  await browser.until(
+    `${count('#panel-keys select')} > 0 && !${all('#panel-keys')}[0].innerText.includes('single replica')`,
+  );
 });
 
 for (const zones of [3, undefined]) {

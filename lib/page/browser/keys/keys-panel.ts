@@ -231,10 +231,22 @@ export function createKeysPanel(
  * True if so many nodes are down, paused or isolated that some items may have too few reachable
  * replicas for a quorum read.
  */
-function lacksReadQuorum({ nodes, replication: { n, r } }: ClusterView): boolean {
+function lacksReadQuorum({
+  nodes,
+  zones,
+  sides,
+  owners,
+  replication: { n, r },
+}: ClusterView): boolean {
   const replicaCount = Math.min(n, nodes.length);
   const neededCount = Math.max(r, Math.floor(replicaCount / 2) + 1);
-  const unavailableCount = nodes.filter((node) => stateOf(node) !== 'running').length;
+  const unavailable = nodes.filter((node) => stateOf(node) !== 'running').map(({ id }) => id);
+  // The nodes of a zone share few items, so a whole zone can be down without the loss of a quorum.
+  // During a partition, however, the web UI's own location may be on the minority side.
+  const unavailableCount =
+    zones.length > 0 && sides.length === 0
+      ? Math.max(...owners.map((ids) => ids.filter((id) => unavailable.includes(id)).length))
+      : unavailable.length;
   return unavailableCount > Math.max(0, replicaCount - neededCount);
 }
 

@@ -264,19 +264,20 @@ function describeLink({ isCut, replyMs, loss }: LinkView): string {
 /**
  * Draws the pending hints. A line goes from the node that stores a hint to the hint's target, if
  * the target is down or paused. A running target needs no line. It receives its hints immediately
- * unless the link is broken, and the diagram already shows broken links. No line crosses a boundary, or
- * leads to a zone that is completely down, for which nearly every node has hints.
+ * unless the link is broken, and the diagram already shows broken links.
+ *
+ * There are no lines during a partition, because they would cross its boundary, and none to a zone that
+ * is completely down, because nearly every node has hints for it.
  */
 function drawHints(
   { nodes, zones, sides }: ClusterView,
   positions: ReadonlyMap<string, Point>,
 ): SVGElement[] {
   const silent = nodes.filter(({ state }) => state !== 'running').map(({ id }) => id);
-  const targets = splitByZone(silent, zones).others;
-  const isAcross = separatedBy(sides);
+  const targets = sides.length > 0 ? [] : splitByZone(silent, zones).others;
   return nodes.flatMap(({ id, hintsFor }) =>
     targets
-      .filter((other) => hintsFor.includes(other) && !isAcross(id, other))
+      .filter((other) => hintsFor.includes(other))
       .map((other) => drawLine('owed', positions.get(id)!, positions.get(other)!)),
   );
 }
